@@ -98,6 +98,19 @@ fn row<'a>(said: &'a str, name: &str) -> Vec<&'a str> {
 }
 
 #[test]
+fn a_folder_with_certificates_has_a_cluster_with_tls_and_the_suggested_commands_work() {
+    let cluster = Cluster::new();
+    cluster.said(&["certs"]);
+    assert!(cluster.run(&["certs"]).stderr.contains("delete it to make new"));
+    let said = cluster.said(&["up", "2", "--port", "0"]);
+    let put = said.lines().find(|line| line.contains(" put greeting ")).unwrap();
+    assert!(put.contains("--tls-ca") && said.contains("https://"), "{said}");
+    run(Command::new("sh").args(["-c", put]).current_dir("/")).succeeded();
+    assert!(cluster.client(&["info"]).stderr.contains("requires TLS"));
+    cluster.said(&["status"]);
+}
+
+#[test]
 fn a_cluster_goes_up_lives_through_what_befalls_it_and_keeps_its_data() {
     let cluster = Cluster::new();
     assert_eq!(cluster.run(&["status"]).code(), 1);

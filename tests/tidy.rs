@@ -133,7 +133,7 @@ fn each_promise_and_rule_that_a_comment_cites_is_defined() {
 #[test]
 fn every_line_that_a_server_logs_is_explained_to_its_operator() {
     let document = read("docs/OPERATIONS.md");
-    let folders = ["bin/kvserver/", "bin/ecs/", "crates/net/", "crates/process/"];
+    let folders = ["bin/kvserver/", "bin/ecs/", "crates/access/", "crates/net/", "crates/process/"];
     let is_servers = |source: &&Source| folders.iter().any(|start| source.path.starts_with(start));
     let sources = SOURCES.iter().filter(is_servers);
     assert_none(sources.flat_map(|source| logs::unexplained(source, &document)));

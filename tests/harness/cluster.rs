@@ -11,7 +11,7 @@ use super::info::figure;
 use super::line::Line;
 use super::server::{Launch, Server};
 use super::wait::eventually;
-use client::{Client, Config};
+use client::{Client, Config, Coordinator};
 use cluster::coordinator::Status;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
@@ -28,13 +28,19 @@ pub(crate) struct Setup {
     ecs: Launch,
     server: Vec<String>,
     wrappers: Vec<Launch>,
+    config: Config,
 }
 
 impl Setup {
     /// A cluster of `count` servers.
     pub(crate) fn of(count: usize) -> Self {
         let ecs = Launch::new(&["--slots", &SLOT_COUNT.to_string()]).of("ecs");
-        Self { ecs, server: vec!["--stay".to_owned()], wrappers: vec![Launch::new(&[]); count] }
+        Self {
+            ecs,
+            server: vec!["--stay".to_owned()],
+            wrappers: vec![Launch::new(&[]); count],
+            config: Config::default(),
+        }
     }
 
     /// Cuts the ring into so many slots that copying them takes a while.
@@ -74,6 +80,17 @@ impl Setup {
         self
     }
 
+    /// Gives the ECS and all servers `flags` besides.
+    pub(crate) fn with_all(mut self, flags: Vec<String>) -> Self {
+        self.server.extend(flags.clone());
+        Self { ecs: self.ecs.with_flags(flags), ..self }
+    }
+
+    /// Gives the cluster's clients these settings.
+    pub(crate) fn with_clients(self, config: Config) -> Self {
+        Self { config, ..self }
+    }
+
     /// Starts server `index` as `launch` says: wrapped, at an address, on a folder. Flags come from here.
     pub(crate) fn with_launch(mut self, index: usize, launch: Launch) -> Self {
         self.wrappers[index] = launch;
@@ -92,8 +109,13 @@ impl Setup {
     pub(crate) fn start_only(self) -> Cluster {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
         let ecs = self.ecs.at(address).start();
-        let mut cluster =
-            Cluster { ecs, ecs_address: address, flags: self.server, servers: Vec::new() };
+        let mut cluster = Cluster {
+            ecs,
+            ecs_address: address,
+            flags: self.server,
+            servers: Vec::new(),
+            config: self.config,
+        };
         for launch in self.wrappers {
             cluster.start_server(launch);
         }
@@ -110,6 +132,8 @@ pub(crate) struct Cluster {
     flags: Vec<String>,
     /// The servers; some may have been killed.
     pub(crate) servers: Vec<Server>,
+    /// The settings of its clients.
+    pub(crate) config: Config,
 }
 
 impl Cluster {
@@ -151,12 +175,18 @@ impl Cluster {
 
     /// Returns a client of the cluster whose operations may take up to `timeout`.
     pub(crate) fn client(&self, timeout: Duration) -> Client {
-        Client::new(self.addresses(), Config { timeout, ..Config::default() })
+        Client::new(self.addresses(), Config { timeout, ..self.config.clone() })
+    }
+
+    /// Sends a line to one of its processes, with the settings of its clients.
+    fn ask(&self, process: &Server, line: &str) -> String {
+        let config = Config { timeout: super::wait::DEADLINE, ..self.config.clone() };
+        Coordinator::new(process.address().to_string(), config).ask(line).expect("it answers")
     }
 
     /// Returns what the ECS says of the cluster.
     pub(crate) fn status(&self) -> Status {
-        let reply = self.ecs.ask("status");
+        let reply = self.ask(&self.ecs, "status");
         let json = reply.strip_prefix("status_success ").unwrap_or_else(|| panic!("{reply}"));
         serde_json::from_str(json).unwrap_or_else(|e| panic!("{e}: {json}"))
     }
@@ -169,7 +199,7 @@ impl Cluster {
     /// Waits until every server reads all slots that it has: it has the map, and leases of its peers.
     fn wait_until_served(&self) {
         let serves = |server: &Server| {
-            let info = server.ask("info");
+            let info = self.ask(server, "info");
             figure(&info, "slots_readable") == figure(&info, "slots")
         };
         eventually("servers serve", || self.running().all(serves));

@@ -15,7 +15,7 @@ use super::cluster::Cluster;
 use super::copies::assert_equal;
 use super::oracle::End;
 use super::wait::eventually;
-use client::{Client, Config, Error, Outcome, Stored};
+use client::{Client, Error, Outcome, Stored};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -90,10 +90,9 @@ impl Crowd {
         meanwhile: impl FnOnce(&mut Cluster, &Progress),
     ) {
         let (done, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
-        let config = Config { timeout: self.timeout, ..Config::default() };
         thread::scope(|scope| {
             for memory in &mut self.memories {
-                let mut client = Client::new(cluster.addresses(), config.clone());
+                let mut client = cluster.client(self.timeout);
                 let (done, is_over) = (&done, &is_over);
                 scope.spawn(move || {
                     while !is_over.load(Ordering::Relaxed) {

@@ -15,6 +15,7 @@
 //! | [`oracle`] | writers that remember what was acknowledged |
 //! | [`records`] | the records of a folder, compared with those of others; the fault suite compares so too |
 //! | [`resp`] | a client of Redis's protocol: [`Resp`](resp::Resp) |
+//! | [`secrets`] | certificates and users |
 //! | [`server`] | a `kvserver` or `ecs` in a folder of its own: [`Server`] |
 //! | [`tool`] | a command that is run to its end: [`run`] |
 //! | [`wait`] | [`eventually`], deadlines, and [`skip`] |
@@ -36,6 +37,7 @@ pub(crate) mod oracle;
 #[allow(dead_code, reason = "the fault suite uses more of it")]
 pub(crate) mod records;
 pub(crate) mod resp;
+pub(crate) mod secrets;
 pub(crate) mod server;
 pub(crate) mod tool;
 pub(crate) mod wait;

@@ -7,11 +7,13 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, usize); 12] = [
+const FLOORS: [(&str, usize); 14] = [
+    ("tls", 0),
     ("hashring", 0),
     ("resp", 0),
     ("bitcask", 0),
     ("protocol", 1),
+    ("access", 2),
     ("net", 2),
     ("process", 2),
     ("client", 2),

@@ -173,6 +173,10 @@ pub struct Serve {
     /// Most connections of operators and clients at one time; 1,024 more are reserved for servers
     #[arg(long, value_name = "COUNT", default_value_t = 1024, value_parser = parse_count)]
     pub max_connections: usize,
+
+    /// TLS and users
+    #[command(flatten)]
+    pub access: access::ServerFlags,
 }
 
 /// The settings of a rebuild.
@@ -189,6 +193,14 @@ pub struct Rebuild {
     /// Continue without the servers that do not answer; decisions that only they know are lost
     #[arg(long)]
     pub accept_loss: bool,
+
+    /// File with the secret of the cluster; needed if its servers have users
+    #[arg(long, value_name = "FILE")]
+    pub secret_file: Option<PathBuf>,
+
+    /// The certificates, if the servers use TLS
+    #[command(flatten)]
+    pub tls: access::TlsFiles,
 }
 
 impl Args {

@@ -8,6 +8,8 @@ use std::path::PathBuf;
 /// Why the ECS failed.
 #[derive(Debug)]
 pub enum Error {
+    /// Certificates or users cannot be used.
+    Access(access::Error),
     /// Another process uses the folder.
     Busy {
         /// The folder of `--dir`.
@@ -139,6 +141,7 @@ impl fmt::Display for Error {
                     dir.display()
                 )
             }
+            Self::Access(cause) => cause.fmt(f),
             Self::Net(cause) => write!(f, "{cause}; {}", net_advice(cause)),
             Self::Http { flag, cause } => write!(f, "{cause}; {}", http_advice(flag)),
             Self::Open { address } => {
@@ -187,6 +190,7 @@ impl std::error::Error for Error {
             Self::Io { cause, .. } | Self::LogFile { cause, .. } | Self::System { cause, .. } => {
                 Some(cause)
             }
+            Self::Access(cause) => Some(cause),
             Self::Net(cause) | Self::Http { cause, .. } => Some(cause),
             Self::Busy { .. }
             | Self::Damaged { .. }

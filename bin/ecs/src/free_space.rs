@@ -11,7 +11,6 @@ use cluster::ServerId;
 
 use crate::error::Error;
 use crate::host::Host;
-use crate::server_queries::query_free_space;
 
 /// How often the thread checks whether the free space is needed.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -55,9 +54,9 @@ impl FreeSpace {
     fn update_once(&self, host: &Weak<Host>) -> bool {
         thread::sleep(LOOK_EVERY);
         let is_viewed = self.lock().viewed_at.is_some_and(|at| at.elapsed() < VIEW_AGE_MAX);
-        let Some((for_machine, all)) = host.upgrade().map(|host| {
+        let Some((for_machine, all, queries)) = host.upgrade().map(|host| {
             let all = if is_viewed { host.connected_servers() } else { Vec::new() };
-            (host.servers_to_ask_for_space(), all)
+            (host.servers_to_ask_for_space(), all, host.queries.clone())
         }) else {
             return false;
         };
@@ -65,7 +64,8 @@ impl FreeSpace {
         if asked.is_empty() {
             return true;
         }
-        let free = asked.iter().filter_map(|(id, address)| Some((*id, query_free_space(address)?)));
+        let ask = |address| queries.info(address)?.get("disk_free_bytes")?.parse().ok();
+        let free = asked.iter().filter_map(|(id, address)| Some((*id, ask(address)?)));
         let free: BTreeMap<_, _> = free.collect();
         self.lock().free.clone_from(&free);
         if !for_machine.is_empty() {

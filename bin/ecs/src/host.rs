@@ -32,7 +32,9 @@ use crossbeam_channel::Sender as Channel;
 use crate::clock;
 use crate::error::Error;
 use crate::journal::Journal;
+use crate::open_ports::OpenPorts;
 use crate::refusing_servers::RefusingServers;
+use crate::server_queries::ServerQueries;
 
 /// Actions that may wait. Above this, connections are not read. It limits memory when the disk is slow: a reply can
 /// be a whole map of 1 MiB.
@@ -44,6 +46,8 @@ const DURABLE_CHECK_EVERY: Duration = Duration::from_millis(2);
 /// The machine and its queue of actions.
 #[derive(Debug)]
 pub(crate) struct Host {
+    pub(crate) queries: ServerQueries,
+    pub(crate) open_ports: OpenPorts,
     core: Mutex<Core>,
     refusing_servers: Mutex<RefusingServers>,
     /// Wakes threads that wait for room in the queue.
@@ -85,6 +89,8 @@ impl Host {
         cluster: u128,
         journal: Box<dyn Journal>,
         failed: Channel<Error>,
+        queries: ServerQueries,
+        open_ports: OpenPorts,
     ) -> Self {
         let map = machine.map();
         let (slot_count, replica_count) = (map.slot_count(), map.replica_count());
@@ -99,6 +105,8 @@ impl Host {
             has_ended: false,
         };
         Self {
+            queries,
+            open_ports,
             core: Mutex::new(core),
             refusing_servers: Mutex::default(),
             room: Condvar::new(),
@@ -206,6 +214,7 @@ impl Host {
         status.spawned.clone_from(&core.spawned);
         drop(core);
         self.refusing_servers.lock().unwrap_or_else(PoisonError::into_inner).tell(&mut status);
+        status.hints.extend(self.open_ports.warning());
         status
     }
 

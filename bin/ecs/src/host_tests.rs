@@ -52,9 +52,11 @@ fn start() -> Fixture {
     let (tell, told) = unbounded();
     let (failing, failed) = bounded(1);
     let journal = Box::new(Held { given: giving, told });
-    let host = Arc::new(Host::new(Coordinator::new(small()), 7, journal, failing));
+    let (queries, open_ports) = Default::default();
+    let host =
+        Arc::new(Host::new(Coordinator::new(small()), 7, journal, failing, queries, open_ports));
     let listener = Listener::bind("127.0.0.1", 0, config(100)).unwrap();
-    let service = Service { host: Arc::clone(&host), secret: None };
+    let service = Service { host: Arc::clone(&host), secret: None, security: Arc::default() };
     let server = listener.start(Arc::new(service)).unwrap();
     Fixture { server, host, given, tell, failed }
 }

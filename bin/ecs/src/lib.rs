@@ -18,11 +18,12 @@
 //! | `refusing_servers` | servers that refuse this ECS |
 //! | `spawn` | servers that the ECS starts and ends itself |
 //! | `free_space` | asks servers how full their disks are |
+//! | `open_ports`, `server_survey` | finds processes without authentication |
 //! | `recover` | slots whose members are all lost |
 //! | `rebuild` | makes a new folder from the servers' maps |
 //! | `server_queries` | sends requests to servers |
 //!
-//! Only one ECS runs at a time; several would have to agree in the journal. Everyone who can reach the port can give orders.
+//! Only one ECS runs at a time; several would have to agree in the journal. Without users, everyone who can reach the port can give orders.
 
 mod args;
 mod checksummed_lines;
@@ -34,13 +35,16 @@ mod host;
 mod journal;
 mod metrics;
 mod monitoring;
+mod open_ports;
 mod page;
 mod rebuild;
 mod recover;
 mod refusing_servers;
 mod reply;
 mod running;
+mod secret_file;
 mod server_queries;
+mod server_survey;
 mod service;
 mod spawn;
 #[cfg(test)]

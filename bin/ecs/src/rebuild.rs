@@ -23,7 +23,8 @@ use cluster::{Map, ServerId, Standing, Version};
 use crate::args::Rebuild;
 use crate::error::Error;
 use crate::folder::Folder;
-use crate::server_queries::query_server;
+use crate::secret_file::read_secret;
+use crate::server_queries::ServerQueries;
 
 /// Time that a server may need to notice that its ECS is gone. It sends something every second, and gives a
 /// connection up after 10 s without an acknowledgement.
@@ -41,9 +42,11 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
     if ["snapshot", "log"].iter().any(|name| args.dir.join(name).exists()) {
         return Err(Error::Exists { dir: args.dir.clone() });
     }
+    let secret = args.secret_file.as_deref().map(read_secret).transpose()?;
+    let queries = ServerQueries { tls: args.tls.connector().map_err(Error::Access)?, secret };
     let mut maps = Vec::new();
     for address in &args.from {
-        match query_when_disconnected(address, out) {
+        match query_when_disconnected(&queries, address, out) {
             Ok(map) if map.has_ecs => {
                 return Err(Error::Rebuild {
                     why: format!(
@@ -98,10 +101,14 @@ fn say(out: &mut dyn Write, line: &str) {
 
 /// Returns the newest map that the server at `address` received, as soon as it is disconnected from its ECS. If that
 /// does not happen in time, it returns the map with `has_ecs` set.
-fn query_when_disconnected(address: &str, out: &mut dyn Write) -> Result<WholeMap, String> {
+fn query_when_disconnected(
+    queries: &ServerQueries,
+    address: &str,
+    out: &mut dyn Write,
+) -> Result<WholeMap, String> {
     let (until, mut is_told) = (Instant::now() + END_WAIT_MAX, false);
     loop {
-        match query_server::<WholeMap>(address, "map") {
+        match queries.json::<WholeMap>(address, "map") {
             Ok(map) if map.has_ecs && Instant::now() < until => {
                 if !std::mem::replace(&mut is_told, true) {
                     let seconds = END_WAIT_MAX.as_secs();

@@ -14,7 +14,6 @@ use net::Replies;
 
 use crate::host::Host;
 use crate::reply::{find_server, json_reply, printable, reply_now, reply_when_durable};
-use crate::server_queries::query_server;
 
 /// Without this word nothing is changed.
 const CONSENT: &str = "lose_data";
@@ -60,15 +59,14 @@ fn find_servers(map: &Map, names: &[&str]) -> Result<BTreeSet<ServerId>, String>
 
 /// Returns the copies of every connected server that answers.
 fn copies(host: &Host) -> BTreeMap<ServerId, Vec<cluster::SlotCopy>> {
-    let told =
-        host.connected_servers().into_iter().filter_map(|(id, address)| {
-            match query_server(&address, "copies") {
-                Ok(copies) => Some((id, copies)),
-                Err(why) => {
-                    log::warn!("{id} ({address}) did not report its copies: {why}");
-                    None
-                }
+    let told = host.connected_servers().into_iter().filter_map(|(id, address)| {
+        match host.queries.json(&address, "copies") {
+            Ok(copies) => Some((id, copies)),
+            Err(why) => {
+                log::warn!("{id} ({address}) did not report its copies: {why}");
+                None
             }
-        });
+        }
+    });
     told.collect()
 }

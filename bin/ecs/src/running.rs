@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use access::Security;
 use cluster::coordinator::{Coordinator, Settings};
 use cluster::lines::Secret;
 use crossbeam_channel::{Receiver, Sender, bounded};
@@ -23,7 +24,11 @@ use crate::free_space::FreeSpace;
 use crate::host::Host;
 use crate::journal::{Log, is_full};
 use crate::monitoring::Monitoring;
+use crate::open_ports::OpenPorts;
 use crate::page::Page;
+use crate::secret_file::read_secret;
+use crate::server_queries::ServerQueries;
+use crate::server_survey;
 use crate::service::{self, Service};
 use crate::spawn::Spawning;
 
@@ -36,9 +41,6 @@ const GATHER_MAX: Duration = Duration::from_secs(1);
 
 /// Time that connections have to finish at the end.
 const DRAIN: Duration = Duration::from_secs(1);
-
-/// Bytes that are read of a secret's file: enough to see that a secret is too long.
-const SECRET_FILE_LEN_MAX: u64 = 4096;
 
 /// A running ECS.
 #[derive(Debug)]
@@ -63,12 +65,16 @@ impl Running {
     /// Returns what failed. Only the folder is left behind.
     pub fn start(args: &Serve) -> Result<Self, Error> {
         let secret = args.secret_file.as_deref().map(read_secret).transpose()?;
+        let security = Security::start(&args.access, true, secret.as_ref().map(Secret::as_bytes));
+        let security = security.map_err(Error::Access)?;
         let config = service::config(args.max_connections);
         let listener = Listener::bind(&args.address, args.port, config).map_err(Error::Net)?;
         let address = listener.address();
         if secret.is_none() && !args.insecure && !address.ip().is_loopback() {
             return Err(Error::Open { address });
         }
+        security.warn_if_open(address);
+        let listener = listener.with_tls(security.acceptor());
         let folder = Folder::take(&args.dir)?;
         let StoredCluster { cluster, machine, log_len } = open_cluster(&folder, args)?;
         let is_ending = Arc::new(AtomicBool::new(false));
@@ -82,7 +88,11 @@ impl Running {
             args.dir.display()
         );
         let (failing, failed) = bounded(1);
-        let host = Arc::new(Host::new(machine, cluster, Box::new(journal), failing));
+        let queries = ServerQueries { tls: security.connector(), secret: secret.clone() };
+        let open_ports = OpenPorts::new(address, &security);
+        let host = Host::new(machine, cluster, Box::new(journal), failing, queries, open_ports);
+        let host = Arc::new(host);
+        server_survey::start(&host)?;
         let (end_ticks, ending) = bounded(0);
         let of_ticks = Arc::clone(&host);
         let ticks = thread::Builder::new().name("tick".into()).spawn(move || {
@@ -96,8 +106,8 @@ impl Running {
         let spawning = args.spawning().unwrap_or_default();
         let start = |how| Spawning::start(how, &args.dir, address, Arc::clone(&host));
         let spawning = spawning.map(start).transpose()?;
-        let sites = start_sites(args, &host, free_space)?;
-        let service = Service { host: Arc::clone(&host), secret };
+        let sites = start_sites(args, &security, &host, free_space)?;
+        let service = Service { host: Arc::clone(&host), secret, security };
         let server = listener.start(Arc::new(service)).map_err(Error::Net)?;
         log::info!("listening on {address}");
         Ok(Self { server, sites, ticks, end_ticks, spawning, is_ending, failed, host })
@@ -138,23 +148,25 @@ impl Running {
 /// Opens the ports for monitors and browsers, if there are to be any.
 fn start_sites(
     args: &Serve,
+    security: &Security,
     host: &Arc<Host>,
     free_space: Arc<FreeSpace>,
 ) -> Result<Vec<HttpServer>, Error> {
     let start = |flag, address: &str, port, site: Arc<dyn Site>| {
-        HttpServer::start(address, port, site).map_err(|cause| Error::Http { flag, cause })
+        HttpServer::start(address, port, security.acceptor(), site)
+            .map_err(|cause| Error::Http { flag, cause })
     };
     let mut sites = Vec::new();
     if let Some(port) = args.metrics_port {
         let site = Arc::new(Monitoring(Arc::clone(host)));
         let server = start("metrics", &args.metrics_address, port, site)?;
-        log::info!("listening on {} for monitors: http://{0}/metrics", server.address());
+        log::info!("listening on {} for monitors: {}/metrics", server.address(), server.url());
         sites.push(server);
     }
     if let Some(port) = args.page_port {
         let site = Arc::new(Page { host: Arc::clone(host), free_space });
         let server = start("page", &args.page_address, port, site)?;
-        log::info!("listening on {} for browsers: http://{0}/", server.address());
+        log::info!("listening on {} for browsers: {}/", server.address(), server.url());
         sites.push(server);
     }
     Ok(sites)
@@ -216,13 +228,4 @@ fn draw_number() -> Result<u128, Error> {
     let drawn = std::fs::File::open("/dev/urandom").and_then(|mut f| f.read_exact(&mut bytes));
     drawn.map_err(|cause| Error::System { what: "draw a random number", cause })?;
     Ok(u128::from_ne_bytes(bytes))
-}
-
-fn read_secret(path: &std::path::Path) -> Result<Secret, Error> {
-    let mut bytes = Vec::new();
-    let file = std::fs::File::open(path);
-    file.and_then(|file| file.take(SECRET_FILE_LEN_MAX).read_to_end(&mut bytes))
-        .map_err(crate::folder::failed(path, "read"))?;
-    let line = bytes.split(|byte| matches!(byte, b'\n' | b'\r')).next().unwrap_or_default();
-    Secret::new(line).ok_or_else(|| Error::Secret { path: path.to_owned() })
 }

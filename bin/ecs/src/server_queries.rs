@@ -1,45 +1,72 @@
 //! Sends a request to a server, as a client would, and returns the answer.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{TcpStream, ToSocketAddrs as _};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cluster::lines::DELTA_LEN_MAX;
+use access::CLUSTER_USER;
+use client::{Config, Coordinator, Credentials, Tls};
+use cluster::lines::{DELTA_LEN_MAX, Secret};
 use serde::de::DeserializeOwned;
 
-/// How long a server may take to accept a connection, and for each piece of its answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a server may take to accept a connection, and for all of a request.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Longest answer in bytes: a map, with its verb and the cluster's number.
-const ANSWER_LEN_MAX: u64 = DELTA_LEN_MAX as u64 + 1024;
+const ANSWER_LEN_MAX: usize = DELTA_LEN_MAX + 1024;
 
-/// Sends `verb` to the server at `address`, and returns the JSON of its answer or the reason for the failure.
-pub(crate) fn query_server<T: DeserializeOwned>(address: &str, verb: &str) -> Result<T, String> {
-    let json = query_text(address, verb)?;
-    serde_json::from_str(&json).map_err(|error| format!("invalid answer to `{verb}`: {error}"))
+/// What the ECS needs to get in at servers.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ServerQueries {
+    pub(crate) tls: Option<Tls>,
+    pub(crate) secret: Option<Secret>,
 }
 
-/// Returns the free bytes on the disk of the server at `address`, if it answers.
-pub(crate) fn query_free_space(address: &str) -> Option<u64> {
-    let info = query_text(address, "info").ok()?;
-    let mut words = info.split(' ').skip_while(|word| *word != "disk_free_bytes");
-    words.nth(1)?.parse().ok()
-}
+impl ServerQueries {
+    /// Sends `verb` to the server at `address`, and returns the JSON of its answer or the reason for the failure.
+    pub(crate) fn json<T: DeserializeOwned>(&self, address: &str, verb: &str) -> Result<T, String> {
+        let json = self.text(address, verb)?;
+        serde_json::from_str(&json).map_err(|error| format!("invalid answer to `{verb}`: {error}"))
+    }
 
-fn query_text(address: &str, verb: &str) -> Result<String, String> {
-    let text = |error: std::io::Error| error.to_string();
-    let mut addresses = address.to_socket_addrs().map_err(text)?;
-    let resolved = addresses.next().ok_or("no such address")?;
-    let mut stream = TcpStream::connect_timeout(&resolved, ANSWER_TIMEOUT).map_err(text)?;
-    stream.set_read_timeout(Some(ANSWER_TIMEOUT)).map_err(text)?;
-    stream.set_write_timeout(Some(ANSWER_TIMEOUT)).map_err(text)?;
-    stream.write_all(format!("{verb}\n").as_bytes()).map_err(text)?;
-    let mut line = String::new();
-    BufReader::new(stream.take(ANSWER_LEN_MAX)).read_line(&mut line).map_err(text)?;
-    let answer = line.strip_suffix('\n').ok_or("its answer is incomplete")?;
-    let text = answer.strip_prefix(&format!("{verb}_success ")).ok_or_else(|| {
-        let told: String = answer.chars().filter(|c| !c.is_control()).take(100).collect();
-        format!("unexpected answer to `{verb}`: {told}")
-    })?;
-    Ok(text.trim_end().to_owned())
+    /// Returns the `info` of the server at `address` by name, if it answers.
+    pub(crate) fn info(&self, address: &str) -> Option<BTreeMap<String, String>> {
+        let text = self.text(address, "info").ok()?;
+        let mut words = text.split(' ').map(str::to_owned);
+        Some(std::iter::from_fn(|| words.next().zip(words.next())).collect())
+    }
+
+    fn text(&self, address: &str, verb: &str) -> Result<String, String> {
+        let success = |answer: &str| {
+            let (word, text) = answer.split_once(' ')?;
+            word.eq_ignore_ascii_case(&format!("{verb}_success")).then(|| text.to_owned())
+        };
+        // A server without users refuses a login, so the first try has none.
+        let mut answer = self.ask(address, verb, None)?;
+        if let (None, Some(secret)) = (success(&answer), &self.secret) {
+            let credentials = Credentials::new(CLUSTER_USER, secret.as_bytes());
+            answer = self.ask(address, verb, Some(credentials)).unwrap_or(answer);
+        }
+        success(&answer).ok_or_else(|| {
+            let told: String = answer.chars().filter(|c| !c.is_control()).take(100).collect();
+            format!("unexpected answer to `{verb}`: {told}")
+        })
+    }
+
+    fn ask(
+        &self,
+        address: &str,
+        verb: &str,
+        credentials: Option<Credentials>,
+    ) -> Result<String, String> {
+        let config = Config {
+            timeout: ANSWER_TIMEOUT,
+            connect_timeout: CONNECT_TIMEOUT,
+            reply_len_max: ANSWER_LEN_MAX,
+            tls: self.tls.clone(),
+            credentials,
+            ..Config::default()
+        };
+        Coordinator::new(address.to_owned(), config).ask(verb).map_err(|error| error.to_string())
+    }
 }

@@ -11,6 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use access::{Login, Security};
 use cluster::ServerId;
 use cluster::coordinator::ConnectionId;
 use cluster::lines::{
@@ -54,6 +55,7 @@ const NOT_HTTP: &str =
 pub(crate) struct Service {
     pub(crate) host: Arc<Host>,
     pub(crate) secret: Option<Secret>,
+    pub(crate) security: Arc<Security>,
 }
 
 /// One connection.
@@ -62,6 +64,7 @@ pub(crate) struct Session {
     host: Arc<Host>,
     secret: Option<Secret>,
     peer: Peer,
+    login: Login,
     kind: Kind,
 }
 
@@ -93,7 +96,13 @@ impl net::Service for Service {
 
     fn open(&self, peer: &Peer, _: &mut Replies) -> Session {
         let (host, secret) = (Arc::clone(&self.host), self.secret.clone());
-        Session { host, secret, peer: *peer, kind: Kind::New }
+        Session {
+            host,
+            secret,
+            peer: *peer,
+            login: self.security.login(peer.remote),
+            kind: Kind::New,
+        }
     }
 
     fn is_privileged(&self, line: &[u8]) -> bool {
@@ -118,7 +127,9 @@ impl net::Session for Session {
             }
             let next = match self.kind {
                 Kind::New => self.handle_first_line(line, replies),
-                Kind::Operator => verbs::answer(&self.host, self.peer.local, line, replies),
+                Kind::Operator => {
+                    verbs::answer(&self.host, &mut self.login, self.peer.local, line, replies)
+                }
                 Kind::Server(connection, server) => {
                     self.handle_server_line(connection, server, line, replies)
                 }
@@ -137,7 +148,7 @@ impl Session {
         match read_server_opening(line, self.secret.as_ref()) {
             None => {
                 self.kind = Kind::Operator;
-                verbs::answer(&self.host, self.peer.local, line, replies)
+                verbs::answer(&self.host, &mut self.login, self.peer.local, line, replies)
             }
             Some(Err(why)) => {
                 log::warn!("{}: refused a server: {why}", self.peer.remote);

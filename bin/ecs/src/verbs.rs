@@ -5,12 +5,13 @@
 
 use std::net::SocketAddr;
 
+use access::{Login, Need};
 use cluster::coordinator::elastic::By;
 use cluster::coordinator::{Answer, Command, Event, PlannedCommand};
 use cluster::{Map, ServerId, SlotId};
 use hashring::arcs_by;
 use net::{Next, Replies};
-use protocol::{Range, write_ranges};
+use protocol::{AUTH_SUCCESS, Credentials, Range, write_ranges};
 use serde::Serialize;
 
 use crate::host::Host;
@@ -18,11 +19,22 @@ use crate::recover;
 use crate::reply::{find_server, json_reply, printable, reply_now, reply_when_durable};
 
 /// Answers one line that arrived at the address `at`.
-pub(crate) fn answer(host: &Host, at: SocketAddr, line: &[u8], replies: &mut Replies) -> Next {
+pub(crate) fn answer(
+    host: &Host,
+    login: &mut Login,
+    at: SocketAddr,
+    line: &[u8],
+    replies: &mut Replies,
+) -> Next {
     let text = String::from_utf8_lossy(line);
     let mut words = text.split(' ');
     let verb = words.next().unwrap_or_default().to_ascii_lowercase();
     let words: Vec<_> = words.collect();
+    if let Some(reply) = check_access(login, &verb, line) {
+        reply_now(replies, &reply);
+        replies.end_reply();
+        return Next::Continue;
+    }
     match (verb.as_str(), words.as_slice()) {
         ("status", []) => reply_when_durable(host, replies, json_reply("status", &host.status())),
         ("ring", []) => {
@@ -57,6 +69,21 @@ pub(crate) fn answer(host: &Host, at: SocketAddr, line: &[u8], replies: &mut Rep
     }
     replies.end_reply();
     Next::Continue
+}
+
+/// Returns the reply to an `auth`, or to a line for which the connection lacks the right. Every user may look, and admins may change.
+fn check_access(login: &mut Login, verb: &str, line: &[u8]) -> Option<String> {
+    login.refresh();
+    if let Some(credentials) = Credentials::parse(line) {
+        let outcome = credentials.and_then(|credentials| login.log_in(&credentials));
+        return Some(outcome.map_or_else(|why| format!("error {why}"), |()| AUTH_SUCCESS.into()));
+    }
+    let need = match verb {
+        "ping" | "quit" => return None,
+        "status" | "ring" | "plan" | "map" | "keyrange" | "keyrange_read" | "ecs" => Need::Login,
+        _ => Need::Admin,
+    };
+    login.check(need).err().map(|denial| format!("error {denial}"))
 }
 
 /// Returns whether to level shares of bytes or operations.

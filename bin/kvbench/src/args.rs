@@ -56,7 +56,8 @@ pub(crate) struct Args {
     #[arg(long, value_enum, default_value_t = Protocol::Ringcask)]
     pub(crate) proto: Protocol,
 
-    /// Also measure this server or cluster, in alternating runs (A B A B …), and show ratios. May be repeated
+    /// Also measure this server or cluster, in alternating runs (A B A B …), and show ratios. May be repeated.
+    /// It gets neither TLS nor a login
     #[arg(long, value_name = "PROTO@IP:PORT[,IP:PORT...]", value_parser = target)]
     pub(crate) compare: Vec<Target>,
 
@@ -132,6 +133,10 @@ pub(crate) struct Args {
     /// Print one row of a Markdown table with this title: the median of ops/s, and the ratio to each --compare
     #[arg(long, value_name = "TITLE", conflicts_with = "json")]
     pub(crate) row: Option<String>,
+
+    /// TLS and the user for --server
+    #[command(flatten)]
+    pub(crate) access: access::ClientFlags,
 }
 
 /// Another measurement.
@@ -158,10 +163,8 @@ fn address(text: &str) -> Result<SocketAddr, String> {
 
 fn target(text: &str) -> Result<Target, String> {
     let (proto, address) = text.split_once('@').ok_or("expected PROTO@IP:PORT")?;
-    Ok(Target {
-        protocol: Protocol::from_str(proto, true)?,
-        addresses: address.split(',').map(self::address).collect::<Result<_, _>>()?,
-    })
+    let protocol = Protocol::from_str(proto, true)?;
+    Ok(Target::plain(protocol, address.split(',').map(self::address).collect::<Result<_, _>>()?))
 }
 
 #[cfg(test)]

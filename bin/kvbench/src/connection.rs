@@ -10,13 +10,14 @@
 //! pages stay in the processor's cache.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::error::{Error, Result};
+use tls::Socket;
 
-/// How long a connection attempt may take.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::dial::dial;
+use crate::error::{Error, Result};
+use crate::target::Target;
 
 /// How long a server may send or accept nothing while replies are outstanding: far above any stall that a figure
 /// should include, far below a person's patience.
@@ -29,7 +30,7 @@ const INPUT_LEN_START_MAX: usize = 512 << 10;
 /// A connection to a server.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    stream: TcpStream,
+    stream: Socket,
     address: SocketAddr,
     input: Vec<u8>,
     start: usize,
@@ -44,18 +45,13 @@ impl Connection {
     /// # Errors
     /// [`Error::Connect`] if the server cannot be reached.
     pub(crate) fn open(
+        target: &Target,
         address: SocketAddr,
         replies_len: usize,
         reply_len_max: usize,
     ) -> Result<Self> {
-        let connect = || {
-            let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
-            stream.set_nodelay(true)?;
-            stream.set_read_timeout(Some(SILENCE_MAX))?;
-            stream.set_write_timeout(Some(SILENCE_MAX))?;
-            Ok(stream)
-        };
-        let stream = connect().map_err(|source| Error::Connect { address, source })?;
+        let stream = dial(target, address, SILENCE_MAX)
+            .map_err(|source| Error::Connect { address, source })?;
         let input = vec![0; replies_len.clamp(INPUT_LEN_MIN, INPUT_LEN_START_MAX)];
         Ok(Self { stream, address, input, start: 0, end: 0, reply_len_max })
     }
@@ -150,12 +146,13 @@ impl Connection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::net::TcpListener;
+    use std::net::{TcpListener, TcpStream};
 
     fn pair(replies_len: usize, reply_len_max: usize) -> (Connection, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let connection = Connection::open(address, replies_len, reply_len_max).unwrap();
+        let target = Target::plain(crate::target::Protocol::Ringcask, vec![address]);
+        let connection = Connection::open(&target, address, replies_len, reply_len_max).unwrap();
         (connection, listener.accept().unwrap().0)
     }
 

@@ -16,8 +16,7 @@
 //! from then even if it is sent later, so a server that stalls cannot hide it.
 //!
 //! Every value contains its key and a version, and the rest is computed from them ([`values`]), so a wrong value is
-//! noticed when it is read. Whether a value is the *newest* is not checked; the linearizability tests do that. There
-//! is no TLS.
+//! noticed when it is read. Whether a value is the *newest* is not checked; the linearizability tests do that.
 //!
 //! In a cluster each request goes to the server of its key ([`routes`]). `kvbench outage` measures how long writes
 //! wait when a cluster loses servers, and whether any acknowledged write is lost ([`outage`]).
@@ -25,6 +24,7 @@
 mod args;
 mod bench;
 mod connection;
+mod dial;
 mod error;
 mod json;
 mod key_owners;

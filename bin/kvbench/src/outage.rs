@@ -20,6 +20,7 @@ use std::io::Write;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use access::{ClientAccess, ClientFlags};
 use clap::Args;
 use client::{Client, Config, Error as ClientError, Outcome};
 use hashring::{SLOT_COUNT, SlotId};
@@ -92,6 +93,9 @@ pub(crate) struct OutageArgs {
     /// Print one JSON object instead of text
     #[arg(long)]
     json: bool,
+
+    #[command(flatten)]
+    access: ClientFlags,
 }
 
 /// The result of one writer.
@@ -110,6 +114,7 @@ struct WriterResult {
 /// The state that all threads share.
 struct Shared {
     args: OutageArgs,
+    access: ClientAccess,
     /// Distinguishes this run's keys from those of others.
     run: u64,
     began_at: Instant,
@@ -127,11 +132,13 @@ struct Shared {
 /// If no server can be reached at the beginning, or the cluster lost an acknowledged write or returned a stale value.
 pub(crate) fn run(args: &OutageArgs, out: &mut dyn Write) -> Result<()> {
     check(args)?;
-    let mut client = client_of(args, args.timeout);
+    let access = args.access.load().map_err(|error| Error::Usage(error.to_string()))?;
+    let mut client = client_of(args, &access, args.timeout);
     let groups = groups(&mut client)?;
     let writers = usize::try_from(args.writers).unwrap_or_default();
     let shared = Shared {
         args: args.clone(),
+        access,
         run: fastrand::u64(..),
         began_at: Instant::now(),
         last: (0..writers).map(|_| AtomicU64::new(0)).collect(),
@@ -154,7 +161,7 @@ pub(crate) fn run(args: &OutageArgs, out: &mut dyn Write) -> Result<()> {
         written
     });
     let elapsed = shared.began_at.elapsed();
-    let mut client = client_of(args, CHECK_TIMEOUT);
+    let mut client = client_of(args, &shared.access, CHECK_TIMEOUT);
     let lost = lost(&shared, &written, &mut client)?;
     let report = Report::new(&shared, &written, &groups, elapsed, lost);
     let text = if args.json { format!("{}\n", report.json()) } else { report.text() };
@@ -182,8 +189,9 @@ fn check(args: &OutageArgs) -> Result<()> {
     Ok(())
 }
 
-fn client_of(args: &OutageArgs, timeout: Duration) -> Client {
-    Client::new(args.server.clone(), Config { timeout, ..Config::default() })
+fn client_of(args: &OutageArgs, access: &ClientAccess, timeout: Duration) -> Client {
+    let ClientAccess { tls, credentials } = access.clone();
+    Client::new(args.server.clone(), Config { timeout, tls, credentials, ..Config::default() })
 }
 
 /// Returns the present primary of each slot.
@@ -217,7 +225,7 @@ impl Shared {
 
 /// Puts new keys until the time is over.
 fn write(shared: &Shared, writer: usize) -> WriterResult {
-    let mut client = client_of(&shared.args, shared.args.timeout);
+    let mut client = client_of(&shared.args, &shared.access, shared.args.timeout);
     let mut written = WriterResult {
         acknowledged: Vec::new(),
         latency: histogram(),
@@ -265,7 +273,7 @@ fn write(shared: &Shared, writer: usize) -> WriterResult {
 
 /// Reads the keys that were acknowledged last until the writers have finished.
 fn read(shared: &Shared) {
-    let mut client = client_of(&shared.args, shared.args.timeout);
+    let mut client = client_of(&shared.args, &shared.access, shared.args.timeout);
     while !shared.has_ended.load(Ordering::Relaxed) {
         let writer = fastrand::usize(..shared.last.len());
         let next = shared.last.get(writer).map_or(0, |last| last.load(Ordering::Acquire));

@@ -102,7 +102,8 @@ impl TryFrom<Args> for Plan {
     type Error = Error;
 
     fn try_from(args: Args) -> Result<Self, Error> {
-        let first = Target { protocol: args.proto, addresses: args.server.clone() };
+        let access = args.access.load().map_err(|error| Error::Usage(error.to_string()))?.into();
+        let first = Target { protocol: args.proto, addresses: args.server.clone(), access };
         let targets: Vec<Target> =
             std::iter::once(first).chain(args.compare.iter().cloned()).collect();
         check_limits(&args)?;

@@ -163,7 +163,7 @@ pub(crate) fn row(title: &str, all: &[Series]) -> String {
     }
     for protocol in [Protocol::Redis, Protocol::Memcached] {
         let cell = match (all.first(), of(protocol)) {
-            (Some(first), Some(other)) if first.target != other.target => {
+            (Some(first), Some(other)) if !std::ptr::eq(first, other) => {
                 format!("{:.2} ×", median(first.ratios(other)))
             }
             _ => "–".into(),
@@ -294,7 +294,7 @@ mod tests {
             stats.counts.value_bytes = u64::from(count) * 100;
             Summary::new(&RunResult { stats, elapsed: Duration::from_secs(1) })
         });
-        Series { target: Target { protocol, addresses: vec![address] }, runs: runs.collect() }
+        Series { target: Target::plain(protocol, vec![address]), runs: runs.collect() }
     }
 
     #[test]

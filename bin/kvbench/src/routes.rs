@@ -13,13 +13,15 @@
 //! `kvbench outage` for clusters that change.
 
 use std::io::{BufRead as _, BufReader, Read, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use crc::{CRC_16_XMODEM, Crc};
 use hashring::{SLOT_COUNT, SlotId};
 use resp::{Reply, read_reply};
+use tls::Socket;
 
+use crate::dial::dial;
 use crate::error::{Error, Result};
 use crate::stats::shortened;
 use crate::target::{Protocol, Target};
@@ -69,7 +71,7 @@ impl Routes {
             let alone = Self::one(target.address());
             return Ok(match target.protocol {
                 // If this fails, the requests that follow will report the server's problem.
-                Protocol::Ringcask => ringcask(target.address())
+                Protocol::Ringcask => ringcask(target, target.address())
                     .ok()
                     .filter(|routes| routes.servers.len() > 1 && routes.is_whole())
                     .unwrap_or(alone),
@@ -79,8 +81,8 @@ impl Routes {
         let mut last_error = None;
         for &address in &target.addresses {
             let learned = match target.protocol {
-                Protocol::Ringcask => ringcask(address),
-                Protocol::Redis => redis(address),
+                Protocol::Ringcask => ringcask(target, address),
+                Protocol::Redis => redis(target, address),
                 Protocol::Memcached => {
                     return Err(Error::Usage("memcached has no cluster: name one server".into()));
                 }
@@ -149,11 +151,11 @@ impl Routes {
 
 /// Sends one line, and returns a reader for the answer.
 fn ask(
+    target: &Target,
     address: SocketAddr,
     request: &[u8],
-) -> std::io::Result<BufReader<std::io::Take<TcpStream>>> {
-    let mut stream = TcpStream::connect_timeout(&address, LEARN_TIMEOUT)?;
-    stream.set_read_timeout(Some(LEARN_TIMEOUT))?;
+) -> std::io::Result<BufReader<std::io::Take<Socket>>> {
+    let mut stream = dial(target, address, LEARN_TIMEOUT)?;
     stream.write_all(request)?;
     Ok(BufReader::new(stream.take(ANSWER_LEN_MAX)))
 }
@@ -163,9 +165,9 @@ fn nonsense(found: &[u8]) -> std::io::Error {
 }
 
 /// Reads the map from a Ringcask server.
-fn ringcask(address: SocketAddr) -> std::io::Result<Routes> {
+fn ringcask(target: &Target, address: SocketAddr) -> std::io::Result<Routes> {
     let mut line = String::new();
-    ask(address, b"keyrange_read\n")?.read_line(&mut line)?;
+    ask(target, address, b"keyrange_read\n")?.read_line(&mut line)?;
     let line = line.trim_end();
     let list =
         line.strip_prefix("keyrange_read_success ").ok_or_else(|| nonsense(line.as_bytes()))?;
@@ -180,8 +182,8 @@ fn ringcask(address: SocketAddr) -> std::io::Result<Routes> {
 }
 
 /// Reads the map from a server of a Redis Cluster.
-fn redis(address: SocketAddr) -> std::io::Result<Routes> {
-    let mut stream = ask(address, b"*2\r\n$7\r\nCLUSTER\r\n$5\r\nSLOTS\r\n")?;
+fn redis(target: &Target, address: SocketAddr) -> std::io::Result<Routes> {
+    let mut stream = ask(target, address, b"*2\r\n$7\r\nCLUSTER\r\n$5\r\nSLOTS\r\n")?;
     let mut answer = Vec::new();
     let ranges = loop {
         match read_reply(&answer) {
@@ -224,6 +226,10 @@ mod tests {
     use super::*;
     use std::net::TcpListener;
 
+    fn plain() -> Target {
+        Target::plain(Protocol::Ringcask, Vec::new())
+    }
+
     /// Answers one connection with `answer`, and returns the listener's address.
     fn answering(answer: &'static str) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -246,7 +252,7 @@ mod tests {
         let list = format!("{zero},{half},{low};{zero},{half},{high};{rest},{end},{high};");
         let answer = format!("keyrange_read_success {list}\r\n");
         let seed = answering(String::leak(answer));
-        let routes = ringcask(seed).unwrap();
+        let routes = ringcask(&plain(), seed).unwrap();
         assert_eq!(routes.servers, [low.parse().unwrap(), high.parse().unwrap()]);
         // MD5 of "abc" begins with 9, that of "b" with 9, that of "a" with 0.
         assert_eq!((routes.primary(b"abc"), routes.primary(b"a")), (1, 0));
@@ -260,7 +266,7 @@ mod tests {
             "*2\r\n*4\r\n:0\r\n:8191\r\n*3\r\n$9\r\n127.0.0.1\r\n:7001\r\n$1\r\na\r\n*3\r\n$9\r\n127.0.0.1\r\n:7009\r\n$1\r\nx\r\n\
              *3\r\n:8192\r\n:16383\r\n*4\r\n$0\r\n\r\n:7002\r\n$1\r\nb\r\n*0\r\n",
         );
-        let routes = redis(seed).unwrap();
+        let routes = redis(&plain(), seed).unwrap();
         assert_eq!(
             routes.servers,
             ["127.0.0.1:7001", "127.0.0.1:7002"].map(|a| a.parse().unwrap())
@@ -272,12 +278,12 @@ mod tests {
     #[test]
     fn what_is_no_map_is_an_error() {
         for answer in ["error unknown request at column 1\r\n", "keyrange_read_success x\r\n", ""] {
-            assert!(ringcask(answering(answer)).is_err(), "{answer}");
+            assert!(ringcask(&plain(), answering(answer)).is_err(), "{answer}");
         }
         for answer in
             ["-ERR This instance has cluster support disabled\r\n", "*1\r\n:1\r\n", ":1\r\n"]
         {
-            assert!(redis(answering(answer)).is_err(), "{answer}");
+            assert!(redis(&plain(), answering(answer)).is_err(), "{answer}");
         }
     }
 }

@@ -168,7 +168,8 @@ impl<'a> TargetBench<'a> {
         let value_len = *self.workload.value_len.end();
         let reply_len = FRAME_LEN_MAX + self.workload.key_len + value_len;
         let reply_len_max = 2 * reply_len + (1 << 20);
-        let open = |&server| Connection::open(server, depth * reply_len, reply_len_max);
+        let open =
+            |&server| Connection::open(&self.target, server, depth * reply_len, reply_len_max);
         let servers = |pinned_server: &Option<usize>| match pinned_server {
             Some(pinned_server) => {
                 routes.servers.get(*pinned_server..=*pinned_server).unwrap_or_default()

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::net::SocketAddr;
 
+use access::ClientAccess;
 use clap::ValueEnum;
 
 /// A protocol that a server speaks.
@@ -34,14 +35,20 @@ impl fmt::Display for Protocol {
 }
 
 /// A server to measure, or a cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(crate) protocol: Protocol,
     /// At least one. Several belong to one cluster, and lead to all its servers.
     pub(crate) addresses: Vec<SocketAddr>,
+    pub(crate) access: Box<ClientAccess>,
 }
 
 impl Target {
+    /// Returns a target without TLS and users.
+    pub(crate) fn plain(protocol: Protocol, addresses: Vec<SocketAddr>) -> Self {
+        Self { protocol, addresses, access: Box::default() }
+    }
+
     /// Returns the first address.
     pub(crate) fn address(&self) -> SocketAddr {
         let none = SocketAddr::from(([0, 0, 0, 0], 0));

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use client::Error;
-use protocol::{NOT_IN_DIALECT, TOO_MANY_CONNECTIONS};
+use protocol::{AUTH_REQUIRED, NOT_IN_DIALECT, TLS_REQUIRED, TOO_MANY_CONNECTIONS};
 
 use crate::exit_status::Status;
 use crate::show;
@@ -78,12 +78,25 @@ impl From<Error> for Answer {
     }
 }
 
+/// Returns whether the other side runs, but the handshake or the login failed.
+pub(crate) fn is_turned_away(error: &Error) -> bool {
+    match error {
+        Error::Unreachable { source, .. } => source.kind() == io::ErrorKind::InvalidData,
+        _ => matches!(error, Error::Complaint { .. }),
+    }
+}
+
 /// Returns a message with advice.
 pub(crate) fn explain(error: &Error) -> String {
     let advice = match error {
         Error::Unreachable { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused => {
             "is a server running? start one with scripts/cluster.sh up"
         }
+        Error::Unreachable { .. } if is_turned_away(error) => {
+            "check the --tls flags here and at the server"
+        }
+        Error::Complaint { what, .. } if what == AUTH_REQUIRED => "log in with --user",
+        Error::Complaint { what, .. } if what == TLS_REQUIRED => "connect with --tls-ca",
         Error::Unreachable { .. } => "check the address, and that its machine can be reached",
         Error::NotNow { .. } => "nothing was done; try again in a moment",
         Error::Late { .. } => "try again, or give it more time with --timeout",

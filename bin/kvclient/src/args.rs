@@ -44,6 +44,10 @@ pub(crate) struct Args {
     #[arg(long, value_name = "SECONDS", value_parser = parse_timeout, default_value = "10")]
     pub(crate) timeout: Duration,
 
+    /// TLS and the user.
+    #[command(flatten)]
+    pub(crate) access: access::ClientFlags,
+
     /// The command to run; none for the prompt.
     #[command(subcommand)]
     pub(crate) command: Option<OneShot>,
@@ -52,7 +56,8 @@ pub(crate) struct Args {
 /// The text after the options in `--help`.
 const AFTER_HELP: &str = "\
 Keys and values on the command line are used byte for byte. Escapes work only at the prompt (see `help put` there).
-Options may stand anywhere. Other words with a hyphen are part of a value, and so are all words after --.
+Options may stand anywhere, but those for encryption and users not in a value.
+Other words with a hyphen are part of a value, and so are all words after --.
 Exit codes: 0 done; 1 refused, failed or not found; 2 wrong usage; 3 a write may or may not have taken effect.
 
 Examples:
@@ -146,6 +151,29 @@ pub(crate) enum OneShot {
     Import(ImportArgs),
     /// Write every entry to a file: as `put` lines, CSV, TSV or JSON Lines.
     Export(ExportArgs),
+    /// Add a user to a file for `--users`, or change a user's password. Needs no server.
+    ///
+    /// It asks for the password, or reads it from standard input. To change only rights or to remove a user, edit the file.
+    Passwd {
+        /// The file of users; created if it does not exist.
+        file: PathBuf,
+        /// The user's name.
+        name: String,
+        /// Any of read, write, admin, read=PREFIX and write=PREFIX [default: those that the user has].
+        rights: Vec<String>,
+    },
+}
+
+impl OneShot {
+    /// Returns whether it connects to the servers that the command line names.
+    pub(crate) fn uses_servers(&self) -> bool {
+        match self {
+            Self::Local { .. } | Self::Verify { .. } | Self::Passwd { .. } => false,
+            Self::Restore { cluster, .. } => *cluster,
+            Self::Import(args) => !args.dry_run,
+            _ => true,
+        }
+    }
 }
 
 impl Args {

@@ -26,7 +26,7 @@ const ELSEWHERE: &[(&[&str], &str)] = &[
         "`kvclient export -` writes every record, from a shell",
     ),
     (
-        &["export", "import", "restore", "verify"],
+        &["export", "import", "restore", "verify", "passwd"],
         "it is a command for the shell: `kvclient --help` lists these",
     ),
     (
@@ -38,6 +38,7 @@ const ELSEWHERE: &[(&[&str], &str)] = &[
         "commands about the cluster begin with `cluster`, see `help cluster`",
     ),
     (&["open", "use", "server", "host"], "`connect <address> <port>` connects"),
+    (&["auth", "login"], "start `kvclient --user NAME` to log in"),
     (&["close"], "`disconnect` closes the connection, `quit` leaves"),
     (&["log", "debug", "verbose"], "`logLevel <level>` changes how much is logged"),
     (&["clear", "cls"], "Ctrl-L clears the screen"),

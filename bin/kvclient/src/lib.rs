@@ -37,6 +37,7 @@ mod offline;
 mod oneshot;
 mod options;
 mod part;
+mod passwd;
 mod pipe;
 mod progress;
 mod prompt;
@@ -95,7 +96,17 @@ fn run(args: Args) -> io::Result<Status> {
         config.limits.key_len_max = bitcask::Config::KEY_LEN_CEILING;
         config.limits.value_len_max = bitcask::Config::VALUE_LEN_CEILING;
     }
+    if args.command.as_ref().is_none_or(OneShot::uses_servers) {
+        match args.access.load() {
+            Ok(access) => (config.tls, config.credentials) = (access.tls, access.credentials),
+            Err(error) => {
+                complain(&error);
+                return Ok(Status::Refused);
+            }
+        }
+    }
     let mut session = Session::new(args.servers(), config.clone());
+    session.flags = args.access;
     if let Some(command) = args.command {
         return oneshot::run(command, &mut session, &config, interrupt);
     }

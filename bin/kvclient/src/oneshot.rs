@@ -20,7 +20,7 @@ use crate::exit_status::{Status, complain};
 use crate::session::Session;
 use crate::signals::{self, Signals};
 use crate::whole::{copy_cluster, restore_cluster};
-use crate::{bench, export, import, local, offline};
+use crate::{bench, export, import, local, offline, passwd};
 
 /// Runs one command.
 pub(crate) fn run(
@@ -61,6 +61,9 @@ pub(crate) fn run(
             return run_interruptibly(interrupt, work);
         }
         OneShot::Local { words } => return local::run(words),
+        OneShot::Passwd { file, name, rights } => {
+            return write(&passwd::run(&file, &name, &rights));
+        }
         OneShot::Verify { folder } => return offline::verify(&folder, &mut io::stdout().lock()),
         OneShot::Restore { backup, folder: Some(folder), .. } => {
             return offline::restore(&backup, &folder, &mut io::stdout().lock());

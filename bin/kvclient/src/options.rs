@@ -14,9 +14,11 @@
 use std::ffi::OsString;
 use std::net::IpAddr;
 
-use clap::{Arg, Command, CommandFactory as _};
+use access::ClientFlags;
+use clap::{Arg, Args as _, Command, CommandFactory as _};
 
 use crate::args::Args;
+use crate::exit_status::complain;
 use crate::server_address::parse_server;
 
 /// Ends the options.
@@ -25,6 +27,7 @@ const END: &str = "--";
 /// Returns the arguments, with the program's name first and all options where the parser accepts them.
 pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let program = Args::command();
+    let access = ClientFlags::augment_args(Command::default());
     let mut words = args.into_iter().peekable();
     let mut front: Vec<OsString> = words.next().into_iter().collect();
     while let Some(word) = words.next_if(|word| word != END && looks_like_option(word)) {
@@ -49,7 +52,18 @@ pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
             break;
         }
         let own = takes_next(command, &word);
-        let option = own.or_else(|| takes_next_of(&program, &word));
+        let mut option = own.or_else(|| takes_next_of(&program, &word));
+        // Earlier versions stored these words, and scripts may rely on that.
+        if is_put
+            && !plain.is_empty()
+            && !back.contains(&"--stdin".into())
+            && takes_next_of(&access, &word).is_some()
+        {
+            let advice =
+                "as an option it must stand before the key; `--` before the value silences this";
+            complain(&format!("warning: {} is part of the value; {advice}", word.display()));
+            option = None;
+        }
         let to = match option {
             Some(_) if own.is_none() => &mut front,
             // Before the value, these words ask for help. `put usage df -h` stores them.
@@ -129,6 +143,7 @@ mod tests {
             ("put k --stdin -s a:1", "-s a:1 put --stdin -- k"),
             ("put k v -p", "-p put -- k v"),
             ("put k --help", "put --help -- k"),
+            ("put k --stdin --user bob", "--user bob put --stdin -- k"),
             ("get k -p 7", "-p 7 get k"),
             ("cluster status --json -s a:1", "-s a:1 cluster status --json"),
             ("cluster leave x --ecs a:1 --timeout=9", "--timeout=9 cluster leave x --ecs a:1"),
@@ -143,6 +158,7 @@ mod tests {
             ("put k -5", "put -- k -5"),
             ("put k --weird", "put -- k --weird"),
             ("put k use --format csv", "put -- k use --format csv"),
+            ("put k curl --user bob", "put -- k curl --user bob"),
             ("put k -", "put -- k -"),
             ("put usage df -h", "put -- usage df -h"),
             ("put k -apple --ports", "put -- k -apple --ports"),

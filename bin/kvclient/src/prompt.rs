@@ -137,7 +137,8 @@ fn editor(is_colored: bool) -> rustyline::Result<Editor<LineHelper, FileHistory>
 
 /// Adds a line to the history, in memory and in the file, so that it is kept even if the prompt is killed.
 fn remember(editor: &mut Editor<LineHelper, FileHistory>, path: Option<&PathBuf>, line: &str) {
-    if !matches!(editor.add_history_entry(line), Ok(true)) {
+    let has_password = protocol::Credentials::parse(line.trim_start().as_bytes()).is_some();
+    if has_password || !matches!(editor.add_history_entry(line), Ok(true)) {
         return;
     }
     let Some(path) = path else { return };

@@ -3,6 +3,7 @@
 //! The client connects at the first request. If the server cannot be reached then, this is reported at once, because a person may
 //! be waiting. If the connection is lost later, the library connects again until the operation's deadline.
 
+use access::ClientFlags;
 use client::{Client, Config};
 
 use crate::answer::Answer;
@@ -14,12 +15,18 @@ pub(crate) struct Session {
     client: Client,
     /// Whether commands may connect. After `disconnect` they may not.
     may_connect: bool,
+    /// The flags for TLS and the user, for programs that it starts.
+    pub(crate) flags: ClientFlags,
 }
 
 impl Session {
     /// Returns a session that will use the first of `servers` that can be reached.
     pub(crate) fn new(servers: Vec<String>, config: Config) -> Self {
-        Self { client: Client::new(servers, config), may_connect: true }
+        Self {
+            client: Client::new(servers, config),
+            may_connect: true,
+            flags: ClientFlags::default(),
+        }
     }
 
     /// Returns the settings.

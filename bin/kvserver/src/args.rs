@@ -182,6 +182,10 @@ pub struct Args {
     /// Rate at which merges read data, in bytes a second; up to 16 times as much when there are far too many dead bytes
     #[arg(long, value_name = "BYTES", default_value = "64MiB", value_parser = parse_rate)]
     pub merge_rate: u64,
+
+    /// TLS and users
+    #[command(flatten)]
+    pub access: access::ServerFlags,
 }
 
 impl Args {

@@ -1,7 +1,9 @@
 //! The state that all client connections of a server share: the store, the limits, the counts and the facts for `info`.
 
 use std::path::Path;
+use std::sync::Arc;
 
+use access::Security;
 use bitcask::Store;
 use protocol::{Dialect, Limits, Reply};
 
@@ -18,6 +20,7 @@ pub(crate) struct ServerContext {
     pub(crate) counts: Counts,
     pub(crate) latencies: Latencies,
     pub(crate) facts: ServerFacts,
+    pub(crate) security: Arc<Security>,
 }
 
 impl ServerContext {

@@ -59,6 +59,8 @@ pub enum Error {
         /// What is wrong.
         what: String,
     },
+    /// Certificates or users cannot be used.
+    Access(access::Error),
     /// Other machines could connect, and there is no secret.
     Open,
     /// The server listens on all addresses, and none is given for other servers.
@@ -104,6 +106,7 @@ impl fmt::Display for Error {
                 f.write_str("start a server on it without -b, move its data with `kvclient export` and `kvclient import`, and choose another folder with --dir")
             }
             Self::Secret { path, what } => write!(f, "cannot use the secret in {}: {what}", path.display()),
+            Self::Access(cause) => cause.fmt(f),
             Self::Open => f.write_str("servers on other machines could connect without a secret; set one with --secret-file, or allow it with --insecure"),
             Self::NoAddress => f.write_str("other servers cannot connect to 0.0.0.0; give this server's address with --advertise"),
             Self::Superseded => f.write_str("the ECS turned this server away: another process of it has registered, or it was given up with `cluster recover`; the ECS's log says which"),
@@ -150,6 +153,7 @@ impl std::error::Error for Error {
             Self::Store { cause, .. } => Some(cause),
             Self::Net(cause) | Self::Metrics(cause) => Some(cause),
             Self::LogFile { cause, .. } | Self::System { cause, .. } => Some(cause),
+            Self::Access(cause) => Some(cause),
             Self::Metadata(cause) => Some(cause),
             Self::NoEpoch
             | Self::OfCluster { .. }

@@ -38,6 +38,8 @@ fn of_server(common: &ServerContext) -> Vec<InfoPair<'static>> {
         pair("dir", facts.dir.display().to_string()),
         pair("sync", sync_name(facts.sync)),
         pair("dialect", common.dialect.name()),
+        pair("tls", common.security.tls_mode()),
+        pair("authentication", if common.security.authenticates() { "yes" } else { "no" }),
         pair("connections", connections.open.to_string()),
         pair("connections_max", facts.connection_count_max.to_string()),
         pair("connections_accepted", connections.accepted.to_string()),

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
+use access::Security;
 use bitcask::{Lsn, Recovery, SlotId, Store};
 use cluster::lines::{SECRET_LEN_MAX, Secret};
 use crossbeam_channel::Sender;
@@ -83,16 +84,24 @@ impl Running {
         let limits =
             Limits { key_len_max: args.max_key_bytes, value_len_max: args.max_value_bytes };
         let config = net_config(args, &limits);
-        let listener = Listener::bind(&args.address, args.port, config).map_err(Error::Net)?;
-        check_open(args, listener.address())?;
-        let bind_redis = |port| Listener::bind(&args.address, port, config).map_err(Error::Net);
-        let redis_listener = args.redis_port.map(bind_redis).transpose()?;
+        let secret = args.secret_file.as_deref().map(read_secret).transpose()?;
+        let password = secret.as_ref().map(Secret::as_bytes);
+        let security = Security::start(&args.access, args.bootstrap.is_some(), password);
+        let security = security.map_err(Error::Access)?;
+        let bind = |port| {
+            let listener = Listener::bind(&args.address, port, config).map_err(Error::Net)?;
+            check_open(args, listener.address())?;
+            security.warn_if_open(listener.address());
+            Ok(listener.with_tls(security.acceptor()))
+        };
+        let (listener, redis_listener) = (bind(args.port)?, args.redis_port.map(bind).transpose()?);
         // Opening a large store takes minutes, in which monitors must see that the process runs.
         let monitoring = Arc::new(Monitoring::default());
-        let metrics_server = start_monitoring(args, &monitoring)?;
+        let metrics_server = start_monitoring(args, &security, &monitoring)?;
         let (store, recovery) = open_store(args)?;
         let common = Arc::new(ServerContext {
             store,
+            security,
             dialect: args.dialect,
             limits,
             counts: Counts::default(),
@@ -112,7 +121,7 @@ impl Running {
         let no_thread = |cause| Error::System { what: "start a thread", cause };
         let disk_watch = DiskWatch::start(&common.store).map_err(no_thread)?;
         let (server, node, threads) =
-            start_node(args, listener, &common, &recovery, is_ending, ends)?;
+            start_node(args, secret, listener, &common, &recovery, is_ending, ends)?;
         log::info!(
             "listening on {}, data in {}, sync {}",
             server.address(),
@@ -179,16 +188,22 @@ impl Running {
 }
 
 /// Opens the port for monitors, if there is to be one.
-fn start_monitoring(args: &Args, site: &Arc<Monitoring>) -> Result<Option<HttpServer>, Error> {
+fn start_monitoring(
+    args: &Args,
+    security: &Security,
+    site: &Arc<Monitoring>,
+) -> Result<Option<HttpServer>, Error> {
     let Some(port) = args.metrics_port else { return Ok(None) };
     let site = Arc::clone(site);
-    let server = HttpServer::start(&args.metrics_address, port, site).map_err(Error::Metrics)?;
-    log::info!("listening on {} for monitors: http://{0}/metrics", server.address());
+    let server = HttpServer::start(&args.metrics_address, port, security.acceptor(), site)
+        .map_err(Error::Metrics)?;
+    log::info!("listening on {} for monitors: {}/metrics", server.address(), server.url());
     Ok(Some(server))
 }
 
 fn start_node(
     args: &Args,
+    secret: Option<Secret>,
     listener: Listener,
     common: &Arc<ServerContext>,
     recovery: &Recovery,
@@ -205,7 +220,8 @@ fn start_node(
         config: args.cluster_config(),
         address: args.advertise.unwrap_or(listener.address()).to_string(),
         ecs_address: args.bootstrap.clone(),
-        secret: args.secret_file.as_deref().map(read_secret).transpose()?,
+        secret,
+        tls: common.security.connector(),
         is_standby: args.standby,
         connections: listener.counters(),
         life: fastrand::u64(1..),

@@ -15,6 +15,7 @@
 //!
 //! If a record cannot be read, the answer ends with an error that names the cursor after it.
 
+use access::Login;
 use bitcask::{Lsn, Record, Records, SLOT_COUNT, SlotId, Store};
 use net::Replies;
 use protocol::{Dialect, Reply};
@@ -34,6 +35,8 @@ pub(crate) struct Source<'a> {
     pub(crate) is_own: &'a dyn Fn(SlotId) -> bool,
     /// Whether it may serve reads of such a slot now.
     pub(crate) is_served: &'a dyn Fn(SlotId) -> bool,
+    /// Keys that this user may not read are left out.
+    pub(crate) login: &'a Login,
 }
 
 /// Why an answer ends early.
@@ -136,14 +139,18 @@ impl Scanner {
             None => Cursor::beginning(SlotId::new(0).ok_or_else(|| "no slots".to_owned())?, epoch),
         };
         match source.own_slot(at.slot.index()) {
-            Some(slot) if slot == at.slot => {}
+            Some(slot) if slot == at.slot && source.login.may_read(&at.key) => {}
             Some(slot) => at = Cursor::beginning(slot, epoch),
             None => return Ok((None, 0)),
         }
         let mut walk = self.begin(source, &mut at)?;
-        let (mut given, mut len, now_ms) = (0, 0, now_ms());
+        let (mut given, mut len, mut hidden_len, now_ms) = (0, 0, 0, now_ms());
         while given < count && len < ANSWER_LEN_MAX {
             match walk.next() {
+                // A cursor must not show such a key either.
+                Some(Ok(Record { key, value, .. })) if !source.login.may_read(&key) => {
+                    hidden_len += key.len() + value.map_or(0, |value| value.len());
+                }
                 Some(Ok(Record { key, value: Some(value), expires_at_ms, .. })) => {
                     if expires_at_ms.is_none_or(|end| end > now_ms) {
                         given += 1;
@@ -165,6 +172,10 @@ impl Scanner {
                         return Ok((None, given));
                     };
                     at = Cursor::beginning(slot, epoch);
+                    // An answer must come in time, also if nearly all keys are hidden.
+                    if hidden_len >= ANSWER_LEN_MAX {
+                        return Ok((Some(at.to_string()), given));
+                    }
                     walk = match begin_slot(source, slot) {
                         // The entries so far are valid.
                         Err(End::Stopped) if given > 0 => return Ok((Some(at.to_string()), given)),

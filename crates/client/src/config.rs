@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol::{Condition, Limits};
+use protocol::{Condition, Credentials, Limits};
 
 use crate::Interrupt;
 
@@ -19,6 +19,20 @@ pub const CONNECT_TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
 pub const ATTEMPT_TIMEOUT_DEFAULT: Duration = Duration::from_secs(2);
 
 /// Settings of a [`Client`](crate::Client).
+///
+/// For servers with TLS and users:
+///
+/// ```no_run
+/// use client::{Client, Config, Credentials, Tls};
+///
+/// let config = Config {
+///     tls: Some(Tls::new("ca.pem", None)?),
+///     credentials: Some(Credentials::new("shop", std::env::var("SHOP_PASSWORD")?)),
+///     ..Config::default()
+/// };
+/// let client = Client::new(vec!["10.0.0.5:5153".to_owned()], config);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The time limit of an operation, from the call to its outcome.
@@ -35,6 +49,10 @@ pub struct Config {
     pub reply_len_max: usize,
     /// Ends operations early when it is raised.
     pub interrupt: Option<Interrupt>,
+    /// Encrypts all connections, and checks the certificates of servers.
+    pub tls: Option<tls::Connector>,
+    /// The user as whom every connection logs in.
+    pub credentials: Option<Credentials>,
 }
 
 impl Default for Config {
@@ -48,6 +66,8 @@ impl Default for Config {
             limits,
             reply_len_max: limits.line_len_max(),
             interrupt: None,
+            tls: None,
+            credentials: None,
         }
     }
 }

@@ -21,20 +21,21 @@
 //! more than one such line, and shrinks when it is empty. After any fault the connection cannot be used again, because replies
 //! would be out of step.
 
-use std::io::{self, Read};
-use std::net::{SocketAddr, TcpStream};
+use std::io::{self, IoSlice};
 use std::time::Duration;
 
-use protocol::{Dialect, Reply};
+use protocol::{AUTH_SUCCESS, Dialect, Reply};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
-use rustix::net::{RecvFlags, SendFlags, recv, send};
+use rustix::net::{RecvFlags, SendFlags};
+use tls::Socket;
 
 use crate::Error;
 use crate::deadline::Deadline;
 
 /// The bytes requested in one read. They hold some hundreds of short replies.
 const READ_LEN: usize = 64 * 1024;
+const _: () = assert!(READ_LEN >= tls::RECEIVED_LEN_MAX, "`poll` would miss decrypted bytes");
 
 /// The capacity that empty input and output buffers keep. A larger buffer is freed when it is empty.
 const KEEP_LEN_MAX: usize = 1024 * 1024;
@@ -83,7 +84,7 @@ impl<'l> Line<'l> {
 /// A connection to one server.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    stream: TcpStream,
+    stream: Socket,
     /// Received bytes. Those from `input_start` to `input_end` have not been used yet.
     input: Vec<u8>,
     input_start: usize,
@@ -108,14 +109,8 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) fn open(
-        address: &SocketAddr,
-        timeout: Duration,
-        reply_len_max: usize,
-    ) -> io::Result<Self> {
-        let stream = TcpStream::connect_timeout(address, timeout)?;
-        stream.set_nodelay(true)?;
-        Ok(Self {
+    pub(crate) fn new(stream: Socket, reply_len_max: usize) -> Self {
+        Self {
             stream,
             input: Vec::new(),
             input_start: 0,
@@ -130,7 +125,7 @@ impl Connection {
             reply_len_max,
             dialect: None,
             socket_timeout: None,
-        })
+        }
     }
 
     /// Returns whether the server has closed this connection, or has sent something unrequested other than its greeting, while it was idle.
@@ -138,19 +133,10 @@ impl Connection {
     ///
     /// If a request were sent on such a connection, it would be unknown whether it was executed.
     pub(crate) fn is_stale(&mut self) -> bool {
-        if self.dialect.is_none() {
-            let has_failed = self.fill_without_waiting().is_err();
-            // This skips a greeting.
-            if has_failed || !matches!(self.find_line(), Ok(None)) {
-                return true;
-            }
-        }
-        if self.input_start != self.input_end {
-            return true;
-        }
-        let mut byte = [0_u8; 1];
-        let peeked = recv(&self.stream, &mut byte, RecvFlags::PEEK | RecvFlags::DONTWAIT);
-        !matches!(peeked, Err(Errno::AGAIN))
+        // Looking for a line skips a greeting.
+        self.fill_without_waiting().is_err()
+            || !matches!(self.find_line(), Ok(None))
+            || self.input_start != self.input_end
     }
 
     /// Lets `write` append a request to the output. Returns the request's [end](Self::is_handed_over).
@@ -186,23 +172,22 @@ impl Connection {
     pub(crate) fn poll_fd(&self) -> PollFd<'_> {
         let is_all_sent = self.unsent_len() == 0;
         let flags = if is_all_sent { PollFlags::IN } else { PollFlags::IN | PollFlags::OUT };
-        PollFd::new(&self.stream, flags)
+        PollFd::new(self.stream.tcp(), flags)
     }
 
     /// Gives queued bytes to the socket, as many as it accepts without waiting.
     pub(crate) fn push(&mut self) {
         while self.unsent_len() > 0 {
             let unsent = self.output.get(self.output_sent..).unwrap_or_default();
-            match send(&self.stream, unsent, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
+            match self.stream.send(&[IoSlice::new(unsent)], SendFlags::DONTWAIT) {
                 Ok(len) => {
                     self.output_sent = self.output_sent.saturating_add(len);
                     self.sent_total = self.sent_total.saturating_add(len as u64);
                 }
-                Err(Errno::AGAIN) => return,
-                Err(Errno::INTR) => {}
-                Err(errno) => {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
+                Err(error) => {
                     // Data that has arrived may explain the error.
-                    self.output_fault = Some(errno.into());
+                    self.output_fault = Some(error);
                     break;
                 }
             }
@@ -218,7 +203,7 @@ impl Connection {
         let timeout =
             Timespec::try_from(piece).map_err(|error| Fault::Io(io::Error::other(error)))?;
         let both = PollFlags::IN | PollFlags::OUT;
-        let mut ready = [PollFd::new(&self.stream, both)];
+        let mut ready = [PollFd::new(self.stream.tcp(), both)];
         match poll(&mut ready, Some(&timeout)) {
             // The deadline is checked before the next wait.
             Ok(_) | Err(Errno::INTR) => {}
@@ -230,17 +215,7 @@ impl Connection {
 
     /// Reads what has arrived.
     pub(crate) fn fill_without_waiting(&mut self) -> Result<(), Fault> {
-        let room = make_room(&mut self.input, &mut self.input_start, &mut self.input_end);
-        match recv(&self.stream, room, RecvFlags::DONTWAIT) {
-            Ok((_, 0)) => Err(self.closed()),
-            Ok((_, len)) => {
-                self.input_end = self.input_end.saturating_add(len);
-                self.received_total = self.received_total.saturating_add(len as u64);
-                Ok(())
-            }
-            Err(Errno::AGAIN | Errno::INTR) => Ok(()),
-            Err(errno) => Err(Fault::Io(errno.into())),
-        }
+        self.receive(RecvFlags::DONTWAIT)
     }
 
     /// Waits for the next line and returns it without its line end. Sends what is queued meanwhile.
@@ -283,7 +258,9 @@ impl Connection {
         if let (Some(len), None) = (found, self.dialect) {
             let unused = self.input.get(self.input_start..self.input_end).unwrap_or_default();
             let line = unused.get(..len).unwrap_or_default();
-            self.dialect = Some(Dialect::of_line(line));
+            // This reply is the same in all dialects.
+            let is_login = line.starts_with(AUTH_SUCCESS.as_bytes());
+            self.dialect = (!is_login).then(|| Dialect::of_line(line));
             if Dialect::is_greeting(line) {
                 self.take_line(len);
                 found = self.find_any_line()?;
@@ -311,8 +288,12 @@ impl Connection {
     /// Waits for bytes and reads them.
     fn fill(&mut self, deadline: &Deadline) -> Result<(), Fault> {
         self.set_socket_timeout(deadline)?;
+        self.receive(RecvFlags::empty())
+    }
+
+    fn receive(&mut self, flags: RecvFlags) -> Result<(), Fault> {
         let room = make_room(&mut self.input, &mut self.input_start, &mut self.input_end);
-        match self.stream.read(room) {
+        match self.stream.recv(room, flags) {
             Ok(0) => Err(self.closed()),
             Ok(len) => {
                 self.input_end = self.input_end.saturating_add(len);
@@ -343,7 +324,7 @@ impl Connection {
         if is_close {
             return Ok(());
         }
-        self.stream.set_read_timeout(Some(remaining)).map_err(Fault::Io)?;
+        self.stream.tcp().set_read_timeout(Some(remaining)).map_err(Fault::Io)?;
         self.socket_timeout = Some(remaining);
         Ok(())
     }

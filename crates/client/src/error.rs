@@ -20,7 +20,7 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
-use protocol::TOO_MANY_CONNECTIONS;
+use protocol::{TLS_REQUIRED, TOO_MANY_CONNECTIONS};
 
 /// How many bytes of an invalid answer are kept for the report.
 const FOUND_LEN_MAX: usize = 120;
@@ -174,7 +174,7 @@ impl Error {
 
     /// Returns whether the server refused the connection, and so executed nothing that was sent on it.
     pub(crate) fn is_not_taken(&self) -> bool {
-        matches!(self, Self::Complaint { what, .. } if what.starts_with(TOO_MANY_CONNECTIONS))
+        matches!(self, Self::Complaint { what, .. } if what.starts_with(TOO_MANY_CONNECTIONS) || what == TLS_REQUIRED)
     }
 
     pub(crate) fn copy(&self) -> Self {
@@ -290,7 +290,8 @@ impl fmt::Display for ServerState {
 }
 
 fn copy(error: &io::Error) -> io::Error {
-    error.raw_os_error().map_or_else(|| error.kind().into(), io::Error::from_raw_os_error)
+    let with_text = || io::Error::new(error.kind(), error.to_string());
+    error.raw_os_error().map_or_else(with_text, io::Error::from_raw_os_error)
 }
 
 /// Returns the operating system's message in lower case and without the error's number.

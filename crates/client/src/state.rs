@@ -1,13 +1,12 @@
 //! The state that a client keeps between operations: settings, servers, connections, and its number in request ids.
 
-use std::io;
-use std::net::ToSocketAddrs as _;
 use std::time::{Duration, Instant};
 
 use protocol::Request;
 
 use crate::connection::{Connection, Fault};
 use crate::deadline::Deadline;
+use crate::dial::open;
 use crate::link::{Link, RequestKind};
 use crate::router::Router;
 use crate::{Config, Error, Interrupt};
@@ -137,7 +136,7 @@ impl ClientState {
                 Ok(())
             }
             Err(_) if self.is_interrupted() => Err(Error::Interrupted { server: address }),
-            Err(source) => Err(Error::Unreachable { server: address, source }),
+            Err(error) => Err(error),
         }
     }
 
@@ -183,18 +182,4 @@ impl ClientState {
         let (len, len_max) = (value.len(), self.config.limits.value_len_max);
         if len > len_max { Err(Error::Limit { part: "value", len, len_max }) } else { Ok(()) }
     }
-}
-
-/// Connects to one server, at any of its addresses.
-fn open(server: &str, config: &Config, deadline: &Deadline) -> io::Result<Connection> {
-    let mut last_error = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
-    for address in server.to_socket_addrs()? {
-        let left = deadline.remaining().ok_or(io::ErrorKind::TimedOut)?;
-        let timeout = left.min(config.connect_timeout);
-        match Connection::open(&address, timeout, config.reply_len_max) {
-            Ok(connection) => return Ok(connection),
-            Err(error) => last_error = error,
-        }
-    }
-    Err(last_error)
 }

@@ -31,13 +31,15 @@ use rustix::buffer::spare_capacity;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, recv};
+use tls::{Accepted, Socket};
 
-use crate::connection::{Connection, Loop};
+use crate::connection::{Connection, Loop, linger};
 use crate::counters::{Counters, count};
 use crate::input::START_LEN;
+use crate::refusal::Refusal;
 use crate::registry::{RegisteredConnection, Shared};
 use crate::send::send_ready;
-use crate::service::{Peer, Refusal, Service};
+use crate::service::{Peer, Service};
 use crate::socket_options::set_socket_options;
 use crate::threads::{self, ThreadKind, Work};
 
@@ -144,7 +146,7 @@ fn admit<S: Service>(
 ) {
     count(&shared.counters.accepted);
     let Ok(local) = set_socket_options(&socket, &shared.config) else { return };
-    let socket = Arc::new(socket);
+    let socket = Arc::new(Socket::from(socket));
     let limit = shared.config.connection_count_max;
     let Some(registered) = shared.register(&socket) else {
         let refusal = Refusal::TooManyConnections { limit };
@@ -152,7 +154,7 @@ fn admit<S: Service>(
     };
     let connection = Connection {
         socket: Arc::clone(&socket),
-        peer: Peer { remote, local },
+        peer: Peer { remote, local, is_encrypted: false },
         config: shared.config,
         counters: Arc::clone(&shared.counters),
         is_stopping: Arc::clone(&shared.is_stopping),
@@ -221,8 +223,12 @@ fn serve_connection<S: Service>(
     let mut cycle = Loop::new(connection);
     let must_show =
         |place: &&RegisteredConnection| place.is_reserved || thread_kind == ThreadKind::Reserved;
-    if let Some(place) = registered.filter(must_show) {
-        place.begin_probation();
+    let on_probation = registered.filter(must_show).inspect(|place| place.begin_probation());
+    let timeout = on_probation.map_or(connection.config.request_timeout, |_| PROBATION);
+    if registered.is_some_and(|place| !shake_hands(connection, service, &place.shared, timeout)) {
+        return;
+    }
+    if let Some(place) = on_probation {
         if !cycle.await_valid_first_line(PROBATION, |line| service.is_privileged(line)) {
             let limit = connection.config.connection_count_max;
             let refusal = match thread_kind {
@@ -236,13 +242,40 @@ fn serve_connection<S: Service>(
     cycle.serve(service);
 }
 
+/// Begins TLS, if the listener has it. Returns whether the connection is to be served.
+fn shake_hands<S: Service>(
+    connection: &Connection,
+    service: &S,
+    shared: &Shared,
+    timeout: Duration,
+) -> bool {
+    let Connection { socket, counters, peer, .. } = connection;
+    let Some(tls) = &shared.tls else { return true };
+    match tls.accept(socket, timeout) {
+        Ok(Accepted::Ready) => return true,
+        Ok(Accepted::Silent) => return false,
+        Ok(Accepted::NeedsTls { first_byte }) => {
+            shared.note_tls_failure(peer.remote, &"it does not use TLS");
+            refuse(socket, counters, service, Refusal::NeedsTls { first_byte });
+        }
+        Err(error) => {
+            shared.note_tls_failure(peer.remote, &error);
+            count(&counters.refused);
+        }
+    }
+    linger(socket.tcp());
+    false
+}
+
 /// Sends a peer the reason why it is refused, without waiting.
-fn refuse<S: Service>(socket: &TcpStream, counters: &Counters, service: &S, refusal: Refusal) {
+fn refuse<S: Service>(socket: &Socket, counters: &Counters, service: &S, refusal: Refusal) {
     count(&counters.refused);
     let line = service.refusal(refusal);
     // The peer may be gone.
     send_ready(socket, &mut [IoSlice::new(&line)]).unwrap_or_default();
     socket.shutdown(Shutdown::Write).unwrap_or_default();
     let mut scrap = Vec::with_capacity(START_LEN);
-    recv(socket, spare_capacity(&mut scrap), RecvFlags::DONTWAIT).map(|_| ()).unwrap_or_default();
+    recv(socket.tcp(), spare_capacity(&mut scrap), RecvFlags::DONTWAIT)
+        .map(|_| ())
+        .unwrap_or_default();
 }

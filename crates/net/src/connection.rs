@@ -16,6 +16,7 @@
 //! the server stops, it shuts the read side from outside. The thread then answers what has arrived, in at most
 //! [`LAST_READ_COUNT_MAX`] reads, and ends.
 
+use std::io::ErrorKind;
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,16 +25,18 @@ use std::time::{Duration, Instant};
 use rustix::buffer::spare_capacity;
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, recv};
+use tls::Socket;
 
 use crate::config::Config;
 use crate::counters::{Counters, count};
 use crate::input::{Input, START_LEN};
 use crate::input_budget::{Grant, InputBudget, InputClaim};
 use crate::outbox::Outbox;
+use crate::refusal::Refusal;
 use crate::replies::Replies;
 use crate::reply_budget::ReplyBudget;
 use crate::sender::Sender;
-use crate::service::{Next, Peer, Refusal, Service, Session};
+use crate::service::{Next, Peer, Service, Session};
 
 /// How long a connection with a large buffer may be quiet before the memory is freed.
 const QUIET_AFTER: Duration = Duration::from_secs(1);
@@ -50,7 +53,7 @@ const LINGER_LEN_MAX: usize = 128 * 1024 * 1024;
 /// One accepted connection, before and while it is served.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    pub(crate) socket: Arc<TcpStream>,
+    pub(crate) socket: Arc<Socket>,
     pub(crate) peer: Peer,
     pub(crate) config: Config,
     pub(crate) counters: Arc<Counters>,
@@ -130,7 +133,9 @@ impl<'a> Loop<'a> {
 
     /// Serves the connection to its end. The session is dropped before the connection waits for its peer to close.
     pub(crate) fn serve<S: Service>(mut self, service: &S) {
-        let mut session = service.open(&self.connection.peer, &mut self.replies);
+        let is_encrypted = self.connection.socket.is_encrypted();
+        let mut session =
+            service.open(&Peer { is_encrypted, ..self.connection.peer }, &mut self.replies);
         self.replies.flush_all();
         let end = self.answer(&mut session).unwrap_or_else(|| self.run(&mut session));
         // Free the input buffer: the rest is not read, and the peer may take long to close.
@@ -202,7 +207,7 @@ impl Loop<'_> {
         let next =
             if input_len == 0 { Next::Continue } else { session.handle(input, &mut self.replies) };
         self.replies.flush_all();
-        self.input.limit_lines(self.replies.line_len_max);
+        self.input.limit_lines(self.replies.line_len_max());
         let rest_len = std::mem::take(&mut self.replies.rest_len);
         let len = input_len.saturating_sub(rest_len);
         let is_line_too_long = match self.replies.is_unframed {
@@ -213,8 +218,7 @@ impl Loop<'_> {
             return Some(End::Close);
         }
         if is_line_too_long {
-            let limit = self.replies.line_len_max;
-            return Some(End::Refuse(Refusal::LineTooLong { limit }));
+            return Some(End::Refuse(self.replies.line_too_long()));
         }
         if !self.input.has_begun_line() {
             self.request_due_at = None;
@@ -241,7 +245,7 @@ impl Loop<'_> {
                 return Ok(Read::End);
             }
         }
-        let mut receive_timeout = self.replies.idle_timeout;
+        let mut receive_timeout = self.replies.idle_timeout();
         if let Some(due_at) = self.request_due_at {
             let left = due_at.saturating_duration_since(Instant::now());
             if left.is_zero() {
@@ -260,21 +264,20 @@ impl Loop<'_> {
             }
         }
         if is_stopping || self.request_due_at.is_some() {
-            match self.input.read(socket, RecvFlags::DONTWAIT) {
-                Err(Errno::AGAIN) if is_stopping => return Ok(Read::End),
-                Err(Errno::AGAIN) => {}
-                outcome => return read_outcome(outcome),
+            match read_outcome(self.input.read(socket, RecvFlags::DONTWAIT))? {
+                Read::Quiet if is_stopping => return Ok(Read::End),
+                Read::Quiet => {}
+                read => return Ok(read),
             }
         }
         if receive_timeout != self.receive_timeout {
-            socket.set_read_timeout(receive_timeout)?;
+            socket.tcp().set_read_timeout(receive_timeout)?;
             self.receive_timeout = receive_timeout;
         }
-        let outcome = self.input.read(socket, RecvFlags::empty());
-        if outcome == Err(Errno::AGAIN) && self.request_due_at.is_some() {
-            return Ok(Read::TooLate);
+        match read_outcome(self.input.read(socket, RecvFlags::empty()))? {
+            Read::Quiet if self.request_due_at.is_some() => Ok(Read::TooLate),
+            read => Ok(read),
         }
-        read_outcome(outcome)
     }
 
     /// Frees unused input memory.
@@ -287,7 +290,7 @@ impl Loop<'_> {
     fn close(&mut self) {
         self.replies.finish();
         if self.connection.socket.shutdown(Shutdown::Write).is_ok() && !self.is_stopping() {
-            linger(&self.connection.socket);
+            linger(self.connection.socket.tcp());
         }
     }
 
@@ -296,18 +299,19 @@ impl Loop<'_> {
     }
 }
 
-fn read_outcome(outcome: rustix::io::Result<usize>) -> std::io::Result<Read> {
+fn read_outcome(outcome: std::io::Result<usize>) -> std::io::Result<Read> {
     match outcome {
         Ok(0) => Ok(Read::End),
+        Ok(_) => Ok(Read::Bytes),
         // An interrupted read counts as a read of no bytes, and is repeated.
-        Ok(_) | Err(Errno::INTR) => Ok(Read::Bytes),
-        Err(Errno::AGAIN) => Ok(Read::Quiet),
-        Err(errno) => Err(errno.into()),
+        Err(error) if error.kind() == ErrorKind::Interrupted => Ok(Read::Bytes),
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(Read::Quiet),
+        Err(error) => Err(error),
     }
 }
 
 /// Reads and discards what the peer still sends, for a limited time.
-fn linger(socket: &TcpStream) {
+pub(crate) fn linger(socket: &TcpStream) {
     let until = Instant::now() + LINGER_MAX;
     let mut left_len = LINGER_LEN_MAX;
     let mut scrap = Vec::with_capacity(START_LEN);

@@ -11,6 +11,8 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tls::{Connector, Socket};
+
 use crate::accept::run;
 use crate::config::Config;
 use crate::connection::Connection;
@@ -19,6 +21,9 @@ use crate::reply_budget::ReplyBudget;
 use crate::service::{Peer, Service};
 use crate::socket_options::set_socket_options;
 use crate::threads::{ThreadKind, start_or_use_reserved};
+
+/// Time for a handshake. It takes milliseconds, but the peer may be busy with those of many clients.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Connects to `address` (`ip:port` or `name:port`) on a thread of its own, which then serves the connection.
 ///
@@ -29,13 +34,14 @@ use crate::threads::{ThreadKind, start_or_use_reserved};
 /// [`Error::Thread`] if no thread can be started. `failed` is not called then.
 pub fn dial<S: Service>(
     address: &str,
+    tls: Option<Connector>,
     config: &Config,
     connect_timeout: Duration,
     service: Arc<S>,
     failed: impl FnOnce(io::Error) + Send + 'static,
 ) -> Result<()> {
     let (address, config) = (address.to_owned(), *config);
-    let life = move |_| match connect(&address, connect_timeout, &config) {
+    let life = move |_| match connect(&address, tls.as_ref(), connect_timeout, &config) {
         Ok((socket, peer)) => {
             let counters = Arc::default();
             let connection = Connection {
@@ -56,7 +62,12 @@ pub fn dial<S: Service>(
         .map_err(|cause| Error::Thread { cause })
 }
 
-fn connect(address: &str, timeout: Duration, config: &Config) -> io::Result<(TcpStream, Peer)> {
+fn connect(
+    address: &str,
+    tls: Option<&Connector>,
+    timeout: Duration,
+    config: &Config,
+) -> io::Result<(Socket, Peer)> {
     let mut outcome = Err(io::ErrorKind::AddrNotAvailable.into());
     for remote in address.to_socket_addrs()? {
         outcome = connect_to(remote, timeout, config);
@@ -64,18 +75,22 @@ fn connect(address: &str, timeout: Duration, config: &Config) -> io::Result<(Tcp
             break;
         }
     }
-    outcome
+    let (socket, peer) = outcome?;
+    if let Some(tls) = tls {
+        tls.connect(&socket, address, HANDSHAKE_TIMEOUT)?;
+    }
+    Ok((socket, peer))
 }
 
 fn connect_to(
     remote: SocketAddr,
     timeout: Duration,
     config: &Config,
-) -> io::Result<(TcpStream, Peer)> {
+) -> io::Result<(Socket, Peer)> {
     let socket = TcpStream::connect_timeout(&remote, timeout)?;
     let local = set_socket_options(&socket, config)?;
     if local == remote {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
-    Ok((socket, Peer { remote, local }))
+    Ok((socket.into(), Peer { remote, local, is_encrypted: false }))
 }

@@ -19,13 +19,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use httparse::{EMPTY_HEADER, Request, Status as Progress};
+use tls::Acceptor;
 
 use crate::config::Config;
 use crate::error::Result;
 use crate::listener::Listener;
+use crate::refusal::Refusal;
 use crate::replies::Replies;
 use crate::server::Server;
-use crate::service::{Next, Peer, Refusal, Service, Session};
+use crate::service::{Next, Peer, Service, Session};
 
 /// Connections at one time: a browser takes six, and a monitor one.
 const CONNECTION_COUNT_MAX: usize = 64;
@@ -137,6 +139,7 @@ fn is_http(line: &[u8]) -> bool {
 /// A running HTTP server. It stops when it is dropped.
 #[derive(Debug)]
 pub struct HttpServer {
+    scheme: &'static str,
     address: SocketAddr,
     server: Option<Server>,
 }
@@ -146,7 +149,12 @@ impl HttpServer {
     ///
     /// # Errors
     /// As [`Listener::bind`] and [`Listener::start`].
-    pub fn start(host: &str, port: u16, site: Arc<dyn Site>) -> Result<Self> {
+    pub fn start(
+        host: &str,
+        port: u16,
+        tls: Option<Acceptor>,
+        site: Arc<dyn Site>,
+    ) -> Result<Self> {
         let config = Config {
             connection_count_max: CONNECTION_COUNT_MAX,
             line_len_max: REQUEST_LEN_MAX,
@@ -154,8 +162,20 @@ impl HttpServer {
             request_timeout: REQUEST_TIMEOUT,
             ..Config::default()
         };
-        let server = Listener::bind(host, port, config)?.start(Arc::new(HttpService(site)))?;
-        Ok(Self { address: server.address(), server: Some(server) })
+        let scheme = if tls.is_some() { "https" } else { "http" };
+        let checks_clients = tls.as_ref().is_some_and(Acceptor::checks_clients);
+        let listener = Listener::bind(host, port, config)?.with_tls(tls);
+        let address = listener.address();
+        if !address.ip().is_loopback() && !checks_clients {
+            log::warn!("everyone who can reach {address} can read the figures there");
+        }
+        Ok(Self { scheme, address, server: Some(listener.start(Arc::new(HttpService(site)))?) })
+    }
+
+    /// Returns the URL of its root, without the last slash.
+    #[must_use]
+    pub fn url(&self) -> String {
+        format!("{}://{}", self.scheme, self.address)
     }
 
     /// Returns the listening address.
@@ -182,7 +202,9 @@ impl Service for HttpService {
 
     fn open(&self, peer: &Peer, replies: &mut Replies) -> HttpSession {
         replies.frame_by_session();
-        HttpSession { site: Arc::clone(&self.0), is_local: peer.local.ip().is_loopback() }
+        let is_at_risk = peer.local.ip().is_loopback() || self.0.is_for_browsers();
+        // With TLS, the browser has checked the name against our certificate.
+        HttpSession { site: Arc::clone(&self.0), must_check_name: is_at_risk && !peer.is_encrypted }
     }
 
     fn refusal(&self, refusal: Refusal) -> Vec<u8> {
@@ -190,6 +212,7 @@ impl Service for HttpService {
             Refusal::TooManyConnections { .. }
             | Refusal::NoThread
             | Refusal::TooMuchInput { .. } => "503 Service Unavailable",
+            Refusal::NeedsTls { .. } | Refusal::NeedsLogin => "400 Bad Request",
             Refusal::LineTooLong { .. } => TOO_LARGE,
             Refusal::RequestTimedOut { .. } => "408 Request Timeout",
         };
@@ -202,8 +225,8 @@ impl Service for HttpService {
 /// A connection of one request.
 struct HttpSession {
     site: Arc<dyn Site>,
-    /// Whether it came over the loopback interface.
-    is_local: bool,
+    /// Whether a page from elsewhere could read the reply under its own name.
+    must_check_name: bool,
 }
 
 impl Session for HttpSession {
@@ -239,8 +262,7 @@ impl HttpSession {
             return HttpReply::refusal("405 Method Not Allowed", "only GET and HEAD are answered");
         }
         let mut hosts = request.headers.iter().filter(|one| one.name.eq_ignore_ascii_case("host"));
-        let must_check = self.is_local || self.site.is_for_browsers();
-        if must_check && !hosts.all(|host| is_own_name(host.value)) {
+        if self.must_check_name && !hosts.all(|host| is_own_name(host.value)) {
             let why = "open this page by its IP address or as localhost: under another name, a web page from elsewhere could read it";
             return HttpReply::refusal("403 Forbidden", why);
         }

@@ -8,10 +8,8 @@
 //! The buffer starts at [`START_LEN`] and doubles only if a legal line does not fit. So it grows with received bytes,
 //! never with an announced length. Each byte is searched for an LF once. Lines may still end in a carriage return.
 
-use std::net::TcpStream;
-
-use rustix::buffer::spare_capacity;
-use rustix::net::{RecvFlags, recv};
+use rustix::net::RecvFlags;
+use tls::Socket;
 
 /// Initial size of a buffer: enough for a hundred ordinary requests, and small for thousands of connections.
 pub(crate) const START_LEN: usize = 16 * 1024;
@@ -55,14 +53,10 @@ impl Input {
     ///
     /// # Errors
     /// The operating system's error.
-    pub(crate) fn read(
-        &mut self,
-        socket: &TcpStream,
-        flags: RecvFlags,
-    ) -> rustix::io::Result<usize> {
+    pub(crate) fn read(&mut self, socket: &Socket, flags: RecvFlags) -> std::io::Result<usize> {
         self.bytes.reserve_exact(self.wanted_capacity() - self.bytes.len());
         let searched = self.bytes.len();
-        let (_, count) = recv(socket, spare_capacity(&mut self.bytes), flags)?;
+        let count = socket.recv_append(&mut self.bytes, flags)?;
         let fresh = self.bytes.get(searched..).unwrap_or_default();
         if let Some(index) = memchr::memrchr(b'\n', fresh) {
             self.lines_len = searched + index + 1;

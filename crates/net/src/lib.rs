@@ -23,6 +23,7 @@
 //! | bytes of a line | 64 KiB | a refusal line, then the connection closes |
 //! | time for a request | 10 s | the same |
 //! | idle time | 5 min | the connection closes |
+//! | before a login: bytes of a line, idle time | 16 KiB, 1 min | as above |
 //! | a peer reads nothing | 10 s | the connection closes |
 //! | bytes of large lines, all connections | 256 MiB | others wait, and are refused when their request time is over |
 //! | bytes of large replies, all connections | 256 MiB | others wait, and readers that are too slow are disconnected |
@@ -33,7 +34,7 @@
 //! [`HttpServer`] is a service of this kind for monitors and browsers, and [`MetricsText`] what monitors read.
 //!
 //! The design follows from measurements: system calls and wake-ups across processors were the whole cost of a
-//! request. There is no event loop and no encryption, and [`dial()`] does not retry.
+//! request. There is no event loop, and [`dial()`] does not retry.
 
 mod accept;
 mod config;
@@ -47,6 +48,7 @@ mod input_budget;
 mod listener;
 mod metrics_text;
 mod outbox;
+mod refusal;
 mod registry;
 mod replies;
 mod reply_budget;
@@ -65,8 +67,9 @@ pub use http::{HttpReply, HttpServer, Site, refuse_http};
 pub use listener::{Listener, raise_descriptor_limit};
 pub use metrics_text::{METRICS_TYPE, MetricsText};
 pub use outbox::Ticket;
+pub use refusal::Refusal;
 pub use replies::Replies;
 pub use reply_budget::LARGE_REPLY_LEN;
 pub use sender::Sender;
 pub use server::Server;
-pub use service::{Next, Peer, Refusal, Service, Session};
+pub use service::{Next, Peer, Service, Session};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 use socket2::{Domain, Protocol, Socket, Type};
+use tls::Acceptor;
 
 use crate::config::Config;
 use crate::counters::Counters;
@@ -21,6 +22,7 @@ pub struct Listener {
     pub(crate) address: SocketAddr,
     pub(crate) config: Config,
     pub(crate) counters: Arc<Counters>,
+    pub(crate) tls: Option<Acceptor>,
 }
 
 impl Listener {
@@ -38,7 +40,13 @@ impl Listener {
             match listen(address) {
                 Ok(socket) => {
                     let address = socket.local_addr().map_err(unavailable)?;
-                    return Ok(Self { socket, address, config, counters: Arc::default() });
+                    return Ok(Self {
+                        socket,
+                        address,
+                        config,
+                        counters: Arc::default(),
+                        tls: None,
+                    });
                 }
                 Err(cause) if cause.kind() == io::ErrorKind::AddrInUse => {
                     outcome = Err(Error::InUse { address: wanted() });
@@ -47,6 +55,12 @@ impl Listener {
             }
         }
         outcome
+    }
+
+    /// Has connections begin with a handshake of `tls`, if there is one.
+    #[must_use]
+    pub fn with_tls(self, tls: Option<Acceptor>) -> Self {
+        Self { tls, ..self }
     }
 
     /// Returns the listening address, with the port that the kernel chose.

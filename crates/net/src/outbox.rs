@@ -22,10 +22,12 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::io::{self, IoSlice};
-use std::net::{Shutdown, TcpStream};
+use std::net::Shutdown;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
+
+use tls::Socket;
 
 use crate::config::STACK_LEN;
 use crate::counters::{Counters, count};
@@ -35,7 +37,7 @@ use crate::send::{send_all, send_ready};
 /// The outstanding replies of a connection, in order.
 #[derive(Debug)]
 pub(crate) struct Outbox {
-    socket: Arc<TcpStream>,
+    socket: Arc<Socket>,
     counters: Arc<Counters>,
     /// Whether no place is taken and no thread is writing. Changed under the lock, read without it.
     is_idle: AtomicBool,
@@ -114,7 +116,7 @@ impl Drop for Ticket {
 impl Outbox {
     /// Returns an empty outbox for `socket`, which has its write time-out already.
     pub(crate) fn new(
-        socket: Arc<TcpStream>,
+        socket: Arc<Socket>,
         counters: Arc<Counters>,
         reply_budget: &Arc<ReplyBudget>,
     ) -> Arc<Self> {

@@ -1,7 +1,7 @@
 //! Tests of the outbox over a real pair of sockets.
 
 use std::io::Read;
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,7 @@ fn pair() -> (Arc<Outbox>, TcpStream, Arc<Counters>) {
     socket.set_write_timeout(Some(WRITE_TIMEOUT)).unwrap();
     let counters = Arc::new(Counters::default());
     let reply_budget = ReplyBudget::new(usize::MAX, Arc::clone(&counters));
-    (Outbox::new(Arc::new(socket), Arc::clone(&counters), &reply_budget), reader, counters)
+    (Outbox::new(Arc::new(socket.into()), Arc::clone(&counters), &reply_budget), reader, counters)
 }
 
 fn read_exactly(reader: &mut TcpStream, len: usize) -> Vec<u8> {

@@ -4,16 +4,21 @@
 //! taken, the connection that has been on probation longest is closed to make room for the next.
 
 use std::collections::{BTreeSet, HashMap};
-use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::net::{Shutdown, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use tls::{Acceptor, Socket};
 
 use crate::config::Config;
 use crate::counters::Counters;
 use crate::input_budget::InputBudget;
 use crate::reply_budget::ReplyBudget;
 use crate::threads;
+
+/// Least time between two warnings about handshakes. Clients with wrong settings try again and again.
+const TLS_WARNING_EVERY: Duration = Duration::from_secs(10);
 
 /// What the accept loop, the connections and the server share.
 #[derive(Debug)]
@@ -23,6 +28,8 @@ pub(crate) struct Shared {
     pub(crate) is_stopping: Arc<AtomicBool>,
     pub(crate) input_budget: Arc<InputBudget>,
     pub(crate) reply_budget: Arc<ReplyBudget>,
+    pub(crate) tls: Option<Acceptor>,
+    tls_warned_at: Mutex<Option<Instant>>,
     connected: Mutex<Connections>,
     emptied: Condvar,
     /// Whether the system had no thread for the latest connection.
@@ -31,7 +38,7 @@ pub(crate) struct Shared {
 
 #[derive(Debug, Default)]
 struct Connections {
-    sockets: HashMap<u64, Arc<TcpStream>>,
+    sockets: HashMap<u64, Arc<Socket>>,
     /// Numbers of the connections on probation, oldest first.
     on_probation: BTreeSet<u64>,
     next_number: u64,
@@ -40,20 +47,22 @@ struct Connections {
 /// A connection's place in the register. Dropping it frees the place.
 #[derive(Debug)]
 pub(crate) struct RegisteredConnection {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     number: u64,
     pub(crate) is_reserved: bool,
 }
 
 impl Shared {
     /// Returns the state of a listener that has no connections yet.
-    pub(crate) fn new(config: Config, counters: Arc<Counters>) -> Self {
+    pub(crate) fn new(config: Config, counters: Arc<Counters>, tls: Option<Acceptor>) -> Self {
         Self {
             config,
             input_budget: InputBudget::new(config.input_budget_len, Arc::clone(&counters)),
             reply_budget: ReplyBudget::new(config.reply_budget_len, Arc::clone(&counters)),
             counters,
             is_stopping: Arc::default(),
+            tls,
+            tls_warned_at: Mutex::default(),
             connected: Mutex::default(),
             emptied: Condvar::new(),
             lacks_threads: AtomicBool::new(false),
@@ -65,10 +74,7 @@ impl Shared {
     }
 
     /// Registers `socket`; `None` if no place is free.
-    pub(crate) fn register(
-        self: &Arc<Self>,
-        socket: &Arc<TcpStream>,
-    ) -> Option<RegisteredConnection> {
+    pub(crate) fn register(self: &Arc<Self>, socket: &Arc<Socket>) -> Option<RegisteredConnection> {
         let mut connected = self.lock();
         let is_reserved = connected.sockets.len() >= self.config.connection_count_max;
         if is_reserved {
@@ -100,6 +106,16 @@ impl Shared {
         if !self.lacks_threads.swap(true, Ordering::Relaxed) {
             log::warn!("{remote}: cannot start a thread for the connection: {error}");
         }
+    }
+
+    /// Logs why a connection did not begin TLS, as a warning unless there just was one.
+    pub(crate) fn note_tls_failure(&self, remote: SocketAddr, why: &dyn std::fmt::Display) {
+        let mut warned_at = self.tls_warned_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if warned_at.is_some_and(|at| at.elapsed() < TLS_WARNING_EVERY) {
+            return log::debug!("{remote}: no TLS handshake: {why}");
+        }
+        *warned_at = Some(Instant::now());
+        log::warn!("{remote}: no TLS handshake: {why}");
     }
 
     /// Closes the connection that has been on probation longest.

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::Config;
+use crate::input::START_LEN;
 use crate::outbox::{Outbox, Ticket};
+use crate::refusal::Refusal;
 use crate::reply_budget::ReplyClaim;
 use crate::sender::Sender;
 
@@ -17,6 +19,9 @@ const LARGE_LEN: usize = 16 * 1024;
 
 /// Reply buffer that a quiet connection keeps.
 const BUFFER_LEN_KEPT: usize = 16 * 1024;
+
+/// How long a peer that has yet to log in may be idle: enough for a person to type a password.
+const STRANGER_IDLE: Duration = Duration::from_secs(60);
 
 /// Collects the replies of one connection, in the order of its requests.
 #[derive(Debug)]
@@ -32,8 +37,10 @@ pub struct Replies {
     buffered: Vec<u8>,
     len_max: usize,
     awaited_max: usize,
-    pub(crate) line_len_max: usize,
-    pub(crate) idle_timeout: Option<Duration>,
+    line_len_max: usize,
+    idle_timeout: Option<Duration>,
+    /// Whether the peer has yet to log in.
+    is_stranger: bool,
     /// Whether the session finds the requests itself, so that it gets all bytes and not only whole lines.
     pub(crate) is_unframed: bool,
     /// Bytes at the end of the last input that begin a request.
@@ -53,6 +60,7 @@ impl Replies {
             awaited_max: config.ticket_count_max,
             line_len_max: config.line_len_max,
             idle_timeout: config.idle_timeout,
+            is_stranger: false,
             is_unframed: false,
             rest_len: 0,
         }
@@ -82,6 +90,27 @@ impl Replies {
     /// Sets the longest line of this connection from the next read on, when its kind is known.
     pub fn limit_lines(&mut self, line_len_max: usize) {
         self.line_len_max = line_len_max;
+    }
+
+    /// Says whether the peer has yet to log in. Until then it gets no memory for large requests, and cannot stay idle for long.
+    pub fn limit_stranger(&mut self, is_stranger: bool) {
+        self.is_stranger = is_stranger;
+    }
+
+    pub(crate) fn line_len_max(&self) -> usize {
+        if self.is_stranger { self.line_len_max.min(START_LEN - 1) } else { self.line_len_max }
+    }
+
+    pub(crate) fn idle_timeout(&self) -> Option<Duration> {
+        self.idle_timeout.into_iter().chain(self.is_stranger.then_some(STRANGER_IDLE)).min()
+    }
+
+    /// Returns the refusal of a line beyond the limit.
+    pub(crate) fn line_too_long(&self) -> Refusal {
+        match self.is_stranger {
+            true => Refusal::NeedsLogin,
+            false => Refusal::LineTooLong { limit: self.line_len_max },
+        }
     }
 
     /// Exempts this connection from the common limit for large lines. For the few peers on which others depend.

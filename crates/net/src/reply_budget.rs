@@ -18,12 +18,13 @@
 //! the queue. A reply that is larger than the whole limit is granted when there is no other claim. Small replies never wait.
 
 use std::collections::BTreeMap;
-use std::net::{Shutdown, TcpStream};
+use std::net::Shutdown;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use tls::Socket;
 
 use crate::counters::Counters;
 use crate::counters::count;
@@ -70,14 +71,14 @@ struct ReplyClaims {
 struct GrantedClaim {
     len: usize,
     since: Instant,
-    socket: Arc<TcpStream>,
+    socket: Arc<Socket>,
 }
 
 /// One connection's part in the common limits.
 #[derive(Debug)]
 pub(crate) struct ReplyAccount {
     reply_budget: Arc<ReplyBudget>,
-    socket: Arc<TcpStream>,
+    socket: Arc<Socket>,
 }
 
 /// Memory granted for one large reply; dropping the claim gives it back.
@@ -93,7 +94,7 @@ impl ReplyBudget {
         Arc::new(Self { len_max, counters, claims: Mutex::default() })
     }
 
-    pub(crate) fn account(self: &Arc<Self>, socket: Arc<TcpStream>) -> ReplyAccount {
+    pub(crate) fn account(self: &Arc<Self>, socket: Arc<Socket>) -> ReplyAccount {
         ReplyAccount { reply_budget: Arc::clone(self), socket }
     }
 
@@ -134,7 +135,7 @@ impl ReplyClaims {
     }
 
     /// Removes the claims of readers that take too long, and returns their sockets to be closed.
-    fn take_slow(&mut self) -> Vec<Arc<TcpStream>> {
+    fn take_slow(&mut self) -> Vec<Arc<Socket>> {
         let is_slow = |granted: &GrantedClaim| {
             let seconds = u64::try_from(granted.len / RATE_MIN).unwrap_or(u64::MAX);
             granted.since.elapsed() > READ_TIME_MAX.saturating_add(Duration::from_secs(seconds))
@@ -242,8 +243,8 @@ impl Drop for ReplyClaim {
 }
 
 /// Returns whether the connection has failed. A peer that only stopped sending may still read.
-fn is_gone(socket: &TcpStream) -> bool {
-    let mut descriptors = [PollFd::new(socket, PollFlags::empty())];
+fn is_gone(socket: &Socket) -> bool {
+    let mut descriptors = [PollFd::new(socket.tcp(), PollFlags::empty())];
     let now = Timespec { tv_sec: 0, tv_nsec: 0 };
     // If this cannot be determined, the next write will show it.
     poll(&mut descriptors, Some(&now)).is_ok()
@@ -252,7 +253,7 @@ fn is_gone(socket: &TcpStream) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::net::TcpListener;
+    use std::net::{TcpListener, TcpStream};
     use std::thread;
 
     use super::*;
@@ -261,7 +262,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         [0; N].map(|_| {
             let _peer = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-            reply_budget.account(Arc::new(listener.accept().unwrap().0))
+            reply_budget.account(Arc::new(listener.accept().unwrap().0.into()))
         })
     }
 

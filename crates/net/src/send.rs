@@ -5,10 +5,9 @@
 //! [`TAKEN_LEN_MIN`] within one time-out is too slow. A large reply may take several time-outs.
 
 use std::io::{self, IoSlice};
-use std::net::TcpStream;
 
-use rustix::io::Errno;
-use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
+use rustix::net::SendFlags;
+use tls::Socket;
 
 /// Bytes that a reader must take within one write time-out, or all if there are fewer.
 const TAKEN_LEN_MIN: usize = 64 * 1024;
@@ -20,10 +19,10 @@ const PIECE_COUNT_MAX: usize = 64;
 ///
 /// # Errors
 /// `TimedOut` if the reader is too slow, otherwise the operating system's error.
-pub(crate) fn send_all(socket: &TcpStream, mut pieces: &mut [IoSlice<'_>]) -> io::Result<()> {
+pub(crate) fn send_all(socket: &Socket, mut pieces: &mut [IoSlice<'_>]) -> io::Result<()> {
     let mut left = len_of(pieces);
     while left > 0 {
-        match send_some(socket, pieces, SendFlags::NOSIGNAL) {
+        match socket.send(first_pieces(pieces), SendFlags::empty()) {
             Ok(sent) => {
                 let is_whole = sent == len_of(first_pieces(pieces));
                 if !is_whole && sent < TAKEN_LEN_MIN.min(left) {
@@ -32,8 +31,10 @@ pub(crate) fn send_all(socket: &TcpStream, mut pieces: &mut [IoSlice<'_>]) -> io
                 left -= sent;
                 IoSlice::advance_slices(&mut pieces, sent);
             }
-            Err(Errno::AGAIN) => return Err(io::ErrorKind::TimedOut.into()),
-            Err(errno) => return Err(errno.into()),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                return Err(io::ErrorKind::TimedOut.into());
+            }
+            Err(error) => return Err(error),
         }
     }
     Ok(())
@@ -43,11 +44,11 @@ pub(crate) fn send_all(socket: &TcpStream, mut pieces: &mut [IoSlice<'_>]) -> io
 ///
 /// # Errors
 /// The operating system's error. A full socket is not an error.
-pub(crate) fn send_ready(socket: &TcpStream, mut pieces: &mut [IoSlice<'_>]) -> io::Result<usize> {
+pub(crate) fn send_ready(socket: &Socket, mut pieces: &mut [IoSlice<'_>]) -> io::Result<usize> {
     let (mut total, len) = (0, len_of(pieces));
     while total < len {
         let asked = len_of(first_pieces(pieces));
-        match send_some(socket, pieces, SendFlags::NOSIGNAL | SendFlags::DONTWAIT) {
+        match socket.send(first_pieces(pieces), SendFlags::DONTWAIT) {
             Ok(sent) => {
                 total += sent;
                 if sent < asked {
@@ -55,29 +56,11 @@ pub(crate) fn send_ready(socket: &TcpStream, mut pieces: &mut [IoSlice<'_>]) -> 
                 }
                 IoSlice::advance_slices(&mut pieces, sent);
             }
-            Err(Errno::AGAIN) => break,
-            Err(errno) => return Err(errno.into()),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+            Err(error) => return Err(error),
         }
     }
     Ok(total)
-}
-
-/// Sends as many pieces as one system call takes.
-fn send_some(
-    socket: &TcpStream,
-    pieces: &[IoSlice<'_>],
-    flags: SendFlags,
-) -> rustix::io::Result<usize> {
-    loop {
-        let sent = match first_pieces(pieces) {
-            [piece] => rustix::net::send(socket, piece, flags),
-            several => sendmsg(socket, several, &mut SendAncillaryBuffer::default(), flags),
-        };
-        match sent {
-            Err(Errno::INTR) => {}
-            other => return other,
-        }
-    }
 }
 
 /// Returns the pieces for one system call.

@@ -23,9 +23,11 @@
 
 use std::fmt;
 use std::io::{self, IoSlice};
-use std::net::{Shutdown, TcpStream};
+use std::net::Shutdown;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use tls::Socket;
 
 use crate::config::STACK_LEN;
 use crate::counters::{Counters, count};
@@ -45,7 +47,7 @@ pub struct Sender {
 }
 
 struct Line {
-    socket: Arc<TcpStream>,
+    socket: Arc<Socket>,
     counters: Arc<Counters>,
     queue_len_max: usize,
     state: Mutex<State>,
@@ -70,11 +72,7 @@ struct State {
 
 impl Sender {
     /// Returns the sender of `socket`, which has its write time-out already.
-    pub(crate) fn new(
-        socket: Arc<TcpStream>,
-        counters: Arc<Counters>,
-        queue_len_max: usize,
-    ) -> Self {
+    pub(crate) fn new(socket: Arc<Socket>, counters: Arc<Counters>, queue_len_max: usize) -> Self {
         let (state, changed) = (Mutex::default(), Condvar::new());
         Self { line: Arc::new(Line { socket, counters, queue_len_max, state, changed }) }
     }

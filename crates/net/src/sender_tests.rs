@@ -1,7 +1,7 @@
 //! Tests of the sender over a real pair of sockets.
 
 use std::io::Read;
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc;
 use std::thread;
@@ -21,7 +21,7 @@ fn pair(queue_len_max: usize) -> (Sender, TcpStream, Arc<Counters>) {
     let (socket, _) = listener.accept().unwrap();
     socket.set_write_timeout(Some(WRITE_TIMEOUT)).unwrap();
     let counters = Arc::new(Counters::default());
-    (Sender::new(Arc::new(socket), Arc::clone(&counters), queue_len_max), reader, counters)
+    (Sender::new(Arc::new(socket.into()), Arc::clone(&counters), queue_len_max), reader, counters)
 }
 
 fn read_exactly(reader: &mut TcpStream, len: usize) -> Vec<u8> {

@@ -61,8 +61,8 @@ impl Listener {
     /// # Errors
     /// [`Error::Thread`] if the accept loop cannot be started.
     pub fn start<S: Service>(self, service: Arc<S>) -> Result<Server> {
-        let Listener { socket, address, config, counters } = self;
-        let shared = Arc::new(Shared::new(config, counters));
+        let Listener { socket, address, config, counters, tls } = self;
+        let shared = Arc::new(Shared::new(config, counters, tls));
         if config.reserved_count > 0 {
             threads::refill();
         }

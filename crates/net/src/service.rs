@@ -1,9 +1,8 @@
 //! The interface of a program that uses a listener: a [`Service`] makes a [`Session`] for each connection.
 
-use std::fmt;
 use std::net::SocketAddr;
-use std::time::Duration;
 
+use crate::refusal::Refusal;
 use crate::replies::Replies;
 
 /// Interprets the lines of all connections of a listener.
@@ -56,56 +55,13 @@ pub enum Next {
     Close,
 }
 
-/// The addresses of a connection.
+/// The two ends of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Peer {
     /// The peer's address.
     pub remote: SocketAddr,
     /// Our own address.
     pub local: SocketAddr,
-}
-
-/// Why a connection is refused. `Display` is the text for the peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
-    /// The limit of connections is reached.
-    TooManyConnections {
-        /// The limit.
-        limit: usize,
-    },
-    /// The machine cannot start another thread.
-    NoThread,
-    /// A line is longer than allowed.
-    LineTooLong {
-        /// The limit in bytes.
-        limit: usize,
-    },
-    /// No memory became free for the line in time, because of other connections' large lines.
-    TooMuchInput {
-        /// The limit for all connections together, in bytes.
-        limit: usize,
-    },
-    /// A request was not complete in time.
-    RequestTimedOut {
-        /// The time allowed.
-        limit: Duration,
-    },
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TooManyConnections { limit } => {
-                write!(f, "too many connections (limit {limit})")
-            }
-            Self::NoThread => f.write_str("too many connections (no thread left)"),
-            Self::LineTooLong { limit } => write!(f, "line too long (limit {limit} bytes)"),
-            Self::TooMuchInput { limit } => {
-                write!(f, "too many large requests at once (limit {limit} bytes), try again")
-            }
-            Self::RequestTimedOut { limit } => {
-                write!(f, "request not finished in time (limit {} ms)", limit.as_millis())
-            }
-        }
-    }
+    /// Whether it uses TLS.
+    pub is_encrypted: bool,
 }

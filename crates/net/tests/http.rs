@@ -24,7 +24,7 @@ impl Site for Greeting {
 }
 
 fn start() -> HttpServer {
-    HttpServer::start("127.0.0.1", 0, Arc::new(Greeting)).unwrap()
+    HttpServer::start("127.0.0.1", 0, None, Arc::new(Greeting)).unwrap()
 }
 
 fn connect(server: &HttpServer) -> TcpStream {

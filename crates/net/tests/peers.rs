@@ -106,7 +106,7 @@ fn hear_line(hears: &Receiver<Told>) -> String {
 fn dial_to(address: &str, service: &Arc<Teller>) {
     let told = service.told.lock().unwrap().clone();
     let failed = move |error: std::io::Error| told.send(Told::Failed(error.kind())).unwrap();
-    dial(address, &Config::default(), PATIENCE, Arc::clone(service), failed).unwrap();
+    dial(address, None, &Config::default(), PATIENCE, Arc::clone(service), failed).unwrap();
 }
 
 #[test]
@@ -250,6 +250,6 @@ fn a_peer_is_served_when_the_system_has_no_thread_and_clients_are_told_so() {
     let told = service.told.lock().unwrap().clone();
     let failed = move |error: std::io::Error| told.send(Told::Failed(error.kind())).unwrap();
     let address = server.address().to_string();
-    dial(&address, &config, PATIENCE, Arc::clone(&service), failed).unwrap();
+    dial(&address, None, &config, PATIENCE, Arc::clone(&service), failed).unwrap();
     assert!(matches!(hear(&dialled), Told::Opened(_)), "a connection to a peer is made as well");
 }

@@ -17,6 +17,7 @@
 //!
 //! `docs/PROTOCOL.md` describes the format and every reply.
 
+mod credentials;
 mod dialect;
 mod error;
 pub mod escape;
@@ -31,6 +32,7 @@ mod token;
 mod verb;
 mod write_options;
 
+pub use credentials::{AUTH_REQUIRED, AUTH_SUCCESS, Credentials, PASSWORD_LEN_MAX};
 pub use dialect::{Dialect, UnknownDialect};
 pub use error::{Error, Fault, NOT_IN_DIALECT, Part};
 pub use framer::{Framer, Lines};
@@ -38,7 +40,7 @@ pub use limits::{KEY_LEN_MAX, Limits, PATH_LEN_MAX, SCAN_COUNT_MAX, VALUE_LEN_MA
 pub use other_dialects::Unsayable;
 pub use parser::peek;
 pub use ranges::{BadRanges, Range, parse_ranges, write_ranges};
-pub use reply::{InfoPair, NEEDS_CLUSTER, Reply, TOO_MANY_CONNECTIONS};
+pub use reply::{InfoPair, NEEDS_CLUSTER, Reply, TLS_REQUIRED, TOO_MANY_CONNECTIONS};
 pub use request::Request;
 pub use verb::Verb;
 pub use write_options::{Condition, With};

@@ -156,7 +156,8 @@ impl Played {
 
 /// Returns where a played server says that it listens.
 pub(crate) fn address(id: ServerId) -> String {
-    format!("127.0.0.1:{}", 7000 + id.0)
+    // The ECS asks its servers questions, and nobody can listen on port 0.
+    format!("127.0.{}.{}:0", id.0 / 256, id.0 % 256)
 }
 
 /// Opens a server's connection.

@@ -18,7 +18,7 @@ use clap::{Args, Parser, Subcommand};
 use client::{Coordinator, Error};
 use serde::de::DeserializeOwned;
 
-use crate::answer::Answer;
+use crate::answer::{Answer, explain, is_turned_away};
 use crate::exit_status::Status;
 use crate::server_address::parse_server;
 use crate::session::Session;
@@ -252,6 +252,9 @@ fn ask(coordinator: &mut Coordinator, line: &str) -> Result<String, Answer> {
 }
 
 fn unreachable_ecs(error: &Error) -> Answer {
+    if is_turned_away(error) {
+        return Answer::failed(Status::Refused, explain(error));
+    }
     let message =
         format!("the ECS is away: {error}; reads and writes work without it until a server fails");
     Answer::failed(Status::Refused, message)

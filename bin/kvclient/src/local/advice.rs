@@ -5,12 +5,12 @@ use std::path::Path;
 
 use protocol::Dialect;
 
-use super::caller::{own_folder, typed};
+use super::caller::{own_folder, quoted, shown, typed};
 use super::command_line::Wish;
 use super::folder::{Name, first_line};
 use super::process::find;
 use super::start::{port_at, port_of};
-use super::{Local, say};
+use super::{Local, certs, say};
 use crate::show::count;
 
 /// Shows commands to try next with a cluster that runs the programs in `binaries`. They work with the servers' dialect: `kvbench`
@@ -20,7 +20,10 @@ pub(super) fn show_examples(local: &Local, binaries: &Path) {
     let programs = [Some(binaries.to_owned()), own_folder()];
     let kvclient = typed(&programs, "kvclient").unwrap_or_else(|| "kvclient".to_owned());
     let servers = folder.addresses();
-    let client = format!("{kvclient} -s {}", servers.join(","));
+    let authority = certs::folder_of(folder).map(|certs| quoted(&shown(&certs.join("ca.pem"))));
+    let [tls, redis_tls] = ["--tls-ca", "--tls --cacert"]
+        .map(|flag| authority.as_ref().map(|file| format!(" {flag} {file}")).unwrap_or_default());
+    let client = format!("{kvclient}{tls} -s {}", servers.join(","));
     let is_native =
         folder.servers().iter().all(|name| dialect(&folder.flags(name)) == Dialect::Native);
     let ecs = folder.address(&Name::Ecs).filter(|_| !is_native);
@@ -29,12 +32,12 @@ pub(super) fn show_examples(local: &Local, binaries: &Path) {
     say(&format!("  {client} put greeting 'Hello, ring!'"));
     say(&format!("  {client} get greeting"));
     if let Some(port) = servers.first().and_then(|first| port_of(first)).filter(|_| is_native) {
-        say(&format!("  redis-cli -p {port} get greeting"));
+        say(&format!("  redis-cli{redis_tls} -p {port} get greeting"));
     }
     say(&format!("  {client} cluster {ecs}status"));
     let kvbench = typed(&programs, "kvbench").filter(|_| is_native);
     if let (Some(kvbench), Some(first)) = (kvbench, servers.first()) {
-        say(&format!("  {kvbench} -s {first} --load --keys 100k --mix a"));
+        say(&format!("  {kvbench}{tls} -s {first} --load --keys 100k --mix a"));
     }
     let command = |words| local.caller.command(words);
     say(&format!("  {}", ["kill 1", "status", "restart 1"].map(command).join("; ")));

@@ -26,8 +26,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// Requests JSON of a type from the ECS of this folder, if it runs.
 pub(super) fn ask<T: DeserializeOwned>(local: &Local, line: &str) -> Option<T> {
     find(&local.folder, &Name::Ecs)?;
-    let interrupt = Some(local.wait.interrupt.clone());
-    let config = Config { timeout: ANSWER_MAX, interrupt, ..Config::default() };
+    let config = Config { timeout: ANSWER_MAX, ..local.client_config() };
     request_json(&mut Coordinator::new(local.folder.address(&Name::Ecs)?, config), line).ok()
 }
 

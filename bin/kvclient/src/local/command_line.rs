@@ -88,6 +88,12 @@ pub(super) enum Verb {
     },
     /// Stop all processes cleanly; the data stays.
     Down,
+    /// Make certificates for trying TLS, in DIR/certs; from then on `up` uses them.
+    Certs {
+        /// Names and IP addresses of servers on other machines.
+        #[arg(value_name = "HOST", value_parser = host)]
+        hosts: Vec<String>,
+    },
     /// On a cluster of its own: write, kill, read back, add, remove. Takes a minute.
     Demo {
         /// `elastic`: fill the cluster until it has grown from 3 to 6 servers, and empty it until it is back at 3.
@@ -137,6 +143,14 @@ pub(super) fn parse(mut words: Vec<OsString>, program: &str) -> Result<Options, 
     let command = Options::command().no_binary_name(true).bin_name(program);
     let options = Options::from_arg_matches(&command.try_get_matches_from(words)?)?;
     Ok(Options { flags, ..options })
+}
+
+/// Reads a name for a certificate.
+fn host(text: &str) -> Result<String, &'static str> {
+    let is_name =
+        !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.*".contains(c));
+    let is_host = is_name || text.parse::<std::net::IpAddr>().is_ok();
+    is_host.then(|| text.to_owned()).ok_or("expected a host name or an IP address, without a port")
 }
 
 /// Reads the number of a server.

@@ -9,6 +9,7 @@
 //!                                             standby  exists if it was started on standby
 //!   ecs/flags    the flags for --elastic      ecs/more   flags from RINGCASK_ECS_FLAGS
 //!   ecs/spawn    the command with which the ECS starts servers; they are in ecs/data/spawned/, each like 1/
+//!   certs/       if it exists, all connections use TLS
 //!   turn         locked by a command that starts or stops processes
 //!   demo         exists if a demonstration made the folder
 //! ```

@@ -18,6 +18,7 @@
 mod advice;
 mod binaries;
 mod caller;
+mod certs;
 mod cluster_state;
 mod command_line;
 mod demo;
@@ -75,6 +76,12 @@ struct Local {
 }
 
 impl Local {
+    /// Returns the settings for a client of the cluster.
+    fn client_config(&self) -> client::Config {
+        let (interrupt, tls) = (Some(self.wait.interrupt.clone()), certs::client_tls(&self.folder));
+        client::Config { interrupt, tls, ..client::Config::default() }
+    }
+
     /// Returns the running servers that the ECS started.
     fn running_spawned(&self) -> Vec<Name> {
         let mut names = self.folder.spawned();
@@ -130,7 +137,7 @@ fn show_usage(error: &clap::Error, caller: &Caller) -> io::Result<Status> {
 fn prepare(options: Options, verb: &Verb, mut caller: Caller, wait: Wait) -> Result<Local> {
     let is_demo = matches!(verb, Verb::Demo { .. });
     let dir = options.dir.clone().unwrap_or_else(|| caller.usual_dir(is_demo));
-    if is_demo || matches!(verb, Verb::Up(_)) {
+    if is_demo || matches!(verb, Verb::Up(_) | Verb::Certs { .. }) {
         folder::make(&dir)?;
     }
     let folder = Folder::new(&dir);
@@ -154,6 +161,7 @@ fn run_verb(local: &Local, verb: &Verb) -> Result<Status> {
         Verb::Resume(one) => verbs::resume(local, &one.name)?,
         Verb::Restart(one) => verbs::restart(local, &one.name)?,
         Verb::Logs { name, follow } => verbs::logs(local, name.as_ref(), *follow)?,
+        Verb::Certs { hosts } => certs::make(local, hosts)?,
         Verb::Down => verbs::down(local)?,
         Verb::Demo { kind } => demo::run(local, *kind)?,
     }

@@ -1,6 +1,5 @@
 //! Shows how the cluster stands: the processes as a table, the ring as a line of letters, and for `status` what the ECS says.
 
-use client::Config;
 use cluster::coordinator::Status as ClusterStatus;
 
 use super::cluster_state::{ask, entry};
@@ -49,8 +48,7 @@ pub(super) fn ask_ecs(local: &Local, verb: Verb) -> Result<Answer> {
     if ecs.is_none() {
         return refused("the ECS has not written its address yet");
     }
-    let config = Config { interrupt: Some(local.wait.interrupt.clone()), ..Config::default() };
-    let mut session = Session::new(local.folder.addresses(), config);
+    let mut session = Session::new(local.folder.addresses(), local.client_config());
     Ok(crate::cluster::answer(&ClusterArgs { ecs, verb }, &mut session))
 }
 

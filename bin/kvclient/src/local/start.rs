@@ -11,9 +11,10 @@
 //! If a process does not begin to listen, or its start is interrupted, it is stopped, and only its log remains. Its flags are saved
 //! only when it runs with them, so that invalid flags are not used for the next start.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpListener};
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -23,7 +24,7 @@ use super::caller::shown;
 use super::folder::{Name, cannot, first_line, make, remove, write, write_flags};
 use super::process::end;
 use super::wait::LOOK_EVERY;
-use super::{Failure, Local, Result, complain, refused, say};
+use super::{Failure, Local, Result, certs, complain, refused, say};
 
 /// The first port to try for server 1.
 const PORT_USUAL: u16 = 5153;
@@ -53,7 +54,12 @@ fn start_ecs(local: &Local, binaries: &Path) -> Result<String> {
     let words = own.split_whitespace().chain(more.split_whitespace());
     let mut flags: Vec<OsString> = words.map(OsString::from).collect();
     if let Some(command) = saved("spawn") {
-        flags.extend(["--spawn-command".into(), command.into()]);
+        let tls = certs::server_flags(&local.folder);
+        let words: Vec<_> = [command.into_bytes()]
+            .into_iter()
+            .chain(tls.iter().map(|flag| spawn_word(flag)))
+            .collect();
+        flags.extend(["--spawn-command".into(), OsString::from_vec(words.join(&b' '))]);
     }
     if !flags.iter().any(|flag| flag.to_string_lossy().starts_with("--page-port")) {
         flags.extend(["--page-port".into(), "0".into()]);
@@ -65,6 +71,12 @@ fn start_ecs(local: &Local, binaries: &Path) -> Result<String> {
         _ => {}
     }
     Ok(address)
+}
+
+/// Returns `text` as one word of `--spawn-command`: in quotation marks.
+pub(super) fn spawn_word(text: &OsStr) -> Vec<u8> {
+    let mark: &[u8] = if text.as_bytes().contains(&b'\'') { b"\"" } else { b"'" };
+    [mark, text.as_bytes(), mark].concat()
 }
 
 /// Restarts running servers, because they keep the old address of the ECS.
@@ -115,7 +127,7 @@ fn launch(local: &Local, binaries: &Path, name: &Name, flags: Vec<OsString>) -> 
     remove(&folder.home(name).join("left"))?;
     let mut command = Command::new(binaries.join(name.program()));
     command.args(["--address", "127.0.0.1", "--port", &port.to_string(), "--dir"]);
-    command.arg(folder.data(name)).args(flags);
+    command.arg(folder.data(name)).args(certs::server_flags(folder)).args(flags);
     let mut child = spawn(local, name, &mut command)?;
     let pid = folder.home(name).join("pid");
     let started = write(&pid, format!("{}\n", child.id()))

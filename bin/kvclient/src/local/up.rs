@@ -3,16 +3,15 @@
 //! If a process does not start, or a signal arrives, all started processes are stopped again. If only the copies take too long, the
 //! cluster keeps running.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::fs;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use super::caller::shown;
 use super::command_line::Wish;
 use super::folder::{Name, SERVER_COUNT_MAX, make, write, write_flags};
 use super::process::{end, find, lock};
-use super::start::start;
+use super::start::{spawn_word, start};
 use super::verbs::take_in;
 use super::{Failure, Local, Result, advice, binaries, cluster_state, complain, picture, say};
 use crate::exit_status::Status;
@@ -143,14 +142,9 @@ fn prepare_ecs(local: &Local, binaries: &Path, wish: &Wish) -> Result<()> {
 
 /// Returns the command with which the ECS starts servers, each in its own folder and with these flags.
 fn spawn_command(binaries: &Path, flags: &[OsString]) -> Vec<u8> {
-    // The ECS reads text in quotation marks as one word.
-    let word = |text: &OsStr| {
-        let mark: &[u8] = if text.as_bytes().contains(&b'\'') { b"\"" } else { b"'" };
-        [mark, text.as_bytes(), mark].concat()
-    };
-    let first = word(binaries.join("kvserver").as_os_str());
+    let first = spawn_word(binaries.join("kvserver").as_os_str());
     let own = b"--bootstrap {ecs} --standby --stay --address 127.0.0.1 --port 0 --dir {dir}/data";
-    let words = [first, own.to_vec()].into_iter().chain(flags.iter().map(|flag| word(flag)));
+    let words = [first, own.to_vec()].into_iter().chain(flags.iter().map(|flag| spawn_word(flag)));
     [words.collect::<Vec<_>>().join(&b' '), b"\n".to_vec()].concat()
 }
 

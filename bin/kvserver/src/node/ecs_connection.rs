@@ -40,9 +40,8 @@ impl Node {
             of_failure.outage.log_unreachable(&error);
             of_failure.is_dialing.store(false, Ordering::Release);
         };
-        if let Err(error) =
-            net::dial(ecs.address.as_given(), &config(), CONNECT_TIMEOUT, service, failed)
-        {
+        let (address, tls) = (ecs.address.as_given(), self.tls.clone());
+        if let Err(error) = net::dial(address, tls, &config(), CONNECT_TIMEOUT, service, failed) {
             ecs.outage.log_unreachable(&error);
             ecs.is_dialing.store(false, Ordering::Release);
         }
@@ -195,6 +194,7 @@ pub(super) fn ask_welcome(
     address: &EcsAddress,
     from: ServerId,
     secret: Option<Secret>,
+    tls: Option<tls::Connector>,
     outage: &Arc<EcsOutage>,
 ) -> Option<Welcome> {
     let (answer, answers) = bounded(1);
@@ -208,7 +208,9 @@ pub(super) fn ask_welcome(
     });
     let of_failure = Arc::clone(outage);
     let failed = move |error: std::io::Error| of_failure.log_unreachable(&error);
-    if let Err(error) = net::dial(address.as_given(), &config(), CONNECT_TIMEOUT, service, failed) {
+    if let Err(error) =
+        net::dial(address.as_given(), tls, &config(), CONNECT_TIMEOUT, service, failed)
+    {
         outage.log_unreachable(&error);
     }
     let answer = answers.recv_timeout(WELCOME_TIMEOUT);

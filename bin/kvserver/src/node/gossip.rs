@@ -201,7 +201,8 @@ impl Node {
             idle_timeout: None,
             ..net::Config::default()
         };
-        if let Err(error) = net::dial(address, &config, CONNECT_TIMEOUT, service, failed) {
+        let tls = self.tls.clone();
+        if let Err(error) = net::dial(address, tls, &config, CONNECT_TIMEOUT, service, failed) {
             log::warn!("cannot connect to server {to} for gossip: {error}");
             self.gossip_unreachable(to, connection_id);
         }

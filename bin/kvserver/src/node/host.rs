@@ -66,6 +66,8 @@ pub(crate) struct Node {
     pub(super) id: ServerId,
     pub(super) life: u64,
     pub(super) secret: Option<Secret>,
+    /// Encrypts connections to other servers and the ECS.
+    pub(super) tls: Option<tls::Connector>,
     /// Limits for lines between servers: the longest that any server's clients may cause.
     pub(super) limits: Limits,
     pub(super) welcome: cluster::lines::Welcome,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  clients' lines ─▶ session ─▶ submit ───┐                            ┌─▶ peers: connections with other servers
-//!  peers' lines ───▶ session ─▶ peers ────┤                            ├─▶ ecs_connection: one connection
+//!  peers' lines ───▶ peers ───────────────┤                            ├─▶ ecs_connection: one connection
 //!  the ECS's lines ─▶ ecs_connection ─────┼─▶ host ─▶ machine (a lock) ─┼─▶ metadata: maps are on disk before they are in force
 //!  ticks, ends of syncs ──────────────────┘                            └─▶ replies to clients
 //! ```
@@ -29,7 +29,8 @@
 //! | `sync` | decides which thread syncs |
 //! | `peers`, `ecs_connection`, `gossip` | connections with other servers and the ECS |
 //! | `redis/` | connections of Redis clients |
-//! | `session` | connections that clients and other servers open |
+//! | `first_line` | tells the connections of clients from those of servers |
+//! | `session` | the connection of a client that sends lines |
 //! | `threads` | starts and stops the server and its threads |
 
 mod accept_watch;
@@ -38,6 +39,7 @@ mod clock;
 mod ecs_connection;
 mod ecs_connector;
 mod ecs_outage;
+mod first_line;
 mod gossip;
 mod gossip_state;
 mod host;
@@ -60,10 +62,10 @@ mod threads;
 mod unreachable_peers;
 mod unsynced_replies;
 
+pub(crate) use self::first_line::ClusterService;
 pub(crate) use self::host::{End, Node};
 pub(crate) use self::metadata::Metadata;
 pub use self::metadata::MetadataError;
 pub(crate) use self::redis::service::RedisService;
-pub(crate) use self::session::ClusterService;
 pub(crate) use self::standalone::highest_epoch;
 pub(crate) use self::threads::{Start, Threads};

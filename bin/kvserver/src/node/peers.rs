@@ -56,7 +56,8 @@ impl Node {
         if self.is_ending() {
             return;
         }
-        if let Err(error) = net::dial(address, &config, CONNECT_TIMEOUT, service, failed) {
+        let tls = self.tls.clone();
+        if let Err(error) = net::dial(address, tls, &config, CONNECT_TIMEOUT, service, failed) {
             log::warn!("cannot connect to server {}: {error}", server_of(link));
             self.link_closed(link);
         }

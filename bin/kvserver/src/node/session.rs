@@ -1,35 +1,25 @@
-//! Connections that clients and other servers open. The first line shows which of them it is.
-//!
-//! ```text
-//! first line ─▶ `peer 1 …` or `gossip 1 …` for this server, with the right secret ─▶ a server's session
-//!           ├─▶ `*…` ─▶ the session of a Redis client
-//!           └─▶ anything else ─▶ a client's session
-//! ```
+//! The connection of a client that sends lines.
 //!
 //! A client's requests are carried out in order. The machine gets all requests of one read of the socket under one lock. A read of a
 //! key that this connection has written waits for the outcome of that write, so that clients see their own writes.
 
 mod copies;
+mod line_rights;
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
+use access::{Login, Need};
 use bitcask::Found;
-use cluster::lines::{Opening, Secret, read_opening};
 use cluster::{Event, SlotId};
 use hashring::Token;
-use net::{LARGE_REPLY_LEN, Next, Peer, Refusal, Replies, refuse_http};
+use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
 use protocol::{Condition, Error, Framer, Range, Reply, Request, With, write_ranges};
 
 use super::client_requests::{ClientRequest, ClientRequests};
-use super::gossip::GossipSession;
 use super::host::Node;
 use super::operations::{Batch, Kind};
-use super::peers::{PeerSession, refusal_line};
-use super::redis::passed_on::PassedOnSession;
-use super::redis::redis_session::RedisSession;
 use super::storage::engine_slot;
 use crate::context::ServerContext;
 use crate::info;
@@ -58,38 +48,14 @@ const MEMBERS_VERB: &[u8] = b"members";
 /// What a browser is told.
 const NOT_HTTP: &str = "this port is for clients of Ringcask and Redis, not for browsers";
 
-/// The service of a server in a cluster, or of a standalone one.
-#[derive(Debug)]
-pub(crate) struct ClusterService {
-    common: Arc<ServerContext>,
-    node: Arc<Node>,
-    next_number: AtomicU64,
-}
-
-/// A connection. It counts as a client's until its first line shows that it is a server's.
-#[derive(Debug)]
-pub(crate) struct Session {
-    kind: ConnectionKind,
-    has_first_line: bool,
-    peer: Peer,
-}
-
-#[derive(Debug)]
-enum ConnectionKind {
-    Client(Box<Client>),
-    Redis(Box<RedisSession>),
-    PassedOn(Box<PassedOnSession>),
-    Peer(Box<PeerSession>),
-    Gossip(Box<GossipSession>),
-}
-
 /// A client's connection.
 #[derive(Debug)]
 pub(crate) struct Client {
-    common: Arc<ServerContext>,
-    node: Arc<Node>,
+    pub(super) common: Arc<ServerContext>,
+    pub(super) node: Arc<Node>,
     /// Selects the connection's counters.
-    number: u64,
+    pub(super) number: u64,
+    login: Login,
     /// The server's address that this client connected to.
     local_address: SocketAddr,
     scanner: Scanner,
@@ -105,148 +71,36 @@ pub(crate) struct Client {
     spare_requests: ClientRequests<'static>,
 }
 
-impl ClusterService {
-    pub(crate) fn new(common: Arc<ServerContext>, node: Arc<Node>) -> Self {
-        Self { common, node, next_number: AtomicU64::new(0) }
-    }
-}
-
-impl net::Service for ClusterService {
-    type Session = Session;
-
-    fn open(&self, peer: &Peer, replies: &mut Replies) -> Session {
-        self.common.dialect.encode_greeting(peer.local, replies.buffer());
-        let client = Client {
-            common: Arc::clone(&self.common),
-            node: Arc::clone(&self.node),
-            number: self.next_number.fetch_add(1, Ordering::Relaxed),
+impl Client {
+    /// Returns the session of a new connection, with its `number` on this server.
+    pub(super) fn new(
+        common: &Arc<ServerContext>,
+        node: &Arc<Node>,
+        number: u64,
+        peer: &Peer,
+        replies: &mut Replies,
+    ) -> Self {
+        let login = common.security.login(peer.remote);
+        replies.limit_stranger(login.is_pending());
+        Self {
+            common: Arc::clone(common),
+            node: Arc::clone(node),
+            number,
+            login,
             local_address: peer.local,
             scanner: Scanner::default(),
             unsettled_writes: UnsettledKeys::default(),
             unsettled_reads: UnsettledKeys::default(),
-            batch: Batch::of(self.common.dialect, [].into_iter()),
+            batch: Batch::of(common.dialect, [].into_iter()),
             record: Vec::new(),
             waiting_values_len: 0,
             spare_requests: ClientRequests::default(),
-        };
-        Session {
-            kind: ConnectionKind::Client(Box::new(client)),
-            has_first_line: false,
-            peer: *peer,
         }
     }
 
-    fn refusal(&self, refusal: Refusal) -> Vec<u8> {
-        let mut line = Vec::new();
-        Reply::Error { what: refusal.to_string().into() }
-            .encode_into(self.common.dialect, &mut line);
-        line
-    }
-
-    fn is_privileged(&self, line: &[u8]) -> bool {
-        matches!(read_peer_opening(&self.node, line), Some(Ok(_)))
-    }
-}
-
-/// The purpose of another server's connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum PeerKind {
-    /// A primary's messages.
-    Peer(cluster::ServerId),
-    /// Gossip.
-    Gossip(cluster::ServerId),
-    /// Commands of Redis clients.
-    Redis,
-}
-
-/// Returns the server that opens the connection, or why it is refused.
-fn admit(node: &Node, opening: &Opening) -> Result<PeerKind, &'static str> {
-    let (peer_kind, to, secret) = match opening {
-        Opening::Peer { from, to, secret } => (PeerKind::Peer(*from), to, secret),
-        Opening::Gossip { from, to, secret } => (PeerKind::Gossip(*from), to, secret),
-        Opening::Redis { to, secret, .. } => (PeerKind::Redis, to, secret),
-        Opening::Server { .. } => return Err("this is no ECS but a server"),
-    };
-    if *to != node.id {
-        return Err("another server listens here now");
-    }
-    match is_secret_accepted(node.secret.as_ref(), secret.as_ref()) {
-        true => Ok(peer_kind),
-        false => Err("the secret is not this cluster's"),
-    }
-}
-
-fn is_secret_accepted(own: Option<&Secret>, said: Option<&Secret>) -> bool {
-    own.is_none_or(|own| said == Some(own))
-}
-
-impl net::Session for Session {
-    fn handle(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
-        let has_first_line = std::mem::replace(&mut self.has_first_line, true);
-        let mut lines = lines;
-        if !has_first_line
-            && lines.starts_with(b"*")
-            && let ConnectionKind::Client(client) = &self.kind
-        {
-            let Client { common, node, number, .. } = &**client;
-            let session = RedisSession::new(common, node, *number, &self.peer, replies);
-            self.kind = ConnectionKind::Redis(Box::new(session));
-        }
-        if !has_first_line && let ConnectionKind::Client(client) = &self.kind {
-            let first = lines.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default();
-            match read_peer_opening(&client.node, first) {
-                None => {}
-                Some(Ok(peer_kind)) => {
-                    self.kind = match peer_kind {
-                        PeerKind::Peer(from) => {
-                            let node = Arc::clone(&client.node);
-                            ConnectionKind::Peer(Box::new(PeerSession::new(node, from, None)))
-                        }
-                        PeerKind::Gossip(from) => {
-                            let session = GossipSession::accepted(&client.node, from, replies);
-                            ConnectionKind::Gossip(Box::new(session))
-                        }
-                        PeerKind::Redis => {
-                            let session =
-                                PassedOnSession::new(&client.common, &client.node, replies);
-                            ConnectionKind::PassedOn(Box::new(session))
-                        }
-                    };
-                    lines = lines.get(first.len()..).unwrap_or_default();
-                }
-                Some(Err(why)) => {
-                    log::warn!("refused a connection from a server: {why}");
-                    replies.buffer().extend_from_slice(&refusal_line(&why));
-                    return Next::Close;
-                }
-            }
-        }
-        match &mut self.kind {
-            ConnectionKind::Peer(peer) => peer.handle_lines(lines, replies),
-            ConnectionKind::Gossip(peer) => peer.handle_lines(lines, replies),
-            ConnectionKind::Client(client) => client.handle(lines, replies),
-            ConnectionKind::Redis(client) => client.handle_input(lines, replies),
-            ConnectionKind::PassedOn(peer) => peer.handle_input(lines, replies),
-        }
-    }
-
-    fn refusal(&self, refusal: Refusal) -> Option<Vec<u8>> {
-        let is_redis = matches!(self.kind, ConnectionKind::Redis(_));
-        is_redis.then(|| RedisSession::refusal(refusal))
-    }
-}
-
-/// Returns the server that opens a connection with this line, or why it is refused; `None` if it is a client's line.
-fn read_peer_opening(node: &Node, line: &[u8]) -> Option<Result<PeerKind, String>> {
-    // A standalone server has no peers, so this is an invalid line of a client.
-    let line = Some(line).filter(|_| !node.is_standalone())?;
-    let opening = read_opening(line.strip_suffix(b"\n").unwrap_or(line))?;
-    let opening = opening.map_err(|error| error.to_string());
-    Some(opening.and_then(|opening| admit(node, &opening).map_err(str::to_owned)))
-}
-
-impl Client {
-    fn handle(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
+    /// Answers whole lines.
+    pub(super) fn handle(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
+        self.login.refresh();
         let common = Arc::clone(&self.common);
         let mut framer = Framer::new(common.limits.line_len_max());
         let mut requests = std::mem::take(&mut self.spare_requests).into_empty();
@@ -266,6 +120,7 @@ impl Client {
         }
         self.submit(&mut requests, replies);
         self.spare_requests = requests.into_empty();
+        replies.limit_stranger(self.login.is_pending());
         Next::Continue
     }
 
@@ -286,10 +141,24 @@ impl Client {
         let verbs = if self.node.is_standalone() { &[] } else { &verbs[..] };
         if let Some((_, show)) = verbs.iter().find(|(verb, _)| line.eq_ignore_ascii_case(verb)) {
             self.submit(requests, replies);
-            show(&self.node, replies.buffer());
+            match self.login.check(Need::Login) {
+                Ok(()) => show(&self.node, replies.buffer()),
+                Err(denial) => {
+                    line_rights::error(denial).encode_into(common.dialect, replies.buffer())
+                }
+            }
             return Next::Continue;
         }
-        match Request::parse(line, common.dialect, &common.limits) {
+        let request = Request::parse(line, common.dialect, &common.limits);
+        if self.login.has_users()
+            && let Ok(request) = &request
+            && let Some(refusal) = line_rights::refusal(&self.login, request, common.dialect)
+        {
+            self.submit(requests, replies);
+            refusal.encode_into(common.dialect, replies.buffer());
+            return Next::Continue;
+        }
+        match request {
             Ok(Request::Get { key }) => self.read(Kind::Get, key, requests, replies),
             Ok(Request::Read { key }) => self.read(Kind::Read, key, requests, replies),
             Ok(Request::Put { key, value }) => {
@@ -304,6 +173,10 @@ impl Client {
             Ok(Request::With(with)) => self.write(with, requests, replies),
             other => {
                 self.submit(requests, replies);
+                if line_rights::answer_auth(&mut self.login, line, common.dialect, replies.buffer())
+                {
+                    return Next::Continue;
+                }
                 if other.is_err() && refuse_http(line, NOT_HTTP, replies.buffer()) {
                     return Next::Close;
                 }
@@ -541,6 +414,7 @@ impl Client {
                     dialect: common.dialect,
                     is_own: &is_own,
                     is_served: &is_served,
+                    login: &self.login,
                 };
                 self.scanner.scan(&source, cursor, count, replies);
                 self.node.wait_synced();

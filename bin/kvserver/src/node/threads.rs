@@ -67,6 +67,7 @@ pub(crate) struct Start {
     /// `None` for a standalone server.
     pub(crate) ecs_address: Option<EcsAddress>,
     pub(crate) secret: Option<Secret>,
+    pub(crate) tls: Option<tls::Connector>,
     pub(crate) is_standby: bool,
     /// The counters that show whether the accept loop works.
     pub(crate) connections: Arc<Counters>,
@@ -102,7 +103,7 @@ impl Start {
         let outage = Arc::new(EcsOutage::new(ecs.clone()));
         while !is_ending.load(Ordering::Relaxed) {
             let secret = self.secret.clone();
-            if let Some(welcome) = ask_welcome(ecs, id, secret, &outage) {
+            if let Some(welcome) = ask_welcome(ecs, id, secret, self.tls.clone(), &outage) {
                 return with_freed_space(&self.store, || Metadata::create(&self.dir, &welcome))
                     .map(Some);
             }
@@ -164,6 +165,7 @@ impl Start {
             id,
             life: self.life,
             secret: self.secret,
+            tls: self.tls,
             limits: Limits {
                 key_len_max: bitcask::Config::KEY_LEN_CEILING,
                 value_len_max: bitcask::Config::VALUE_LEN_CEILING,

@@ -237,6 +237,19 @@ impl Call<'_> {
         self.arg(1)
     }
 
+    /// Returns whether it runs a script.
+    pub(crate) fn is_script(&self) -> bool {
+        use Verb::{Eval, EvalRo, Evalsha, EvalshaRo};
+        matches!(self.command.kind, Kind::Session(Eval | EvalRo | Evalsha | EvalshaRo))
+    }
+
+    /// Returns the keys among the arguments. For a script, these are the keys that it declares.
+    pub(crate) fn named_keys(&self) -> impl Iterator<Item = &[u8]> {
+        let count = if self.is_script() { self.integer(2).unwrap_or(0) } else { 0 };
+        let declared = (3..self.args.len()).take(usize::try_from(count).unwrap_or(0));
+        self.command.key_indexes(self.args.len()).chain(declared).map(|index| self.arg(index))
+    }
+
     /// Checks the lengths of keys and of all other arguments, wherever the command comes from.
     pub(crate) fn check_lengths(&self) -> Outcome<()> {
         let CallContext { key_len_max, value_len_max, .. } = self.cx;

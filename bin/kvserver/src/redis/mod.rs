@@ -11,6 +11,7 @@
 //! | `keyspace` | several keys at one moment, for the commands that need that, transactions and scripts |
 //! | `several_keys` | commands for several keys |
 //! | `execute` | any command for keys, scripts among them |
+//! | `command_rights` | the rights that each command needs |
 //! | `one_slot` | commands for several keys, transactions and scripts in a cluster |
 //! | `script` | Lua scripts |
 //! | `table` | all commands with their arity, flags and keys |
@@ -19,6 +20,7 @@
 //! The replies and error texts are those of Redis 7.0. `docs/REDIS.md` lists the differences.
 
 pub(crate) mod call;
+pub(crate) mod command_rights;
 pub(crate) mod execute;
 mod expiry;
 pub(crate) mod glob;

@@ -83,6 +83,12 @@ impl Run<'_, '_> {
                 self.state.map_query = Some(MapQuery { map_source, deadline, began_at: now });
                 Ok(())
             }
+            // It refused the login.
+            Err(error) if error.is_useless_answer() => {
+                self.state.router.note_no_map(map_source, now);
+                self.no_map_from(map_source, error);
+                Err(Instant::now())
+            }
             Err(error) => {
                 log::debug!("{error}");
                 let cost = began_at.elapsed();

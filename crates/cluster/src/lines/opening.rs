@@ -14,7 +14,7 @@
 //! To refuse, a listener answers `error <why>` ([`write_refusal`]) and closes the connection. There is no other answer to an
 //! opening.
 //!
-//! The secret is sent as plain text. It does not protect against people who can read the traffic. A challenge would not either,
+//! Without TLS the secret is sent as plain text. It does not protect against people who can read the traffic. A challenge would not either,
 //! because without encryption they could still read the data.
 
 use std::fmt;
@@ -77,6 +77,12 @@ impl Secret {
     #[must_use]
     pub fn new(bytes: &[u8]) -> Option<Self> {
         (1..=SECRET_LEN_MAX).contains(&bytes.len()).then(|| Self(bytes.to_vec()))
+    }
+
+    /// Returns its bytes, with which the ECS logs in at servers.
+    #[must_use]
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
     }
 }
 

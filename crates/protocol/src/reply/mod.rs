@@ -17,6 +17,9 @@ pub const NEEDS_CLUSTER: &str = "needs a cluster";
 /// Beginning of the error that refuses a connection. The server reads nothing from it.
 pub const TOO_MANY_CONNECTIONS: &str = "too many connections";
 
+/// The error that refuses a connection without TLS. The server reads nothing from it.
+pub const TLS_REQUIRED: &str = "this port requires TLS";
+
 /// The reason when a key has no value.
 pub(crate) const NOT_FOUND: &str = "not found";
 

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use client::{Client, Config};
+use client::Client;
 
 use super::super::{Local, Result, refused, say};
 
@@ -13,8 +13,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 /// Returns a client of the cluster.
 pub(super) fn client(local: &Local) -> Client {
-    let config = Config { interrupt: Some(local.wait.interrupt.clone()), ..Config::default() };
-    Client::new(local.folder.addresses(), config)
+    Client::new(local.folder.addresses(), local.client_config())
 }
 
 /// Does `work` while a client writes `live-0`, `live-1` and so on. Returns how many keys were written.

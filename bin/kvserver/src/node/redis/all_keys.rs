@@ -1,6 +1,7 @@
 //! Commands about all keys: `SCAN`, `KEYS`, `DBSIZE`, `RANDOMKEY`, `FLUSHALL`. They speak for the whole cluster.
 //!
-//! A key that has a value during a whole scan is returned, whatever is written meanwhile, and while servers join and leave.
+//! A key that has a value during a whole scan is returned, whatever is written meanwhile, and while servers join and leave. Keys that
+//! the user may not read are left out.
 
 use std::borrow::Cow;
 use std::ops::ControlFlow;
@@ -95,7 +96,9 @@ impl RedisSession {
         self.walk(cursor, count, |part| {
             seen_count += part.keys.len();
             next = part.next;
-            found.extend(part.keys.into_iter().filter(|key| filter.takes(key)));
+            found.extend(
+                part.keys.into_iter().filter(|key| filter.takes(key) && self.login.may_read(key)),
+            );
             if seen_count >= count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         let mut writer = self.writer(replies);
@@ -109,7 +112,11 @@ impl RedisSession {
     fn keys(&self, pattern: &[u8], replies: &mut Replies) -> Outcome<()> {
         let mut found = Vec::new();
         self.walk(0, PART_COUNT, |part| {
-            found.extend(part.keys.into_iter().filter(|key| glob::matches(pattern, key)));
+            found.extend(
+                part.keys
+                    .into_iter()
+                    .filter(|key| glob::matches(pattern, key) && self.login.may_read(key)),
+            );
             ControlFlow::Continue(())
         })?;
         let mut writer = self.writer(replies);
@@ -122,6 +129,7 @@ impl RedisSession {
         for from in [fastrand::u64(..END), 0] {
             let mut found = None;
             self.walk(from, 1, |mut part| {
+                part.keys.retain(|key| self.login.may_read(key));
                 if part.keys.is_empty() {
                     return ControlFlow::Continue(());
                 }

@@ -14,6 +14,7 @@ pub(in crate::node) struct ClientInfo {
     pub(super) local: SocketAddr,
     pub(super) begun_at: Instant,
     pub(super) name: Vec<u8>,
+    pub(super) user: String,
     pub(super) library: [Vec<u8>; 2],
     pub(super) protocol_number: u8,
 }
@@ -21,12 +22,13 @@ pub(in crate::node) struct ClientInfo {
 impl ClientInfo {
     /// Appends the line of `CLIENT LIST`.
     pub(super) fn write(&self, out: &mut Vec<u8>) {
-        let Self { id, remote, local, begun_at, name, library, protocol_number } = self;
+        let Self { id, remote, local, begun_at, name, user, library, protocol_number } = self;
         let age = begun_at.elapsed().as_secs();
         out.extend_from_slice(format!("id={id} addr={remote} laddr={local} fd=0 name=").as_bytes());
         out.extend_from_slice(name);
-        let more =
-            format!(" age={age} idle=0 flags=N db=0 sub=0 psub=0 multi=-1 resp={protocol_number}");
+        let more = format!(
+            " age={age} idle=0 flags=N db=0 sub=0 psub=0 multi=-1 user={user} resp={protocol_number}"
+        );
         out.extend_from_slice(more.as_bytes());
         for (field, text) in [" lib-name=", " lib-ver="].iter().zip(library) {
             out.extend_from_slice(field.as_bytes());

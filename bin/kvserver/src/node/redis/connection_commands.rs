@@ -1,6 +1,8 @@
 //! Commands about the connection: `PING`, `HELLO`, `CLIENT`, `SELECT` and their like.
 
+use access::DEFAULT_USER;
 use net::{Next, Replies};
+use protocol::Credentials;
 use resp::{Protocol, parse_integer};
 
 use super::redis_session::{RedisSession, ReplyMode};
@@ -37,7 +39,9 @@ impl RedisSession {
                 self.transaction = Transaction::default();
                 self.set_protocol(Protocol::Resp2);
                 self.reply_mode = ReplyMode::On;
-                self.registration.change(|info| info.name.clear());
+                self.login.log_out();
+                self.registration
+                    .change(|info| (info.name, info.user) = (Vec::new(), DEFAULT_USER.into()));
                 self.writer(replies).simple("RESET");
             }
             Verb::ClientId => self.writer(replies).integer(self.registration.info.id),
@@ -137,7 +141,7 @@ impl RedisSession {
             options = match options {
                 [] => break,
                 [option, user, password, rest @ ..] if option.eq_ignore_ascii_case(b"auth") => {
-                    if let Err(error) = check_password(user, password) {
+                    if let Err(error) = self.log_in(user, password) {
                         return self.writer(replies).error(error);
                     }
                     rest
@@ -155,6 +159,9 @@ impl RedisSession {
                     return self.writer(replies).error(text);
                 }
             }
+        }
+        if self.login.is_pending() {
+            return self.writer(replies).error(HELLO_NEEDS_LOGIN);
         }
         self.set_protocol(protocol);
         let id = self.registration.info.id;
@@ -177,18 +184,29 @@ impl RedisSession {
         writer.array(0);
     }
 
-    fn auth(&self, call: &Call<'_>, replies: &mut Replies) {
-        let mut writer = self.writer(replies);
-        match call.args_from(1) {
-            [_] => writer.error(
-                "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?",
-            ),
-            [user, password] => match check_password(user, password) {
-                Ok(()) => writer.simple("OK"),
-                Err(error) => writer.error(error),
-            },
-            _ => writer.error("ERR syntax error"),
+    /// `AUTH [user] password`.
+    fn auth(&mut self, call: &Call<'_>, replies: &mut Replies) {
+        let outcome = match call.args_from(1) {
+            [password] if self.login.has_users() => self.log_in(DEFAULT_USER.as_bytes(), password),
+            [_] => Err(NO_PASSWORD),
+            [user, password] => self.log_in(user, password),
+            _ => Err("ERR syntax error"),
+        };
+        match outcome {
+            Ok(()) => self.writer(replies).simple("OK"),
+            Err(error) => self.writer(replies).error(error),
         }
+    }
+
+    /// Logs in. Without users, everybody is the user `default`, with any password.
+    fn log_in(&mut self, user: &[u8], password: &[u8]) -> Result<(), &'static str> {
+        if !self.login.has_users() && user == DEFAULT_USER.as_bytes() {
+            return Ok(());
+        }
+        let credentials = Credentials::new(String::from_utf8_lossy(user), password);
+        self.login.log_in(&credentials).or(Err(WRONG_PASSWORD))?;
+        self.registration.change(|info| info.user.clone_from(&credentials.user));
+        Ok(())
     }
 
     /// There is only database 0.
@@ -248,18 +266,16 @@ impl RedisSession {
     }
 }
 
+const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+
+const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
+
+const HELLO_NEEDS_LOGIN: &str = "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time";
+
 const INVALID_NAME: &str =
     "ERR Client names cannot contain spaces, newlines or special characters.";
 
 /// Returns whether the text has only visible ASCII characters.
 fn is_name(text: &[u8]) -> bool {
     text.iter().all(u8::is_ascii_graphic)
-}
-
-/// Without users, everybody is the user `default`, with any password.
-fn check_password(user: &[u8], _password: &[u8]) -> Result<(), &'static str> {
-    match user {
-        b"default" => Ok(()),
-        _ => Err("WRONGPASS invalid username-password pair or user is disabled."),
-    }
 }

@@ -102,7 +102,8 @@ impl Node {
             idle_timeout: None,
             ..net::Config::default()
         };
-        if let Err(error) = net::dial(address, &config, CONNECT_TIMEOUT, service, failed) {
+        let tls = self.tls.clone();
+        if let Err(error) = net::dial(address, tls, &config, CONNECT_TIMEOUT, service, failed) {
             log::warn!("cannot connect to server {to}: {error}");
             link.end(REDIAL_PAUSE);
         }

@@ -8,6 +8,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Instant;
 
+use access::Login;
 use bitcask::Found;
 use cluster::SlotId;
 use hashring::Token;
@@ -26,6 +27,7 @@ use super::transaction_state::Transaction;
 use crate::context::ServerContext;
 use crate::redis::call::Keyspace;
 use crate::redis::call::{Call, CallContext, Command, Failure, Kind as CommandKind};
+use crate::redis::command_rights;
 use crate::redis::execute::execute;
 use crate::redis::table;
 use crate::request_counts;
@@ -61,6 +63,7 @@ pub(crate) struct RedisSession {
     /// Selects the connection's counters.
     number: u64,
     pub(super) registration: Registration,
+    pub(super) login: Login,
     pub(super) protocol: Protocol,
     pub(super) reply_mode: ReplyMode,
     pub(super) transaction: Transaction,
@@ -125,6 +128,8 @@ impl RedisSession {
         replies.frame_by_session();
         // Pools of Redis clients keep their connections open for hours.
         replies.limit_idle(None);
+        let login = common.security.login(peer.remote);
+        replies.limit_stranger(login.is_pending());
         let protocol = Protocol::Resp2;
         let info = ClientInfo {
             id: 0,
@@ -132,6 +137,7 @@ impl RedisSession {
             local: peer.local,
             begun_at: Instant::now(),
             name: Vec::new(),
+            user: access::DEFAULT_USER.to_owned(),
             library: Default::default(),
             protocol_number: 2,
         };
@@ -140,6 +146,7 @@ impl RedisSession {
             node: Arc::clone(node),
             number,
             registration: Registration::new(&node.redis.clients, info),
+            login,
             protocol,
             reply_mode: ReplyMode::On,
             transaction: Transaction::default(),
@@ -159,6 +166,7 @@ impl RedisSession {
         let mut requests = Collected { requests, calls: Vec::new(), spare_args: Vec::new() };
         let mut rest = input;
         self.now_ms = now_ms();
+        self.login.refresh();
         let next = loop {
             let mut args = std::mem::take(&mut requests.spare_args);
             match self.reader.read(rest, &mut args) {
@@ -183,6 +191,7 @@ impl RedisSession {
         self.submit(&mut requests, replies);
         self.spare_requests = requests.requests.into_empty();
         replies.keep_rest(rest.len());
+        replies.limit_stranger(self.login.is_pending());
         next
     }
 
@@ -193,6 +202,7 @@ impl RedisSession {
             Refusal::TooManyConnections { .. } | Refusal::NoThread => {
                 "ERR max number of clients reached".to_owned()
             }
+            Refusal::NeedsLogin => command_rights::NO_LOGIN.to_owned(),
             refusal => format!("ERR {refusal}"),
         };
         Writer::new(&mut out, Protocol::Resp2).error(text);
@@ -254,7 +264,11 @@ impl RedisSession {
             return Next::Close;
         }
         let is_exec = name.eq_ignore_ascii_case(b"exec");
-        let call = match self.call(args) {
+        let allowed = |call| match command_rights::check(&self.login, &call) {
+            Ok(()) => Ok(call),
+            Err(Failure(text)) => Err(text.as_bytes().to_vec()),
+        };
+        let call = match self.call(args).and_then(allowed) {
             Ok(call) => call,
             Err(error) => {
                 self.submit(requests, replies);
@@ -289,7 +303,7 @@ impl RedisSession {
             }
             CommandKind::Several(_) => {
                 self.submit(requests, replies);
-                let keys = call.command.key_indexes(call.args.len()).map(|index| call.arg(index));
+                let keys = call.named_keys();
                 let work = |keyspace: &mut dyn Keyspace| {
                     let mut reply = Vec::new();
                     execute(&call, keyspace, &mut reply);

@@ -6,18 +6,13 @@ use net::Replies;
 
 use super::redis_session::RedisSession;
 use crate::redis::call::{Call, Failure, Keyspace, Look, Outcome, Verb};
+use crate::redis::command_rights::execute_as;
 use crate::redis::execute::execute;
 use crate::redis::one_slot::{Step, Used};
 use crate::redis::script::check;
 use crate::redis::table::find;
 
 const UNKNOWN: &str = "NOSCRIPT No matching script. Please use EVAL.";
-
-/// Returns the keys that a script declares.
-pub(super) fn script_keys<'c>(call: &'c Call<'_>) -> impl Iterator<Item = &'c [u8]> {
-    let count = call.integer(2).ok().and_then(|count| usize::try_from(count).ok());
-    call.args_from(3).iter().take(count.unwrap_or_default()).map(|key| &**key)
-}
 
 /// The keys that a script finds in a cluster if it declares none.
 struct NoKeys;
@@ -62,10 +57,10 @@ impl RedisSession {
         if !self.node.is_standalone() {
             return self.eval_in_slot(&call, replies);
         }
-        let keys = script_keys(&call);
+        let keys = call.named_keys();
         let work = |keyspace: &mut dyn Keyspace| {
             let mut reply = Vec::new();
-            execute(&call, keyspace, &mut reply);
+            execute_as(&self.login, &call, keyspace, &mut reply);
             reply
         };
         self.run_alone(keys, &[], work, replies);
@@ -73,7 +68,7 @@ impl RedisSession {
 
     /// Runs a script at the server of its keys.
     fn eval_in_slot(&mut self, call: &Call<'_>, replies: &mut Replies) {
-        let keys: Vec<Used<'_>> = script_keys(call).map(|key| (key, None)).collect();
+        let keys: Vec<Used<'_>> = call.named_keys().map(|key| (key, None)).collect();
         if !keys.is_empty() {
             return self.run_in_slot(keys, [Step::Call(call)].into_iter(), false, replies);
         }

@@ -24,8 +24,7 @@ impl RedisSession {
             _ => None,
         };
         let Some(one) = one else {
-            let keys = call.command.key_indexes(call.args.len()).map(|index| call.arg(index));
-            let keys: Vec<Used<'_>> = keys.map(|key| (key, None)).collect();
+            let keys: Vec<Used<'_>> = call.named_keys().map(|key| (key, None)).collect();
             return self.run_in_slot(keys, [Step::Call(call)].into_iter(), false, replies);
         };
         let of_key = |key: &resp::Arg<'_>| {

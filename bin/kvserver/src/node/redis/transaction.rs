@@ -9,19 +9,10 @@ use super::super::unsynced_replies::{UnsyncedReplies, Waiting};
 use super::alone::Watched;
 use super::redis_session::RedisSession;
 use super::replies::{UNKNOWN, error_reply};
-use super::scripts::script_keys;
 use super::transaction_state::Transaction;
 use crate::redis::call::{Call, Failure, Keyspace, Kind, Verb};
-use crate::redis::execute::execute;
+use crate::redis::command_rights::{check, check_key, execute_as};
 use crate::redis::one_slot::{Step, Used};
-
-/// Returns the keys of a command.
-fn keys_of<'c>(call: &'c Call<'_>) -> Box<dyn Iterator<Item = &'c [u8]> + 'c> {
-    match call.command.kind {
-        Kind::Session(_) => Box::new(script_keys(call)),
-        _ => Box::new(call.command.key_indexes(call.args.len()).map(|index| call.arg(index))),
-    }
-}
 
 impl RedisSession {
     pub(super) fn answer_transaction(
@@ -67,6 +58,12 @@ impl RedisSession {
             let text = "EXECABORT Transaction discarded because of previous errors.";
             return self.writer(replies).error(text);
         }
+        // The user's rights may have changed since the commands were queued.
+        if let Err(Failure(text)) =
+            calls.iter().flatten().try_for_each(|call| check(&self.login, call))
+        {
+            return self.writer(replies).error(text.as_bytes());
+        }
         // What has nothing to do with keys is answered before the machine is locked. Times to live count from now.
         let cx = self.context();
         let (calls, answered): (Vec<_>, Vec<_>) = calls
@@ -77,14 +74,14 @@ impl RedisSession {
         if !self.node.is_standalone() {
             return self.exec_in_slot(&calls, &answered, &versions, replies);
         }
-        let keys = calls.iter().flat_map(keys_of);
+        let keys = calls.iter().flat_map(Call::named_keys);
         let work = |keyspace: &mut dyn Keyspace| {
             let mut reply = Vec::new();
             Writer::new(&mut reply, self.protocol).array(calls.len());
             for (call, answer) in calls.iter().zip(&answered) {
                 match answer {
                     Some(answer) => reply.extend_from_slice(answer),
-                    None => execute(call, keyspace, &mut reply),
+                    None => execute_as(&self.login, call, keyspace, &mut reply),
                 }
             }
             reply
@@ -135,9 +132,8 @@ impl RedisSession {
         versions: &[(Vec<u8>, Vec<u8>)],
         replies: &mut Replies,
     ) {
-        let of_call = |call| -> Vec<&[u8]> { keys_of(call).collect() };
         let of_calls = calls.iter().zip(answered).filter(|(_, answer)| answer.is_none());
-        let used = of_calls.flat_map(|(call, _)| of_call(call)).map(|key| (key, None));
+        let used = of_calls.flat_map(|(call, _)| call.named_keys()).map(|key| (key, None));
         let watched = versions.iter().map(|(key, version)| (&**key, Some(&**version)));
         let keys: Vec<Used<'_>> = watched.chain(used).collect();
         if keys.is_empty() {
@@ -145,6 +141,16 @@ impl RedisSession {
             self.writer(replies).array(calls.len());
             let answers = answered.iter().flatten();
             return answers.for_each(|answer| replies.buffer().extend_from_slice(answer));
+        }
+        // The slot's server does not know the user, and lets a script use all keys of its transaction.
+        let script = calls
+            .iter()
+            .filter(|call| call.is_script())
+            .min_by_key(|call| call.command.is("readonly"));
+        let check_all =
+            |script| keys.iter().try_for_each(|(key, _)| check_key(&self.login, script, 0, key));
+        if let Some(Err(Failure(text))) = script.map(check_all) {
+            return self.writer(replies).error(text.as_bytes());
         }
         let steps = calls.iter().zip(answered).map(|(call, answer)| match answer {
             Some(answer) => Step::Answered(answer),
@@ -161,7 +167,7 @@ impl RedisSession {
     ) -> (Call<'static>, Option<Vec<u8>>) {
         let Kind::Session(verb) = call.command.kind else { return (call, None) };
         let begin = replies.buffer().len();
-        if let Verb::Eval | Verb::EvalRo | Verb::Evalsha | Verb::EvalshaRo = verb {
+        if call.is_script() {
             match self.with_source(verb, call.clone()) {
                 Ok(call) => return (call, None),
                 Err(Failure(text)) => self.writer(replies).error(text.as_bytes()),

@@ -1,0 +1,52 @@
+//! Opens a connection to a server: TCP, then TLS and the login if its target has them.
+
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
+
+use protocol::{AUTH_SUCCESS, Credentials};
+use tls::Socket;
+
+use crate::target::{Protocol, Target};
+
+/// How long connecting may take, and the handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Bytes that are read of the answer to a login.
+const ANSWER_LEN_MAX: u64 = 1024;
+
+/// Connects to the server of `target` at `address`. Each read and write may then wait for `patience`.
+pub(crate) fn dial(target: &Target, address: SocketAddr, patience: Duration) -> io::Result<Socket> {
+    let mut socket = Socket::from(TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?);
+    socket.tcp().set_nodelay(true)?;
+    if let Some(tls) = &target.access.tls {
+        tls.connect(&socket, &address.to_string(), CONNECT_TIMEOUT)?;
+    }
+    socket.tcp().set_read_timeout(Some(patience))?;
+    socket.tcp().set_write_timeout(Some(patience))?;
+    if let Some(credentials) = &target.access.credentials {
+        log_in(&mut socket, target.protocol, credentials)?;
+    }
+    Ok(socket)
+}
+
+fn log_in(socket: &mut Socket, protocol: Protocol, credentials: &Credentials) -> io::Result<()> {
+    let (mut request, mut answer) = (Vec::new(), String::new());
+    match protocol {
+        Protocol::Ringcask => credentials.encode_into(&mut request),
+        Protocol::Redis => {
+            let mut writer = resp::Writer::new(&mut request, resp::Protocol::Resp2);
+            writer.array(3);
+            [b"AUTH", credentials.user.as_bytes(), &credentials.password]
+                .iter()
+                .for_each(|word| writer.bulk(word));
+        }
+        Protocol::Memcached => return Err(io::Error::other("--user is not for memcached")),
+    }
+    socket.write_all(&request)?;
+    BufReader::new(socket.take(ANSWER_LEN_MAX)).read_line(&mut answer)?;
+    match answer.trim_end() {
+        AUTH_SUCCESS | "+OK" => Ok(()),
+        refusal => Err(io::Error::other(format!("it refused the login: {refusal:?}"))),
+    }
+}

@@ -1,0 +1,87 @@
+//! The flags with which `kvclient` and `kvbench` get in.
+//!
+//! No flag takes a password, because other users of the machine can read command lines.
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
+use std::path::PathBuf;
+
+use clap::Args;
+use protocol::Credentials;
+use tls::Connector;
+
+use crate::error::Error;
+use crate::password_input::{PASSWORD_VARIABLE, read_password};
+use crate::server_flags::{HEADING, TlsFiles};
+
+/// How a client encrypts, and who it is.
+#[derive(Args, Clone, Debug, Default)]
+#[command(next_help_heading = HEADING)]
+pub struct ClientFlags {
+    /// Use TLS, and trust the authorities in this PEM file
+    #[arg(long, value_name = "FILE", env = "RINGCASK_TLS_CA")]
+    tls_ca: Option<PathBuf>,
+
+    /// PEM file with a certificate, for servers that ask for one
+    #[arg(long, value_name = "FILE", env = "RINGCASK_TLS_CERT", requires = "tls_key")]
+    tls_cert: Option<PathBuf>,
+
+    /// PEM file with the private key of --tls-cert
+    #[arg(long, value_name = "FILE", env = "RINGCASK_TLS_KEY", requires = "tls_cert")]
+    tls_key: Option<PathBuf>,
+
+    /// Name that the certificates of servers must have [default: the address of each]
+    #[arg(long, value_name = "NAME", env = "RINGCASK_TLS_NAME", requires = "tls_ca")]
+    tls_name: Option<String>,
+
+    /// Log in as this user. The password comes from --password-file, from RINGCASK_PASSWORD, or from the terminal
+    #[arg(long, value_name = "NAME", env = "RINGCASK_USER")]
+    user: Option<String>,
+
+    /// File whose first line is the password
+    #[arg(long, value_name = "FILE", requires = "user")]
+    password_file: Option<PathBuf>,
+}
+
+/// What a client needs to get in.
+#[derive(Clone, Debug, Default)]
+pub struct ClientAccess {
+    /// What encrypts its connections.
+    pub tls: Option<Connector>,
+    /// Its user and password.
+    pub credentials: Option<Credentials>,
+}
+
+impl ClientFlags {
+    /// Reads the files, and asks for the password if necessary.
+    ///
+    /// # Errors
+    /// If a file cannot be used, or there is no password.
+    pub fn load(&self) -> Result<ClientAccess, Error> {
+        let Self { tls_ca, tls_cert, tls_key, tls_name, user, .. } = self.clone();
+        let tls = TlsFiles { tls_cert, tls_key, tls_ca, tls_name }.connector()?;
+        let credentials = match user {
+            Some(user) => Some(Credentials {
+                password: read_password(&user, self.password_file.as_deref())?,
+                user,
+            }),
+            None => None,
+        };
+        Ok(ClientAccess { tls, credentials })
+    }
+
+    /// Returns the environment variables that give another program these flags and the password in `credentials`.
+    #[must_use]
+    pub fn environment(&self, credentials: Option<&Credentials>) -> Vec<(&'static str, OsString)> {
+        let Self { tls_ca, tls_cert, tls_key, tls_name, user, .. } = self.clone();
+        let all = [
+            ("RINGCASK_TLS_CA", tls_ca.map(Into::into)),
+            ("RINGCASK_TLS_CERT", tls_cert.map(Into::into)),
+            ("RINGCASK_TLS_KEY", tls_key.map(Into::into)),
+            ("RINGCASK_TLS_NAME", tls_name.map(Into::into)),
+            ("RINGCASK_USER", user.map(Into::into)),
+            (PASSWORD_VARIABLE, credentials.map(|own| OsString::from_vec(own.password.clone()))),
+        ];
+        all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+    }
+}

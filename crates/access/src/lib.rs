@@ -1,0 +1,35 @@
+//! Who gets in, for all programs: users with passwords and rights, and the flags for them and for TLS.
+//!
+//! ```text
+//!   ServerFlags ──▶ Security ──┬─▶ certificates, for listeners and for connections to other servers
+//!                      ▲       └─▶ Users ──▶ a Login for each connection ──▶ Rights
+//!       reload: reads changed files again
+//!
+//!   ClientFlags ──▶ certificates and a password, for kvclient and kvbench
+//! ```
+//!
+//! `docs/SECURITY.md` describes it for operators.
+
+mod client_flags;
+mod error;
+mod login;
+mod new_password;
+mod password;
+mod password_input;
+mod reload;
+mod rights;
+mod security;
+mod server_flags;
+mod text_file;
+mod users;
+mod users_file;
+
+pub use client_flags::{ClientAccess, ClientFlags};
+pub use error::Error;
+pub use login::{Denial, Login};
+pub use new_password::NewPassword;
+pub use rights::Need;
+pub use security::Security;
+pub use server_flags::{ServerFlags, TlsFiles, TlsMode};
+pub use users::CLUSTER_USER;
+pub use users_file::DEFAULT_USER;

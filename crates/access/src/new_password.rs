@@ -1,0 +1,55 @@
+//! Changes one user's line in the text of a file of users. Other lines and comments stay as they are.
+
+use std::path::Path;
+
+use crate::error::Error;
+use crate::password::Password;
+use crate::password_input::read_new_password;
+use crate::rights::Rights;
+use crate::{text_file, users_file};
+
+/// A user's new password, hashed.
+#[derive(Debug)]
+pub struct NewPassword<'a> {
+    name: &'a str,
+    hash: String,
+    rights: &'a [String],
+}
+
+impl<'a> NewPassword<'a> {
+    /// Asks for the password of `name`. `rights` replace those of the user, unless there are none.
+    ///
+    /// # Errors
+    /// If the name, a right or the password is invalid.
+    pub fn ask(name: &'a str, rights: &'a [String]) -> Result<Self, Error> {
+        users_file::check_name(name).map_err(Error::Invalid)?;
+        Rights::parse(rights.iter().map(String::as_str)).map_err(Error::Invalid)?;
+        let hash = Password::hash(read_new_password()?.as_bytes()).map_err(Error::Invalid)?;
+        Ok(Self { name, hash, rights })
+    }
+
+    /// Returns the new text for the file at `path`, which need not exist.
+    ///
+    /// # Errors
+    /// If the file is invalid.
+    pub fn apply_to(&self, path: &Path) -> Result<String, Error> {
+        let text = if path.exists() { text_file::read(path)? } else { String::new() };
+        let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+        let mut words = vec![self.name, &self.hash];
+        words.extend(self.rights.iter().map(String::as_str));
+        match lines
+            .iter_mut()
+            .zip(text.lines())
+            .find(|(_, old)| old.split_whitespace().next() == Some(self.name))
+        {
+            Some((line, old)) => {
+                let is_replaced = |word: &&str| !self.rights.is_empty() && !word.starts_with('#');
+                words.extend(old.split_whitespace().skip(2).skip_while(is_replaced));
+                *line = words.join(" ");
+            }
+            None => lines.push(words.join(" ")),
+        }
+        let text = lines.join("\n") + "\n";
+        users_file::parse(path, &text).map(|_| text)
+    }
+}

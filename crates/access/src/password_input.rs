@@ -1,0 +1,57 @@
+//! Reads passwords: from a file, the environment, the terminal or standard input.
+
+use std::io::{self, IsTerminal as _};
+use std::os::unix::ffi::OsStringExt as _;
+use std::path::Path;
+
+use protocol::PASSWORD_LEN_MAX;
+
+use crate::error::Error;
+use crate::text_file;
+
+/// The environment variable with the password.
+pub(crate) const PASSWORD_VARIABLE: &str = "RINGCASK_PASSWORD";
+
+/// Returns the password with which `user` logs in.
+pub(crate) fn read_password(user: &str, file: Option<&Path>) -> Result<Vec<u8>, Error> {
+    match (file, std::env::var_os(PASSWORD_VARIABLE)) {
+        (Some(path), _) => Ok(first_line(&text_file::read(path)?).into()),
+        (None, Some(password)) => Ok(password.into_vec()),
+        (None, None) if io::stderr().is_terminal() => {
+            Ok(prompt(&format!("Password of {user}: "))?.into())
+        }
+        (None, None) => Err(Error::Invalid(format!(
+            "{user} needs a password: set {PASSWORD_VARIABLE} or --password-file"
+        ))),
+    }
+}
+
+/// Asks twice for a new password on a terminal. Otherwise it is the first line of standard input.
+///
+/// # Errors
+/// If it is empty or too long, or the two differ.
+pub(crate) fn read_new_password() -> Result<String, Error> {
+    let password = match io::stdin().is_terminal() {
+        true => prompt("New password: ")?,
+        false => first_line(&text_file::decode(io::stdin()).map_err(unread)?).to_owned(),
+    };
+    if !(1..=PASSWORD_LEN_MAX).contains(&password.len()) {
+        return Err(Error::Invalid(format!("a password has 1 to {PASSWORD_LEN_MAX} bytes")));
+    }
+    if io::stdin().is_terminal() && prompt("Once more: ")? != password {
+        return Err(Error::Invalid("the two passwords differ".to_owned()));
+    }
+    Ok(password)
+}
+
+fn prompt(question: &str) -> Result<String, Error> {
+    rpassword::prompt_password(question).map_err(unread)
+}
+
+fn unread(cause: io::Error) -> Error {
+    Error::Invalid(format!("cannot read the password: {cause}"))
+}
+
+fn first_line(text: &str) -> &str {
+    text.lines().next().unwrap_or_default()
+}

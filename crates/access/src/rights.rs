@@ -1,0 +1,79 @@
+//! What a user may do: `read`, `write`, `read=PREFIX`, `write=PREFIX` and `admin`. No right includes another.
+
+use protocol::escape::{Place, unescape};
+
+/// A right that a request needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need<'a> {
+    /// None but to be let in.
+    Login,
+    /// To read this key. The empty key stands for all keys.
+    Read(&'a [u8]),
+    /// To write or delete this key. The empty key stands for all keys.
+    Write(&'a [u8]),
+    /// To read at least some keys.
+    ReadSome,
+    /// To write at least some keys.
+    WriteSome,
+    /// To administer servers and the cluster.
+    Admin,
+}
+
+/// The rights of a user.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Rights {
+    read_prefixes: Vec<Vec<u8>>,
+    write_prefixes: Vec<Vec<u8>>,
+    is_admin: bool,
+}
+
+impl Rights {
+    /// Returns the right to administer, and no other.
+    pub(crate) fn admin() -> Self {
+        Self { is_admin: true, ..Self::default() }
+    }
+
+    /// Returns the rights that these words name, or what is wrong with one.
+    pub(crate) fn parse<'a>(words: impl Iterator<Item = &'a str>) -> Result<Self, String> {
+        let mut rights = Self::default();
+        for word in words {
+            match (word, word.split_once('=')) {
+                ("admin", _) => rights.is_admin = true,
+                ("read", _) => rights.read_prefixes.push(Vec::new()),
+                ("write", _) => rights.write_prefixes.push(Vec::new()),
+                (_, Some(("read", prefix))) => rights.read_prefixes.push(parse_prefix(prefix)?),
+                (_, Some(("write", prefix))) => rights.write_prefixes.push(parse_prefix(prefix)?),
+                _ => {
+                    let known = "read, write, admin, read=PREFIX or write=PREFIX";
+                    return Err(format!("`{}` is no right: expected {known}", word.escape_debug()));
+                }
+            }
+        }
+        Ok(rights)
+    }
+
+    /// Returns whether they meet a need.
+    pub(crate) fn allow(&self, need: Need<'_>) -> bool {
+        match need {
+            Need::Login => true,
+            Need::Read(key) => self.read_prefixes.iter().any(|prefix| key.starts_with(prefix)),
+            Need::Write(key) => self.write_prefixes.iter().any(|prefix| key.starts_with(prefix)),
+            Need::ReadSome => !self.read_prefixes.is_empty(),
+            Need::WriteSome => !self.write_prefixes.is_empty(),
+            Need::Admin => self.is_admin,
+        }
+    }
+}
+
+/// Returns the bytes of a prefix, which has the escapes of a key.
+fn parse_prefix(text: &str) -> Result<Vec<u8>, String> {
+    let why = match unescape(text.as_bytes(), Place::Key, usize::MAX) {
+        // A shell variable that is not set must not give away all keys.
+        _ if text.is_empty() => "is empty; for all keys, leave out the `=`",
+        _ if text.ends_with('*') => "is no pattern: leave out the `*`, or write it as \\x2a",
+        _ if text.contains(char::is_whitespace) => "has a space; write it as \\s",
+        Ok(prefix) => return Ok(prefix.into_owned()),
+        Err(_) => "has a backslash that begins no escape; write it as \\\\",
+    };
+    Err(format!("the prefix `{}` {why}", text.escape_debug()))
+}

@@ -1,0 +1,117 @@
+//! The certificates and users of a running server or ECS.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use tls::{Acceptor, Connector};
+
+use crate::error::Error;
+use crate::login::Login;
+use crate::reload::Watch;
+use crate::server_flags::{ServerFlags, TlsFiles, TlsMode};
+use crate::users::Users;
+
+/// Certificates and users, which follow their files. The default has neither, and lets everybody in.
+#[derive(Debug, Default)]
+pub struct Security {
+    acceptor: Option<Acceptor>,
+    connector: Option<Connector>,
+    mode: TlsMode,
+    users: Option<Arc<Users>>,
+}
+
+impl Security {
+    /// Reads the files, and again whenever they change. `secret` is that of the cluster.
+    ///
+    /// # Errors
+    /// If a file cannot be used, or a flag is missing that a cluster needs.
+    pub fn start(
+        flags: &ServerFlags,
+        is_in_cluster: bool,
+        secret: Option<&[u8]>,
+    ) -> Result<Arc<Self>, Error> {
+        if is_in_cluster && flags.users.is_some() && secret.is_none() {
+            let why = "in a cluster --users needs --secret-file, or anybody could join as a server";
+            return Err(Error::Invalid(why.to_owned()));
+        }
+        let (TlsFiles { tls_cert, tls_key, tls_ca, .. }, mode) = (&flags.files, flags.tls_mode);
+        let certificates = Watch::new("certificates", tls_cert.iter().chain(tls_key).chain(tls_ca));
+        let users_file = Watch::new("users", flags.users.iter());
+        let client_authority = tls_ca.clone().filter(|_| flags.tls_client_certs);
+        let acceptor = flags.files.identity().map(|own| Acceptor::new(own, client_authority));
+        let connector = if is_in_cluster { flags.files.connector()? } else { None };
+        let users = flags.users.as_deref().map(|path| Users::load(path, secret));
+        let security = Arc::new(Self {
+            acceptor: match mode {
+                TlsMode::Require => acceptor.transpose()?,
+                TlsMode::Allow | TlsMode::Prefer => acceptor.transpose()?.map(Acceptor::optional),
+            },
+            connector: connector.filter(|_| mode != TlsMode::Allow),
+            mode,
+            users: users.transpose()?.map(Arc::new),
+        });
+        certificates.start(Arc::downgrade(&security), Self::reload_certificates)?;
+        if let Some(users) = &security.users {
+            users_file.start(Arc::downgrade(users), Users::reload)?;
+        }
+        Ok(security)
+    }
+
+    fn reload_certificates(&self) -> Result<(), Error> {
+        // The connector reads all files, so a wrong one changes neither side.
+        self.connector.iter().try_for_each(Connector::reload)?;
+        Ok(self.acceptor.iter().try_for_each(Acceptor::reload)?)
+    }
+
+    /// Returns what encrypts the connections of a listener.
+    #[must_use]
+    pub fn acceptor(&self) -> Option<Acceptor> {
+        self.acceptor.clone()
+    }
+
+    /// Returns what encrypts connections to servers and the ECS.
+    #[must_use]
+    pub fn connector(&self) -> Option<Connector> {
+        self.connector.clone()
+    }
+
+    /// Returns the state of a new connection from `remote`.
+    #[must_use]
+    pub fn login(&self, remote: SocketAddr) -> Login {
+        Login::new(self.users.clone(), remote)
+    }
+
+    /// Returns the mode in the words of `--tls-mode`, or `off`.
+    #[must_use]
+    pub fn tls_mode(&self) -> &'static str {
+        match self.mode {
+            _ if self.acceptor.is_none() => "off",
+            TlsMode::Allow => "allow",
+            TlsMode::Prefer => "prefer",
+            TlsMode::Require => "require",
+        }
+    }
+
+    /// Returns whether every client needs a password or a certificate.
+    #[must_use]
+    pub fn authenticates(&self) -> bool {
+        self.users.as_ref().is_some_and(|users| users.anonymous().is_none())
+            || self.acceptor.as_ref().is_some_and(Acceptor::checks_clients)
+    }
+
+    /// Warns if other machines can use `address` without authentication, or read passwords on their way to it.
+    pub fn warn_if_open(&self, address: SocketAddr) {
+        if address.ip().is_loopback() {
+            return;
+        }
+        if !self.authenticates() {
+            log::warn!(
+                "NO AUTHENTICATION: everyone who can reach {address} is let in; set --users or --tls-client-certs"
+            );
+        } else if self.tls_mode() != "require" {
+            log::warn!(
+                "passwords and data can reach {address} unencrypted; require TLS with --tls-cert"
+            );
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! The users that a process knows now.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
+
+use crate::error::Error;
+use crate::password::Password;
+use crate::rights::Rights;
+use crate::text_file;
+use crate::users_file::{self, DEFAULT_USER, User};
+
+/// The name under which the ECS logs in at servers, with the cluster's secret as password. No file can have it.
+pub const CLUSTER_USER: &str = "@cluster";
+
+/// The users of a file.
+#[derive(Debug)]
+pub(crate) struct Users {
+    path: PathBuf,
+    by_name: RwLock<BTreeMap<String, Arc<User>>>,
+    cluster: Arc<User>,
+    /// Rises with each reload, so that connections notice one without a lock.
+    version: AtomicU64,
+}
+
+impl Users {
+    /// Reads the file. `secret` is the cluster's, if it has one.
+    pub(crate) fn load(path: &Path, secret: Option<&[u8]>) -> Result<Self, Error> {
+        let password = Some(Arc::new(Password::exactly(secret)));
+        let cluster = User { name: CLUSTER_USER.to_owned(), password, rights: Rights::admin() };
+        let users = Self {
+            path: path.to_owned(),
+            by_name: RwLock::default(),
+            cluster: Arc::new(cluster),
+            version: AtomicU64::new(0),
+        };
+        users.reload().map(|()| users)
+    }
+
+    /// Reads the file again. After an error the old users stay.
+    pub(crate) fn reload(&self) -> Result<(), Error> {
+        let mut by_name = BTreeMap::from([(CLUSTER_USER.to_owned(), Arc::clone(&self.cluster))]);
+        for mut user in users_file::parse(&self.path, &text_file::read(&self.path)?)? {
+            // The old one remembers the right password.
+            if let Some(old) = self.find_same(&user) {
+                user.password.clone_from(&old.password);
+            }
+            by_name.insert(user.name.clone(), Arc::new(user));
+        }
+        *self.by_name.write().unwrap_or_else(PoisonError::into_inner) = by_name;
+        self.version.fetch_add(1, Ordering::Release);
+        Ok(())
+    }
+
+    pub(crate) fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn find(&self, name: &str) -> Option<Arc<User>> {
+        self.by_name.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
+    }
+
+    /// Returns the present user with the name and the password of `user`.
+    pub(crate) fn find_same(&self, user: &User) -> Option<Arc<User>> {
+        self.find(&user.name).filter(|found| found.password == user.password)
+    }
+
+    /// Returns the user of connections that have not logged in, if they are let in.
+    pub(crate) fn anonymous(&self) -> Option<Arc<User>> {
+        self.find(DEFAULT_USER).filter(|user| user.password.is_none())
+    }
+}

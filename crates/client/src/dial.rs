@@ -1,0 +1,62 @@
+//! Opens a connection: TCP, then TLS and the login if the settings have them.
+//!
+//! No request is sent before the server has let the client in. So a refusal never leaves the outcome of a write unknown.
+
+use std::io;
+use std::net::{TcpStream, ToSocketAddrs as _};
+
+use protocol::{AUTH_SUCCESS, Reply, Request};
+use tls::Socket;
+
+use crate::connection::{Connection, Fault};
+use crate::deadline::Deadline;
+use crate::{Config, Error};
+
+/// Connects to one server.
+pub(crate) fn open(
+    server: &str,
+    config: &Config,
+    deadline: &Deadline,
+) -> Result<Connection, Error> {
+    let unreachable = |source| Error::Unreachable { server: server.to_owned(), source };
+    let socket = Socket::from(connect(server, config, deadline).map_err(unreachable)?);
+    if let Some(tls) = &config.tls {
+        let left = deadline.within(config.connect_timeout).remaining().unwrap_or_default();
+        tls.connect(&socket, server, left).map_err(unreachable)?;
+    }
+    let mut connection = Connection::new(socket, config.reply_len_max);
+    match (&config.credentials, &config.tls) {
+        (Some(credentials), _) => connection.queue(|out| credentials.encode_into(out)),
+        // Only an answer shows that the server accepts our certificate.
+        (None, Some(_)) => connection.queue(|out| Request::Ping.encode_into(out)),
+        (None, None) => return Ok(connection),
+    };
+    let line = connection.line(&deadline.within(config.attempt_timeout)).map_err(|fault| {
+        unreachable(match fault {
+            Fault::Io(source) => source,
+            Fault::Late => io::ErrorKind::TimedOut.into(),
+            Fault::Closed | Fault::ReplyTooLong => io::ErrorKind::ConnectionAborted.into(),
+        })
+    })?;
+    match line.reply(&[]) {
+        _ if line.text == AUTH_SUCCESS.as_bytes() => Ok(connection),
+        _ if line.text.eq_ignore_ascii_case(b"pong") => Ok(connection),
+        Some(Reply::Error { what }) => {
+            Err(Error::Complaint { server: server.to_owned(), what: what.into_owned() })
+        }
+        _ => Err(Error::nonsense(server, line.text)),
+    }
+}
+
+/// Connects to any address of the server.
+fn connect(server: &str, config: &Config, deadline: &Deadline) -> io::Result<TcpStream> {
+    let mut last_error = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
+    for address in server.to_socket_addrs()? {
+        let left = deadline.remaining().ok_or(io::ErrorKind::TimedOut)?;
+        match TcpStream::connect_timeout(&address, left.min(config.connect_timeout)) {
+            Ok(stream) => return stream.set_nodelay(true).map(|()| stream),
+            Err(error) => last_error = error,
+        }
+    }
+    Err(last_error)
+}

@@ -1,0 +1,114 @@
+//! The server's side of TLS.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::{ServerConfig, ServerConnection};
+
+use crate::error::Error;
+use crate::files::{Identity, authorities, provider};
+use crate::handshake::{self, HANDSHAKE_BYTE};
+use crate::socket::Socket;
+
+/// How long a client may be silent before it counts as one without TLS, where those are allowed. It may be waiting for a greeting.
+const SILENCE_MAX: Duration = Duration::from_secs(1);
+
+/// Encrypts accepted connections. Clones share their certificates.
+#[derive(Clone, Debug)]
+pub struct Acceptor {
+    identity: Identity,
+    client_authority: Option<PathBuf>,
+    is_optional: bool,
+    config: Arc<RwLock<Arc<ServerConfig>>>,
+}
+
+/// How a client began its connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Accepted {
+    /// With TLS, or without where that is allowed.
+    Ready,
+    /// It sent nothing, as health checks do.
+    Silent,
+    /// Without TLS, which is required.
+    NeedsTls {
+        /// The first byte that it sent. It shows in which protocol to refuse.
+        first_byte: u8,
+    },
+}
+
+impl Acceptor {
+    /// Reads the files. With `client_authority`, clients need a certificate from an authority in that file.
+    ///
+    /// # Errors
+    /// If a file cannot be used.
+    pub fn new(identity: Identity, client_authority: Option<PathBuf>) -> Result<Self, Error> {
+        let config = Arc::new(RwLock::new(load(&identity, client_authority.as_deref())?));
+        Ok(Self { identity, client_authority, is_optional: false, config })
+    }
+
+    /// Also accepts clients without TLS.
+    #[must_use]
+    pub fn optional(self) -> Self {
+        Self { is_optional: true, ..self }
+    }
+
+    /// Returns whether only clients with a certificate get in.
+    #[must_use]
+    pub fn checks_clients(&self) -> bool {
+        self.client_authority.is_some() && !self.is_optional
+    }
+
+    /// Reads the files again, for new connections.
+    ///
+    /// # Errors
+    /// If a file cannot be used. The old certificates stay in use.
+    pub fn reload(&self) -> Result<(), Error> {
+        let config = load(&self.identity, self.client_authority.as_deref())?;
+        *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
+        Ok(())
+    }
+
+    /// Does the handshake within `timeout`, if the client begins one. Leaves the socket without a read time-out.
+    ///
+    /// # Errors
+    /// If the handshake fails. The client was told why.
+    pub fn accept(&self, socket: &Socket, timeout: Duration) -> io::Result<Accepted> {
+        let now = Instant::now();
+        let wait = if self.is_optional { timeout.min(SILENCE_MAX) } else { timeout };
+        let accepted = match handshake::peek(socket.tcp(), now + wait).as_deref() {
+            Ok([HANDSHAKE_BYTE, ..]) => {
+                let config = self.config.read().unwrap_or_else(PoisonError::into_inner).clone();
+                let connection = ServerConnection::new(config).map_err(io::Error::other)?;
+                handshake::complete(socket, connection.into(), now + timeout)?;
+                Accepted::Ready
+            }
+            _ if self.is_optional => Accepted::Ready,
+            Ok(&[first_byte, ..]) => Accepted::NeedsTls { first_byte },
+            Ok([]) | Err(_) => Accepted::Silent,
+        };
+        socket.tcp().set_read_timeout(None)?;
+        Ok(accepted)
+    }
+}
+
+fn load(identity: &Identity, client_authority: Option<&Path>) -> Result<Arc<ServerConfig>, Error> {
+    let verifier = match client_authority {
+        None => WebPkiClientVerifier::no_client_auth(),
+        Some(path) => {
+            WebPkiClientVerifier::builder_with_provider(authorities(path)?.into(), provider())
+                .build()
+                .map_err(|why| Error::file(path, why))?
+        }
+    };
+    let mut config = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .map_err(|why| Error::file(&identity.certificate, why))?
+        .with_client_cert_verifier(verifier)
+        .with_cert_resolver(identity.load()?);
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
+    Ok(Arc::new(config))
+}

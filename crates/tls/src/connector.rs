@@ -1,0 +1,96 @@
+//! The client's side of TLS.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+
+use rustls::client::Resumption;
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, ClientConnection};
+
+use crate::error::Error;
+use crate::files::{Identity, authorities, provider};
+use crate::handshake::{self, ALERT_BYTE, HANDSHAKE_BYTE};
+use crate::socket::Socket;
+
+/// Encrypts connections to servers, and checks their certificates. Clones share their certificates.
+#[derive(Clone, Debug)]
+pub struct Connector {
+    authority: PathBuf,
+    identity: Option<Identity>,
+    name: Option<ServerName<'static>>,
+    config: Arc<RwLock<Arc<ClientConfig>>>,
+}
+
+impl Connector {
+    /// Trusts the authorities in the PEM file `authority`. It shows `identity` to servers that ask for a certificate.
+    ///
+    /// # Errors
+    /// If a file cannot be used.
+    pub fn new(authority: impl Into<PathBuf>, identity: Option<Identity>) -> Result<Self, Error> {
+        let authority = authority.into();
+        let config = Arc::new(RwLock::new(load(&authority, identity.as_ref())?));
+        Ok(Self { authority, identity, name: None, config })
+    }
+
+    /// Expects `name` in the certificate of every server, instead of the server's address.
+    ///
+    /// # Errors
+    /// If it is neither a host name nor an IP address.
+    pub fn with_name(self, name: &str) -> Result<Self, Error> {
+        Ok(Self { name: Some(server_name(name)?), ..self })
+    }
+
+    /// Reads the files again, for new connections.
+    ///
+    /// # Errors
+    /// If a file cannot be used. The old certificates stay in use.
+    pub fn reload(&self) -> Result<(), Error> {
+        let config = load(&self.authority, self.identity.as_ref())?;
+        *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
+        Ok(())
+    }
+
+    /// Does the handshake with the server at `address` (`host:port`) within `timeout`. Leaves the socket without a read time-out.
+    ///
+    /// # Errors
+    /// If the handshake fails. That the server refuses *our* certificate may show only at the first read.
+    pub fn connect(&self, socket: &Socket, address: &str, timeout: Duration) -> io::Result<()> {
+        let until = Instant::now() + timeout;
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        let name = match &self.name {
+            Some(name) => name.clone(),
+            None => server_name(host.trim_matches(['[', ']'])).map_err(io::Error::other)?,
+        };
+        let config = self.config.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut connection = ClientConnection::new(config, name).map_err(io::Error::other)?.into();
+        handshake::flush(socket.tcp(), &mut connection)?;
+        let answer = handshake::peek(socket.tcp(), until)?;
+        if !matches!(answer.first(), Some(&(HANDSHAKE_BYTE | ALERT_BYTE)) | None) {
+            let text = answer.iter().take_while(|byte| matches!(byte, b' '..=b'~'));
+            let text: String = text.copied().map(char::from).collect();
+            let why = format!("it answered without TLS: {text}");
+            return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+        }
+        handshake::complete(socket, connection, until)?;
+        socket.tcp().set_read_timeout(None)
+    }
+}
+
+fn server_name(name: &str) -> Result<ServerName<'static>, Error> {
+    ServerName::try_from(name.to_owned()).or(Err(Error::Name(name.to_owned())))
+}
+
+fn load(authority: &Path, identity: Option<&Identity>) -> Result<Arc<ClientConfig>, Error> {
+    let builder = ClientConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .map_err(|why| Error::file(authority, why))?
+        .with_root_certificates(authorities(authority)?);
+    let mut config = match identity {
+        Some(identity) => builder.with_client_cert_resolver(identity.load()?),
+        None => builder.with_no_client_auth(),
+    };
+    config.resumption = Resumption::disabled();
+    Ok(Arc::new(config))
+}

@@ -1,0 +1,89 @@
+//! Certificates, users and a cluster's secret in a folder, made as people make them.
+
+use super::binaries::{binary, scratch};
+use super::{Server, eventually, run, run_fed};
+use client::{Config, Credentials, Identity, Tls};
+use std::fs;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// A folder with `certs/`, `secret` and `users`. The user `root` has all rights, and each password is the user's name with `-word`.
+#[derive(Debug)]
+pub(crate) struct Secrets(TempDir);
+
+impl Secrets {
+    /// Makes the folder. Each of `users` is a name followed by rights.
+    pub(crate) fn new(users: &[&str]) -> Self {
+        let secrets = Self(TempDir::new_in(scratch()).expect("a folder can be made"));
+        run(&mut secrets.command("kvclient local certs --dir . ring.test")).succeeded();
+        fs::write(secrets.path("secret"), "ours\n").expect("a file can be written");
+        ["root read write admin"].iter().chain(users).for_each(|user| secrets.set_user(user));
+        secrets
+    }
+
+    /// Returns the path of one of its files.
+    pub(crate) fn path(&self, name: &str) -> String {
+        self.0.path().join(name).display().to_string()
+    }
+
+    /// Returns a command of words without spaces that runs in the folder, with the password of `root` at hand.
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let (program, words) = line.split_once(' ').expect("it has arguments");
+        let is_ours = program.starts_with("kv") || program == "ecs";
+        let mut command = Command::new(if is_ours { binary(program) } else { program.as_ref() });
+        command.args(words.split_whitespace()).current_dir(&self.0);
+        command.env("RINGCASK_PASSWORD", "root-word");
+        command
+    }
+
+    /// Runs `kvclient passwd`.
+    pub(crate) fn set_user(&self, user: &str) {
+        let password = format!("{}-word\r\n", user.split(' ').next().unwrap_or_default());
+        let mut passwd = self.command(&format!("kvclient passwd users {user}"));
+        run_fed(&mut passwd, password.as_bytes()).succeeded();
+    }
+
+    /// Changes the text of the file of users.
+    pub(crate) fn edit_users(&self, change: impl FnOnce(String) -> String) {
+        let text = fs::read_to_string(self.path("users")).expect("there are users");
+        fs::write(self.path("users"), change(text)).expect("a file can be written");
+    }
+
+    /// Returns `words` as flags of a server. `TLS`, `USERS` and `SECRET` stand for the flags that name these files.
+    pub(crate) fn flags(&self, words: &str) -> Vec<String> {
+        let file = |(flag, name)| format!("--{flag}={}", self.path(name));
+        let tls = [
+            ("tls-ca", "certs/ca.pem"),
+            ("tls-cert", "certs/server.pem"),
+            ("tls-key", "certs/server.key"),
+        ];
+        let flags = |word: &str| match word {
+            "TLS" => tls.map(file).to_vec(),
+            "USERS" => vec![file(("users", "users"))],
+            "SECRET" => vec![file(("secret-file", "secret"))],
+            _ => vec![word.to_owned()],
+        };
+        words.split_whitespace().flat_map(flags).collect()
+    }
+
+    /// Starts a single server with these [`flags`](Self::flags).
+    pub(crate) fn server(&self, words: &str) -> Server {
+        super::Launch::new(&["--sync", "never"]).with_flags(self.flags(words)).start()
+    }
+
+    /// Returns the settings of `root`, with TLS and a client certificate.
+    pub(crate) fn config(&self) -> Config {
+        let [certificate, key] =
+            ["certs/client.pem", "certs/client.key"].map(|f| self.path(f).into());
+        let tls = Tls::new(self.path("certs/ca.pem"), Some(Identity { certificate, key }));
+        let credentials = Some(Credentials::new("root", "root-word"));
+        Config { tls: Some(tls.expect("the files are good")), credentials, ..Config::default() }
+    }
+}
+
+/// Calls `change`, and waits until `server` has logged `line` once more.
+pub(crate) fn until_logged(server: &Server, line: &str, change: impl FnOnce()) {
+    let count = server.log().matches(line).count();
+    change();
+    eventually(line, || server.log().matches(line).count() > count);
+}
