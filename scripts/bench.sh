@@ -12,6 +12,7 @@ runs=5
 seconds=5
 warmup=1
 keys=1m
+requests=200000
 keys_large=2k
 servers=ringcask,redis,memcached
 rows=()
@@ -23,7 +24,8 @@ declare -A addresses=()
 # name : servers : connections : depth : mix : title. The second word says how the servers are started and
 # filled: `memory` without syncing, `large` the same with values of 100 KiB, `sync` with every write synced. Those in 3 are
 # clusters: an ECS and three kvservers beside a Redis with two replicas and WAIT 2 (`always3`, `second3`), or beside a Redis
-# Cluster of three primaries, which keeps one copy of each key (`never3`).
+# Cluster of three primaries, which keeps one copy of each key (`never3`). The last groups compare two things by redis-benchmark,
+# without syncs, in a table of their own.
 readonly grid="
 get-50-1    : memory :  50 :  1 : get : GET, 50 connections
 set-50-1    : memory :  50 :  1 : set : SET, 50 connections
@@ -46,6 +48,17 @@ second3-50  : second3 :  50 :  1 : set : put on three servers, synced each secon
 second3-50-16 : second3 : 50 : 16 : set : put on three servers, synced each second, 50 connections, depth 16
 put3n-1     : never3  :   1 :  1 : set : put on three servers, not synced, 1 connection
 get3-50     : never3  :  50 :  1 : get : get over three servers, 50 connections
+resp-set-1    : resp   : 50 :  1 : set : SET, depth 1, Ringcask and Redis
+resp-get-1    : resp   : 50 :  1 : get : GET, depth 1, Ringcask and Redis
+resp-incr-1   : resp   : 50 :  1 : incr : INCR, depth 1, Ringcask and Redis
+resp-set-16   : resp   : 50 : 16 : set : SET, depth 16, Ringcask and Redis
+resp-get-16   : resp   : 50 : 16 : get : GET, depth 16, Ringcask and Redis
+resp-incr-16  : resp   : 50 : 16 : incr : INCR, depth 16, Ringcask and Redis
+tls-set-1     : tls    : 50 :  1 : set : SET, depth 1, with and without TLS
+tls-get-1     : tls    : 50 :  1 : get : GET, depth 1, with and without TLS
+tls-set-16    : tls    : 50 : 16 : set : SET, depth 16, with and without TLS
+tls-get-16    : tls    : 50 : 16 : get : GET, depth 16, with and without TLS
+passed-get-1  : passed : 50 :  1 : get : GET, depth 1, an own key and one that is passed on
 "
 
 # Seconds a server may take to listen, and between two looks.
@@ -61,10 +74,11 @@ Builds (release), starts kvserver, redis-server and memcached (those that are in
 each in turn, and prints a Markdown table: medians of operations a second (p99 in brackets) and ratios.
 
 Options:
-  --row NAME         only this row; may be repeated [default: all]
+  --row NAME         only this row, or several, as in 'resp-*'; may be repeated [default: all]
   --runs N           rounds a row; medians are shown [default: $runs]
   --seconds S        measured in each round, for each server [default: $seconds]
   --warmup S         before each measurement [default: $warmup]
+  --requests N       in each round of redis-benchmark; five times as many at depth 16 [default: $requests]
   --keys N           keys of 100 B values [default: $keys]
   --keys-large N     keys of 100 KiB values [default: $keys_large]
   --servers A,B,C    which servers [default: $servers]
@@ -98,7 +112,7 @@ parse() {
             usage
             exit 0
             ;;
-        --row | --runs | --seconds | --warmup | --keys | --keys-large | --servers | --dir)
+        --row | --runs | --seconds | --warmup | --requests | --keys | --keys-large | --servers | --dir)
             [ $# -ge 2 ] || fail "$1 needs a value; see --help" 2
             set_option "$1" "$2"
             shift 2
@@ -111,12 +125,13 @@ parse() {
 set_option() {
     case $1 in
     --row)
-        each_row | grep -q "^$2 *:" || fail "no row $2; see --help" 2
-        rows+=("$2")
+        each_row | grep -q "^${2/\*/[^ ]*} *:" || fail "no row $2; see --help" 2
+        rows+=("${2/\*/.*}")
         ;;
     --runs) runs=$2 ;;
     --seconds) seconds=$2 ;;
     --warmup) warmup=$2 ;;
+    --requests) requests=$2 ;;
     --keys) keys=$2 ;;
     --keys-large) keys_large=$2 ;;
     --servers) servers=$2 ;;
@@ -192,7 +207,11 @@ start() {
     local group=$1 name
     mkdir -p "$parent"
     dir=$(mktemp -d "$parent/bench.XXXXXX")
-
+    if is_pair "$group"; then
+        mkdir "$dir/ringcask" "$dir/redis"
+        "start_pair_$group"
+        return
+    fi
     for name in $servers; do
         [[ "$group $name" != "sync memcached" && "$group $name" != *"3 memcached" ]] || continue
         mkdir "$dir/$name"
@@ -203,36 +222,34 @@ start() {
     done
 }
 
-start_ringcask() {
-    local policy=never word rest
-    [ "$1" != sync ] || policy=always
-    "$binaries/kvserver" --port 0 --dir "$dir/ringcask/data" --sync "$policy" --log-level warn \
-        </dev/null >"$dir/ringcask/out" 2>"$dir/ringcask/log" &
+# launch PROGRAM NAME FLAG …: starts one of ours in the folder NAME, and sets `address`.
+launch() {
+    local program=$1 home=$dir/ringcask/$2
+    shift 2
+    "$binaries/$program" --port 0 --dir "$home" --log-level warn "$@" </dev/null >"$home.out" 2>"$home.log" &
     pids+=($!)
-    wait_until "kvserver" $! "$dir/ringcask/log" grep -qs listening "$dir/ringcask/out"
-    read -r word rest <"$dir/ringcask/out"
-    [ "$word" = listening ] || fail "kvserver said $word"
-    addresses[ringcask]=$rest
+    wait_until "$program" $! "$home.log" grep -qs listening "$home.out"
+    read -r _ address <"$home.out"
+}
+
+start_ringcask() {
+    local policy=never
+    [ "$1" != sync ] || policy=always
+    launch kvserver data --sync "$policy"
+    addresses[ringcask]=$address
 }
 
 # ECS and three servers; ready when every slot has its three copies.
 start_ringcask_cluster() {
-    local policy=never word ecs address members=() i
+    local policy=never ecs members=() i
     case $1 in
     always3) policy=always ;;
     second3) policy=interval=1000 ;;
     esac
-    "$binaries/ecs" --port 0 --dir "$dir/ringcask/ecs" --log-level warn \
-        </dev/null >"$dir/ringcask/ecs.out" 2>"$dir/ringcask/ecs.log" &
-    pids+=($!)
-    wait_until ecs $! "$dir/ringcask/ecs.log" grep -qs listening "$dir/ringcask/ecs.out"
-    read -r word ecs <"$dir/ringcask/ecs.out"
+    launch ecs ecs
+    ecs=$address
     for i in 1 2 3; do
-        "$binaries/kvserver" --port 0 --bootstrap "$ecs" --stay --dir "$dir/ringcask/$i" --sync "$policy" --log-level warn \
-            </dev/null >"$dir/ringcask/$i.out" 2>"$dir/ringcask/$i.log" &
-        pids+=($!)
-        wait_until kvserver $! "$dir/ringcask/$i.log" grep -qs listening "$dir/ringcask/$i.out"
-        read -r word address <"$dir/ringcask/$i.out"
+        launch kvserver "$i" --bootstrap "$ecs" --stay --sync "$policy"
         members+=("$address")
     done
     wait_until "the cluster" $! "$dir/ringcask/ecs.log" has_all_copies "$ecs"
@@ -366,7 +383,7 @@ is_wanted() {
     local row
     [ ${#rows[@]} -gt 0 ] || return 0
     for row in "${rows[@]}"; do
-        [ "$row" != "$1" ] || return 0
+        [[ ! $1 =~ ^$row$ ]] || return 0
     done
     return 1
 }
@@ -389,11 +406,72 @@ head_of_table() {
     echo "|---|---|---|---|---|---|"
 }
 
+is_pair() {
+    [[ $1 =~ ^(resp|tls|passed)$ ]]
+}
+
+# These start the servers of a pair, and set `first` and `second` to the flags of redis-benchmark for each side.
+start_pair_resp() {
+    start_ringcask memory
+    start_redis memory
+    first=(-r 100000 -p "${addresses[ringcask]#*:}") second=(-r 100000 -p "${addresses[redis]#*:}")
+}
+
+start_pair_tls() {
+    "$binaries/kvclient" local certs --dir "$dir" >/dev/null
+    launch kvserver data --sync never --tls-mode allow --tls-cert "$dir/certs/server.pem" --tls-key "$dir/certs/server.key"
+    second=(-r 100000 -p "${address#*:}")
+    first=("${second[@]}" --tls --cacert "$dir/certs/ca.pem")
+}
+
+# A server on standby has no keys, so it passes everything on.
+start_pair_passed() {
+    launch ecs ecs --replicas 1
+    local ecs=$address
+    launch kvserver 1 --sync never --stay --bootstrap "$ecs"
+    first=(-r 100000 -p "${address#*:}")
+    launch kvserver 2 --sync never --stay --bootstrap "$ecs" --standby
+    second=(-r 100000 -p "${address#*:}")
+    wait_until "the cluster" $! "$dir/ringcask/2.log" is_redis "${address#*:}" "set probe 1" OK
+}
+
+# Prints the requests a second of one run of redis-benchmark.
+rate() {
+    redis-benchmark --csv "$@" </dev/null | awk -F'","' 'END { print $2 }'
+}
+
+# Prints the median of an expression of awk over the rounds.
+median() {
+    awk "{ first = \$1; second = \$2; print $1 }" "$dir/rounds" | sort -g | sed -n "$(((runs + 1) / 2))p"
+}
+
+# measure_pair TITLE CONNECTIONS DEPTH COMMAND: fills both sides, measures them in turn, and prints a row.
+measure_pair() {
+    local one other work=(-c "$2" -P "$3" -t "$4" -n $(($3 > 1 ? 5 * requests : requests)))
+    rate "${first[@]}" -t set -P 16 -n 500000 >/dev/null
+    rate "${second[@]}" -t set -P 16 -n 500000 >/dev/null
+    for _ in $(seq "$runs"); do
+        one=$(rate "${first[@]}" "${work[@]}")
+        other=$(rate "${second[@]}" "${work[@]}")
+        echo "$one $other"
+    done >"$dir/rounds"
+    LC_ALL=C printf '| %s | %.0f | %.0f | %.2f × |\n' "$1" "$(median first)" "$(median second)" "$(median first/second)"
+}
+
 measure() {
     local group=none name kind connections depth mix title
     while IFS=: read -r name kind connections depth mix title; do
         name=${name// /} kind=${kind// /}
         is_wanted "$name" || continue
+        if is_pair "$kind"; then
+            [[ $servers == *redis* && $servers == *ringcask* ]] || continue
+            is_pair "$group" || printf '\n| redis-benchmark, 50 connections | first | second | first ÷ second |\n|---|---|---|---|\n'
+            [ "$kind" = "$group" ] || { stop; start "$kind"; }
+            group=$kind
+            measure_pair "${title# }" "${connections// /}" "${depth// /}" "${mix// /}"
+            continue
+        fi
+        [ "$group" != none ] || head_of_table
         if [ "$kind" != "$group" ]; then
             stop
             group=$kind
@@ -417,7 +495,6 @@ main() {
     trap stop EXIT
     trap 'exit 130' INT
     trap 'exit 143' TERM
-    head_of_table
     measure
 }
 
