@@ -39,6 +39,9 @@ const ARG_COUNT_MAX: usize = 1024 * 1024;
 /// Buffer for reading values that a connection keeps.
 const RECORD_LEN_KEPT: usize = 16 * 1024;
 
+/// Longest record that is read ahead of an update. The engine's cache keeps no longer ones.
+const CACHED_LEN_MAX: usize = 4096;
+
 /// Longest value that is copied into the reply buffer.
 const COPIED_LEN_MAX: usize = 16 * 1024;
 
@@ -475,7 +478,16 @@ impl RedisSession {
                 requests.keep_args(call);
                 request
             }
-            _ => ClientRequest::redis(slot, call, None),
+            _ => {
+                // Read a short value into the cache now, so that the lock is not held during a system call. Errors show then.
+                drop(self.common.store.get_up_to(
+                    engine_slot(slot),
+                    call.key(),
+                    CACHED_LEN_MAX,
+                    &mut self.record,
+                ));
+                ClientRequest::redis(slot, call, None)
+            }
         };
         requests.requests.push(request);
         if requests.requests.is_full() {
