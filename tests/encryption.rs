@@ -87,8 +87,10 @@ fn an_encrypted_cluster_outlives_a_crash_a_join_and_the_loss_of_its_ecs() {
     let mut crowd = Crowd::new(PATIENCE);
     crowd.run(&mut cluster, |cluster, progress| {
         progress.wait_for(50);
-        cluster.servers[0].kill();
+        // Its kernel still accepts connections, whose handshakes then hang.
+        cluster.servers[0].pause();
         progress.wait_for(50);
+        cluster.servers[0].kill();
         cluster.servers[0].start_again();
         cluster.start_server(Launch::new(&[]));
         cluster.wait_until_level();

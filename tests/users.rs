@@ -143,6 +143,12 @@ fn redis_clients_reach_no_other_keys_by_scripts_transactions_or_lists() {
             GET ro:1 => QUEUED
             EVAL redis.call('set','ro:1',1) 0 => QUEUED
             EXEC => NOPERM
+            MULTI => OK
+            EVAL return(7) 0 => QUEUED
+            EXEC => :7
+            EVAL rawset(redis,'call',7);rawset(_G,'type',7);table.insert(math,7) 1 own:1 => $-1
+            EVAL return(type(redis.call)..#math) 1 own:1 => function0
+            EVAL return(select(2,loadstring(string.char(27)..'Lua'))) 0 => compiled code cannot
             EVAL_RO return(redis.call('exists',KEYS[1])) 1 ro:1 => :0";
         converse(|request| redis.words(request), script);
     }

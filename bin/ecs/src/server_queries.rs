@@ -6,6 +6,7 @@ use std::time::Duration;
 use access::CLUSTER_USER;
 use client::{Config, Coordinator, Credentials, Tls};
 use cluster::lines::{DELTA_LEN_MAX, Secret};
+use protocol::AUTH_REQUIRED;
 use serde::de::DeserializeOwned;
 
 /// How long a server may take to accept a connection, and for all of a request.
@@ -43,9 +44,9 @@ impl ServerQueries {
         };
         // A server without users refuses a login, so the first try has none.
         let mut answer = self.ask(address, verb, None)?;
-        if let (None, Some(secret)) = (success(&answer), &self.secret) {
+        if let Some(secret) = self.secret.as_ref().filter(|_| answer.ends_with(AUTH_REQUIRED)) {
             let credentials = Credentials::new(CLUSTER_USER, secret.as_bytes());
-            answer = self.ask(address, verb, Some(credentials)).unwrap_or(answer);
+            answer = self.ask(address, verb, Some(credentials))?;
         }
         success(&answer).ok_or_else(|| {
             let told: String = answer.chars().filter(|c| !c.is_control()).take(100).collect();

@@ -28,11 +28,6 @@ pub(crate) struct Rights {
 }
 
 impl Rights {
-    /// Returns the right to administer, and no other.
-    pub(crate) fn admin() -> Self {
-        Self { is_admin: true, ..Self::default() }
-    }
-
     /// Returns the rights that these words name, or what is wrong with one.
     pub(crate) fn parse<'a>(words: impl Iterator<Item = &'a str>) -> Result<Self, String> {
         let mut rights = Self::default();

@@ -11,7 +11,7 @@ use crate::rights::Rights;
 use crate::text_file;
 use crate::users_file::{self, DEFAULT_USER, User};
 
-/// The name under which the ECS logs in at servers, with the cluster's secret as password. No file can have it.
+/// The name under which the ECS logs in at servers, with the cluster's secret as password. It has no rights, and no file can have it.
 pub const CLUSTER_USER: &str = "@cluster";
 
 /// The users of a file.
@@ -28,7 +28,7 @@ impl Users {
     /// Reads the file. `secret` is the cluster's, if it has one.
     pub(crate) fn load(path: &Path, secret: Option<&[u8]>) -> Result<Self, Error> {
         let password = Some(Arc::new(Password::exactly(secret)));
-        let cluster = User { name: CLUSTER_USER.to_owned(), password, rights: Rights::admin() };
+        let cluster = User { name: CLUSTER_USER.to_owned(), password, rights: Rights::default() };
         let users = Self {
             path: path.to_owned(),
             by_name: RwLock::default(),

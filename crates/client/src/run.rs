@@ -10,7 +10,7 @@
 //! * **Order.** In one slot, reads run together, but a write runs alone: it waits for all earlier operations, and later ones wait
 //!   for it. So writes of a key keep their order through all retries, and a read sees the writes before it. Servers remember
 //!   the last request of a client in each slot, so they recognise every repetition (R24).
-//! * **Blocking.** One `poll` waits for all servers. Only connecting blocks, for its time-out at most.
+//! * **Blocking.** One `poll` waits for all servers. Only connecting blocks, with handshake and login, for their time-outs at most.
 //! * **Repeated writes.** A write is repeated if it certainly was not done, or if it has a request id. It keeps its id until the
 //!   answer comes. If the deadline comes first, its outcome is *unknown*.
 //! * **Silent servers.** If no byte moves on a connection, the map is requested from another server. If it names a replacement, or

@@ -70,7 +70,11 @@ impl Run<'_, '_> {
     fn query_next_server(&mut self, avoided: Option<usize>, now: Instant) -> Result<(), Instant> {
         let map_source = self.state.router.map_source(avoided, now)?;
         let is_only = self.state.router.server_count() <= 1;
-        let timeout = if is_only { self.state.config.attempt_timeout } else { MAP_QUERY_TIMEOUT };
+        let config = &self.state.config;
+        // A handshake and a login each take another round trip.
+        let trip_count =
+            1 + u32::from(config.tls.is_some()) + u32::from(config.credentials.is_some());
+        let timeout = if is_only { config.attempt_timeout } else { MAP_QUERY_TIMEOUT * trip_count };
         // The first operation reaches its deadline first.
         let left = self.ops.first().and_then(|op| op.deadline.remaining());
         let deadline = self.state.deadline(left.map_or(timeout, |left| timeout.min(left)));

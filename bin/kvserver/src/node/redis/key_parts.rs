@@ -89,6 +89,9 @@ impl Node {
                 // Keys with the same position stay together.
                 position = *cut;
                 found.retain(|(at, _)| *at < position);
+                // A cursor must not show the hash of a key that its user may not read, so it is as round as possible.
+                let spare_bits = found.last().map_or(0, |(last, _)| (last ^ position).ilog2());
+                position = position >> spare_bits << spare_bits;
             }
             if !self.has_slot(slot) {
                 // It was lost meanwhile, so the keys may be old.

@@ -15,7 +15,7 @@ use crate::redis::table::find;
 const UNKNOWN: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
 /// The keys that a script finds in a cluster if it declares none.
-struct NoKeys;
+pub(super) struct NoKeys;
 
 impl Keyspace for NoKeys {
     fn look_at(&mut self, _: &[u8], _: Look<'_>) -> Outcome<()> {

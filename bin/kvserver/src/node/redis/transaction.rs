@@ -9,10 +9,12 @@ use super::super::unsynced_replies::{UnsyncedReplies, Waiting};
 use super::alone::Watched;
 use super::redis_session::RedisSession;
 use super::replies::{UNKNOWN, error_reply};
+use super::scripts::NoKeys;
 use super::transaction_state::Transaction;
 use crate::redis::call::{Call, Failure, Keyspace, Kind, Verb};
 use crate::redis::command_rights::{check, check_key, execute_as};
 use crate::redis::one_slot::{Step, Used};
+use crate::redis::script::share_time;
 
 impl RedisSession {
     pub(super) fn answer_transaction(
@@ -75,18 +77,26 @@ impl RedisSession {
             return self.exec_in_slot(&calls, &answered, &versions, replies);
         }
         let keys = calls.iter().flat_map(Call::named_keys);
-        let work = |keyspace: &mut dyn Keyspace| {
-            let mut reply = Vec::new();
-            Writer::new(&mut reply, self.protocol).array(calls.len());
-            for (call, answer) in calls.iter().zip(&answered) {
-                match answer {
-                    Some(answer) => reply.extend_from_slice(answer),
-                    None => execute_as(&self.login, call, keyspace, &mut reply),
-                }
-            }
-            reply
-        };
+        let work = |keyspace: &mut dyn Keyspace| self.execute_all(&calls, &answered, keyspace);
         self.run_alone(keys, &watched, work, replies);
+    }
+
+    /// Carries out the commands that are not answered yet, and returns the reply to `EXEC`.
+    fn execute_all(
+        &self,
+        calls: &[Call<'_>],
+        answered: &[Option<Vec<u8>>],
+        keyspace: &mut dyn Keyspace,
+    ) -> Vec<u8> {
+        let mut reply = Vec::new();
+        Writer::new(&mut reply, self.protocol).array(calls.len());
+        for (call, answer) in calls.iter().zip(answered) {
+            match answer {
+                Some(answer) => reply.extend_from_slice(answer),
+                None => execute_as(&self.login, call, keyspace, &mut reply),
+            }
+        }
+        reply
     }
 
     /// Runs `work` on all keys at one moment, and replies with what it returns when its changes are as durable as `--sync` says.
@@ -137,10 +147,8 @@ impl RedisSession {
         let watched = versions.iter().map(|(key, version)| (&**key, Some(&**version)));
         let keys: Vec<Used<'_>> = watched.chain(used).collect();
         if keys.is_empty() {
-            // No command has a key.
-            self.writer(replies).array(calls.len());
-            let answers = answered.iter().flatten();
-            return answers.for_each(|answer| replies.buffer().extend_from_slice(answer));
+            let reply = share_time(|| self.execute_all(calls, answered, &mut NoKeys));
+            return replies.buffer().extend_from_slice(&reply);
         }
         // The slot's server does not know the user, and lets a script use all keys of its transaction.
         let script = calls

@@ -4,6 +4,8 @@
 pub(super) const PATTERN_LEN_MAX: usize = 1000;
 
 /// Runs once in each new Lua state, before any script. It moves all globals behind a table that cannot be changed.
+///
+/// It returns the table behind the globals, and all tables that scripts share. These are empty, unless a script goes around their lock.
 pub(super) const PRELUDE: &str = r#"
 local pattern_len_max, host = ...
 local error, ipairs, pairs, setmetatable, tostring, type = error, ipairs, pairs, setmetatable, tostring, type
@@ -18,8 +20,28 @@ local function locked()
     error("Attempt to modify a readonly table", 2)
 end
 
+local shared = {real}
 local function read_only(library)
-    return setmetatable({}, {__index = library, __newindex = locked, __metatable = false})
+    shared[#shared + 1] = setmetatable({}, {__index = library, __newindex = locked, __metatable = false})
+    return shared[#shared]
+end
+
+-- Lua does not check compiled code well enough: it could reach all memory of the server.
+local loadstring, collectgarbage = loadstring, collectgarbage
+function base.loadstring(text, ...)
+    if type(text) == "string" and text:byte(1) == 27 then
+        return nil, "compiled code cannot be loaded"
+    end
+    return loadstring(text, ...)
+end
+
+-- Settings of the collector would hold for later scripts, too.
+function base.collectgarbage(option, ...)
+    local is_work = option == nil or option == "collect" or option == "count" or option == "step"
+    if not is_work then
+        return 0
+    end
+    return collectgarbage(option, ...)
 end
 
 -- Long texts take long, and a call counts as one instruction.
@@ -47,6 +69,7 @@ for _, name in ipairs({"find", "match", "gmatch", "gsub"}) do
         return matcher(text, pattern, ...)
     end
 end
+real.string.gfind = real.string.gmatch
 real.string.dump = nil
 getmetatable("").__metatable = false
 
@@ -81,11 +104,7 @@ for _, name in ipairs({"bit", "cjson", "cmsgpack", "redis", "struct"}) do
 end
 base._G = real
 
-for name in pairs(base) do real[name] = nil end
-for _, name in ipairs({"dofile", "loadfile", "load", "print", "require", "module", "newproxy", "gcinfo", "getfenv", "setfenv", "coroutine", "string",
-        "table", "math", "pcall", "xpcall", "package", "os", "io", "debug"}) do
-    real[name] = nil
-end
+for name in pairs(real) do real[name] = nil end
 setmetatable(real, {
     __index = function(_, name)
         local value = base[name]
@@ -97,5 +116,5 @@ setmetatable(real, {
     __newindex = locked,
     __metatable = false,
 })
-return base
+return base, shared
 "#;

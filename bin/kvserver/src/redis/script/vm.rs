@@ -34,6 +34,8 @@ struct Vm {
     lua: Lua,
     /// The table behind the globals.
     base: Table,
+    /// The globals and the libraries as scripts see them.
+    shared: Vec<Table>,
     /// The table behind `redis`.
     redis: Table,
     /// What the script has chosen for `cjson`.
@@ -141,8 +143,9 @@ impl Vm {
         host.set("cmsgpack", msgpack::library(&lua)?)?;
         host.set("bit", bit::library(&lua)?)?;
         host.set("struct", structs::library(&lua)?)?;
-        let base = lua.load(PRELUDE).set_name("@prelude").call((PATTERN_LEN_MAX, host))?;
-        Ok(Self { lua, base, redis, json_settings, functions: BTreeMap::new(), protocol })
+        let (base, shared) =
+            lua.load(PRELUDE).set_name("@prelude").call((PATTERN_LEN_MAX, host))?;
+        Ok(Self { lua, base, shared, redis, json_settings, functions: BTreeMap::new(), protocol })
     }
 
     fn function(&mut self, sha: &str, source: &[u8]) -> Result<Function, String> {
@@ -167,6 +170,8 @@ impl Vm {
         let Self { lua, base, protocol, .. } = self;
         protocol.set(Protocol::Resp2);
         self.json_settings.take();
+        // The script before may be another user's. What it left here by `rawset` must not run in this one.
+        self.shared.iter().try_for_each(Table::clear)?;
         for (name, texts) in [("KEYS", &script.keys), ("ARGV", &script.args)] {
             let table = lua.create_table()?;
             for (index, text) in texts.iter().enumerate() {
