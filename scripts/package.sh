@@ -102,7 +102,7 @@ install_programs() {
 install_documents() {
     mkdir -p "$1/docs"
     cp "$top"/{README.md,CHANGELOG.md} "$1"
-    cp "$top"/docs/*.md "$1/docs"
+    cp "$top"/docs/* "$1/docs"
 }
 
 install_man_pages() {

@@ -192,6 +192,34 @@ fn the_tarball_starts_a_cluster_where_it_is_unpacked() {
     run_in_root(&home, &format!("ln -s /mnt/*.tar.gz .\n{}", documented("Any Linux")));
 }
 
+#[test]
+fn the_commands_of_the_readme_and_the_manual_work_as_they_stand() {
+    let script = include_str!("packages/operations.sh");
+    for name in ["README.md", "docs/OPERATIONS.md", "docs/REDIS.md"] {
+        let text = fs::read_to_string(top().join(name)).unwrap().replace("\\\n", "");
+        let in_blocks = text.split("```").skip(1).step_by(2).flat_map(str::lines);
+        let in_sentences = text.split('`').filter(|words| words.starts_with("kvclient "));
+        for line in in_blocks.chain(in_sentences) {
+            let words = line.trim_start_matches("$ ").split_whitespace();
+            let command = words.take_while(|word| *word != "#").collect::<Vec<_>>().join(" ");
+            // Other lines are output, or the command that runs this test.
+            let is_command = ["kv", "ecs", "redis", "scripts", "target"]
+                .iter()
+                .any(|start| command.starts_with(start));
+            assert!(!is_command || script.contains(&command), "{name}: {command} is not tried");
+        }
+    }
+    if !has_command("redis-cli") {
+        return skip("`redis-cli` is needed");
+    }
+    if is_possible() {
+        let home = home();
+        package(home.path(), &["tar"]);
+        fs::copy(top().join("scripts/cluster.sh"), home.path().join("cluster.sh")).unwrap();
+        run_in_root(&home, script);
+    }
+}
+
 /// Returns lines that make the folder `/image` as the `Dockerfile` in the current folder says.
 fn image(dockerfile: &str) -> String {
     let copy = |line: &str| {

@@ -1,0 +1,72 @@
+# The commands of README.md, docs/OPERATIONS.md and docs/REDIS.md, in an order in which they make sense. tests/packages.rs checks
+# that none is missing here. The addresses are those of this script's own network.
+# shellcheck shell=bash
+tar -xzf /mnt/*.tar.gz --strip-components 1
+mkdir -p scripts target /etc/ringcask
+ln -s ../bin target/release
+cp /mnt/cluster.sh scripts
+export PATH=$PWD/bin:$PATH RINGCASK_BINARIES=$PWD/bin
+for host in 4 5 6 7 8; do ip address add 10.0.0.$host/32 dev lo; done
+echo ours >/etc/ringcask/secret
+
+# start COMMAND [FLAGS]: starts a process and waits until it listens. FLAGS stand for the … in it, or follow it.
+start() {
+    local command=$1
+    [[ $command == *…* ]] || command+=' …'
+    echo "\$ $command"
+    : >/run/out
+    eval "exec ${command/…/${2-}}" >/run/out 2>>/var/log/ringcask-all.log &
+    until grep -q listening /run/out; do
+        kill -0 $! || fail "$1"
+        sleep 0.05
+    done
+}
+
+# stop PROGRAM: ends all its processes, as a crash would.
+stop() {
+    pkill -9 -x "$1"
+    while pgrep -x "$1" >/dev/null; do sleep 0.05; done
+}
+
+run 'scripts/cluster.sh up'
+run "target/release/kvclient put greeting 'Hello, ring!'"
+run 'scripts/cluster.sh kill 2'
+run 'target/release/kvclient get greeting' 'Hello, ring!'
+run "redis-cli -p 5153 set greeting 'Hello, ring!'" OK
+run 'redis-cli -p 5153 get greeting' 'Hello, ring!'
+run 'scripts/cluster.sh down'
+run 'kvclient local up --redis-port 6379'
+run 'redis-cli set greeting again' OK
+run 'kvclient cluster health --wait 600'
+run 'kvclient cluster status'
+run 'kvclient info'
+run 'kvclient export FILE'
+run 'kvclient import FILE'
+# Backups are hard links, so they must be on the file system of the data.
+ln -s "$PWD" /full
+run 'kvclient backup /full/path' && mv path BACKUP
+run 'kvclient restore BACKUP FOLDER'
+run 'kvclient verify FOLDER' && rm -r FOLDER
+run 'kvclient backup --cluster /full/path' && mv path FOLDER
+run 'redis-cli flushall' OK
+run 'kvclient restore --cluster FOLDER' 'stored 1 record'
+run 'kvclient local down'
+
+member='--bootstrap 10.0.0.4:5152 --stay --secret-file /etc/ringcask/secret'
+start 'ecs --address 10.0.0.4 --dir /var/lib/ringcask-ecs --secret-file /etc/ringcask/secret --log-file /var/log/ringcask-ecs.log' '--slots 64'
+start 'kvserver --address 10.0.0.5 --dir /var/lib/ringcask --bootstrap 10.0.0.4:5152 --stay --secret-file /etc/ringcask/secret --log-file /var/log/ringcask.log'
+for host in 6 7; do start "kvserver -a 10.0.0.$host -d $host $member"; done
+run 'kvclient -s 10.0.0.5:5153 cluster health --wait 60' 'all 64 slots have their 3 copies'
+run 'kvclient -s 10.0.0.5:5153 cluster status' 'NO AUTHENTICATION'
+stop ecs
+run 'ecs rebuild --from 10.0.0.5:5153,10.0.0.6:5153,10.0.0.7:5153 --dir /var/lib/ringcask-ecs-new'
+rebuilt='-a 10.0.0.4 -d /var/lib/ringcask-ecs-new --secret-file /etc/ringcask/secret'
+start 'ecs … --elastic on --scale-up-bytes 60000000000 --spawn-max 3 --spawn-command "kvserver --standby -b {ecs} -a 10.0.0.4 -p 0 --secret-file /etc/ringcask/secret --dir {dir}/data"' "$rebuilt"
+stop ecs
+start 'ecs … --elastic on --scale-up-bytes 60000000000 --scale-down-bytes 30000000000' "$rebuilt"
+start 'kvserver … --standby' "-a 10.0.0.8 -d 8 $member"
+until [[ $(kvclient -s 10.0.0.5:5153 cluster status) == *10.0.0.8* ]]; do sleep 0.1; done
+# Nothing is lost here. tests/lost_copies.rs recovers from a real loss.
+run 'kvclient -s 10.0.0.5:5153 cluster recover'
+run 'kvclient -s 10.0.0.5:5153 cluster recover 10.0.0.6:5153 10.0.0.7:5153 10.0.0.8:5153'
+run 'kvclient -s 10.0.0.5:5153 cluster leave 10.0.0.6:5153' 'leaves the ring'
