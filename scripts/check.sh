@@ -26,7 +26,8 @@ run() {
 
 run cargo fmt --all --check
 run cargo clippy --workspace --all-targets --quiet -- -D warnings
-run cargo test --workspace --quiet
+# Most tests wait for timers and processes, so there is room for two on each processor.
+RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))} run cargo test --workspace --quiet
 # Private items are documented too, so a link to one leads somewhere.
 RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" run cargo doc --workspace --no-deps --document-private-items --quiet
 if command -v shellcheck >/dev/null; then

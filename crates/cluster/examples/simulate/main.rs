@@ -11,7 +11,7 @@
 //!
 //! It ends with 0 if nothing went against a promise, 1 if something did, 2 if it could not do what it was asked.
 //!
-//! The simulator itself is the test `sim`; its files are read here a second time, since a test cannot be a library.
+//! The simulator itself is in `tests/sim`. Its tests are those of this example, so that `cargo test` compiles it once.
 
 #![allow(
     clippy::unwrap_used,
@@ -58,6 +58,19 @@ mod sim {
     pub mod wishes;
     pub mod words;
     pub mod world;
+
+    #[cfg(test)]
+    pub mod copies;
+    #[cfg(test)]
+    pub mod deaf;
+    #[cfg(test)]
+    pub mod planted;
+    #[cfg(test)]
+    pub mod promises;
+    #[cfg(test)]
+    pub mod rehearsal;
+    #[cfg(test)]
+    pub mod ruin;
 }
 
 mod args;
@@ -72,7 +85,7 @@ use std::process::ExitCode;
 use clap::Parser;
 
 use args::{Args, Command};
-// Its files find each other from the root, as in the test.
+// Its files find each other from the root.
 use sim::*;
 
 /// How it ended; an error could not do what was asked.
@@ -127,5 +140,19 @@ fn check_file(path: &std::path::Path) -> Outcome {
             say(&complaint);
             Ok(false)
         }
+    }
+}
+
+#[test]
+#[ignore = "heavy: seeds that nobody has tried, and all that ever failed"]
+fn clusters_keep_their_promises_with_new_seeds() {
+    for flags in [
+        "--fresh 1000 --file tests/sim/past.txt",
+        "--fresh 100 --file tests/sim/past.txt --storage bitcask",
+        "--fresh 200 --elastic",
+        "--fresh 100 --pairs",
+    ] {
+        let args = Args::parse_from(["simulate"].into_iter().chain(flags.split(' ')));
+        assert_eq!(seeds::run(&args), Ok(true), "{flags}");
     }
 }

@@ -1,64 +1,13 @@
-//! The simulator: whole clusters in virtual time, with everything going wrong that can. `world.rs` tells how.
-
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::cast_possible_truncation,
-    clippy::cast_possible_wrap,
-    clippy::cast_sign_loss,
-    clippy::print_stderr,
-    unreachable_pub,
-    missing_docs,
-    dead_code,
-    reason = "the whole crate is a test, and a test says what it expects by failing"
-)]
-
-mod ambush;
-mod asks;
-mod check;
-mod client;
-#[cfg(test)]
-mod copies;
-#[cfg(test)]
-mod deaf;
-mod disk;
-mod ecs;
-mod engine;
-mod faults;
-mod gather;
-mod gossip;
-mod hang;
-mod history;
-mod invariants;
-mod measure;
-mod network;
-mod node;
-mod operator;
-mod pairs;
-mod plan;
-mod planted;
-mod queue;
-mod reads;
-#[cfg(test)]
-mod rehearsal;
-mod report;
-#[cfg(test)]
-mod ruin;
-mod run;
-mod trace;
-mod watch;
-mod wishes;
-mod words;
-mod world;
+//! Whole clusters keep their promises in virtual time, with everything going wrong that can. `world.rs` tells how.
 
 use std::time::Duration;
 
 use cluster::coordinator::Settings;
-use plan::{Kind, Plan, Policy, Under};
-use queue::SECOND;
-use report::Report;
+
+use crate::plan::{Kind, Plan, Policy, Under};
+use crate::queue::SECOND;
+use crate::report::Report;
+use crate::run;
 
 /// Seeds that the ordinary test run lives through.
 const SEED_COUNT: u64 = 50;
