@@ -298,6 +298,21 @@ fn every_package_of_the_workspace_can_be_packaged() {
     cargo.args(["package", "--workspace", "--no-verify", "--allow-dirty", "--offline", "--quiet"]);
     cargo.arg("--target-dir").arg(scratch().join("package")).current_dir(top());
     run(&mut cargo).succeeded();
+    // Building them would take minutes. It fails if one of ours is taken for its namesake on crates.io, which a checksum shows.
+    let read = |line: &str| {
+        run(Command::new("sh").args(["-c", line]).current_dir(scratch().join("package/package")))
+            .succeeded()
+            .stdout
+    };
+    let version = env!("CARGO_PKG_VERSION");
+    let locks = read(&format!(
+        "for one in kv*-{version}.crate; do tar -xOf $one --wildcards '*/Cargo.lock'; done"
+    ));
+    for library in fs::read_dir(top().join("crates")).unwrap() {
+        let sum =
+            read(&format!("sha256sum {}-{version}.crate", library.unwrap().file_name().display()));
+        assert!(locks.contains(&sum[..64]), "no program uses {sum}");
+    }
 }
 
 #[test]
