@@ -1,6 +1,7 @@
 //! TLS on every port, with clients that are not ours; certificates that change; and the steps of `docs/SECURITY.md`.
 
 use crate::harness::binaries::top;
+use crate::harness::cluster::free_port;
 use crate::harness::http::{get, site_of};
 use crate::harness::resp::Resp;
 use crate::harness::secrets::{Secrets, until_logged};
@@ -151,7 +152,10 @@ fn certificates_are_replaced_without_a_restart_and_unusable_ones_change_nothing(
 fn a_running_cluster_gets_tls_and_users_server_by_server_while_it_serves() {
     let (secrets, everybody) = (Secrets::new(&[]), "default nopass read write admin\n");
     secrets.edit_users(|users| users + everybody);
-    let mut cluster = Setup::of(3).with_all(secrets.flags("SECRET")).start();
+    // Servers keep their addresses. Otherwise a slow client could be left without one that it knows.
+    let fixed = || Launch::new(&[]).at(([127, 0, 0, 1], free_port()).into());
+    let setup = (0..3).fold(Setup::of(3), |setup, index| setup.with_launch(index, fixed()));
+    let mut cluster = setup.with_all(secrets.flags("SECRET")).start();
     let ecs =
         Launch::new(&[]).of("ecs").at(cluster.ecs.address()).with_flags(secrets.flags("SECRET"));
     let restart = |cluster: &mut Cluster, mode: &str, between: &dyn Fn()| {
@@ -160,7 +164,8 @@ fn a_running_cluster_gets_tls_and_users_server_by_server_while_it_serves() {
         cluster.ecs.start_again_as(ecs.clone().with_flags(flags.clone()));
         for index in 0..3 {
             cluster.wait_until_level();
-            let launch = cluster.launch().with_flags(flags.clone());
+            let address = cluster.servers[index].address();
+            let launch = cluster.launch().at(address).with_flags(flags.clone());
             cluster.servers[index].terminate();
             cluster.servers[index].start_again_as(launch);
             between();
