@@ -180,7 +180,13 @@ impl Cluster {
 
     /// Sends a line to one of its processes, with the settings of its clients.
     fn ask(&self, process: &Server, line: &str) -> String {
-        let config = Config { timeout: super::wait::DEADLINE, ..self.config.clone() };
+        let timeout = super::wait::DEADLINE;
+        let config = Config {
+            timeout,
+            connect_timeout: timeout,
+            attempt_timeout: timeout,
+            ..self.config.clone()
+        };
         Coordinator::new(process.address().to_string(), config).ask(line).expect("it answers")
     }
 

@@ -20,8 +20,10 @@ pub(crate) fn open(
 ) -> Result<Connection, Error> {
     let unreachable = |source| Error::Unreachable { server: server.to_owned(), source };
     let socket = Socket::from(connect(server, config, deadline).map_err(unreachable)?);
+    // The kernel accepts a connection, but from here on the server itself must answer, as for a request.
+    let deadline = deadline.within(config.attempt_timeout);
     if let Some(tls) = &config.tls {
-        let left = deadline.within(config.connect_timeout).remaining().unwrap_or_default();
+        let left = deadline.remaining().unwrap_or_default();
         tls.connect(&socket, server, left).map_err(unreachable)?;
     }
     let mut connection = Connection::new(socket, config.reply_len_max);
@@ -31,7 +33,7 @@ pub(crate) fn open(
         (None, Some(_)) => connection.queue(|out| Request::Ping.encode_into(out)),
         (None, None) => return Ok(connection),
     };
-    let line = connection.line(&deadline.within(config.attempt_timeout)).map_err(|fault| {
+    let line = connection.line(&deadline).map_err(|fault| {
         unreachable(match fault {
             Fault::Io(source) => source,
             Fault::Late => io::ErrorKind::TimedOut.into(),

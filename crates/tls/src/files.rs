@@ -46,7 +46,11 @@ impl Identity {
 
 /// Returns the ciphers. They are named, because a program that uses the client library may have others, too.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::aws_lc_rs::default_provider())
+    let provider = rustls::crypto::aws_lc_rs::default_provider();
+    // The first random number of a process takes as long as dozens of handshakes, so it is drawn before any deadline runs. If that
+    // fails, handshakes report it.
+    provider.secure_random.fill(&mut [0]).unwrap_or_default();
+    Arc::new(provider)
 }
 
 /// Reads the authorities to trust.
