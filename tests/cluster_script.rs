@@ -348,9 +348,8 @@ fn programs_that_are_missing_are_named() {
 #[test]
 fn what_up_was_told_holds_for_servers_that_are_added_and_is_not_changed_by_another_up() {
     let cluster = Cluster::new();
-    // Most ports above a free one are free, too; where one is not, the system chooses another.
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-    let port = free.clamp(2000, 60_000).to_string();
+    // The ECS needs the port below it, so it must not be among those that other tests' connections get.
+    let port = crate::harness::cluster::free_port().to_string();
     cluster.said(&["up", "1", "--port", &port, "--", "--dialect", "tum"]);
     let other = "1999";
     let up = cluster.said(&["up", "1", "--port", other, "--elastic", "--", "--sync", "never"]);
