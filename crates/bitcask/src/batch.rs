@@ -293,7 +293,8 @@ impl Appended {
             let key = self.batch.bytes.get(record.key.clone()).unwrap_or_default();
             let (expires_at_ms, request) = self.batch.extensions(record);
             let Placed { generation, content, .. } = *record;
-            RecordInfo { generation, content, entry, expires_at_ms, request, key }
+            let bytes = self.batch.bytes.get(record.bytes.clone());
+            RecordInfo { generation, content, entry, expires_at_ms, request, key, bytes }
         })
     }
 }

@@ -100,7 +100,7 @@ impl<'a> RecordInfo<'a> {
         let is_tombstone = content == Content::Key && has(TOMBSTONE);
         let (record_len, has_expiry) = (flags & RECORD_LEN, has(EXPIRY));
         let entry = Entry { lsn, file, offset, record_len, is_tombstone, has_expiry };
-        Some(Self { generation, content, entry, expires_at_ms, request, key })
+        Some(Self { generation, content, entry, expires_at_ms, request, key, bytes: None })
     }
 }
 

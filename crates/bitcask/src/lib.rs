@@ -150,7 +150,7 @@ pub use recovery::Recovery;
 pub use slot_id::{SLOT_COUNT, SlotId};
 pub use slot_records::{Page, Record, Records};
 pub use stats::{SlotStats, Stats};
-pub use store::{PendingInfo, Store};
+pub use store::{Intent, PendingInfo, Store};
 pub use survey::Damage;
 pub use verify::{Progress, VerifyReport, verify, verify_on};
 pub use write::{Op, Request, Write};

@@ -79,7 +79,8 @@ impl Engine {
         let mut effect = Effect::default();
         if info.content == Content::Key {
             let hash = self.keydir.hash(info.key);
-            match slot.table.publish(hash, info.key, &info.entry, self.keydir.hasher()) {
+            match slot.table.publish(hash, info.key, &info.entry, info.bytes, self.keydir.hasher())
+            {
                 Published::Inserted => effect.is_live = true,
                 Published::Outdated => {}
                 Published::Replaced(old) => {
@@ -151,7 +152,7 @@ impl Engine {
         let Pending { entry, content, expires_at_ms, request, copy_count } = *pending;
         let effect = self.add_to_tables(
             slot,
-            &RecordInfo { generation, content, entry, expires_at_ms, request, key },
+            &RecordInfo { generation, content, entry, expires_at_ms, request, key, bytes: None },
         );
         if content == Content::Key {
             slot.table.add_older_value_count(self.keydir.hash(key), key, copy_count);

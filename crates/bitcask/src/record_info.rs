@@ -1,4 +1,4 @@
-//! What the keydir needs to know of a record: its place, its key and its request, but not its value.
+//! What the keydir needs to know of a record: its place, its key and its request.
 //!
 //! It comes from an append, from a hint file, or from the record itself.
 
@@ -28,7 +28,7 @@ pub(crate) struct Carrier {
     pub(crate) is_request_only: bool,
 }
 
-/// A record of a data file, without its value.
+/// A record of a data file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RecordInfo<'a> {
     pub(crate) generation: Generation,
@@ -37,6 +37,8 @@ pub(crate) struct RecordInfo<'a> {
     pub(crate) expires_at_ms: Option<u64>,
     pub(crate) request: Option<Request>,
     pub(crate) key: &'a [u8],
+    /// The whole record, if it was just appended.
+    pub(crate) bytes: Option<&'a [u8]>,
 }
 
 impl<'a> RecordInfo<'a> {
@@ -58,7 +60,7 @@ impl<'a> RecordInfo<'a> {
             has_expiry: head.expires_at_ms.is_some(),
         };
         let Head { generation, key, expires_at_ms, request, .. } = *head;
-        Some(Self { generation, content, entry, expires_at_ms, request, key })
+        Some(Self { generation, content, entry, expires_at_ms, request, key, bytes: None })
     }
 
     /// Returns where the record stands, as the carrier of its request.

@@ -108,11 +108,15 @@ impl Keydir {
         Self { slots, hasher: RandomState::default() }
     }
 
+    /// Returns the lock of a slot.
+    pub(crate) fn mutex(&self, slot: SlotId) -> &Mutex<Slot> {
+        let found = self.slots.get(usize::from(slot.index()));
+        found.unwrap_or_else(|| unreachable!("a slot id is below SLOT_COUNT"))
+    }
+
     /// Locks a slot. A panic while it was held leaves it usable: tables are changed in steps that each keep them whole.
     pub(crate) fn lock(&self, slot: SlotId) -> MutexGuard<'_, Slot> {
-        let found = self.slots.get(usize::from(slot.index()));
-        let Some(slot) = found else { unreachable!("a slot id is below SLOT_COUNT") };
-        slot.lock().unwrap_or_else(PoisonError::into_inner)
+        self.mutex(slot).lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Locks a slot that the store has, and returns its generation too.

@@ -6,14 +6,17 @@
 //! place  position 51 bits | length 13 bits    0: free
 //! ```
 //!
-//! The cache has only the newest published records. When a key gets another record, the table removes the old one from the cache in the same
+//! The cache has only the newest published records. When a key gets another record, the table overwrites or removes the old one in the same
 //! step. So a get that finds its record here need not look into the table. A merge moves records in files and changes nothing here.
 //!
 //! Positions count all bytes that were ever written to the ring. A place whose position is further back than the ring is long was overwritten.
-//! Only reads fill the cache, with records whose checksums were right. Records longer than [`RECORD_LEN_MAX`] are left out, because copying them costs
+//! Ring and sets grow with their content. Only reads add keys, with records whose checksums were right. Records longer than [`RECORD_LEN_MAX`] are left out, because copying them costs
 //! more than the system call.
 
-use crate::codec::to_usize;
+use std::hint::black_box;
+use std::ops::Range;
+
+use crate::codec::{put_at, to_usize};
 
 /// The longest record that is kept, in bytes.
 const RECORD_LEN_MAX: usize = 4096;
@@ -27,38 +30,71 @@ const LEN_BITS: u32 = 13;
 /// The hash of a key, and the place of its record.
 type CachedAt = (u64, u64);
 
+/// The entries for some hashes.
+#[derive(Clone, Copy, Debug, Default)]
+#[repr(align(64))]
+struct Set([CachedAt; SET_COUNT]);
+
 /// A bounded cache of one slot's records.
 #[derive(Debug, Default)]
 pub(crate) struct RecordCache {
     ring: Vec<u8>,
-    sets: Vec<[CachedAt; SET_COUNT]>,
+    sets: Vec<Set>,
     /// Bytes that ever went into the ring.
     position: u64,
 }
 
 impl RecordCache {
-    /// Returns the number of the set for `hash`; `None` when nothing is kept. The low bits choose a bucket of the
-    /// table; these are others.
-    fn set(&self, hash: u64) -> Option<usize> {
-        to_usize(hash >> 24).checked_rem(self.sets.len())
+    /// Returns the index of the set for `hash`. The low bits choose a bucket of the table; these are others.
+    fn set_index(&self, hash: u64) -> usize {
+        to_usize((((hash >> 24) & u64::from(u32::MAX)) * self.sets.len() as u64) >> u32::BITS)
+    }
+
+    fn set(&self, hash: u64) -> &[CachedAt] {
+        self.sets.get(self.set_index(hash)).map_or(&[], |set| &set.0)
+    }
+
+    fn set_mut(&mut self, hash: u64) -> &mut [CachedAt] {
+        let index = self.set_index(hash);
+        self.sets.get_mut(index).map_or(&mut [], |set| &mut set.0)
+    }
+
+    /// Returns the bytes of the ring that a place means, unless it is free or they were overwritten.
+    fn range(&self, place: u64) -> Option<Range<usize>> {
+        let (position, len) = (place >> LEN_BITS, place & ((1 << LEN_BITS) - 1));
+        let ring_len = self.ring.len() as u64;
+        let start = to_usize(position.checked_rem(ring_len)?);
+        (len > 0 && self.position - position <= ring_len).then(|| start..start + to_usize(len))
+    }
+
+    fn place(&self, hash: u64) -> Option<u64> {
+        self.set(hash).iter().find(|(known, place)| *known == hash && *place != 0).map(|own| own.1)
     }
 
     /// Returns the record kept under `hash`, which may be that of another key.
     pub(crate) fn find(&self, hash: u64) -> Option<&[u8]> {
-        let set = self.set(hash).and_then(|set| self.sets.get(set))?;
-        let (_, place) = set.iter().find(|(known, place)| *known == hash && *place != 0)?;
-        let (position, len) = (place >> LEN_BITS, place & ((1 << LEN_BITS) - 1));
-        let ring_len = self.ring.len() as u64;
-        if self.position - position > ring_len {
-            return None;
-        }
-        let start = to_usize(position % ring_len);
-        self.ring.get(start..start + to_usize(len))
+        self.ring.get(self.range(self.place(hash)?)?)
+    }
+
+    /// Makes the processor fetch the set for `hash`.
+    pub(crate) fn prefetch_set(&self, hash: u64) {
+        black_box(self.set(hash).first().copied());
     }
 
     pub(crate) fn forget(&mut self, hash: u64) {
-        let Some(set) = self.set(hash).and_then(|set| self.sets.get_mut(set)) else { return };
-        set.iter_mut().filter(|(known, _)| *known == hash).for_each(|entry| *entry = (0, 0));
+        let own = self.set_mut(hash).iter_mut().filter(|(known, _)| *known == hash);
+        own.for_each(|entry| *entry = (0, 0));
+    }
+
+    /// Overwrites the record kept under `hash`, if there is one, or forgets it if `record` does not fit into its place. So a
+    /// counter stays in memory, and writes never push out what is read.
+    pub(crate) fn overwrite(&mut self, hash: u64, record: &[u8]) {
+        let Some(place) = self.place(hash) else { return };
+        let Some(old) = self.range(place).filter(|old| record.len() <= old.len()) else {
+            return self.forget(hash);
+        };
+        put_at(&mut self.ring, old.start, record);
+        self.insert(hash, place - (old.len() - record.len()) as u64);
     }
 
     /// Keeps a record under `hash`, within about `len_max` bytes of memory.
@@ -66,20 +102,34 @@ impl RecordCache {
         if record.len() > RECORD_LEN_MAX || len_max < RECORD_LEN_MAX {
             return;
         }
-        if self.sets.is_empty() {
-            let set_count = len_max / (ENTRY_SPACING * SET_COUNT);
-            self.sets = vec![[(0, 0); SET_COUNT]; set_count];
+        let set_count_max = len_max / (ENTRY_SPACING * SET_COUNT);
+        while self.sets.len() < set_count_max && !self.has_room_in_set(hash) {
+            self.grow_sets((2 * self.sets.len()).clamp(1, set_count_max));
         }
-        let ring_len_max = len_max - size_of_val(self.sets.as_slice());
+        let ring_len_max = len_max - set_count_max * size_of::<Set>();
         let Some(start) = self.make_room(record.len(), ring_len_max) else { return };
         let Some(room) = self.ring.get_mut(start..start + record.len()) else { return };
         room.copy_from_slice(record);
-        let place = (self.position << LEN_BITS) | record.len() as u64;
+        self.insert(hash, (self.position << LEN_BITS) | record.len() as u64);
         self.position += record.len() as u64;
-        // Its own entry if there is one, else the oldest; a free one is older than all.
-        let own_or_oldest = |(known, place): &&mut CachedAt| (*known != hash, *place);
-        let set = self.set(hash).and_then(|set| self.sets.get_mut(set));
-        if let Some(entry) = set.and_then(|set| set.iter_mut().min_by_key(own_or_oldest)) {
+    }
+
+    fn has_room_in_set(&self, hash: u64) -> bool {
+        self.set(hash).iter().any(|(known, place)| *known == hash || self.range(*place).is_none())
+    }
+
+    fn grow_sets(&mut self, count: usize) {
+        let old = std::mem::replace(&mut self.sets, vec![Set::default(); count]);
+        for (hash, place) in old.iter().flat_map(|set| set.0).filter(|(_, place)| *place != 0) {
+            self.insert(hash, place);
+        }
+    }
+
+    /// Notes a place in the hash's own entry if there is one, else in the oldest. A free one is older than all.
+    fn insert(&mut self, hash: u64, place: u64) {
+        let own_or_oldest =
+            |(known, place): &&mut CachedAt| (*known != hash || *place == 0, *place);
+        if let Some(entry) = self.set_mut(hash).iter_mut().min_by_key(own_or_oldest) {
             *entry = (hash, place);
         }
     }
@@ -126,21 +176,35 @@ mod tests {
     }
 
     #[test]
-    fn what_is_found_is_what_was_kept_however_often_the_ring_went_round() {
-        let mut cache = RecordCache::default();
-        let len = |index: u64| 8 + usize::try_from(index % 300).unwrap();
-        let mut found_count = 0;
-        for index in 0..20_000 {
-            cache.keep(hash(index), &record(index, len(index)), LEN_MAX);
-            assert_eq!(cache.find(hash(index)), Some(&*record(index, len(index))));
-            let earlier = index - index % 150;
-            if let Some(found) = cache.find(hash(earlier)) {
-                assert_eq!(found, record(earlier, len(earlier)));
+    fn a_found_record_is_the_newest_however_often_the_ring_went_round() {
+        let (mut cache, mut rng) = (RecordCache::default(), fastrand::Rng::with_seed(1));
+        let (mut newest, mut found_count) = (vec![Vec::new(); 400], 0);
+        for step in 0..50_000 {
+            let key = rng.usize(..newest.len());
+            if let Some(found) = cache.find(hash(key as u64)) {
+                assert_eq!(found, newest[key], "step {step}");
                 found_count += 1;
+            }
+            newest[key] = record(step, rng.usize(8..300));
+            if rng.bool() {
+                cache.keep(hash(key as u64), &newest[key], LEN_MAX);
+                assert_eq!(cache.find(hash(key as u64)), Some(&*newest[key]));
+            } else {
+                cache.overwrite(hash(key as u64), &newest[key]);
             }
             assert!(cache.memory_len() <= LEN_MAX);
         }
-        assert!(found_count > 15_000, "{found_count}");
+        assert!(found_count > 20_000, "{found_count}");
+    }
+
+    #[test]
+    fn the_cache_grows_with_its_records_and_loses_none_by_that() {
+        let mut cache = RecordCache::default();
+        for count in 1..=200 {
+            cache.keep(hash(count), &record(count, 50), LEN_MAX);
+            assert!((1..=count).all(|index| cache.find(hash(index)).is_some()), "{count}");
+            assert!(cache.memory_len() as u64 <= 200 * count, "{count}");
+        }
     }
 
     #[test]

@@ -14,12 +14,13 @@
 //! them. Older tombstones are not counted: they hide nothing, so one that was [swept](Table::sweep) may stay in its file. A counter that has reached its top
 //! means "many" until the next opening counts again.
 //!
-//! The table also has a cache of records. **Whatever changes a key's entry also removes its record from the cache**, so the cache always agrees with
+//! The table also has a cache of records. **Whatever changes a key's entry also overwrites or removes its record in the cache**, so the cache always agrees with
 //! the files.
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use std::hash::BuildHasher;
+use std::hint::black_box;
 
 use crate::codec::{Reader, put_at, to_u32};
 use crate::entry::Entry;
@@ -145,6 +146,22 @@ impl Table {
         self.cache.find(hash)
     }
 
+    /// Makes the processor fetch the part of the cache's index for `hash`.
+    pub(crate) fn prefetch_cache_set(&self, hash: u64) {
+        self.cache.prefetch_set(hash);
+    }
+
+    /// Returns where the entry for `hash` probably is, without a look at it.
+    pub(crate) fn guess_place(&self, hash: u64) -> Option<u32> {
+        self.index.find(hash, |_| true).copied()
+    }
+
+    /// Makes the processor fetch the entry at `place`, and the counts that change with it.
+    pub(crate) fn prefetch_entry(&self, place: u32, key_len: usize) {
+        let byte = |offset| self.arena.get(place as usize + offset).copied();
+        black_box((byte(0), byte(ENTRY_LEN + key_len - 1), self.live_len, self.has_unneeded));
+    }
+
     /// Keeps the record of `key`, which was read at `entry`, if that is still the newest. What was merged meanwhile is kept by
     /// the next read.
     pub(crate) fn cache_record(
@@ -189,12 +206,13 @@ impl Table {
         self.highest = self.highest.max(lsn);
     }
 
-    /// Offers a record; the highest lsn wins (R1).
+    /// Offers a record; the highest lsn wins (R1). Its `bytes` are for the cache, if the caller has them.
     pub(crate) fn publish(
         &mut self,
         hash: u64,
         key: &[u8],
         new: &Entry,
+        bytes: Option<&[u8]>,
         hasher: &RandomState,
     ) -> Published {
         self.highest = self.highest.max(new.lsn);
@@ -211,7 +229,10 @@ impl Table {
         if !is_newer {
             return Published::Outdated;
         }
-        self.cache.forget(hash);
+        match bytes.filter(|_| !new.is_tombstone) {
+            Some(bytes) => self.cache.overwrite(hash, bytes),
+            None => self.cache.forget(hash),
+        }
         Published::Replaced(old)
     }
 

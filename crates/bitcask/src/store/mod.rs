@@ -6,10 +6,12 @@
 //! | `slots` | creating and dropping slots |
 //! | `writing`, `pending`, `slot_commit_points` | the steps of a write |
 //! | `reading`, `client_requests` | what is stored |
+//! | `prefetch` | faster access to several keys |
 //! | `upkeep` | merges, backups and room on the disk |
 
 mod client_requests;
 mod pending;
+mod prefetch;
 mod reading;
 mod slot_commit_points;
 mod slots;
@@ -41,6 +43,7 @@ use crate::stats::{SlotStats, Stats};
 use crate::threads::{self, Threads};
 
 pub use pending::PendingInfo;
+pub use prefetch::Intent;
 
 /// An open store: slots of keys, whose records have lsns. [`Database`](crate::Database) is simpler.
 ///

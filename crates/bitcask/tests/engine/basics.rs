@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use bitcask::{Config, Error, Lsn, Op, SlotId, Store, SyncPolicy, Write, renew_server_id};
+use bitcask::{Config, Error, Intent, Lsn, Op, SlotId, Store, SyncPolicy, Write, renew_server_id};
 
 fn slot(index: u16) -> SlotId {
     SlotId::new(index).unwrap()
@@ -337,6 +337,36 @@ fn a_sealed_file_with_a_damaged_footer_has_not_torn_and_keeps_what_is_behind_its
     assert!(folder.path().join("0000000001.data.damaged").exists());
     put(&store, 1000, "key1", "mended");
     assert_eq!(get(&store, "key1").as_deref(), Some("mended"));
+}
+
+#[test]
+fn a_value_that_was_read_stays_in_memory_while_it_is_overwritten_with_no_longer_ones() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = open(folder.path());
+    for (lsn, value, is_cached) in
+        [(1, "10", false), (2, "11", true), (3, "9", true), (4, "100", false)]
+    {
+        put(&store, lsn, "counter", value);
+        let found = store
+            .get_from_memory(slot(0), b"counter", &mut Vec::new())
+            .flatten()
+            .map(|found| found.lsn);
+        assert_eq!(found, is_cached.then_some(Lsn(lsn)), "{value}");
+        assert_eq!(get(&store, "counter").unwrap(), value);
+    }
+}
+
+#[test]
+fn prefetching_takes_repeated_and_missing_slots_and_reads_no_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = open(folder.path());
+    put(&store, 1, "key", "value");
+    let keys = [(0, "key"), (0, "key"), (1, ""), (2, "key"), (0, "none")];
+    let keys = keys.map(|(index, key)| (slot(index), key.as_bytes()));
+    for intent in [Intent::Read, Intent::Write] {
+        store.prefetch(keys.into_iter().cycle().take(40), intent);
+    }
+    assert_eq!((store.stats().cache_len, get(&store, "key")), (0, Some("value".into())));
 }
 
 #[test]

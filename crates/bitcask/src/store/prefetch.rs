@@ -1,0 +1,75 @@
+//! Brings what memory knows of several keys into the processor's cache.
+//!
+//! Finding a key takes three or four reads from memory, each of which needs the result of the one before. A processor can wait
+//! for many reads at once, so each step is taken for all keys before the next. Taking or releasing a lock waits for all earlier reads.
+//! Therefore the slots stay locked through the steps. A slot that is locked already is left out, so there is no deadlock.
+
+use std::hint::black_box;
+use std::sync::MutexGuard;
+
+use crate::keydir::Slot;
+use crate::slot_id::SlotId;
+use crate::store::Store;
+
+/// Keys that are fetched together: about as many reads as a processor can wait for.
+const KEY_COUNT: usize = 16;
+
+/// What the caller of [`Store::prefetch`] is about to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Intent {
+    /// It reads the keys' values.
+    Read,
+    /// It writes the keys.
+    Write,
+}
+
+/// A key that is being fetched.
+struct Lookup<'a> {
+    slot: MutexGuard<'a, Slot>,
+    hash: u64,
+    key_len: usize,
+    needs_entry: bool,
+    place: Option<u32>,
+}
+
+impl Store {
+    /// Makes reads or writes of these keys faster, if this thread does them next. It changes nothing, reads no file and never waits
+    /// for another thread.
+    pub fn prefetch<'k>(&self, keys: impl IntoIterator<Item = (SlotId, &'k [u8])>, intent: Intent) {
+        let mut keys = keys.into_iter().fuse().peekable();
+        while keys.peek().is_some() {
+            self.prefetch_together(std::array::from_fn(|_| keys.next()), intent);
+        }
+    }
+
+    fn prefetch_together(&self, keys: [Option<(SlotId, &[u8])>; KEY_COUNT], intent: Intent) {
+        let keydir = &self.engine.keydir;
+        for (slot, _) in keys.iter().flatten() {
+            // The only way to read a lock's memory without taking it.
+            black_box(keydir.mutex(*slot).is_poisoned());
+        }
+        let mut lookups = keys.map(|key| {
+            let (slot, key) = key?;
+            let (hash, slot) = (keydir.hash(key), keydir.mutex(slot).try_lock().ok()?);
+            Some(Lookup { slot, hash, key_len: key.len(), needs_entry: true, place: None })
+        });
+        for Lookup { slot, hash, .. } in lookups.iter().flatten() {
+            black_box(slot.generation);
+            slot.table.prefetch_cache_set(*hash);
+        }
+        for Lookup { slot, hash, needs_entry, .. } in lookups.iter_mut().flatten() {
+            if let Some([first, .., last]) = slot.table.cached(*hash) {
+                black_box((*first, *last));
+                *needs_entry = intent == Intent::Write;
+            }
+        }
+        for lookup in lookups.iter_mut().flatten().filter(|lookup| lookup.needs_entry) {
+            lookup.place = lookup.slot.table.guess_place(lookup.hash);
+        }
+        for Lookup { slot, key_len, place, .. } in lookups.iter().flatten() {
+            if let Some(place) = place {
+                slot.table.prefetch_entry(*place, *key_len);
+            }
+        }
+    }
+}
