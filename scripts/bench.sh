@@ -54,6 +54,8 @@ resp-incr-1   : resp   : 50 :  1 : incr : INCR, depth 1, Ringcask and Redis
 resp-set-16   : resp   : 50 : 16 : set : SET, depth 16, Ringcask and Redis
 resp-get-16   : resp   : 50 : 16 : get : GET, depth 16, Ringcask and Redis
 resp-incr-16  : resp   : 50 : 16 : incr : INCR, depth 16, Ringcask and Redis
+empty-get-1   : empty  : 50 :  1 : get : GET, depth 1, a server that does no work and Redis
+empty-get-16  : empty  : 50 : 16 : get : GET, depth 16, a server that does no work and Redis
 tls-set-1     : tls    : 50 :  1 : set : SET, depth 1, with and without TLS
 tls-get-1     : tls    : 50 :  1 : get : GET, depth 1, with and without TLS
 tls-set-16    : tls    : 50 : 16 : set : SET, depth 16, with and without TLS
@@ -407,7 +409,7 @@ head_of_table() {
 }
 
 is_pair() {
-    [[ $1 =~ ^(resp|tls|passed)$ ]]
+    [[ $1 =~ ^(resp|empty|tls|passed)$ ]]
 }
 
 # These start the servers of a pair, and set `first` and `second` to the flags of redis-benchmark for each side.
@@ -415,6 +417,13 @@ start_pair_resp() {
     start_ringcask memory
     start_redis memory
     first=(-r 100000 -p "${addresses[ringcask]#*:}") second=(-r 100000 -p "${addresses[redis]#*:}")
+}
+
+start_pair_empty() {
+    rustc -O --edition 2024 --out-dir "$dir" "$top/crates/resp/examples/empty_server.rs"
+    binaries=$dir launch empty_server data
+    start_redis memory
+    first=(-r 100000 -p "${address#*:}") second=(-r 100000 -p "${addresses[redis]#*:}")
 }
 
 start_pair_tls() {

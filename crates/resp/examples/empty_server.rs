@@ -1,0 +1,28 @@
+//! A server with a thread for each connection that does no work: it answers each request with the same value, without parsing it.
+//!
+//! `scripts/bench.sh --row 'empty-*'` measures it beside Redis. That shows how much of the difference between Ringcask and Redis
+//! comes from the threads and the client. The script compiles it with `rustc`, so it uses no package.
+
+use std::io::{self, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::thread;
+
+fn main() -> io::Result<()> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    writeln!(io::stdout(), "listening {}", listener.local_addr()?)?;
+    loop {
+        let (stream, _) = listener.accept()?;
+        thread::spawn(|| serve(stream));
+    }
+}
+
+fn serve(mut stream: TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    let mut input = [0; 16 * 1024];
+    while let len @ 1.. = stream.read(&mut input)? {
+        // Each request of `redis-benchmark` has one star, at its beginning.
+        let count = input.iter().take(len).filter(|byte| **byte == b'*').count();
+        stream.write_all(&b"$3\r\nxxx\r\n".repeat(count))?;
+    }
+    Ok(())
+}
