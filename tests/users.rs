@@ -67,6 +67,10 @@ fn each_line_needs_a_login_and_its_right() {
         auth root wrong => error wrong
         backup x => error permission denied: this needs the right `admin`";
     converse(|request| line.ask(request), script);
+    line.send("get ro:1\nget wo:1\nget ro:2\nping\n");
+    for begin in ["get_error ro:1 not", "get_error wo:1 permission", "get_error ro:2 not", "pong"] {
+        assert!(line.line().starts_with(begin), "a refusal keeps its place among reads: {begin}");
+    }
     assert!(server.log().contains("refused a login as shop") && !server.log().contains("-word"));
     let refused = client(&server, "nobody").put(b"k", b"v");
     assert!(matches!(&refused, Outcome::Refused(why) if why.to_string().contains("wrong user")));

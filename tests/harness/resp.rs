@@ -66,6 +66,15 @@ impl Resp {
         self.try_send(args).expect("the server reads what is sent to it");
     }
 
+    /// Sends requests of words without spaces, in one write.
+    pub(crate) fn send_together(&mut self, requests: &[String]) {
+        let mut bytes = Vec::new();
+        for request in requests {
+            write_request(&mut bytes, request.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        }
+        self.stream.write_all(&bytes).expect("the server reads what is sent to it");
+    }
+
     fn try_send(&mut self, args: &[impl AsRef<[u8]>]) -> io::Result<()> {
         let mut request = Vec::new();
         write_request(&mut request, args.iter().map(AsRef::as_ref).collect::<Vec<_>>());

@@ -193,6 +193,8 @@ pub enum Event {
     },
     /// The value that [`Action::Read`] asked for exists but cannot be read (R4).
     ReadFailed(ReadTicket),
+    /// A thread found no [permit](crate::Permits) for the slot. It gets one if the slot may be read now.
+    PermitWanted(SlotId),
     /// The page that [`Action::ReadPage`] asked for.
     PageDone(PageTicket, Page),
     /// A client's requests in a slot no longer need to be remembered (R24).

@@ -6,13 +6,19 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use bitcask::{Intent, Store};
 use cluster::{Ask, Bytes, Condition, Reply as MachineReply, SlotId, Update, Write};
 use hashring::Token;
 use protocol::Dialect;
 
 use super::machine::Core;
 use super::operations::{BATCH_COUNT_MAX, Batch, Kind, Operation, ReplyContext, encode};
+use super::storage::engine_slot;
 use crate::redis::call::Call;
+use crate::redis::strings::as_put;
+
+/// Longest record that is read ahead of an update. The engine's cache keeps no longer ones.
+const CACHED_LEN_MAX: usize = 4096;
 
 /// A request for one key. It refers to the line that was read.
 #[derive(Debug)]
@@ -50,13 +56,18 @@ impl<'a> ClientRequest<'a> {
         Self { kind, slot, key, value, expires_at_ms, condition, request, old, update }
     }
 
-    /// Returns a write of a Redis client. A plain `SET` does not depend on the present value.
-    pub(super) fn redis(slot: SlotId, mut call: Call<'a>, request: Option<(u64, u64)>) -> Self {
-        let key = call.args.get(1).cloned().unwrap_or_default();
-        if call.command.name == "set" && call.args.len() == 3 {
-            let value = call.args.pop();
-            return Self { value, request, ..Self::read(Kind::RedisSet, slot, key) };
+    /// Returns a write of a Redis client as a put, if it does not depend on the present value. That saves reading it.
+    pub(super) fn redis_put(slot: SlotId, call: &Call<'a>) -> Option<Self> {
+        let ((value, expires_at_ms), key) = (as_put(call)?, call.args.get(1)?.clone());
+        Some(Self { value: Some(value), expires_at_ms, ..Self::read(Kind::RedisSet, slot, key) })
+    }
+
+    /// Returns a write of a Redis client.
+    pub(super) fn redis(slot: SlotId, call: Call<'a>, request: Option<(u64, u64)>) -> Self {
+        if let Some(put) = Self::redis_put(slot, &call) {
+            return Self { request, ..put };
         }
+        let key = call.args.get(1).cloned().unwrap_or_default();
         Self { request, update: Some(call), ..Self::read(Kind::RedisUpdate, slot, key) }
     }
 
@@ -121,8 +132,25 @@ impl<'a> ClientRequests<'a> {
         self.requests.push(request);
     }
 
+    /// Fetches what the requests need, so that the machine's lock is not held while memory or a file is read.
+    pub(super) fn prefetch(&self, store: &Store) {
+        let keys = self.requests.iter().map(|request| (engine_slot(request.slot), &*request.key));
+        store.prefetch(keys, Intent::Write);
+        let mut buf = Vec::new();
+        for update in self.requests.iter().filter(|request| request.update.is_some()) {
+            // An error shows when the value is needed.
+            drop(store.get_up_to(engine_slot(update.slot), &update.key, CACHED_LEN_MAX, &mut buf));
+        }
+    }
+
+    /// Takes the commands of Redis clients out of the requests.
+    pub(super) fn take_updates(&mut self) -> impl Iterator<Item = Call<'a>> {
+        self.requests.iter_mut().filter_map(|request| request.update.take())
+    }
+
     /// Lets the machine carry out as many of the first requests as it can at once.
     pub(super) fn commit_first(&mut self, core: &mut Core) {
+        core.machine.prefetch(self.requests.iter().map(|request| request.slot));
         for request in &self.requests {
             if request.is_read() {
                 return;
@@ -175,9 +203,7 @@ impl<'a> ClientRequests<'a> {
     pub(super) fn into_empty<'b>(mut self) -> ClientRequests<'b> {
         self.clear();
         let Self { requests, write_tokens, read_tokens, replies } = self;
-        // The list is empty. The mapping changes only its lifetime and keeps its memory.
-        let requests = requests.into_iter().map(|_| unreachable!("there is none")).collect();
-        ClientRequests { requests, write_tokens, read_tokens, replies }
+        ClientRequests { requests: recycle(requests), write_tokens, read_tokens, replies }
     }
 
     /// Drops all operations.
@@ -187,4 +213,10 @@ impl<'a> ClientRequests<'a> {
         self.write_tokens.clear();
         self.read_tokens.clear();
     }
+}
+
+/// Returns an empty list with the memory of `list`. `T` and `U` differ only in their lifetimes.
+pub(super) fn recycle<T, U>(mut list: Vec<T>) -> Vec<U> {
+    list.clear();
+    list.into_iter().map(|_| unreachable!("there is none")).collect()
 }

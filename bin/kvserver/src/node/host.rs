@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use bitcask::{Error, Found, Store};
+use bitcask::{Error, Store};
 use cluster::lines::Secret;
 use cluster::{Bytes, Event, Link, Permits, ReadTicket, ServerId, SlotId, Standing, StopReason};
 use crossbeam_channel::Sender;
@@ -227,31 +227,6 @@ impl Node {
         });
         self.inbox.wake_helper();
         effects
-    }
-
-    /// Reads a key without the machine's lock, if the machine has permitted reads of the slot and the record has at most `len_max`
-    /// bytes, and gives the result to `answer`. Returns whether it could.
-    pub(crate) fn read_by_permit(
-        &self,
-        slot: SlotId,
-        key: &[u8],
-        buf: &mut Vec<u8>,
-        len_max: usize,
-        answer: impl FnOnce(Option<Found<'_>>),
-    ) -> bool {
-        let Some(permit) = self.permits.snapshot(slot, clock::now()) else { return false };
-        // Read errors are left to the machine.
-        let found = self.store.get_up_to(engine_slot(slot), key, len_max, buf);
-        let Ok(found) = found else { return false };
-        let is_answered = self
-            .unsynced_replies
-            .as_ref()
-            .is_none_or(|unsynced_replies| unsynced_replies.wait_for_slot(slot))
-            && self.permits.confirm(permit, clock::now());
-        if is_answered {
-            answer(found);
-        }
-        is_answered
     }
 
     /// Returns the slot of a key.

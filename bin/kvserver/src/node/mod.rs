@@ -24,6 +24,7 @@
 //! | `ecs_connector`, `gossip_state`, `syncer` | state of the files with similar names below |
 //! | `host` | the server itself: gives the machine events and carries out its actions |
 //! | `lock` | waits for the machine's lock |
+//! | `permitted_reads` | reads keys without the machine's lock |
 //! | `queries` | answers questions about the cluster |
 //! | `submit` | gives clients' requests to the machine |
 //! | `sync` | decides which thread syncs |
@@ -50,6 +51,7 @@ mod machine;
 mod metadata;
 mod operations;
 mod peers;
+mod permitted_reads;
 mod queries;
 mod redis;
 mod session;

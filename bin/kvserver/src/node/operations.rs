@@ -37,7 +37,7 @@ pub(super) enum Kind {
     Read,
     Put,
     Delete,
-    /// A plain `SET` of a Redis client.
+    /// A `SET` of a Redis client that does not depend on the present value.
     RedisSet,
     /// Another write of a Redis client, which computes its own reply.
     RedisUpdate,

@@ -12,14 +12,15 @@ use std::sync::Arc;
 
 use access::{Login, Need};
 use bitcask::Found;
-use cluster::{Event, SlotId};
+use cluster::{Event, SlotId, Time};
 use hashring::Token;
 use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
 use protocol::{Condition, Error, Framer, Range, Reply, Request, With, write_ranges};
 
-use super::client_requests::{ClientRequest, ClientRequests};
+use super::client_requests::{ClientRequest, ClientRequests, recycle};
 use super::host::Node;
 use super::operations::{Batch, Kind};
+use super::permitted_reads::KeyRead;
 use super::storage::engine_slot;
 use crate::context::ServerContext;
 use crate::info;
@@ -48,6 +49,9 @@ const MEMBERS_VERB: &[u8] = b"members";
 /// What a browser is told.
 const NOT_HTTP: &str = "this port is for clients of Ringcask and Redis, not for browsers";
 
+/// Reads that follow each other. Their keys are looked up together.
+type Reads<'a> = Vec<(Kind, Token, Cow<'a, [u8]>)>;
+
 /// A client's connection.
 #[derive(Debug)]
 pub(crate) struct Client {
@@ -69,6 +73,7 @@ pub(crate) struct Client {
     waiting_values_len: usize,
     /// Memory for the operations of the next read.
     spare_requests: ClientRequests<'static>,
+    spare_reads: Reads<'static>,
 }
 
 impl Client {
@@ -95,6 +100,7 @@ impl Client {
             record: Vec::new(),
             waiting_values_len: 0,
             spare_requests: ClientRequests::default(),
+            spare_reads: Vec::new(),
         }
     }
 
@@ -104,10 +110,12 @@ impl Client {
         let common = Arc::clone(&self.common);
         let mut framer = Framer::new(common.limits.line_len_max());
         let mut requests = std::mem::take(&mut self.spare_requests).into_empty();
+        let mut reads = recycle(std::mem::take(&mut self.spare_reads));
         for line in framer.lines(lines) {
             let next = match line {
-                Ok(line) => self.answer(line, &common, &mut requests, replies),
+                Ok(line) => self.answer(line, &common, &mut reads, &mut requests, replies),
                 Err(error) => {
+                    self.read_all(&mut reads, &mut requests, replies);
                     self.submit(&mut requests, replies);
                     error.encode_into(common.dialect, replies.buffer());
                     Next::Close
@@ -118,7 +126,9 @@ impl Client {
             }
             replies.end_reply();
         }
+        self.read_all(&mut reads, &mut requests, replies);
         self.submit(&mut requests, replies);
+        self.spare_reads = recycle(reads);
         self.spare_requests = requests.into_empty();
         replies.limit_stranger(self.login.is_pending());
         Next::Continue
@@ -129,9 +139,15 @@ impl Client {
         &mut self,
         line: &'a [u8],
         common: &ServerContext,
+        reads: &mut Reads<'a>,
         requests: &mut ClientRequests<'a>,
         replies: &mut Replies,
     ) -> Next {
+        let request = Request::parse(line, common.dialect, &common.limits);
+        let is_read = matches!(request, Ok(Request::Get { .. } | Request::Read { .. }));
+        if !is_read || reads.len() >= ClientRequests::COUNT_MAX {
+            self.read_all(reads, requests, replies);
+        }
         let verbs = [
             (MAP_VERB, Node::write_map as fn(&Node, &mut Vec<u8>)),
             (copies::VERB, Node::write_copies),
@@ -149,18 +165,18 @@ impl Client {
             }
             return Next::Continue;
         }
-        let request = Request::parse(line, common.dialect, &common.limits);
         if self.login.has_users()
             && let Ok(request) = &request
             && let Some(refusal) = line_rights::refusal(&self.login, request, common.dialect)
         {
+            self.read_all(reads, requests, replies);
             self.submit(requests, replies);
             refusal.encode_into(common.dialect, replies.buffer());
             return Next::Continue;
         }
         match request {
-            Ok(Request::Get { key }) => self.read(Kind::Get, key, requests, replies),
-            Ok(Request::Read { key }) => self.read(Kind::Read, key, requests, replies),
+            Ok(Request::Get { key }) => reads.push((Kind::Get, Token::of_key(&key), key)),
+            Ok(Request::Read { key }) => reads.push((Kind::Read, Token::of_key(&key), key)),
             Ok(Request::Put { key, value }) => {
                 let with =
                     With { id: None, condition: None, ttl_ms: None, key, value: Some(value) };
@@ -187,20 +203,35 @@ impl Client {
         Next::Continue
     }
 
+    /// Answers the reads, or adds them to the requests for the machine.
+    fn read_all<'a>(
+        &mut self,
+        reads: &mut Reads<'a>,
+        requests: &mut ClientRequests<'a>,
+        replies: &mut Replies,
+    ) {
+        if reads.is_empty() {
+            return;
+        }
+        let keys = reads.iter().map(|(_, token, key)| (self.node.slot_of(*token), &**key));
+        let begun_at = self.node.begin_reads(keys);
+        for read in reads.drain(..) {
+            self.read(read, begun_at, requests, replies);
+            replies.end_reply();
+        }
+    }
+
     fn read<'a>(
         &mut self,
-        kind: Kind,
-        key: Cow<'a, [u8]>,
+        (kind, token, key): (Kind, Token, Cow<'a, [u8]>),
+        begun_at: Time,
         requests: &mut ClientRequests<'a>,
         replies: &mut Replies,
     ) {
         self.common.counts.add(self.number, request_counts::Kind::Get);
-        let token = Token::of_key(&key);
+        let read = KeyRead { slot: self.node.slot_of(token), key: &key, begun_at };
         // There is no earlier request whose outcome it would have to wait for.
-        if requests.is_empty()
-            && replies.is_idle()
-            && self.read_by_permit(kind, token, &key, replies)
-        {
+        if requests.is_empty() && replies.is_idle() && self.read_by_permit(kind, read, replies) {
             return;
         }
         if requests.write_tokens.contains(&token) {
@@ -218,20 +249,14 @@ impl Client {
     }
 
     /// Answers a read without the machine, if the machine has permitted that.
-    fn read_by_permit(
-        &mut self,
-        kind: Kind,
-        token: Token,
-        key: &[u8],
-        replies: &mut Replies,
-    ) -> bool {
-        let (slot, dialect) = (self.node.slot_of(token), self.common.dialect);
+    fn read_by_permit(&mut self, kind: Kind, read: KeyRead<'_>, replies: &mut Replies) -> bool {
+        let (key, dialect) = (read.key, self.common.dialect);
         let answer = |found: Option<Found<'_>>| {
             read_replies::answer(kind == Kind::Read, key, found, dialect, replies);
         };
         // A large value must wait for memory first.
         let len_max = LARGE_REPLY_LEN - 1;
-        let is_answered = self.node.read_by_permit(slot, key, &mut self.record, len_max, answer);
+        let is_answered = self.node.read_by_permit(read, &mut self.record, len_max, answer);
         if self.record.capacity() > RECORD_LEN_KEPT {
             self.record = Vec::new();
         }
@@ -310,8 +335,6 @@ impl Client {
         self.unsettled_reads.wait_for(token, replies);
         requests.write_tokens.push(token);
         let slot = self.node.slot_of(token);
-        // Load the entry now, so that the machine's lock is not held while memory is fetched.
-        std::hint::black_box(self.common.store.entry(engine_slot(slot), &key));
         let request = ClientRequest {
             kind,
             slot,

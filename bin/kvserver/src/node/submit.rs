@@ -40,6 +40,7 @@ impl Node {
         dialect: Dialect,
         batch: &mut Arc<Batch>,
     ) -> (bool, Option<u64>) {
+        requests.prefetch(&self.store);
         // These requests must wait anyway, so copy them before taking the lock.
         let has_sole_copies = self.has_sole_copies.load(Ordering::Relaxed);
         let mut operations =

@@ -29,5 +29,5 @@ mod numbers;
 pub(crate) mod one_slot;
 pub(crate) mod script;
 mod several_keys;
-mod strings;
+pub(crate) mod strings;
 pub(crate) mod table;

@@ -122,6 +122,20 @@ pub(super) fn set(
     Ok(NewState::Value { value: call.arg(2).to_vec(), expires_at_ms: expires_at_ms.or(kept) })
 }
 
+/// Returns the value and its expiry if the command only stores them and replies `OK`, whatever the key's present value is.
+pub(crate) fn as_put<'a>(call: &Call<'a>) -> Option<(Arg<'a>, Option<u64>)> {
+    let relative = |unit| ExpiryOption { unit, is_absolute: false };
+    let (value, option, time) = match (call.command.name, call.args.as_slice()) {
+        ("set", [_, _, value]) => return Some((value.clone(), None)),
+        ("set", [_, _, value, option, time]) => (value, ExpiryOption::parse(option)?, time),
+        ("setex", [_, _, time, value]) => (value, relative(Unit::Seconds), time),
+        ("psetex", [_, _, time, value]) => (value, relative(Unit::Milliseconds), time),
+        _ => return None,
+    };
+    let expires_at_ms = option.expires_at_ms(time, call).ok()?;
+    (expires_at_ms > call.cx.now_ms).then(|| (value.clone(), Some(expires_at_ms)))
+}
+
 pub(super) fn setnx(
     call: &Call<'_>,
     current: Option<Current<'_>>,

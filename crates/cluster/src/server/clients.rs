@@ -80,8 +80,7 @@ impl Server {
     ) {
         let role_number = self.replica(ticket.slot).map(|replica| replica.role_number);
         let is_same = role_number == Some(ticket.role_number);
-        self.permits_used.note(ticket.slot, cx.now);
-        self.permit(ticket.slot, cx.now);
+        self.permit_and_renew(ticket.slot, cx.now);
         let is_current = is_same && self.may_read(ticket.slot, cx.now).is_ok();
         if safe_reads::may_return(is_current) {
             return Self::reply(ticket.op, Reply::Value(value), cx);
@@ -111,6 +110,12 @@ impl Server {
         {
             self.permits.grant(slot, until);
         }
+    }
+
+    /// Gives a permit if it can, and has it renewed while it is in use.
+    pub(super) fn permit_and_renew(&mut self, slot: SlotId, now: Time) {
+        self.permits_used.note(slot, now);
+        self.permit(slot, now);
     }
 
     /// Renews permits that are in use and end soon.

@@ -342,6 +342,7 @@ impl Server {
             }
             Event::ReadDone { ticket, value } => self.finish_read(ticket, value, cx),
             Event::ReadFailed(ticket) => self.handle_read_failure(ticket, cx),
+            Event::PermitWanted(slot) => self.permit_and_renew(slot, cx.now),
             Event::PageDone(ticket, page) => self.handle_page(ticket, page, cx),
             Event::Forget { slot, client } => self.forget_client(slot, client, cx),
             Event::Leave => self.wants_to_leave = true,

@@ -13,6 +13,15 @@ use crate::update::{Compute, NewState, Updated};
 use crate::write::Write;
 
 impl Server {
+    /// Makes the processor fetch the state of slots that are written next. It waits for all of them at once here, and would wait for
+    /// one after the other later.
+    pub fn prefetch(&self, slots: impl Iterator<Item = SlotId>) {
+        for replica in slots.filter_map(|slot| self.replica(slot)) {
+            let next = replica.primary().map(|primary| primary.next);
+            std::hint::black_box((replica.is_alone(), replica.epoch, replica.commit, next));
+        }
+    }
+
     /// Carries out a write if this also commits it. The host sends the returned reply after writing what [`Storage::commit`]
     /// accepted. `None`: nothing was done, and the host must send the write as an event.
     pub fn write_alone(

@@ -235,6 +235,20 @@ fn a_permit_counts_no_more_when_its_slot_has_changed_since_the_look_r13() {
 }
 
 #[test]
+fn a_wanted_permit_is_given_only_under_a_lease_r13() {
+    let is_given = |host: &mut Host| {
+        host.step(Event::PermitWanted(slot(0)));
+        host.machine.permits().snapshot(slot(0), host.now).is_some()
+    };
+    let (mut host, link) = unleased();
+    assert!(!is_given(&mut host));
+    host.echo(link);
+    assert!(is_given(&mut host));
+    host.wait(cluster::Config::default().lease);
+    assert!(!is_given(&mut host));
+}
+
+#[test]
 fn planted_defects_of_reads_show() {
     let (mut host, _) = unleased();
     assert_eq!(get(&mut host), None);

@@ -13,6 +13,7 @@
 //! | `alone` | commands for several keys on a server alone |
 //! | `clients`, `known_scripts`, `link_state`, `request_ids`, `transaction_state`, `state` | state of the files with similar names |
 //! | `redis_session` | a connection: finds commands, and carries them out |
+//! | `collected`, `one_key` | collect commands for one key, and carry them out together |
 //! | `routing` | commands for one key, wherever its server is |
 //! | `several` | commands for several keys in a cluster |
 //! | `links`, `passed_on` | commands that one server passes on to another |
@@ -29,12 +30,14 @@ mod all_keys;
 mod alone;
 mod clients;
 mod cluster_commands;
+mod collected;
 mod command_table;
 mod connection_commands;
 mod key_parts;
 mod known_scripts;
 mod link_state;
 mod links;
+mod one_key;
 pub(super) mod passed_on;
 pub(super) mod redis_session;
 pub(super) mod replies;

@@ -63,18 +63,10 @@ impl PassedOnSession {
                 }
             }
         };
-        let here: Vec<_> = all
-            .iter_mut()
-            .filter(|routed| !routed.is_answered())
-            .filter_map(|routed| {
-                (routed.is_write() || !self.node.read_here(routed)).then_some(routed)
-            })
-            .collect();
-        self.node.run_here(here, Instant::now() + OUTCOME_MAX);
+        let open = all.iter_mut().filter(|routed| !routed.is_answered());
+        self.node.run_here(self.node.read_all_here(open.collect()), Instant::now() + OUTCOME_MAX);
         // A read that had no permit has one now.
-        for routed in all.iter_mut().filter(|routed| !routed.is_write() && !routed.is_answered()) {
-            self.node.read_here(routed);
-        }
+        self.node.read_all_here(all.iter_mut().filter(|routed| !routed.is_answered()).collect());
         for routed in all {
             replies.buffer().extend_from_slice(&routed.into_reply_between_servers());
             replies.end_reply();

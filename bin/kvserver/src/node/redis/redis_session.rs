@@ -1,27 +1,18 @@
-//! A connection of a Redis client.
-//!
-//! All whole requests of one read of the socket are carried out together. Writes of one key that follow each other become one batch for the
-//! machine. A read is answered at once if the machine has permitted reads of its slot.
+//! A connection of a Redis client: finds the commands in one read of the socket, checks them, and has them carried out in order.
 
-use std::borrow::Cow;
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Instant;
 
 use access::Login;
-use bitcask::Found;
-use cluster::SlotId;
-use hashring::Token;
-use net::{LARGE_REPLY_LEN, Next, Peer, Refusal, Replies};
+use net::{Next, Peer, Refusal, Replies};
 use protocol::Dialect;
 use resp::{Arg, Limits, Protocol, RequestReader, Writer};
 
-use super::super::client_requests::{ClientRequest, ClientRequests};
 use super::super::host::Node;
-use super::super::operations::{Batch, Kind, Outcome};
-use super::super::storage::{current, engine_slot};
+use super::super::operations::Batch;
 use super::clients::{ClientInfo, Registration};
-use super::replies;
+use super::collected::Collected;
 use super::request_ids::RequestIds;
 use super::transaction_state::Transaction;
 use crate::context::ServerContext;
@@ -35,15 +26,6 @@ use crate::wall_clock::now_ms;
 
 /// Most arguments of a request.
 const ARG_COUNT_MAX: usize = 1024 * 1024;
-
-/// Buffer for reading values that a connection keeps.
-const RECORD_LEN_KEPT: usize = 16 * 1024;
-
-/// Longest record that is read ahead of an update. The engine's cache keeps no longer ones.
-const CACHED_LEN_MAX: usize = 4096;
-
-/// Longest value that is copied into the reply buffer.
-const COPIED_LEN_MAX: usize = 16 * 1024;
 
 /// How much of an unknown command is shown in the error.
 const SHOWN_LEN_MAX: usize = 128;
@@ -64,7 +46,7 @@ pub(crate) struct RedisSession {
     pub(super) common: Arc<ServerContext>,
     pub(super) node: Arc<Node>,
     /// Selects the connection's counters.
-    number: u64,
+    pub(super) number: u64,
     pub(super) registration: Registration,
     pub(super) login: Login,
     pub(super) protocol: Protocol,
@@ -72,35 +54,17 @@ pub(crate) struct RedisSession {
     pub(super) transaction: Transaction,
     reader: RequestReader,
     /// Ids of the writes in a cluster.
-    ids: RequestIds,
+    pub(super) ids: RequestIds,
     /// The last batch, which is reused when it is answered.
-    batch: Arc<Batch>,
+    pub(super) batch: Arc<Batch>,
     /// A buffer for reading values.
-    record: Vec<u8>,
+    pub(super) record: Vec<u8>,
     /// Memory for the requests of the next read.
-    spare_requests: ClientRequests<'static>,
+    spare: Collected<'static>,
     /// The last command without subcommands: the next one is often the same.
     last_command: Cell<Option<&'static Command>>,
     /// When the commands that are carried out now arrived.
-    now_ms: u64,
-}
-
-/// The commands of one read that are not carried out yet.
-#[derive(Debug, Default)]
-pub(super) struct Collected<'a> {
-    /// Writes of a server alone.
-    requests: ClientRequests<'a>,
-    /// Commands for one key each, in a cluster.
-    calls: Vec<Call<'a>>,
-    /// Memory for the arguments of the next command.
-    spare_args: Vec<Arg<'a>>,
-}
-
-impl<'a> Collected<'a> {
-    /// Keeps the memory for the arguments of a command that is answered.
-    fn keep_args(&mut self, call: Call<'a>) {
-        self.spare_args = call.args;
-    }
+    pub(super) now_ms: u64,
 }
 
 /// Returns a reader of requests with the server's limits.
@@ -157,7 +121,7 @@ impl RedisSession {
             ids: node.redis.ids.take(),
             batch: Batch::of(Dialect::Native, [].into_iter()),
             record: Vec::new(),
-            spare_requests: ClientRequests::default(),
+            spare: Collected::default(),
             last_command: Cell::new(None),
             now_ms: 0,
         }
@@ -165,13 +129,12 @@ impl RedisSession {
 
     /// Answers all whole requests in `input`.
     pub(in crate::node) fn handle_input(&mut self, input: &[u8], replies: &mut Replies) -> Next {
-        let requests = std::mem::take(&mut self.spare_requests).into_empty();
-        let mut requests = Collected { requests, calls: Vec::new(), spare_args: Vec::new() };
+        let mut requests: Collected<'_> = std::mem::take(&mut self.spare);
         let mut rest = input;
         self.now_ms = now_ms();
         self.login.refresh();
         let next = loop {
-            let mut args = std::mem::take(&mut requests.spare_args);
+            let mut args = requests.take_args();
             match self.reader.read(rest, &mut args) {
                 Ok(Some(len)) => {
                     rest = rest.get(len..).unwrap_or_default();
@@ -183,7 +146,10 @@ impl RedisSession {
                     }
                     replies.end_reply();
                 }
-                Ok(None) => break Next::Continue,
+                Ok(None) => {
+                    requests.keep_args(args);
+                    break Next::Continue;
+                }
                 Err(error) => {
                     self.submit(&mut requests, replies);
                     self.writer(replies).error(format!("ERR {error}"));
@@ -192,7 +158,7 @@ impl RedisSession {
             }
         };
         self.submit(&mut requests, replies);
-        self.spare_requests = requests.requests.into_empty();
+        self.spare = requests.into_empty();
         replies.keep_rest(rest.len());
         replies.limit_stranger(self.login.is_pending());
         next
@@ -263,6 +229,7 @@ impl RedisSession {
         if [&b"post"[..], b"host:"].iter().any(|word| name.eq_ignore_ascii_case(word)) {
             // This is a request of HTTP, perhaps from a web page that its reader's machine trusts.
             log::warn!("closed a connection of Redis's protocol that sent a request of HTTP");
+            self.submit(requests, replies);
             replies.buffer().clear();
             return Next::Close;
         }
@@ -289,15 +256,7 @@ impl RedisSession {
             return Next::Continue;
         }
         match call.command.kind {
-            CommandKind::Read(_) | CommandKind::Write(_) if !self.node.is_standalone() => {
-                self.collect(call, requests, replies);
-            }
-            CommandKind::Read(_) => {
-                self.submit(requests, replies);
-                self.read(&call, replies);
-                requests.keep_args(call);
-            }
-            CommandKind::Write(_) => self.write(call, requests, replies),
+            CommandKind::Read(_) | CommandKind::Write(_) => self.collect(call, requests, replies),
             CommandKind::Several(_) if !self.node.is_standalone() => {
                 self.submit(requests, replies);
                 self.common.counts.add(self.number, request_counts::Kind::Other);
@@ -383,191 +342,6 @@ impl RedisSession {
 
     pub(super) fn context(&self) -> CallContext {
         context(&self.common, self.protocol)
-    }
-
-    fn read(&mut self, call: &Call<'_>, replies: &mut Replies) {
-        self.common.counts.add(self.number, request_counts::Kind::Get);
-        while !self.read_by_permit(call, replies) {
-            // The machine gives a new permit together with the value.
-            if let Err(error) = self.renew_permit(call) {
-                return self.writer(replies).error(error);
-            }
-        }
-    }
-
-    /// Answers a read if the machine has permitted reads of its slot. Returns whether it has.
-    fn read_by_permit(&mut self, call: &Call<'_>, replies: &mut Replies) -> bool {
-        let slot = self.node.slot_of(Token::of_key(call.key()));
-        if self.read_up_to(LARGE_REPLY_LEN - 1, slot, call, replies) {
-            return true;
-        }
-        let entry = self.common.store.entry(engine_slot(slot), call.key());
-        let len = entry.map_or(0, |entry| entry.record_len as usize);
-        if len < LARGE_REPLY_LEN {
-            return false;
-        }
-        // A large value must wait for memory first.
-        replies.claim(len);
-        self.read_up_to(usize::MAX, slot, call, replies)
-    }
-
-    /// Answers a read if it is permitted and the key's record has at most `len_max` bytes. Returns whether it has.
-    fn read_up_to(
-        &mut self,
-        len_max: usize,
-        slot: SlotId,
-        call: &Call<'_>,
-        replies: &mut Replies,
-    ) -> bool {
-        // What is not sent must stay in the buffer.
-        let is_get = call.command.name == "get" && !self.is_silent();
-        let answer = |found: Option<Found<'_>>| {
-            if let Some(Found { value, .. }) = found
-                && is_get
-                && value.len() > COPIED_LEN_MAX
-            {
-                let out = replies.buffer();
-                out.push(b'$');
-                resp::push_decimal(out, value.len() as u64);
-                out.extend_from_slice(b"\r\n");
-                return replies.push_value(value, b"\r\n");
-            }
-            call.run(found.map(current), replies.buffer());
-        };
-        let is_read = self.node.read_by_permit(slot, call.key(), &mut self.record, len_max, answer);
-        if self.record.capacity() > RECORD_LEN_KEPT {
-            self.record = Vec::new();
-        }
-        is_read
-    }
-
-    /// Reads a key through the machine, which then permits further reads.
-    fn renew_permit(&mut self, call: &Call<'_>) -> Result<(), String> {
-        let slot = self.node.slot_of(Token::of_key(call.key()));
-        let mut requests = ClientRequests::default();
-        requests.push(ClientRequest::read(Kind::Get, slot, Cow::Borrowed(call.key())));
-        self.node.submit(&mut requests, Dialect::Native, &mut self.batch);
-        match self.batch.wait().pop() {
-            Some((_, Outcome::Replied(cluster::Reply::Refused(refusal)))) => {
-                Err(replies::refusal_text(&refusal).to_owned())
-            }
-            Some((_, Outcome::Failed(reason))) => Err(format!("ERR {reason}")),
-            _ => Ok(()),
-        }
-    }
-
-    fn write<'a>(&mut self, call: Call<'a>, requests: &mut Collected<'a>, replies: &mut Replies) {
-        let counted = match call.command.name {
-            "del" => request_counts::Kind::Delete,
-            _ => request_counts::Kind::Put,
-        };
-        self.common.counts.add(self.number, counted);
-        let token = Token::of_key(call.key());
-        let slot = self.node.slot_of(token);
-        requests.requests.write_tokens.push(token);
-        // Load the entry now, so that the machine's lock is not held while memory is fetched.
-        std::hint::black_box(self.common.store.entry(engine_slot(slot), call.key()));
-        let request = match &call.args[..] {
-            // A plain `SET` does not depend on the present value.
-            [_, key, value] if call.command.name == "set" => {
-                let value = Some(value.clone());
-                let request = ClientRequest {
-                    value,
-                    ..ClientRequest::read(Kind::RedisSet, slot, key.clone())
-                };
-                requests.keep_args(call);
-                request
-            }
-            _ => {
-                // Read a short value into the cache now, so that the lock is not held during a system call. Errors show then.
-                drop(self.common.store.get_up_to(
-                    engine_slot(slot),
-                    call.key(),
-                    CACHED_LEN_MAX,
-                    &mut self.record,
-                ));
-                ClientRequest::redis(slot, call, None)
-            }
-        };
-        requests.requests.push(request);
-        if requests.requests.is_full() {
-            self.submit(requests, replies);
-        }
-    }
-
-    /// Collects a command of a cluster, unless it is a read that can be answered at once.
-    fn collect<'a>(
-        &mut self,
-        call: Call<'a>,
-        collected: &mut Collected<'a>,
-        replies: &mut Replies,
-    ) {
-        let counted = match call.command.kind {
-            CommandKind::Read(_) => request_counts::Kind::Get,
-            _ if call.command.name == "del" => request_counts::Kind::Delete,
-            _ => request_counts::Kind::Put,
-        };
-        self.common.counts.add(self.number, counted);
-        if counted == request_counts::Kind::Get
-            && collected.calls.is_empty()
-            && self.read_by_permit(&call, replies)
-        {
-            return collected.keep_args(call);
-        }
-        collected.calls.push(call);
-        if collected.calls.len() >= ClientRequests::COUNT_MAX {
-            self.submit(collected, replies);
-        }
-    }
-
-    /// Carries out commands for one key each, wherever their servers are, and returns their replies.
-    pub(super) fn route(&mut self, calls: Vec<Call<'_>>) -> Vec<Vec<u8>> {
-        self.node.route(calls, (self.number, &mut self.ids))
-    }
-
-    /// Carries out the collected commands, and replies.
-    pub(super) fn submit(&mut self, collected: &mut Collected<'_>, replies: &mut Replies) {
-        if collected.calls.is_empty() && collected.requests.is_empty() {
-            return;
-        }
-        if !collected.calls.is_empty() {
-            for reply in self.route(std::mem::take(&mut collected.calls)) {
-                replies.buffer().extend_from_slice(&reply);
-            }
-        }
-        self.submit_writes(&mut collected.requests, replies);
-        // They may have waited for disks and other servers.
-        self.now_ms = now_ms();
-    }
-
-    /// Gives writes to the machine of a server alone, and replies.
-    pub(super) fn submit_writes(
-        &mut self,
-        requests: &mut ClientRequests<'_>,
-        replies: &mut Replies,
-    ) {
-        if requests.is_empty() {
-            return;
-        }
-        let dialect = Dialect::Native;
-        let (has_more, sync_position) = self.node.submit(requests, dialect, &mut self.batch);
-        match sync_position.filter(|_| requests.has_replies() && !self.is_silent()) {
-            Some(upto) => {
-                self.node.send_when_synced(upto, requests, dialect, replies);
-            }
-            None => requests.encode(dialect, replies.buffer()),
-        }
-        if has_more {
-            for (kind, outcome) in self.batch.wait() {
-                match outcome {
-                    Outcome::Replied(reply) => {
-                        replies::encode(kind == Kind::RedisSet, &reply, replies.buffer());
-                    }
-                    Outcome::Failed(reason) => replies::refuse(&reason, replies.buffer()),
-                }
-            }
-        }
-        requests.clear();
     }
 }
 

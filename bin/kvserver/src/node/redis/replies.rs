@@ -13,7 +13,7 @@ pub(in crate::node) const UNKNOWN: &str =
 /// The reply to a repeated command whose first result is gone.
 const RESULT_GONE: &str = "ERR the command was carried out, but its result is no longer known";
 
-/// Appends the reply to a command for one key. `is_set` is a plain `SET`.
+/// Appends the reply to a command for one key. `is_set` is a `SET` that was carried out as a put.
 pub(in crate::node) fn encode(is_set: bool, reply: &Reply, out: &mut Vec<u8>) {
     let mut writer = Writer::new(out, Protocol::Resp2);
     match reply {

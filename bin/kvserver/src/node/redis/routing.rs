@@ -10,7 +10,7 @@
 //! Every write has a request id, so one whose outcome was lost can be sent again and counts once (R24). If the result of the first try
 //! is gone, such as the sum of an `INCR`, the reply is an error and not a guess.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -21,8 +21,10 @@ use protocol::Dialect;
 use resp::{Protocol, Writer, write_request};
 
 use super::super::client_requests::{ClientRequest, ClientRequests};
+use super::super::clock;
 use super::super::host::Node;
 use super::super::operations::{Batch, Kind, Outcome};
+use super::super::permitted_reads::{KeyRead, ReadOrder};
 use super::super::storage::current;
 use super::replies::{UNKNOWN, encode, refusal_text, refuse};
 use super::request_ids::RequestIds;
@@ -137,7 +139,6 @@ fn known_result(call: &Call<'_>, reply: &Reply) -> Option<&'static [u8]> {
     let is_get = |arg: &resp::Arg<'_>| arg.eq_ignore_ascii_case(b"get");
     match (call.command.name, reply) {
         ("set", _) if is_stored && !call.args_from(3).iter().any(is_get) => Some(b"+OK\r\n"),
-        ("setex" | "psetex", _) if is_stored => Some(b"+OK\r\n"),
         ("transaction", _) if is_stored && is_ok_when_done(call) => Some(b"+OK\r\n"),
         ("setnx" | "persist", _) if is_stored => Some(b":1\r\n"),
         ("expire" | "pexpire" | "expireat" | "pexpireat", _) if is_stored => Some(b":1\r\n"),
@@ -203,10 +204,12 @@ impl Node {
     fn try_all(self: &Arc<Self>, all: &mut [Routed<'_>], number: u64, until: Instant) {
         let map = self.inspect(|core| core.machine.shared_map());
         let (mut here, mut elsewhere) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
-        for routed in next_of_each_key(all) {
-            if !routed.is_write() && self.read_here(routed) {
-                continue;
-            }
+        let next = next_of_each_key(all);
+        let read_slots = next.iter().filter(|routed| !routed.is_write()).map(|routed| routed.slot);
+        self.ask_for_permits(
+            read_slots.filter(|slot| map.slot(*slot).members().any(|member| member == self.id)),
+        );
+        for routed in self.read_all_here(next) {
             match map.slot(routed.slot).primary_id() {
                 Some(id) if id == self.id => here.push(routed),
                 Some(id) => elsewhere.entry((id, routed.is_write())).or_default().push(routed),
@@ -239,14 +242,27 @@ impl Node {
         }
     }
 
+    /// Answers the reads that the machine has permitted, and returns all other commands.
+    pub(super) fn read_all_here<'r, 'a>(
+        &self,
+        mut all: Vec<&'r mut Routed<'a>>,
+    ) -> Vec<&'r mut Routed<'a>> {
+        let mut order = ReadOrder::default();
+        all.retain_mut(|routed| {
+            routed.is_write() || !order.try_read(routed.slot, || self.read_here(routed))
+        });
+        all
+    }
+
     /// Answers a read if the machine has permitted reads of its slot.
-    pub(super) fn read_here(&self, routed: &mut Routed<'_>) -> bool {
+    fn read_here(&self, routed: &mut Routed<'_>) -> bool {
         let (mut buf, mut reply) = (Vec::new(), Vec::new());
         let call = &routed.call;
         let answer = |found: Option<bitcask::Found<'_>>| {
             call.run(found.map(current), &mut reply);
         };
-        let is_read = self.read_by_permit(routed.slot, call.key(), &mut buf, usize::MAX, answer);
+        let read = KeyRead { slot: routed.slot, key: call.key(), begun_at: clock::now() };
+        let is_read = self.read_by_permit(read, &mut buf, usize::MAX, answer);
         if is_read {
             routed.state = State::Answered(reply);
         }
@@ -316,7 +332,7 @@ fn next_of_each_key<'r, 'a>(all: &'r mut [Routed<'a>]) -> Vec<&'r mut Routed<'a>
 
 /// Gives up a command if a later one of its key was carried out before it: clients expect the order in which they asked.
 fn give_up_overtaken(all: &mut [Routed<'_>]) {
-    let mut answered = std::collections::BTreeSet::new();
+    let mut answered = BTreeSet::new();
     for routed in all.iter_mut().rev() {
         if routed.is_answered() {
             answered.insert(routed.call.key().to_vec());
