@@ -67,7 +67,7 @@ pub use message::{
 #[cfg(feature = "mutants")]
 pub use mutants::{ELASTIC_MUTANTS, GOSSIP_MUTANTS, MUTANTS, Planted};
 pub use permit::{PermitSnapshot, Permits};
-pub use server::{Identity, Peek, Role, Server, Waits};
+pub use server::{Identity, Role, Server, SlotStatus, Waits};
 pub use slot_copies::SlotCopy;
 pub use storage::Storage;
 pub use storage_types::{Entry, Page, PendingInfo, Position, Refused};

@@ -247,7 +247,7 @@ impl Node {
         self.handle(Event::EcsConnected);
         let is_ready = |core: &Core| {
             let mut all = SlotId::all().take(usize::from(self.welcome.slot_count));
-            all.all(|slot| core.machine.peek(clock::now(), slot).can_write)
+            all.all(|slot| core.machine.slot_status(clock::now(), slot).can_write)
         };
         // This happens in that one step, unless the disk is full or fails. Then the server serves what it can.
         let until = Instant::now() + BEGIN_MAX;

@@ -48,7 +48,9 @@ impl Node {
     /// Returns whether this server may serve reads of the slot now.
     pub(crate) fn may_read(&self, slot: bitcask::SlotId) -> bool {
         let slot = SlotId::new(slot.index());
-        slot.is_some_and(|slot| self.inspect(|core| core.machine.peek(clock::now(), slot).can_read))
+        slot.is_some_and(|slot| {
+            self.inspect(|core| core.machine.slot_status(clock::now(), slot).can_read)
+        })
     }
 
     /// Returns a number that differs for each run of the server.
@@ -90,15 +92,15 @@ impl Node {
         let (mut primary, mut backup, mut learner) = (0_u32, 0_u32, 0_u32);
         let (mut readable, mut writable) = (0_u32, 0_u32);
         for slot in SlotId::all().take(usize::from(self.welcome.slot_count)) {
-            let peek = machine.peek(now, slot);
-            match peek.role {
+            let status = machine.slot_status(now, slot);
+            match status.role {
                 Role::None => {}
                 Role::Learner => learner += 1,
                 Role::Backup => backup += 1,
                 Role::Primary => primary += 1,
             }
-            readable += u32::from(peek.can_read);
-            writable += u32::from(peek.can_write);
+            readable += u32::from(status.can_read);
+            writable += u32::from(status.can_write);
         }
         let standing = machine.map().servers().get(&self.id).map(|server| server.standing);
         let standing = match standing {

@@ -21,7 +21,7 @@
 //! | `loads`, `load_report` | reports each slot's stored bytes and operations to the ECS |
 //! | `floors` | tombstones and request ids that may be forgotten |
 //! | `damage` | copies that cannot be read as a whole |
-//! | `peek` | the state of a slot, for tests and people |
+//! | `slot_status` | the state of a slot, for tests and people |
 
 mod beacons;
 mod catch_up;
@@ -38,15 +38,15 @@ mod load_report;
 mod loads;
 mod map_changes;
 mod member_changes;
-mod peek;
 mod primary;
 mod server_machine;
 mod sessions;
+mod slot_status;
 mod standstill;
 mod transfer;
 mod unreplicated;
 mod wait_queue;
 
-pub use peek::{Peek, Role};
 pub use server_machine::{Identity, Server};
+pub use slot_status::{Role, SlotStatus};
 pub use wait_queue::Waits;

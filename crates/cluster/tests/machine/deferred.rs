@@ -39,7 +39,7 @@ pub fn handing_over() -> Host {
 fn a_write_during_a_hand_over_waits_and_is_sent_on_when_that_is_done_r23() {
     let mut host = handing_over();
     assert_eq!(host.ask("k", put(b"v")), None);
-    assert_eq!(host.machine.peek(host.now, slot(0)).pending, [], "nothing of it is begun");
+    assert_eq!(host.machine.slot_status(host.now, slot(0)).pending, [], "nothing of it is begun");
     host.wait(Duration::from_millis(30));
     host.change(vec![], led(2, B, ME));
     assert_eq!(host.last_reply(), Some(Reply::Refused(Refusal::NotResponsible)));
@@ -109,9 +109,12 @@ fn a_new_primary_whose_members_lack_nothing_waits_for_none_of_their_syncs_r18() 
     host.change(vec![], led(2, ME, B));
     host.wait(Duration::from_millis(20));
     host.connect_all();
-    assert!(!host.machine.peek(host.now, slot(0)).can_write);
+    assert!(!host.machine.slot_status(host.now, slot(0)).can_write);
     state(&mut host, B);
-    assert!(host.machine.peek(host.now, slot(0)).can_write, "B has acknowledged nothing yet");
+    assert!(
+        host.machine.slot_status(host.now, slot(0)).can_write,
+        "B has acknowledged nothing yet"
+    );
 }
 
 #[test]

@@ -117,7 +117,7 @@ fn a_report_on_several_keys_waits_for_the_last_that_is_pending_r11() {
 fn a_group_is_refused_while_a_member_does_not_know_groups_and_one_key_is_not() {
     let mut host = primary(false);
     assert_eq!(host.ask("a", append("x")), Some(Reply::Refused(Refusal::Stopped)));
-    assert_eq!(host.machine.peek(host.now, slot(0)).pending, []);
+    assert_eq!(host.machine.slot_status(host.now, slot(0)).pending, []);
     assert_eq!(host.ask("a", crate::host::put(b"x")), None);
     host.ack(host.out(B));
     assert!(matches!(host.last_reply(), Some(Reply::Stored(_))), "{:?}", host.last_reply());
@@ -141,7 +141,7 @@ fn a_backup_says_that_it_knows_groups_and_keeps_all_of_one_or_nothing_r25() {
     assert!(host.actions.iter().any(says_so));
     host.storage.room = 1;
     host.tell(link, 3, SlotMessage::Group { commit: None, records: group() });
-    let pending = |host: &Host| host.machine.peek(host.now, slot(0)).pending.len();
+    let pending = |host: &Host| host.machine.slot_status(host.now, slot(0)).pending.len();
     assert_eq!(pending(&host), 2);
     host.tell(link, 3, SlotMessage::Group { commit: None, records: group() });
     assert_eq!(pending(&host), 2, "it has them already");
@@ -166,7 +166,7 @@ fn a_new_primary_adopts_a_group_and_passes_it_on_as_a_whole_r25() {
         host.tell(link, 4, SlotMessage::State(state));
     }
     assert_eq!(sent_groups(&mut host), [["a", "b"]], "to the member that lacks it");
-    assert_eq!(host.machine.peek(host.now, slot(0)).pending.len(), 2);
+    assert_eq!(host.machine.slot_status(host.now, slot(0)).pending.len(), 2);
 }
 
 #[test]

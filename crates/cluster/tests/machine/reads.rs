@@ -204,7 +204,11 @@ fn a_delete_of_what_is_absent_waits_for_leases_and_writes_keep_their_order() {
     assert_eq!(host.ask("k", Ask::Delete { request: None }), None);
     let delete = host.last_op();
     assert_eq!(host.ask("k", put(b"v")), None);
-    assert_eq!(host.machine.peek(host.now, slot(0)).pending, [], "it would overtake the delete");
+    assert_eq!(
+        host.machine.slot_status(host.now, slot(0)).pending,
+        [],
+        "it would overtake the delete"
+    );
     host.wait(ms(30));
     host.echo(link);
     assert_eq!(host.reply(delete), Some(Reply::Missing));

@@ -85,5 +85,5 @@ fn a_value_that_cannot_be_read_is_not_taken_for_none_r4() {
     let lsn = host.storage.newest(slot(0), b"n").unwrap().lsn;
     host.storage.unreadable.insert(lsn);
     assert!(matches!(host.ask("n", add(1, None)), Some(Reply::Refused(_))));
-    assert_eq!(host.machine.peek(host.now, slot(0)).pending, []);
+    assert_eq!(host.machine.slot_status(host.now, slot(0)).pending, []);
 }

@@ -20,7 +20,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::coordinator::Entry;
-use cluster::{Ask, Bytes, Epoch, Lsn, Peek, Record, Reply, Role, SlotId, Version};
+use cluster::{Ask, Bytes, Epoch, Lsn, Record, Reply, Role, SlotId, SlotStatus, Version};
 
 use crate::client::{Client, slot_of};
 use crate::disk::{Ends, Step};
@@ -449,8 +449,8 @@ impl World {
         let (now, permits) = (host.local(self.now), machine.permits());
         let is_wrong = |slot: &SlotId| {
             permits.snapshot(*slot, now).is_some() && {
-                let peek = machine.peek(now, *slot);
-                !peek.can_read || peek.role != Role::Primary && !peek.pending.is_empty()
+                let status = machine.slot_status(now, *slot);
+                !status.can_read || status.role != Role::Primary && !status.pending.is_empty()
             }
         };
         let wrong = self.ecs.map.slots().map(|(slot, _)| slot).find(is_wrong);
@@ -473,26 +473,26 @@ impl World {
         let mut wrong = None;
         for (node, host) in self.servers.iter().enumerate() {
             let Some(machine) = host.machine.as_ref() else { continue };
-            let peek = machine.peek(host.local(self.now), slot);
-            if peek.epoch > self.ecs.map.slot(slot).epoch {
+            let status = machine.slot_status(host.local(self.now), slot);
+            if status.epoch > self.ecs.map.slot(slot).epoch {
                 wrong =
-                    Some(format!("s{} is in epoch {} before it is logged", node + 1, peek.epoch));
+                    Some(format!("s{} is in epoch {} before it is logged", node + 1, status.epoch));
             }
             if machine.overlooks(slot) {
                 wrong =
                     Some(format!("s{} has something to do for it, and does not look", node + 1));
             }
-            if !peek.can_read {
+            if !status.can_read {
                 continue;
             }
-            if let Some(other) = self.newer_without(host, slot, &peek) {
+            if let Some(other) = self.newer_without(host, slot, &status) {
                 wrong = Some(format!(
                     "R21: s{} can read in epoch {}, and s{other} takes writes without it",
                     node + 1,
-                    peek.epoch
+                    status.epoch
                 ));
             }
-            if peek.role == Role::Primary
+            if status.role == Role::Primary
                 && let Some(other) = primary.replace(node + 1)
             {
                 wrong = Some(format!("R13: s{other} and s{} can both read as primary", node + 1));
@@ -503,7 +503,7 @@ impl World {
                 wrong = Some(format!(
                     "R14: s{} can read as {:?} and lacks {text}",
                     node + 1,
-                    peek.role
+                    status.role
                 ));
             }
         }
@@ -514,11 +514,11 @@ impl World {
 
     /// Returns who takes writes of the slot in a newer epoch in which this one, who can read, is nothing (R21): what it reads
     /// would be old from the first of them on.
-    fn newer_without(&self, reader: &Host, slot: SlotId, peek: &Peek) -> Option<usize> {
+    fn newer_without(&self, reader: &Host, slot: SlotId, status: &SlotStatus) -> Option<usize> {
         let is_newer = |host: &Host| {
             let Some(machine) = host.machine.as_ref() else { return false };
-            let other = machine.peek(host.local(self.now), slot);
-            other.epoch > peek.epoch
+            let other = machine.slot_status(host.local(self.now), slot);
+            other.epoch > status.epoch
                 && other.can_write
                 && !machine.map().slot(slot).is_holder(reader.id)
         };

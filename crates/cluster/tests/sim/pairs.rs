@@ -140,7 +140,7 @@ impl World {
         for (node, host) in self.servers.iter().enumerate() {
             let Some(machine) = host.machine.as_ref() else { continue };
             // After a restart, what is published may lack a record whose successor is still pending.
-            let can_read = machine.peek(host.local(self.now), slot).can_read;
+            let can_read = machine.slot_status(host.local(self.now), slot).can_read;
             if !can_read || host.disk.is_damaged(slot) {
                 continue;
             }

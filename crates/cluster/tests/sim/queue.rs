@@ -80,8 +80,8 @@ pub enum What {
     Heal,
     /// Clients begin nothing new.
     StopClients,
-    /// It is looked whether all is done.
-    PermitSnapshot,
+    /// The simulator checks whether all is done.
+    CheckDone,
     /// A write or read that measures.
     Probe { slot: u16 },
     /// The measured fault.

@@ -77,7 +77,7 @@ impl World {
     /// The clients begin nothing new; it is looked from now on whether all is done.
     pub fn stop_clients(&mut self) {
         self.clients.iter_mut().for_each(Client::stop);
-        self.queue.push(self.now + 50 * MS, What::PermitSnapshot);
+        self.queue.push(self.now + 50 * MS, What::CheckDone);
     }
 
     /// Looks whether everything is whole again.
@@ -96,7 +96,7 @@ impl World {
             }
             Some(_) => {}
         }
-        self.queue.push(self.now + 50 * MS, What::PermitSnapshot);
+        self.queue.push(self.now + 50 * MS, What::CheckDone);
     }
 
     /// Fresh clients read every key once more.

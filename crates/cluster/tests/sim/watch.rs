@@ -35,7 +35,8 @@ impl<'a> Watch<'a> {
     ) -> Self {
         let permits = machine.permits();
         let is_backed = |slot: &SlotId| {
-            permits.snapshot(*slot, now).is_some() && machine.peek(now, *slot).role == Role::Backup
+            permits.snapshot(*slot, now).is_some()
+                && machine.slot_status(now, *slot).role == Role::Backup
         };
         let backed = slots.filter(is_backed).collect();
         Self { disk, permits, now, backed, wrong: None }

@@ -263,7 +263,7 @@ impl World {
             What::Operate => self.operate(),
             What::Heal => self.heal(),
             What::StopClients => self.stop_clients(),
-            What::PermitSnapshot => self.look(),
+            What::CheckDone => self.look(),
             What::Probe { slot } => self.probe(slot),
             What::Strike => self.strike(),
             What::Pair { slot } => self.count_pair(slot),

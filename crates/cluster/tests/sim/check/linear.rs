@@ -63,7 +63,7 @@ impl Before {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     /// Shows what is there.
-    PermitSnapshot(Before),
+    Read(Before),
     /// Replaces it.
     Set(Before, Value),
     /// Replaces it, or does nothing when something else is there.
@@ -92,7 +92,7 @@ impl Specification for Register {
             return (false, *state);
         }
         match *step {
-            Step::PermitSnapshot(before) => (before.allows(*state), *state),
+            Step::Read(before) => (before.allows(*state), *state),
             Step::Set(before, value) if before.allows(*state) => (true, value),
             Step::Set(..) => (false, *state),
             Step::SetIf(before, value) if before.allows(*state) => (true, value),
@@ -227,11 +227,11 @@ impl<'a> Names<'a> {
         };
         let is_condition = operation.told == Some(Told::Condition);
         Ok(match (operation.op, operation.status) {
-            (Kind::Get, Status::Ok) => Some(Step::PermitSnapshot(Before::Only(value))),
+            (Kind::Get, Status::Ok) => Some(Step::Read(Before::Only(value))),
             (Kind::Get, Status::Fail | Status::Info) => None,
             (Kind::Cas, Status::Fail) if is_condition => {
                 let met = operation.lsn();
-                Some(Step::PermitSnapshot(met.map_or(Before::Only(NONE), |lsn| self.holder(lsn))))
+                Some(Step::Read(met.map_or(Before::Only(NONE), |lsn| self.holder(lsn))))
             }
             (Kind::Put | Kind::Delete | Kind::Cas, Status::Fail) => None,
             (Kind::Put | Kind::Delete, Status::Ok) => Some(Step::Set(before(operation), value)),
@@ -295,8 +295,8 @@ fn pieces(steps: &[Timed]) -> Vec<(Value, &[Timed])> {
 /// Returns what is there after the step, if it shows it.
 fn shows(step: Step) -> Option<Value> {
     match step {
-        Step::PermitSnapshot(Before::Only(value)) | Step::Set(_, value) => Some(value),
-        Step::PermitSnapshot(Before::Anything | Before::Something) | Step::SetIf(..) => None,
+        Step::Read(Before::Only(value)) | Step::Set(_, value) => Some(value),
+        Step::Read(Before::Anything | Before::Something) | Step::SetIf(..) => None,
     }
 }
 
@@ -332,8 +332,8 @@ mod tests {
             at(1, 2, set(1)),
             at(3, 6, set(2)),
             at(5, 7, set(3)),
-            at(8, 9, Step::PermitSnapshot(Before::Something)),
-            at(10, 11, Step::PermitSnapshot(Before::Only(2))),
+            at(8, 9, Step::Read(Before::Something)),
+            at(10, 11, Step::Read(Before::Only(2))),
             at(12, 13, set(4)),
         ];
         let pieces: Vec<_> = pieces(&steps).iter().map(|(s, p)| (*s, p.len())).collect();
@@ -354,9 +354,9 @@ mod tests {
             (1..=40).map(|value| at(1, 1000, Step::Set(Before::Anything, value))).collect();
         for index in 0..40_u32 {
             let call = 2 + u64::from(index) * 4;
-            steps.push(at(call, call + 1, Step::PermitSnapshot(Before::Only(41 - index % 40 - 1))));
+            steps.push(at(call, call + 1, Step::Read(Before::Only(41 - index % 40 - 1))));
         }
-        steps.push(at(900, 901, Step::PermitSnapshot(Before::Only(NONE))));
+        steps.push(at(900, 901, Step::Read(Before::Only(NONE))));
         assert_ne!(explains(&steps), Some(true));
     }
 }

@@ -6,7 +6,7 @@ use crate::types::{Bytes, Epoch, Lsn, SlotId, Time};
 
 /// The state of a slot on one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Peek {
+pub struct SlotStatus {
     /// Its role, by the server's map.
     pub role: Role,
     /// The slot's epoch.
@@ -51,7 +51,7 @@ impl Server {
 
     /// Returns the state of a slot on this server.
     #[must_use]
-    pub fn peek(&self, now: Time, slot: SlotId) -> Peek {
+    pub fn slot_status(&self, now: Time, slot: SlotId) -> SlotStatus {
         let role = self.replica(slot).map_or(Role::None, |replica| match &replica.state {
             RoleState::None => Role::None,
             RoleState::Primary(_) => Role::Primary,
@@ -60,7 +60,7 @@ impl Server {
         });
         let replica = self.replica(slot);
         let pending = replica.into_iter().flat_map(|replica| replica.pending.iter());
-        Peek {
+        SlotStatus {
             role,
             epoch: replica.map(|replica| replica.epoch).unwrap_or_default(),
             commit: replica.map(|replica| replica.commit).unwrap_or_default(),
