@@ -142,6 +142,7 @@ fn other_machines_are_let_in_on_purpose_only() {
     let told = ["-a", "0.0.0.0", "--advertise", "127.0.0.1:7000"];
     fails(&told, &["--secret-file", "--insecure"]);
     fails(&["--secret-file", secret], &[secret, "0 bytes"]);
+    fails(&["--secret-file", "/dev/zero"], &["/dev/zero", "4096 bytes"]);
 }
 
 #[test]

@@ -1,8 +1,6 @@
 //! The command line of `ecs`.
 //!
-//! It accepts two-letter flags with one dash (`-ll INFO`), as similar programs do. Parsers of POSIX flags cannot read
-//! these, so they are rewritten before parsing. Everything that can be checked without a disk or socket is checked
-//! here and reported as wrong usage (exit 2).
+//! Everything that can be checked without a disk or socket is checked here and reported as wrong usage (exit 2).
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -14,11 +12,9 @@ use cluster::coordinator::elastic::{By, Elastic, Limits, Mode};
 use cluster::coordinator::spawn::{self, SPAWN_COUNT_MAX};
 use cluster::lines::REPLICA_COUNT_MAX;
 use log::LevelFilter;
+use process::flags::{long_form, parse_count, parse_level, parse_size};
 
 use crate::spawn::template::Template;
-
-/// Two-letter flags and their long forms.
-const LONG_FORMS: [(&str, &str); 1] = [("-ll", "--log-level")];
 
 /// Default number of copies of each slot.
 pub(crate) const REPLICAS: usize = 3;
@@ -256,28 +252,6 @@ impl Serve {
     }
 }
 
-/// Returns the long form of `argument`, if it has one.
-fn long_form(argument: OsString) -> OsString {
-    for (short, long) in LONG_FORMS {
-        if argument == short {
-            return long.into();
-        }
-    }
-    argument
-}
-
-fn parse_level(text: &str) -> Result<LevelFilter, String> {
-    match text.to_ascii_lowercase().as_str() {
-        "off" => Ok(LevelFilter::Off),
-        "error" | "severe" | "fatal" => Ok(LevelFilter::Error),
-        "warn" | "warning" => Ok(LevelFilter::Warn),
-        "info" | "config" => Ok(LevelFilter::Info),
-        "debug" | "fine" => Ok(LevelFilter::Debug),
-        "trace" | "finer" | "finest" | "all" => Ok(LevelFilter::Trace),
-        _ => Err("expected off, error, warn, info, debug or trace".into()),
-    }
-}
-
 fn parse_replicas(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(count @ 1..=REPLICA_COUNT_MAX) => {
@@ -324,34 +298,15 @@ fn parse_by(text: &str) -> Result<By, &'static str> {
     }
 }
 
-/// Parses sizes in the same way as `kvserver`.
-fn parse_bytes(text: &str) -> Result<u64, String> {
-    let digits_len = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (digits, unit) = text.split_at(digits_len);
-    let unit_len = match unit.to_ascii_lowercase().as_str() {
-        "" | "b" => Some(1_u64),
-        "k" | "kib" => Some(1 << 10),
-        "m" | "mib" => Some(1 << 20),
-        "g" | "gib" => Some(1 << 30),
-        _ => None,
-    };
-    match digits.parse().ok().zip(unit_len).and_then(|(count, len)| len.checked_mul(count)) {
-        Some(bytes @ 1..) => Ok(bytes),
-        _ => Err("expected a number of bytes from 1, or one with KiB, MiB or GiB".into()),
-    }
+fn parse_bytes(text: &str) -> Result<u64, &'static str> {
+    let bytes = parse_size(text).ok().filter(|bytes| *bytes > 0);
+    bytes.ok_or("expected a number of bytes from 1, or one with KiB, MiB or GiB")
 }
 
 fn parse_seconds(text: &str) -> Result<Duration, String> {
     match text.parse() {
         Ok(seconds @ 1..=SECONDS_MAX) => Ok(Duration::from_secs(seconds)),
         _ => Err("expected a number of seconds from 1, at most a week".into()),
-    }
-}
-
-fn parse_count(text: &str) -> Result<usize, String> {
-    match text.parse() {
-        Ok(count @ 1..) => Ok(count),
-        _ => Err("expected a number from 1".into()),
     }
 }
 

@@ -42,7 +42,6 @@ mod recover;
 mod refusing_servers;
 mod reply;
 mod running;
-mod secret_file;
 mod server_queries;
 mod server_survey;
 mod service;
@@ -52,64 +51,31 @@ mod testing;
 mod verbs;
 
 use std::ffi::OsString;
-use std::io::{self, Write};
+use std::io;
 use std::process::ExitCode;
 
-use clap::CommandFactory as _;
 use crossbeam_channel::select;
-use process::{Signals, start_log};
 
 pub use args::{Args, Rebuild, Serve, Task};
 pub use error::Error;
 pub use running::Running;
 pub use spawn::template::Template;
 
-/// Exit code of an ECS that failed.
-const FAILED: u8 = 1;
-
-/// Exit code for an invalid command line.
-const WRONG_USAGE: u8 = 2;
-
 /// Runs the program with the command line `argv`, which includes its name, until a signal ends it.
 pub fn main(argv: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let argv: Vec<_> = argv.into_iter().collect();
-    if let Some(done) = process::generate(&argv, Args::command) {
-        return done;
-    }
-    let args = match Args::parse_from_argv(argv) {
-        Ok(args) => args,
-        Err(error) => {
-            // If help cannot be printed, the exit code still shows the outcome.
-            error.print().unwrap_or_default();
-            return if error.use_stderr() { WRONG_USAGE.into() } else { ExitCode::SUCCESS };
-        }
-    };
-    let done = match &args.command {
+    process::main(argv, Args::parse_from_argv, |args| match &args.command {
         None => serve(&args.serve),
         Some(Task::Rebuild(settings)) => rebuild::rebuild(settings, &mut io::stdout().lock()),
-    };
-    match done {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            // If standard error is closed, the exit code still shows the failure.
-            writeln!(io::stderr(), "ecs: {error}").unwrap_or_default();
-            FAILED.into()
-        }
-    }
+    })
 }
 
 fn serve(args: &Serve) -> Result<(), Error> {
-    let system = |what| move |cause| Error::System { what, cause };
-    let log_file = start_log(args.log_level, args.log_file.as_deref()).map_err(|cause| {
-        Error::LogFile { path: args.log_file.clone().unwrap_or_default(), cause }
-    })?;
-    let signals = Signals::take(log_file).map_err(system("handle signals"))?;
+    let signals = process::set_up(args.log_level, args.log_file.as_deref())?;
     if let Err(error) = net::raise_descriptor_limit() {
         log::warn!("cannot raise the limit of open files: {error}");
     }
     let running = Running::start(args)?;
-    announce(&running).map_err(system("write to standard output"))?;
-    process::report_ready().map_err(system("tell systemd that it is ready"))?;
+    process::announce(running.address())?;
     signals.begin_serving();
     let outcome = select! {
         recv(signals.requests()) -> signal => {
@@ -124,11 +90,4 @@ fn serve(args: &Serve) -> Result<(), Error> {
     running.stop();
     log::info!("stopped");
     outcome
-}
-
-/// Prints the line `listening …` on standard output.
-fn announce(running: &Running) -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    writeln!(out, "listening {}", running.address())?;
-    out.flush()
 }

@@ -18,12 +18,13 @@ use std::time::{Duration, Instant};
 
 use cluster::coordinator::{WholeMap, snapshot_of};
 use cluster::lines::REPLICA_COUNT_MAX;
+use cluster::lines::Secret;
 use cluster::{Map, ServerId, Standing, Version};
+use process::read_secret;
 
 use crate::args::Rebuild;
 use crate::error::Error;
 use crate::folder::Folder;
-use crate::secret_file::read_secret;
 use crate::server_queries::ServerQueries;
 
 /// Time that a server may need to notice that its ECS is gone. It sends something every second, and gives a
@@ -42,7 +43,8 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
     if ["snapshot", "log"].iter().any(|name| args.dir.join(name).exists()) {
         return Err(Error::Exists { dir: args.dir.clone() });
     }
-    let secret = args.secret_file.as_deref().map(read_secret).transpose()?;
+    let secret =
+        args.secret_file.as_deref().map(|path| read_secret(path, Secret::new)).transpose()?;
     let queries = ServerQueries { tls: args.tls.connector().map_err(Error::Access)?, secret };
     let mut maps = Vec::new();
     for address in &args.from {

@@ -16,6 +16,7 @@ use cluster::coordinator::{Coordinator, Settings};
 use cluster::lines::Secret;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use net::{HttpServer, Listener, Server, Site};
+use process::read_secret;
 
 use crate::args::{REPLICAS, Serve};
 use crate::error::Error;
@@ -26,7 +27,6 @@ use crate::journal::{Log, is_full};
 use crate::monitoring::Monitoring;
 use crate::open_ports::OpenPorts;
 use crate::page::Page;
-use crate::secret_file::read_secret;
 use crate::server_queries::ServerQueries;
 use crate::server_survey;
 use crate::service::{self, Service};
@@ -64,7 +64,8 @@ impl Running {
     /// # Errors
     /// Returns what failed. Only the folder is left behind.
     pub fn start(args: &Serve) -> Result<Self, Error> {
-        let secret = args.secret_file.as_deref().map(read_secret).transpose()?;
+        let secret =
+            args.secret_file.as_deref().map(|path| read_secret(path, Secret::new)).transpose()?;
         let security = Security::start(&args.access, true, secret.as_ref().map(Secret::as_bytes));
         let security = security.map_err(Error::Access)?;
         let config = service::config(args.max_connections);

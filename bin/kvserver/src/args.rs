@@ -1,8 +1,6 @@
 //! The command line of `kvserver`.
 //!
-//! It accepts two-letter flags with one dash (`-ll INFO`), as similar programs do. Parsers of POSIX flags cannot read
-//! these, so they are rewritten before parsing. Sizes are bytes, or a number with `KiB`, `MiB` or `GiB`. Everything
-//! that can be checked without a disk or socket is checked here and reported as wrong usage (exit 2).
+//! Everything that can be checked without a disk or socket is checked here and reported as wrong usage (exit 2).
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -15,12 +13,10 @@ use clap::Parser;
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use clap::error::ErrorKind;
 use log::LevelFilter;
+use process::flags::{long_form, parse_count, parse_level, parse_size};
 use protocol::Dialect;
 
 use crate::ecs_address::EcsAddress;
-
-/// Two-letter flags and their long forms.
-const LONG_FORMS: [(&str, &str); 1] = [("-ll", "--log-level")];
 
 /// A Ringcask server: keeps keys and values on disk and answers requests, one line each.
 ///
@@ -215,28 +211,6 @@ impl Args {
     }
 }
 
-/// Returns the long form of `argument`, if it has one.
-fn long_form(argument: OsString) -> OsString {
-    for (short, long) in LONG_FORMS {
-        if argument == short {
-            return long.into();
-        }
-    }
-    argument
-}
-
-fn parse_level(text: &str) -> Result<LevelFilter, String> {
-    match text.to_ascii_lowercase().as_str() {
-        "off" => Ok(LevelFilter::Off),
-        "error" | "severe" | "fatal" => Ok(LevelFilter::Error),
-        "warn" | "warning" => Ok(LevelFilter::Warn),
-        "info" | "config" => Ok(LevelFilter::Info),
-        "debug" | "fine" => Ok(LevelFilter::Debug),
-        "trace" | "finer" | "finest" | "all" => Ok(LevelFilter::Trace),
-        _ => Err("expected off, error, warn, info, debug or trace".into()),
-    }
-}
-
 fn parse_sync(text: &str) -> Result<SyncPolicy, String> {
     match (text, text.strip_prefix("interval=").map(u64::from_str)) {
         ("always", _) => Ok(SyncPolicy::Always),
@@ -253,21 +227,6 @@ fn full_path(path: PathBuf) -> PathBuf {
 
 fn parse_dialect(text: &str) -> Result<Dialect, String> {
     text.parse().or(Err("expected native, toronto or tum".into()))
-}
-
-/// Parses a size in bytes: a number and optionally a unit.
-fn parse_size(text: &str) -> Result<u64, String> {
-    let digits_len = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (digits, unit) = text.split_at(digits_len);
-    let shift = match unit.to_ascii_lowercase().as_str() {
-        "" | "b" => 0,
-        "k" | "kib" => 10,
-        "m" | "mib" => 20,
-        "g" | "gib" => 30,
-        _ => return Err("expected a number of bytes, or one with KiB, MiB or GiB".into()),
-    };
-    let number = digits.parse::<u64>().or(Err("expected a number of bytes"))?;
-    number.checked_mul(1 << shift).ok_or_else(|| "too many bytes".into())
 }
 
 fn parse_size_within(text: &str, min: u64, max: u64) -> Result<u64, String> {
@@ -293,13 +252,6 @@ fn parse_file_len(text: &str) -> Result<u64, String> {
 
 fn parse_rate(text: &str) -> Result<u64, String> {
     parse_size_within(text, 64 << 10, u64::MAX)
-}
-
-fn parse_count(text: &str) -> Result<usize, String> {
-    match text.parse() {
-        Ok(count @ 1..) => Ok(count),
-        _ => Err("expected a number from 1".into()),
-    }
 }
 
 /// Longest time-out in seconds, a year. Longer ones are mistakes and could overflow clocks.

@@ -41,12 +41,9 @@ mod unsettled_keys;
 mod wall_clock;
 
 use std::ffi::OsString;
-use std::io::{self, Write};
 use std::process::ExitCode;
 
-use clap::CommandFactory as _;
 use crossbeam_channel::unbounded;
-use process::{Signals, start_log};
 
 pub use args::Args;
 pub use ecs_address::EcsAddress;
@@ -54,60 +51,23 @@ pub use error::Error;
 pub use node::MetadataError;
 pub use running::Running;
 
-/// Exit code of a server that failed.
-const FAILED: u8 = 1;
-
-/// Exit code for an invalid command line.
-const WRONG_USAGE: u8 = 2;
-
 /// Runs the program with the command line `argv`, which includes its name, until a signal ends it.
 pub fn main(argv: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let argv: Vec<_> = argv.into_iter().collect();
-    if let Some(done) = process::generate(&argv, Args::command) {
-        return done;
-    }
-    let args = match Args::parse_from_argv(argv) {
-        Ok(args) => args,
-        Err(error) => {
-            // If help cannot be printed, the exit code still shows the outcome.
-            error.print().unwrap_or_default();
-            return if error.use_stderr() { WRONG_USAGE.into() } else { ExitCode::SUCCESS };
-        }
-    };
-    match serve(&args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            // If standard error is closed, the exit code still shows the failure.
-            writeln!(io::stderr(), "kvserver: {error}").unwrap_or_default();
-            FAILED.into()
-        }
-    }
+    process::main(argv, Args::parse_from_argv, serve)
 }
 
 fn serve(args: &Args) -> Result<(), Error> {
-    let system = |what| move |cause| Error::System { what, cause };
-    let log_file = start_log(args.log_level, args.log_file.as_deref()).map_err(|cause| {
-        Error::LogFile { path: args.log_file.clone().unwrap_or_default(), cause }
-    })?;
-    let signals = Signals::take(log_file).map_err(system("handle signals"))?;
+    let signals = process::set_up(args.log_level, args.log_file.as_deref())?;
     if let Err(error) = net::raise_descriptor_limit() {
         log::warn!("cannot raise the limit of open files: {error}");
     }
     let (ends, ended) = unbounded();
     let running = Running::start_and_report(args, signals.is_end_requested(), ends.clone())?;
-    announce(&running).map_err(system("write to standard output"))?;
-    process::report_ready().map_err(system("tell systemd that it is ready"))?;
+    process::announce(running.address())?;
     signals.begin_serving();
     let outcome = shutdown::wait(args, &running, &signals, &ended);
     signals.begin_shutdown();
     let stopped = running.stop();
     drop(ends);
     outcome.and(stopped)
-}
-
-/// Prints the line `listening …` on standard output.
-fn announce(running: &Running) -> io::Result<()> {
-    let mut out = io::stdout().lock();
-    writeln!(out, "listening {}", running.address())?;
-    out.flush()
 }

@@ -8,16 +8,16 @@ mod descriptors;
 mod disk_watch;
 
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use access::Security;
 use bitcask::{Lsn, Recovery, SlotId, Store};
-use cluster::lines::{SECRET_LEN_MAX, Secret};
+use cluster::lines::Secret;
 use crossbeam_channel::Sender;
 use net::{HttpServer, Listener, Server};
+use process::read_secret;
 use protocol::Limits;
 
 use crate::args::Args;
@@ -84,7 +84,8 @@ impl Running {
         let limits =
             Limits { key_len_max: args.max_key_bytes, value_len_max: args.max_value_bytes };
         let config = net_config(args, &limits);
-        let secret = args.secret_file.as_deref().map(read_secret).transpose()?;
+        let secret =
+            args.secret_file.as_deref().map(|path| read_secret(path, Secret::new)).transpose()?;
         let password = secret.as_ref().map(Secret::as_bytes);
         let security = Security::start(&args.access, args.bootstrap.is_some(), password);
         let security = security.map_err(Error::Access)?;
@@ -92,7 +93,7 @@ impl Running {
             let listener = Listener::bind(&args.address, port, config).map_err(Error::Net)?;
             check_open(args, listener.address())?;
             security.warn_if_open(listener.address());
-            Ok(listener.with_tls(security.acceptor()))
+            Ok::<_, Error>(listener.with_tls(security.acceptor()))
         };
         let (listener, redis_listener) = (bind(args.port)?, args.redis_port.map(bind).transpose()?);
         // Opening a large store takes minutes, in which monitors must see that the process runs.
@@ -271,16 +272,6 @@ fn check_open(args: &Args, address: SocketAddr) -> Result<(), Error> {
         true => Ok(()),
         false => Err(Error::Open),
     }
-}
-
-/// Returns the secret in the first line of a file.
-fn read_secret(path: &Path) -> Result<Secret, Error> {
-    let wrong = |what: String| Error::Secret { path: path.to_path_buf(), what };
-    let text = std::fs::read(path).map_err(|error| wrong(error.to_string()))?;
-    let line = text.split(|byte| matches!(byte, b'\n' | b'\r')).next().unwrap_or_default();
-    Secret::new(line).ok_or_else(|| {
-        wrong(format!("its first line has {} bytes, not 1 to {SECRET_LEN_MAX}", line.len()))
-    })
 }
 
 fn net_config(args: &Args, limits: &Limits) -> net::Config {

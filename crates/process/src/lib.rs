@@ -1,4 +1,4 @@
-//! What the programs have in common as processes: their log, the signals that end them, and their man pages.
+//! What the programs have in common as processes: their start, their log, the signals that end them, and their man pages.
 //!
 //! | signal | effect |
 //! |---|---|
@@ -9,12 +9,15 @@
 //!
 //! Each program decides what a clean shutdown is.
 
+pub mod flags;
 mod log_file;
 mod manual;
 mod readiness;
 mod signals;
+mod start;
 
 pub use log_file::{LogFile, start_log};
 pub use manual::generate;
 pub use readiness::report_ready;
 pub use signals::{LAST_MOMENT, Signal, Signals};
+pub use start::{Error, announce, main, read_secret, set_up};

@@ -43,16 +43,19 @@ const CRC_LEN: usize = 8;
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 /// Why the metadata is not usable.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum MetadataError {
     /// It cannot be read or written.
+    #[error("cannot use {path}: {cause}")]
     Io {
         /// The file.
         path: PathBuf,
         /// The operating system's error.
+        #[source]
         cause: io::Error,
     },
     /// The file is damaged.
+    #[error("{path} is damaged in line {line}: {what}")]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -62,8 +65,10 @@ pub enum MetadataError {
         what: String,
     },
     /// The server's own threads cannot be started.
+    #[error("cannot start a thread: {cause}")]
     Thread {
         /// The operating system's error.
+        #[source]
         cause: io::Error,
     },
 }
@@ -91,20 +96,6 @@ pub(super) fn with_freed_space<T>(
         }
     }
 }
-
-impl std::fmt::Display for MetadataError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Io { path, cause } => write!(f, "cannot use {}: {cause}", path.display()),
-            Self::Damaged { path, line, what } => {
-                write!(f, "{} is damaged in line {line}: {what}", path.display())
-            }
-            Self::Thread { cause } => write!(f, "cannot start a thread: {cause}"),
-        }
-    }
-}
-
-impl std::error::Error for MetadataError {}
 
 /// The contents of the file `about`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,0 +1,96 @@
+//! The start of a server's process, and its exit code.
+
+use std::ffi::OsString;
+use std::fmt::Display;
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::CommandFactory;
+use log::LevelFilter;
+
+use crate::log_file::start_log;
+use crate::manual::generate;
+use crate::readiness::report_ready;
+use crate::signals::Signals;
+
+/// Exit code for an invalid command line.
+const WRONG_USAGE: u8 = 2;
+
+/// Most bytes that are read of a file with a secret, in case its name is that of a large file or a device.
+const SECRET_FILE_LEN_MAX: u64 = 4096;
+
+/// Why a process cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The log file cannot be written.
+    #[error("cannot write the log file {0}: {1}; choose another with --log-file")]
+    LogFile(PathBuf, #[source] io::Error),
+    /// The file with the secret cannot be read.
+    #[error("cannot read the secret in {0}: {1}")]
+    SecretFile(PathBuf, #[source] io::Error),
+    /// The file holds no valid secret.
+    #[error(
+        "{0} holds no secret: {1} bytes were read of its first line, which must have 1 to 256 bytes"
+    )]
+    NoSecret(PathBuf, usize),
+    /// The named operation failed.
+    #[error("cannot {0}: {1}")]
+    System(&'static str, #[source] io::Error),
+}
+
+/// Parses the command line `argv`, which includes the program's name, and runs the program. Prints its error, if it has one.
+pub fn main<A: CommandFactory, E: Display>(
+    argv: impl IntoIterator<Item = OsString>,
+    parse: impl FnOnce(Vec<OsString>) -> Result<A, clap::Error>,
+    run: impl FnOnce(&A) -> Result<(), E>,
+) -> ExitCode {
+    let argv: Vec<_> = argv.into_iter().collect();
+    // If nothing can be printed, the exit code still shows the outcome.
+    generate(&argv, A::command).unwrap_or_else(|| match parse(argv).map(|args| run(&args)) {
+        Ok(Ok(())) => ExitCode::SUCCESS,
+        Ok(Err(error)) => {
+            writeln!(io::stderr(), "{}: {error}", A::command().get_name()).unwrap_or_default();
+            ExitCode::FAILURE
+        }
+        Err(usage) => {
+            usage.print().unwrap_or_default();
+            if usage.use_stderr() { WRONG_USAGE.into() } else { ExitCode::SUCCESS }
+        }
+    })
+}
+
+/// Starts the log and takes over the signals.
+///
+/// # Errors
+/// `LogFile`, `System`.
+pub fn set_up(level: LevelFilter, log_path: Option<&Path>) -> Result<Signals, Error> {
+    let failed = |cause| Error::LogFile(log_path.map(Path::to_owned).unwrap_or_default(), cause);
+    let log_file = start_log(level, log_path).map_err(failed)?;
+    Signals::take(log_file).map_err(|cause| Error::System("handle signals", cause))
+}
+
+/// Returns the secret that `parse` finds in the first line of a file.
+///
+/// # Errors
+/// `SecretFile`, `NoSecret`.
+pub fn read_secret<S>(path: &Path, parse: impl FnOnce(&[u8]) -> Option<S>) -> Result<S, Error> {
+    let mut bytes = Vec::new();
+    let read =
+        File::open(path).and_then(|file| file.take(SECRET_FILE_LEN_MAX).read_to_end(&mut bytes));
+    read.map_err(|cause| Error::SecretFile(path.to_owned(), cause))?;
+    let line = bytes.split(|byte| matches!(byte, b'\n' | b'\r')).next().unwrap_or_default();
+    parse(line).ok_or_else(|| Error::NoSecret(path.to_owned(), line.len()))
+}
+
+/// Prints the line `listening …` on standard output, and tells systemd that the process is ready.
+///
+/// # Errors
+/// `System`.
+pub fn announce(address: SocketAddr) -> Result<(), Error> {
+    let printed = writeln!(io::stdout(), "listening {address}").and_then(|()| io::stdout().flush());
+    printed.map_err(|cause| Error::System("write to standard output", cause))?;
+    report_ready().map_err(|cause| Error::System("tell systemd that it is ready", cause))
+}
