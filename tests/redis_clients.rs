@@ -7,6 +7,7 @@ use crate::redis_replies::redis_address;
 use hashring::SlotId;
 use resp::{Reply, read_reply};
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
@@ -407,4 +408,41 @@ fn outlive_a_server(mut cluster: Cluster, programs: &[String]) {
         running.join().unwrap();
     });
     assert!(kill_count > 1, "hardly anything was killed meanwhile");
+}
+
+#[test]
+fn a_server_answers_reads_from_its_own_copies_and_notices_their_damage_r4() {
+    let cluster = Cluster::of(3);
+    let mut connection = Resp::connect(cluster.servers[0].address());
+    let (key_count, value) = (100, "v".repeat(10_000));
+    for key in 0..key_count {
+        assert_eq!(connection.words(&format!("SET {key} {value}<{key}>")), "+OK\r\n");
+    }
+    // Values of this length are always read from a file.
+    let read_len = || {
+        let pid = cluster.servers[0].pid().as_raw_nonzero();
+        let counts = std::fs::read_to_string(format!("/proc/{pid}/io")).unwrap();
+        counts.split_whitespace().nth(1).unwrap().parse::<usize>().unwrap()
+    };
+    eventually("it reads all values itself", || {
+        let before = read_len();
+        assert!((0..key_count).all(|key| connection.words(&format!("GET {key}")).contains(&value)));
+        read_len() - before >= key_count * value.len()
+    });
+
+    let key = (0..key_count).find(|key| cluster.primary(&key.to_string()) != 0).unwrap();
+    let mark = format!("v<{key}>");
+    for path in
+        std::fs::read_dir(cluster.servers[0].dir()).unwrap().map(|entry| entry.unwrap().path())
+    {
+        let bytes = std::fs::read(&path).unwrap_or_default();
+        if let Some(offset) = bytes.windows(mark.len()).position(|found| found == mark.as_bytes()) {
+            let file = std::fs::File::options().write(true).open(path).unwrap();
+            file.write_all_at(b"?", offset as u64).unwrap();
+        }
+    }
+    eventually("the backup reports the damage", || {
+        assert!(connection.words(&format!("GET {key}")).contains(&mark));
+        cluster.servers[0].log().contains("a read failed")
+    });
 }

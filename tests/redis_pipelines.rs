@@ -1,7 +1,7 @@
 //! Redis clients that send many commands at once. Servers carry them out in groups, and that must not show.
 
 use crate::harness::resp::Resp;
-use crate::harness::{Cluster, Server, eventually, has_command, skip};
+use crate::harness::{Cluster, Server, has_command, skip};
 use crate::redis_replies::start_redis;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -102,25 +102,4 @@ fn reads_of_a_rising_counter_never_fall_and_never_fail_at_any_server() {
         is_over.store(true, Ordering::Relaxed);
     });
     assert!(writer.number("INCR counter") > Some(2));
-}
-
-#[test]
-fn a_server_answers_reads_from_its_own_copies() {
-    let cluster = Cluster::of(3);
-    let mut connection = Resp::connect(cluster.servers[0].address());
-    let (key_count, value) = (100, "v".repeat(10_000));
-    for key in 0..key_count {
-        assert_eq!(connection.words(&format!("SET {key} {value}")), "+OK\r\n");
-    }
-    // Values of this length are always read from a file.
-    let read_len = || {
-        let pid = cluster.servers[0].pid().as_raw_nonzero();
-        let counts = std::fs::read_to_string(format!("/proc/{pid}/io")).unwrap();
-        counts.split_whitespace().nth(1).unwrap().parse::<usize>().unwrap()
-    };
-    eventually("it reads all values itself", || {
-        let before = read_len();
-        assert!((0..key_count).all(|key| connection.words(&format!("GET {key}")).contains(&value)));
-        read_len() - before >= key_count * value.len()
-    });
 }

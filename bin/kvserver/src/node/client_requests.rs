@@ -17,7 +17,7 @@ use super::storage::engine_slot;
 use crate::redis::call::Call;
 use crate::redis::strings::as_put;
 
-/// Longest record that is read ahead of an update. The engine's cache keeps no longer ones.
+/// Longest record that is read ahead of a write. The engine's cache keeps no longer ones.
 const CACHED_LEN_MAX: usize = 4096;
 
 /// A request for one key. It refers to the line that was read.
@@ -56,7 +56,7 @@ impl<'a> ClientRequest<'a> {
         Self { kind, slot, key, value, expires_at_ms, condition, request, old, update }
     }
 
-    /// Returns a write of a Redis client as a put, if it does not depend on the present value. That saves reading it.
+    /// Returns a write of a Redis client as a put, if it does not depend on the present value.
     pub(super) fn redis_put(slot: SlotId, call: &Call<'a>) -> Option<Self> {
         let ((value, expires_at_ms), key) = (as_put(call)?, call.args.get(1)?.clone());
         Some(Self { value: Some(value), expires_at_ms, ..Self::read(Kind::RedisSet, slot, key) })
@@ -137,9 +137,14 @@ impl<'a> ClientRequests<'a> {
         let keys = self.requests.iter().map(|request| (engine_slot(request.slot), &*request.key));
         store.prefetch(keys, Intent::Write);
         let mut buf = Vec::new();
-        for update in self.requests.iter().filter(|request| request.update.is_some()) {
-            // An error shows when the value is needed.
-            drop(store.get_up_to(engine_slot(update.slot), &update.key, CACHED_LEN_MAX, &mut buf));
+        for ClientRequest { slot, key, update, expires_at_ms, .. } in &self.requests {
+            let slot = engine_slot(*slot);
+            // Only its record tells whether a value has expired. Puts without a time to live seldom meet a value with one.
+            let has_expiry = || store.entry(slot, key).is_some_and(|entry| entry.has_expiry);
+            if update.is_some() || expires_at_ms.is_some() && has_expiry() {
+                // An error shows when the value is needed.
+                drop(store.get_up_to(slot, key, CACHED_LEN_MAX, &mut buf));
+            }
         }
     }
 

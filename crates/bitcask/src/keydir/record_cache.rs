@@ -86,8 +86,8 @@ impl RecordCache {
         own.for_each(|entry| *entry = (0, 0));
     }
 
-    /// Overwrites the record kept under `hash`, if there is one, or forgets it if `record` does not fit into its place. So a
-    /// counter stays in memory, and writes never push out what is read.
+    /// Overwrites the record kept under `hash`, if there is one, or forgets it if `record` does not fit into its place. So
+    /// writes never push out what is read.
     pub(crate) fn overwrite(&mut self, hash: u64, record: &[u8]) {
         let Some(place) = self.place(hash) else { return };
         let Some(old) = self.range(place).filter(|old| record.len() <= old.len()) else {

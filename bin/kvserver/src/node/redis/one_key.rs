@@ -45,23 +45,23 @@ impl RedisSession {
         }
         let token = Token::of_key(call.key());
         let slot = self.node.slot_of(token);
-        if is_read(&call) || !self.node.is_standalone() {
-            if !collected.requests.is_empty() || collected.calls.len() >= ClientRequests::COUNT_MAX
-            {
-                self.submit(collected, replies);
-            }
-            return collected.calls.push((slot, call));
-        }
-        if !collected.calls.is_empty() || collected.requests.is_full() {
+        let is_write_alone = !is_read(&call) && self.node.is_standalone();
+        let other_count =
+            if is_write_alone { collected.calls.len() } else { collected.requests.len() };
+        if other_count > 0 {
             self.submit(collected, replies);
         }
-        collected.requests.write_tokens.push(token);
-        match ClientRequest::redis_put(slot, &call) {
-            Some(put) => {
-                collected.requests.push(put);
-                collected.keep_args(call.args);
-            }
-            None => collected.requests.push(ClientRequest::redis(slot, call, None)),
+        collected.requests.write_tokens.extend(is_write_alone.then_some(token));
+        if !is_write_alone {
+            collected.calls.push((slot, call));
+        } else if let Some(put) = ClientRequest::redis_put(slot, &call) {
+            collected.requests.push(put);
+            collected.keep_args(call.args);
+        } else {
+            collected.requests.push(ClientRequest::redis(slot, call, None));
+        }
+        if collected.requests.len() + collected.calls.len() >= ClientRequests::COUNT_MAX {
+            self.submit(collected, replies);
         }
     }
 

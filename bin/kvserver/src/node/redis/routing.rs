@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use cluster::{Refusal, Reply, SlotId};
 use hashring::Token;
 use protocol::Dialect;
-use resp::{Protocol, Writer, write_request};
+use resp::{Protocol, write_request};
 
 use super::super::client_requests::{ClientRequest, ClientRequests};
 use super::super::clock;
@@ -26,7 +26,7 @@ use super::super::host::Node;
 use super::super::operations::{Batch, Kind, Outcome};
 use super::super::permitted_reads::{KeyRead, ReadOrder};
 use super::super::storage::current;
-use super::replies::{UNKNOWN, encode, refusal_text, refuse};
+use super::replies::{UNKNOWN, encode, error_reply, refusal_text, refuse};
 use super::request_ids::RequestIds;
 use crate::redis::call::{self, Call};
 use crate::redis::one_slot::{TRANSACTION, is_ok_when_done};
@@ -90,9 +90,7 @@ impl<'a> Routed<'a> {
     }
 
     fn answer_error(&mut self, text: &str) {
-        let mut reply = Vec::new();
-        Writer::new(&mut reply, Protocol::Resp2).error(text);
-        self.state = State::Answered(reply);
+        self.state = State::Answered(error_reply(text));
     }
 
     /// Returns the reply for another server's session.
@@ -104,11 +102,15 @@ impl<'a> Routed<'a> {
         }
     }
 
-    /// Takes the reply of another server.
+    /// Takes the reply to one try.
     fn take_reply(&mut self, reply: Vec<u8>) {
         match reply.as_slice() {
             AGAIN => {}
             LOST => self.note_failure(true),
+            // This try did nothing, but the lost one may have (R11: a write that reached a log is never refused).
+            refused if matches!(self.state, State::Lost) && is_final_refusal(refused) => {
+                self.answer_error(UNKNOWN)
+            }
             _ => self.state = State::Answered(reply),
         }
     }
@@ -129,7 +131,7 @@ impl<'a> Routed<'a> {
                 None => encode(kind == Kind::RedisSet, reply, &mut out),
             },
         }
-        self.state = State::Answered(out);
+        self.take_reply(out);
     }
 }
 
@@ -147,6 +149,12 @@ fn known_result(call: &Call<'_>, reply: &Reply) -> Option<&'static [u8]> {
         }
         _ => None,
     }
+}
+
+/// Returns whether a reply is a refusal after which no other try follows.
+fn is_final_refusal(reply: &[u8]) -> bool {
+    let all = [Refusal::Broken, Refusal::FewCopies, Refusal::Full, Refusal::TooLarge];
+    all.iter().any(|refusal| reply == error_reply(refusal_text(refusal)))
 }
 
 /// Returns whether another try may succeed soon.
@@ -206,13 +214,16 @@ impl Node {
         let (mut here, mut elsewhere) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
         let next = next_of_each_key(all);
         let read_slots = next.iter().filter(|routed| !routed.is_write()).map(|routed| routed.slot);
-        self.ask_for_permits(
-            read_slots.filter(|slot| map.slot(*slot).members().any(|member| member == self.id)),
-        );
+        self.ask_for_permits(read_slots.filter(|slot| map.slot(*slot).is_member(self.id)));
         for routed in self.read_all_here(next) {
             match map.slot(routed.slot).primary_id() {
                 Some(id) if id == self.id => here.push(routed),
-                Some(id) => elsewhere.entry((id, routed.is_write())).or_default().push(routed),
+                Some(id) => {
+                    if !routed.is_write() {
+                        self.look_for_damage(routed);
+                    }
+                    elsewhere.entry((id, routed.is_write())).or_default().push(routed);
+                }
                 None => {}
             }
         }
@@ -239,6 +250,17 @@ impl Node {
                     None => routed.note_failure(answer.may_be_done()),
                 }
             }
+        }
+    }
+
+    /// Has the machine repeat a read that failed although it is permitted, so that it replaces a damaged copy (R4). Nobody waits for
+    /// the result: the primary answers the client.
+    fn look_for_damage(self: &Arc<Self>, routed: &Routed<'_>) {
+        if self.permits.snapshot(routed.slot, clock::now()).is_some() {
+            let mut requests = ClientRequests::default();
+            requests.push(ClientRequest::read(Kind::Get, routed.slot, routed.call.key().into()));
+            let mut batch = Batch::of(Dialect::Native, [].into_iter());
+            self.submit(&mut requests, Dialect::Native, &mut batch);
         }
     }
 
@@ -380,5 +402,42 @@ impl Tag {
         };
         let request = (numbers.next()??, numbers.next()??);
         Some(Self { protocol, request: Some(request).filter(|(client, _)| *client > 0) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::redis::call::CallContext;
+    use crate::redis::table::find;
+
+    fn incr() -> Routed<'static> {
+        let cx = CallContext {
+            now_ms: 0,
+            protocol: Protocol::Resp2,
+            key_len_max: 9,
+            value_len_max: 9,
+            find,
+        };
+        let call = Call { command: find(b"incr").unwrap(), args: Vec::new(), cx };
+        Routed { call, slot: SlotId::FIRST, request: None, state: State::Open, is_permitted: false }
+    }
+
+    #[test]
+    fn a_write_that_was_lost_and_is_then_refused_here_or_elsewhere_is_unknown_r11() {
+        for refusal in [Refusal::FewCopies, Refusal::Broken, Refusal::Full] {
+            let text = refusal_text(&refusal);
+            let refused = Outcome::Replied(Reply::Refused(refusal));
+            for (first_try, expected) in [(AGAIN, text), (LOST, UNKNOWN)] {
+                let (mut here, mut elsewhere) = (incr(), incr());
+                here.take_reply(first_try.to_vec());
+                here.take_outcome(Kind::RedisUpdate, &refused);
+                elsewhere.take_reply(first_try.to_vec());
+                elsewhere.take_reply(error_reply(text));
+                for routed in [here, elsewhere] {
+                    assert_eq!(routed.into_reply_between_servers(), error_reply(expected));
+                }
+            }
+        }
     }
 }
