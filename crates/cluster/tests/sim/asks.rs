@@ -144,6 +144,10 @@ impl World {
             }
             return;
         }
+        // Servers ask for permits for Redis clients, and plans with pairs are those that have such clients.
+        if self.plan.has_pairs && matches!(a.ask, Ask::Get) && self.servers[node].rng.bool() {
+            self.step(node, cluster::Event::PermitWanted(a.slot));
+        }
         if self.servers[node].machine.is_none() {
             return self.lose_attempt(attempt, 20 * MS);
         }
