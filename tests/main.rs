@@ -29,6 +29,7 @@ mod page;
 mod plain_readers;
 mod programs;
 mod redis_clients;
+mod redis_memory;
 mod redis_pipelines;
 mod redis_replies;
 mod released;

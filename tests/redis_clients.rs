@@ -446,3 +446,17 @@ fn a_server_answers_reads_from_its_own_copies_and_notices_their_damage_r4() {
         cluster.servers[0].log().contains("a read failed")
     });
 }
+
+#[test]
+fn a_script_runs_once_also_if_its_error_reads_like_a_word_between_servers() {
+    const SCRIPT: &str = "redis.call('incr', KEYS[1]) return {err = ARGV[1]}";
+    let cluster = Cluster::of(2);
+    for server in &cluster.servers {
+        let mut connection = Resp::connect(server.address());
+        for text in ["!AGAIN", "!LOST", "!LARGE 300000", "!!AGAIN", "!"] {
+            let reply = connection.ask(&["EVAL", SCRIPT, "1", "runs", text]);
+            assert_eq!(connection.words("GETDEL runs"), "$1\r\n1\r\n", "{text}");
+            assert_eq!(reply, format!("-{text}\r\n").as_bytes());
+        }
+    }
+}

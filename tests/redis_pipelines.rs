@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// Commands with `K` for a key and `N` for a number. The value of `large` is sent without a copy.
-const COMMANDS: [&str; 16] = [
+const COMMANDS: [&str; 21] = [
     "GET K",
     "GET K",
     "GET large",
@@ -23,6 +23,11 @@ const COMMANDS: [&str; 16] = [
     "INCR K",
     "DEL K",
     "MGET K k1",
+    "SETRANGE k1 300000 N",
+    "GETSET K N",
+    "GETDEL K",
+    "MGET large k1 large",
+    "EXISTS large K",
     "GET",
     "ECHO N",
 ];

@@ -220,10 +220,9 @@ impl Replies {
         self.buffered.capacity() > BUFFER_LEN_KEPT
     }
 
-    /// Sends the collected replies and the sender's queued lines.
-    pub(crate) fn flush_all(&mut self) {
+    /// Sends the collected replies and the sender's queued lines, and gives back a claim that was not used.
+    pub fn flush_all(&mut self) {
         self.flush();
-        // The claim was not used.
         self.room = None;
         if self.is_sent_to {
             self.sender.flush();

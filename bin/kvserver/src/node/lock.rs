@@ -17,7 +17,8 @@ const PAUSE_COUNT: u32 = 10;
 /// How often a thread that can wait yields the processor before it sleeps.
 const YIELD_COUNT: u32 = 20;
 
-/// Number of operations that take about as long as [`TRY_COUNT`] attempts.
+/// Number of operations that take about as long as [`TRY_COUNT`] attempts. More yields would raise throughput a little, and
+/// make the slowest writes several times slower.
 const OPERATIONS_PER_YIELD: u32 = 32;
 
 impl Node {

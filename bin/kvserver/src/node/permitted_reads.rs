@@ -47,6 +47,11 @@ impl Node {
         }
     }
 
+    /// Returns the bytes that a read of the key would need now, or 0 if this server has no record of it.
+    pub(super) fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
+        self.store.entry(engine_slot(slot), key).map_or(0, |entry| entry.record_len as usize)
+    }
+
     /// Prepares reads of these keys that follow each other, and returns when they begin.
     pub(super) fn begin_reads<'k>(
         &self,

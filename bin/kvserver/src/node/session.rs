@@ -272,9 +272,7 @@ impl Client {
         requests: &mut ClientRequests<'_>,
         replies: &mut Replies,
     ) -> bool {
-        let slot = engine_slot(self.node.slot_of(token));
-        let len = self.common.store.entry(slot, key).map_or(0, |entry| entry.record_len);
-        let len = usize::try_from(len).unwrap_or(usize::MAX);
+        let len = self.node.record_len(self.node.slot_of(token), key);
         if requests.is_empty() && replies.is_settled() {
             self.waiting_values_len = 0;
         } else {

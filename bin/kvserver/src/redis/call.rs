@@ -237,6 +237,14 @@ impl Call<'_> {
         self.arg(1)
     }
 
+    /// Returns whether it is a write that replies with the key's old value.
+    pub(crate) fn returns_old_value(&self) -> bool {
+        match self.command.name {
+            "set" => self.args_from(3).iter().any(|arg| arg.eq_ignore_ascii_case(b"get")),
+            name => matches!(name, "getset" | "getdel" | "getex"),
+        }
+    }
+
     /// Returns whether it runs a script.
     pub(crate) fn is_script(&self) -> bool {
         use Verb::{Eval, EvalRo, Evalsha, EvalshaRo};

@@ -162,7 +162,7 @@ impl RedisSession {
                     let args = vec![Cow::Borrowed(&b"del"[..]), Cow::Borrowed(key.as_slice())];
                     Call { command: &DEL_ONE, args, cx }
                 });
-                let answers = self.route(calls.collect());
+                let answers = self.route_and_collect(calls, replies);
                 if let Some(error) = answers.iter().find_map(|answer| answer.strip_prefix(b"-")) {
                     return Err(String::from_utf8_lossy(error).trim_end().to_owned().into());
                 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use cluster::{Current, Entry, Refusal, Storage as _, Write};
 use hashring::Token;
+use net::{LARGE_REPLY_LEN, Replies};
 
 use super::super::clock;
 use super::super::host::Node;
@@ -14,7 +15,7 @@ use super::super::machine::Core;
 use super::super::storage::engine_slot;
 use super::replies::{UNKNOWN, error_reply, refusal_text};
 use crate::redis::call::{Failure, Keyspace, Outcome};
-use crate::redis::keyspace::{Overlay, Source, Written};
+use crate::redis::keyspace::{Overlay, REPLY_LEN_MAX, Source, Written};
 use crate::redis::script;
 use resp::{Protocol, Writer};
 
@@ -52,11 +53,9 @@ impl Node {
     /// Runs `work` on all keys at one moment. Returns its reply, and the position up to which the log must be synced before it is sent.
     pub(super) fn run_alone(
         self: &Arc<Self>,
-        keys: impl Iterator<Item = impl AsRef<[u8]>>,
         (watched, protocol): (&[Watched], Protocol),
         work: impl FnOnce(&mut dyn Keyspace) -> Vec<u8>,
     ) -> (Vec<u8>, Option<u64>) {
-        self.fetch(keys);
         let (mut reply, mut is_refused) = (Vec::new(), false);
         let effects = Self::step(self.lock(), |core| {
             // The inbox may hold earlier requests of this connection.
@@ -91,14 +90,25 @@ impl Node {
         Watched { key: key.to_vec(), newest }
     }
 
-    /// Reads values, so that they are in memory.
-    fn fetch(&self, keys: impl Iterator<Item = impl AsRef<[u8]>>) {
+    /// Reads values, so that they are in memory. If they are large together, waits first for memory for a reply with all of them.
+    /// Returns `false` if the client is gone meanwhile.
+    pub(super) fn fetch(
+        &self,
+        keys: impl Iterator<Item = impl AsRef<[u8]>>,
+        replies: &mut Replies,
+    ) -> bool {
+        let keys: Vec<_> =
+            keys.map(|key| (self.slot_of(Token::of_key(key.as_ref())), key)).collect();
+        let len: usize = keys.iter().map(|(slot, key)| self.record_len(*slot, key.as_ref())).sum();
+        if len >= LARGE_REPLY_LEN && !replies.claim(len.min(REPLY_LEN_MAX)) {
+            return false;
+        }
         let mut buf = Vec::new();
-        for key in keys {
-            let slot = self.slot_of(Token::of_key(key.as_ref()));
+        for (slot, key) in keys {
             // An error shows when the value is needed.
             drop(self.store.get(engine_slot(slot), key.as_ref(), &mut buf));
         }
+        true
     }
 
     fn commit(

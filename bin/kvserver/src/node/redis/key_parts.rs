@@ -15,7 +15,8 @@ use resp::{Protocol, Reply, Writer, parse_integer, read_reply, write_request};
 
 use super::super::host::Node;
 use super::super::storage::engine_slot;
-use super::routing::{AGAIN, RETRY_MAX, RETRY_PAUSE};
+use super::routed::AGAIN;
+use super::routing::{RETRY_MAX, RETRY_PAUSE};
 use crate::redis::call::{Call, Failure, Outcome};
 use crate::wall_clock::now_ms;
 

@@ -14,7 +14,8 @@
 //! | `clients`, `known_scripts`, `link_state`, `request_ids`, `transaction_state`, `state` | state of the files with similar names |
 //! | `redis_session` | a connection: finds commands, and carries them out |
 //! | `collected`, `one_key` | collect commands for one key, and carry them out together |
-//! | `routing` | commands for one key, wherever its server is |
+//! | `routed`, `routing` | commands for one key, wherever its server is |
+//! | `large_values` | takes commands for large values out of their batch |
 //! | `several` | commands for several keys in a cluster |
 //! | `links`, `passed_on` | commands that one server passes on to another |
 //! | `connection_commands` | `HELLO`, `CLIENT`, `SELECT` and their like |
@@ -35,6 +36,7 @@ mod command_table;
 mod connection_commands;
 mod key_parts;
 mod known_scripts;
+mod large_values;
 mod link_state;
 mod links;
 mod one_key;
@@ -42,6 +44,7 @@ pub(super) mod passed_on;
 pub(super) mod redis_session;
 pub(super) mod replies;
 mod request_ids;
+mod routed;
 mod routing;
 mod scripts;
 mod server_commands;

@@ -12,7 +12,7 @@ use protocol::Dialect;
 use super::super::client_requests::{ClientRequest, ClientRequests};
 use super::super::operations::{Kind, Outcome};
 use super::super::permitted_reads::KeyRead;
-use super::super::storage::{current, engine_slot};
+use super::super::storage::current;
 use super::collected::Collected;
 use super::redis_session::RedisSession;
 use super::replies;
@@ -51,6 +51,12 @@ impl RedisSession {
         if other_count > 0 {
             self.submit(collected, replies);
         }
+        let is_large = is_write_alone
+            && call.returns_old_value()
+            && self.claim_for_old_value(token, call.key(), collected, replies);
+        if is_large && replies.is_dead() {
+            return;
+        }
         collected.requests.write_tokens.extend(is_write_alone.then_some(token));
         if !is_write_alone {
             collected.calls.push((slot, call));
@@ -60,9 +66,31 @@ impl RedisSession {
         } else {
             collected.requests.push(ClientRequest::redis(slot, call, None));
         }
-        if collected.requests.len() + collected.calls.len() >= ClientRequests::COUNT_MAX {
+        if is_large || collected.requests.len() + collected.calls.len() >= ClientRequests::COUNT_MAX
+        {
             self.submit(collected, replies);
         }
+    }
+
+    /// Waits for memory if the value that a write returns is large. Returns whether it is.
+    fn claim_for_old_value(
+        &mut self,
+        token: Token,
+        key: &[u8],
+        collected: &mut Collected<'_>,
+        replies: &mut Replies,
+    ) -> bool {
+        if collected.requests.write_tokens.contains(&token) {
+            // An earlier write may change the length.
+            self.submit(collected, replies);
+        }
+        let len = self.node.record_len(self.node.slot_of(token), key);
+        let is_large = len >= LARGE_REPLY_LEN;
+        if is_large {
+            self.submit(collected, replies);
+            replies.claim(len);
+        }
+        is_large
     }
 
     /// Carries out the collected commands, and replies.
@@ -71,9 +99,7 @@ impl RedisSession {
             collected.remove_calls(self.answer_first_reads(&collected.calls, replies));
         }
         if !collected.calls.is_empty() {
-            for reply in self.route(collected.calls.drain(..).map(|(_, call)| call).collect()) {
-                replies.buffer().extend_from_slice(&reply);
-            }
+            self.route_and_reply(collected.calls.drain(..).map(|(_, call)| call), replies);
         } else if !collected.requests.is_empty() {
             self.submit_writes(&mut collected.requests, replies);
             collected.clear_requests();
@@ -82,11 +108,6 @@ impl RedisSession {
         }
         // They may have waited for disks and other servers.
         self.now_ms = now_ms();
-    }
-
-    /// Carries out commands for one key each, wherever their servers are, and returns their replies.
-    pub(super) fn route(&mut self, calls: Vec<Call<'_>>) -> Vec<Vec<u8>> {
-        self.node.route(calls, (self.number, &mut self.ids))
     }
 
     /// Gives writes to the machine of a server alone, and replies.
@@ -142,14 +163,12 @@ impl RedisSession {
         if self.read_up_to(LARGE_REPLY_LEN - 1, read, call, replies) {
             return true;
         }
-        let entry = self.common.store.entry(engine_slot(read.slot), read.key);
-        let len = entry.map_or(0, |entry| entry.record_len as usize);
+        let len = self.node.record_len(read.slot, read.key);
         if len < LARGE_REPLY_LEN {
             return false;
         }
-        // A large value must wait for memory first.
-        replies.claim(len);
-        self.read_up_to(usize::MAX, read, call, replies)
+        // A large value must wait for memory first. A client that is gone meanwhile needs no answer.
+        !replies.claim(len) || self.read_up_to(usize::MAX, read, call, replies)
     }
 
     /// Answers a read if it is permitted and the key's record has at most `len_max` bytes. Returns whether it has.

@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use net::{Next, Replies};
-use resp::{Arg, Limits, Protocol, RequestReader, Writer};
+use resp::{Arg, Limits, RequestReader};
 
 use super::super::host::Node;
+use super::large_values::LargeValues;
 use super::redis_session::context;
-use super::routing::{Routed, Tag};
+use super::replies::error_reply;
+use super::routed::{Routed, Tag};
 use crate::context::ServerContext;
 use crate::redis::call::{Call, Failure, Kind, Verb};
 use crate::redis::table;
@@ -26,6 +28,8 @@ pub(in crate::node) struct PassedOnSession {
     common: Arc<ServerContext>,
     node: Arc<Node>,
     reader: RequestReader,
+    /// Those of the batch that is arriving.
+    large: LargeValues,
 }
 
 impl PassedOnSession {
@@ -43,7 +47,12 @@ impl PassedOnSession {
         // The client's own server has checked the lengths, perhaps with other limits. This one's hold for each command.
         let arg_len_max = bitcask::Config::VALUE_LEN_CEILING;
         let reader = RequestReader::new(Limits { arg_count_max: ARG_COUNT_MAX, arg_len_max });
-        Self { common: Arc::clone(common), node: Arc::clone(node), reader }
+        Self {
+            common: Arc::clone(common),
+            node: Arc::clone(node),
+            reader,
+            large: LargeValues::default(),
+        }
     }
 
     /// Carries out all whole requests in `input` together.
@@ -63,42 +72,43 @@ impl PassedOnSession {
                 }
             }
         };
-        let open = all.iter_mut().filter(|routed| !routed.is_answered());
+        let open = all.iter_mut().flatten();
         self.node.run_here(self.node.read_all_here(open.collect()), Instant::now() + OUTCOME_MAX);
         // A read that had no permit has one now.
-        self.node.read_all_here(all.iter_mut().filter(|routed| !routed.is_answered()).collect());
+        self.node
+            .read_all_here(all.iter_mut().flatten().filter(|routed| routed.needs_try()).collect());
         for routed in all {
-            replies.buffer().extend_from_slice(&routed.into_reply_between_servers());
+            let reply = routed.map_or_else(|reply| reply, Routed::into_reply_between_servers);
+            replies.push_value(&reply, b"");
             replies.end_reply();
         }
         replies.keep_rest(rest.len());
         next
     }
 
-    /// Returns the command in a request, or its refusal.
-    fn routed<'a>(&self, args: Vec<Arg<'a>>) -> Routed<'a> {
-        self.known(args).unwrap_or_else(|| {
-            let cx = context(&self.common, Protocol::Resp2);
-            let unknown = Call { command: &table::EXISTS_ONE, args: Vec::new(), cx };
-            let reply =
-                b"-ERR the key's server has another version and does not know the command\r\n";
-            Routed::answered(&self.node, unknown, reply.to_vec())
-        })
-    }
-
-    fn known<'a>(&self, mut args: Vec<Arg<'a>>) -> Option<Routed<'a>> {
-        let tag = Tag::parse(args.first()?)?;
+    /// Returns the command in a request, or its reply if that needs no machine.
+    fn routed<'a>(&mut self, mut args: Vec<Arg<'a>>) -> Result<Routed<'a>, Vec<u8>> {
+        let unknown = || {
+            error_reply("ERR the key's server has another version and does not know the command")
+        };
+        let tag = args.first().and_then(|tag| Tag::parse(tag)).ok_or_else(unknown)?;
         args.remove(0);
-        let command = table::find_passed_on(args.first()?)?;
-        let call = Call { command, args, cx: context(&self.common, tag.protocol) };
-        if let Err(Failure(text)) = call.check_lengths() {
-            let mut reply = Vec::new();
-            Writer::new(&mut reply, Protocol::Resp2).error(text.as_bytes());
-            return Some(Routed::answered(&self.node, call, reply));
+        if tag.is_first {
+            self.large = LargeValues::default();
         }
+        let command =
+            args.first().and_then(|name| table::find_passed_on(name)).ok_or_else(unknown)?;
+        let call = Call { command, args, cx: context(&self.common, tag.protocol) };
+        call.check_lengths().map_err(|Failure(text)| error_reply(&text))?;
         let reply = match command.kind {
             Kind::Read(_) | Kind::Write(_) if call.args.len() > 1 => {
-                return Some(Routed::new(&self.node, call, tag.request));
+                let mut routed = Routed::new(&self.node, call, tag.request);
+                routed.must_be_small = tag.must_be_small;
+                if self.large.admit(&self.node, &mut routed) {
+                    return Ok(routed);
+                }
+                // The client's own server claims the memory. If this one waited for it, other clients' commands would wait too.
+                routed.into_reply_between_servers()
             }
             Kind::Session(Verb::Scan) => self.node.answer_part(&call),
             Kind::Session(Verb::Dbsize) => format!(":{}\r\n", self.node.own_key_count()).into(),
@@ -106,8 +116,8 @@ impl PassedOnSession {
                 self.node.redis.scripts.add(call.arg(1));
                 b"+OK\r\n".to_vec()
             }
-            _ => return None,
+            _ => unknown(),
         };
-        Some(Routed::answered(&self.node, call, reply))
+        Err(reply)
     }
 }

@@ -141,7 +141,8 @@ impl RedisSession {
                     if args.is_empty() {
                         continue;
                     }
-                    if self.answer(args, &mut requests, replies) == Next::Close {
+                    if self.answer(args, &mut requests, replies) == Next::Close || replies.is_dead()
+                    {
                         break Next::Close;
                     }
                     replies.end_reply();
@@ -206,12 +207,12 @@ impl RedisSession {
         }
         self.submit(requests, replies);
         replies.wait_completed();
-        let begin = replies.buffer().len();
+        replies.flush_all();
         let next = self.answer_aloud(args, requests, replies);
         self.submit(requests, replies);
         // `CLIENT REPLY ON` is answered.
         if self.reply_mode != ReplyMode::On {
-            replies.buffer().truncate(begin);
+            replies.buffer().clear();
         }
         if self.reply_mode == ReplyMode::SkipThis {
             self.reply_mode = ReplyMode::On;

@@ -7,10 +7,8 @@ use hashring::Token;
 use net::Replies;
 use resp::{Reply, read_reply};
 
-use super::super::client_requests::ClientRequests;
 use super::redis_session::RedisSession;
 use crate::redis::call::{Call, Failure};
-use crate::redis::keyspace::{REPLY_LEN_MAX, too_long};
 use crate::redis::one_slot::{Step, Used, for_keys};
 use crate::redis::table::{DEL_ONE, EXISTS_ONE, VERSION, find};
 
@@ -31,20 +29,16 @@ impl RedisSession {
             let args = vec![one.name.as_bytes().into(), key.to_vec().into()];
             Call { command: one, args, cx: call.cx }
         };
-        let mut answers = Vec::with_capacity(call.args.len());
-        for keys in call.args_from(1).chunks(ClientRequests::COUNT_MAX) {
-            answers.extend(self.route(keys.iter().map(of_key).collect()));
-            if answers.iter().map(Vec::len).sum::<usize>() > REPLY_LEN_MAX {
-                let Failure(text) = too_long();
-                return self.writer(replies).error(text.as_bytes());
-            }
-        }
+        let calls = call.args_from(1).iter().map(of_key);
         if call.command.name == "mget" {
-            self.writer(replies).array(answers.len());
-            return answers.iter().for_each(|answer| replies.buffer().extend_from_slice(answer));
+            if !self.is_silent() {
+                self.writer(replies).array(calls.len());
+                self.route_and_reply(calls, replies);
+            }
+            return;
         }
         let mut sum = 0;
-        for answer in &answers {
+        for answer in &self.route_and_collect(calls, replies) {
             match read_reply(answer) {
                 Ok(Some((Reply::Integer(number), _))) => sum += number,
                 // An error of one key is that of the command.
@@ -72,19 +66,20 @@ impl RedisSession {
             false => Err(Failure::NOT_ONE_SLOT),
         };
         match call.and_then(|call| call.check_lengths().map(|()| call)) {
-            Ok(call) => {
-                let answers = self.route(vec![call]);
-                answers.iter().for_each(|answer| replies.buffer().extend_from_slice(answer));
-            }
+            Ok(call) => self.route_and_reply([call], replies),
             Err(Failure(text)) => self.writer(replies).error(text.as_bytes()),
         }
     }
 
     /// Returns the version of a key's value as text, or the error reply.
-    pub(super) fn version_of(&mut self, key: &[u8]) -> Result<Vec<u8>, Vec<u8>> {
+    pub(super) fn version_of(
+        &mut self,
+        key: &[u8],
+        replies: &mut Replies,
+    ) -> Result<Vec<u8>, Vec<u8>> {
         let args = vec![VERSION.name.as_bytes().into(), key.to_vec().into()];
         let call = Call { command: &VERSION, args, cx: self.context() };
-        let answer = self.route(vec![call]).pop().unwrap_or_default();
+        let answer = self.route_and_collect([call], replies).pop().unwrap_or_default();
         match read_reply(&answer) {
             Ok(Some((Reply::Bulk(version), _))) => Ok(version.to_vec()),
             _ => Err(answer),

@@ -108,7 +108,10 @@ impl RedisSession {
         work: impl FnOnce(&mut dyn Keyspace) -> Vec<u8>,
         replies: &mut Replies,
     ) {
-        let (reply, position) = self.node.run_alone(keys, (watched, self.protocol), work);
+        if !self.node.fetch(keys, replies) {
+            return;
+        }
+        let (reply, position) = self.node.run_alone((watched, self.protocol), work);
         let unsynced = self.node.unsynced_replies.as_ref().zip(position);
         let must_wait = |(unsynced, position): &(&Arc<UnsyncedReplies>, u64)| {
             !self.is_silent() && !unsynced.is_synced(*position)
@@ -126,7 +129,7 @@ impl RedisSession {
 
     fn watch_versions(&mut self, call: &Call<'_>, replies: &mut Replies) {
         for key in call.args_from(1) {
-            match self.version_of(key) {
+            match self.version_of(key, replies) {
                 Ok(version) => self.transaction.versions.push((key.to_vec(), version)),
                 Err(reply) => return replies.buffer().extend_from_slice(&reply),
             }
