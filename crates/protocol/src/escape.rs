@@ -63,10 +63,12 @@ fn unescape_copy(text: &[u8], place: Place, len_max: usize) -> Result<Vec<u8>, R
     }
     let mut bytes = Vec::with_capacity(len);
     let mut rest = text;
-    while let Some(at) = memchr(b'\\', rest) {
+    while let Some(at) = next_escape(rest) {
         let (plain, escape) = rest.split_at(at);
         let (byte, escape_len) = read_escape(escape, place).ok_or(Refusal::BadEscape(at))?;
-        bytes.extend_from_slice(plain);
+        if !plain.is_empty() {
+            bytes.extend_from_slice(plain);
+        }
         bytes.push(byte);
         rest = escape.get(escape_len..).unwrap_or_default();
     }
@@ -74,12 +76,18 @@ fn unescape_copy(text: &[u8], place: Place, len_max: usize) -> Result<Vec<u8>, R
     Ok(bytes)
 }
 
+/// Returns the offset of the first backslash. Binary values have long runs of escapes, in which starting a search for each is slow.
+#[inline]
+fn next_escape(text: &[u8]) -> Option<usize> {
+    if text.first() == Some(&b'\\') { Some(0) } else { memchr(b'\\', text) }
+}
+
 /// Returns how many bytes `text` stands for.
 fn unescaped_len(text: &[u8], place: Place) -> Result<usize, Refusal> {
     let mut len = text.len();
     let mut offset = 0;
     while let Some(rest) = text.get(offset..)
-        && let Some(at) = memchr(b'\\', rest)
+        && let Some(at) = next_escape(rest)
     {
         let escape = rest.get(at..).unwrap_or_default();
         let (_, escape_len) = read_escape(escape, place).ok_or(Refusal::BadEscape(offset + at))?;
@@ -90,6 +98,7 @@ fn unescaped_len(text: &[u8], place: Place) -> Result<usize, Refusal> {
 }
 
 /// Returns the byte that the escape at the front of `text` stands for, and the escape's length.
+#[inline]
 fn read_escape(text: &[u8], place: Place) -> Option<(u8, usize)> {
     match *text {
         [b'\\', b'\\', ..] => Some((b'\\', 2)),
@@ -128,13 +137,10 @@ fn escape_copy(bytes: &[u8], place: Place, out: &mut Vec<u8>) {
             out.extend_from_slice(block);
             continue;
         }
-        for piece in block.split_inclusive(|&byte| letter_of(byte, place).is_some()) {
-            let letter = piece.last().and_then(|&byte| letter_of(byte, place));
-            if let (Some(letter), Some((_, plain))) = (letter, piece.split_last()) {
-                out.extend_from_slice(plain);
-                out.extend_from_slice(&[b'\\', letter]);
-            } else {
-                out.extend_from_slice(piece);
+        for &byte in block {
+            match letter_of(byte, place) {
+                Some(letter) => out.extend_from_slice(&[b'\\', letter]),
+                None => out.push(byte),
             }
         }
     }
