@@ -32,6 +32,7 @@ mod redis_clients;
 mod redis_memory;
 mod redis_pipelines;
 mod redis_replies;
+mod redis_scripts;
 mod released;
 mod replication;
 mod strangers;

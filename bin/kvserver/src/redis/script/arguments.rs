@@ -35,7 +35,7 @@ impl<'l> Arguments<'l> {
     }
 
     /// Returns an argument as text. Numbers become texts.
-    pub(super) fn text(&self, index: usize) -> mlua::Result<mlua::String> {
+    pub(super) fn text(&self, index: usize) -> mlua::Result<mlua::LuaString> {
         let text = self.get(index).map(|value| self.lua.coerce_string(value.clone()));
         text.transpose()?.flatten().ok_or_else(|| self.wrong_type(index, "string"))
     }

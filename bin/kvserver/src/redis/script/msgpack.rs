@@ -99,7 +99,7 @@ fn write_float(out: &mut Vec<u8>, number: f64) -> Result<(), encode::ValueWriteE
     }
 }
 
-fn pack(lua: &Lua, args: MultiValue) -> mlua::Result<mlua::String> {
+fn pack(lua: &Lua, args: MultiValue) -> mlua::Result<mlua::LuaString> {
     let args = Arguments::new(lua, args)?;
     if args.count() == 0 {
         return Err(args.error(0, "MessagePack pack needs input."));

@@ -135,7 +135,7 @@ fn whole(number: f64) -> u64 {
     }
 }
 
-fn pack(lua: &Lua, args: MultiValue) -> mlua::Result<mlua::String> {
+fn pack(lua: &Lua, args: MultiValue) -> mlua::Result<mlua::LuaString> {
     let args = Arguments::new(lua, args)?;
     let text = args.text(1)?;
     let text = text.as_bytes();

@@ -102,7 +102,7 @@ pub(super) fn compile(source: &[u8]) -> Result<(), String> {
 }
 
 fn load(lua: &Lua, source: &[u8]) -> Result<Function, String> {
-    let chunk = lua.load(source).set_name("@user_script").set_mode(mlua::ChunkMode::Text);
+    let chunk = lua.load(source).set_name("@user_script").set_mode(mlua::chunk::ChunkMode::Text);
     chunk.into_function().map_err(|error| {
         let text = match &error {
             mlua::Error::SyntaxError { message, .. } => message.clone(),
@@ -131,7 +131,7 @@ impl Vm {
             })?,
         )?;
         host.set("tick", lua.create_function(|lua, ()| time_limit::check(lua))?)?;
-        let raise = |lua: &Lua, text: mlua::String| -> mlua::Result<()> {
+        let raise = |lua: &Lua, text: mlua::LuaString| -> mlua::Result<()> {
             // Between this function and the script stands the prelude's own.
             Err(raised_at(lua, 2, &text.to_string_lossy()))
         };
@@ -246,7 +246,7 @@ fn fill(lua: &Lua, redis: &Table, protocol: &Rc<Cell<Protocol>>) -> mlua::Result
     )?;
     redis.set(
         "log",
-        lua.create_function(|_, (_level, text): (Value, mlua::String)| {
+        lua.create_function(|_, (_level, text): (Value, mlua::LuaString)| {
             log::debug!("a script says: {}", text.to_string_lossy());
             Ok(())
         })?,
