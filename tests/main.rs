@@ -22,6 +22,7 @@ mod growing;
 mod harness;
 mod life;
 mod lost_copies;
+mod memory;
 mod monitoring;
 mod nothing_is_left_behind;
 mod packages;

@@ -72,6 +72,7 @@ fn of_store(stats: &Stats) -> Vec<InfoPair<'static>> {
         pair("data_files", stats.file_count.to_string()),
         pair("damaged_files", stats.damaged_file_count.to_string()),
         pair("keydir_bytes", stats.keydir_len.to_string()),
+        pair("cache_bytes", stats.cache_len.to_string()),
         pair("merges", stats.merge_count.to_string()),
         pair("merges_failed", stats.merge_failed_count.to_string()),
         pair("merged_bytes", stats.merged_len.to_string()),

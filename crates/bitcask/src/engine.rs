@@ -18,7 +18,8 @@ use crate::manifest::{DeferredEdits, Manifest};
 use crate::merge_trigger::SPEEDUP_MAX;
 use crate::rate_limit::{LastRun, RateLimit};
 use crate::record::{Head, Kind};
-use crate::slot_id::{SLOT_COUNT, SlotId};
+use crate::slot_id::SlotId;
+use crate::trim::Trimmer;
 
 /// How often a read looks a record up again because a merge moved it. Each merge moves a record once, and there are never
 /// this many merges during one read.
@@ -51,6 +52,7 @@ pub(crate) struct Engine {
     pub(crate) last_sweep: LastRun,
     /// When the growing file was sealed before its time.
     pub(crate) last_early_seal: LastRun,
+    pub(crate) trimmer: Trimmer,
     /// Whether the manifest permits groups of records.
     pub(crate) has_groups: AtomicBool,
     /// A merge failed, and so did restoring its counts: counts of older values may be too low until the next opening.
@@ -100,8 +102,10 @@ impl Engine {
         buf: &[u8],
     ) {
         let record = buf.get(..entry.record_len as usize).unwrap_or_default();
-        let len_max = self.config.cache_len / usize::from(SLOT_COUNT);
-        self.keydir.lock(slot).table.cache_record(hash, key, entry, record, len_max);
+        if self.config.cache_len > 0 {
+            let (budget, clock) = (self.keydir.cache_budget(), &self.config.clock);
+            self.keydir.lock(slot).table.cache_record(hash, key, entry, record, budget, clock);
+        }
     }
 
     /// Waits until a merge may go through `len` more bytes. Without background threads there is no clock, and no wait.

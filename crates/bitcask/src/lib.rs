@@ -70,6 +70,7 @@
 //! | `recovery`, `survey`, `scan` | opening a store, and finding damage |
 //! | `merge`, `merge_choice`, `merge_copy`, `merge_trigger`, `rate_limit`, `data_file_writer` | removing dead bytes |
 //! | `sweep`, `expiry` | tombstones that nobody needs, and values that expire |
+//! | `trim` | giving back memory, and sharing the cache's among the slots |
 //! | `slot_records`, `backup`, `verify`, `stats` | reading a slot, copying a store, checking one, counting |
 //! | `engine`, `threads`, `maintain`, `background` | the parts of an open store, and its background work |
 //! | `rules/` | the rules that the engine keeps, each as a small function |
@@ -127,6 +128,7 @@ mod store;
 mod survey;
 mod sweep;
 mod threads;
+mod trim;
 mod verify;
 mod write;
 

@@ -1,4 +1,4 @@
-//! The work that is due now and then: counting the dead bytes of dropped slots, writing hint files, merging.
+//! The work that is due now and then: counting the dead bytes of dropped slots, trimming memory, writing hint files, merging.
 
 use std::sync::PoisonError;
 
@@ -13,12 +13,13 @@ use crate::merge_choice;
 /// Entries of a dropped slot that are counted in one go.
 const UNCOUNT_MAX: usize = 1024;
 
-/// Does all that is due: counts dropped slots' bytes as dead, writes hint files, merges.
+/// Does all that is due: counts dropped slots' bytes as dead, trims memory, writes hint files, merges.
 pub(crate) fn run(engine: &Engine) -> Result<()> {
     count_dropped_as_dead(engine);
     // One failing file must not keep the others from their hints, nor the store from its merges.
     let mut outcome = write_hints(engine, is_lasting);
     let merged = loop {
+        engine.trimmer.run(&engine.keydir, engine.config.clock.now_ms());
         match merge::run(engine, false) {
             Ok(Some(_)) if !engine.is_stopping() => {
                 outcome = outcome.and(write_hints(engine, is_lasting));

@@ -56,6 +56,12 @@ pub(crate) const HEAD_LEN_MAX: usize = HEADER_LEN + EXPIRY_LEN + Request::LEN + 
 /// The longest value a header may claim, in bytes; above [`Config::VALUE_LEN_CEILING`](crate::Config).
 const VALUE_LEN_CEILING: u32 = 1 << 27;
 
+/// Returns when the record at the start of `bytes` expires, in milliseconds since 1970, without reading the rest of its head.
+pub(crate) fn expiry_of(bytes: &[u8]) -> Option<u64> {
+    bytes.get(FLAGS_OFFSET).filter(|flags| *flags & EXPIRY_FLAG != 0)?;
+    Reader::new(bytes.get(HEADER_LEN..)?).u64()
+}
+
 /// What a record is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {

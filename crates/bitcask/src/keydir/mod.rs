@@ -6,12 +6,13 @@
 //! Each life of a slot has a number, its *generation*. It stands in every record, and the manifest names the current one. So the
 //! records of a dropped slot are dead at once, even if the slot is created again (R6).
 
+mod cache_budget;
 mod pending_table;
 mod record_cache;
 mod request_table;
 mod table;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use foldhash::fast::RandomState;
 use std::hash::BuildHasher;
@@ -22,6 +23,7 @@ use crate::error::{Error, Result};
 use crate::lsn::Lsn;
 use crate::rules::{commit_points, tombstones};
 use crate::slot_id::{Generation, SlotId};
+use cache_budget::CacheBudget;
 pub(crate) use pending_table::{Pending, PendingTable};
 pub(crate) use request_table::RequestTable;
 pub(crate) use table::{ENTRY_LEN, Published, Table};
@@ -86,6 +88,13 @@ impl Slot {
         self.table.highest().max(self.pending.highest().unwrap_or_default())
     }
 
+    /// Gives back the memory of expired records in the cache, and of pending records and requests that are gone.
+    pub(crate) fn trim(&mut self, now_ms: u64) {
+        self.table.trim_cache(now_ms);
+        self.pending.trim();
+        self.requests.trim();
+    }
+
     /// Returns the bytes of memory that the slot's keys, pending records and requests hold.
     pub(crate) fn memory_len(&self) -> usize {
         size_of::<Self>()
@@ -100,12 +109,18 @@ impl Slot {
 pub(crate) struct Keydir {
     slots: Box<[Mutex<Slot>]>,
     hasher: RandomState,
+    cache_budget: Arc<CacheBudget>,
 }
 
 impl Keydir {
-    pub(crate) fn new() -> Self {
+    /// Returns a keydir without slots, whose caches may hold `cache_len` bytes together.
+    pub(crate) fn new(cache_len: usize) -> Self {
         let slots = SlotId::all().map(|_| Mutex::default()).collect();
-        Self { slots, hasher: RandomState::default() }
+        Self { slots, hasher: RandomState::default(), cache_budget: CacheBudget::new(cache_len) }
+    }
+
+    pub(crate) fn cache_budget(&self) -> &Arc<CacheBudget> {
+        &self.cache_budget
     }
 
     /// Returns the lock of a slot.

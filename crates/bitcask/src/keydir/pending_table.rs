@@ -4,7 +4,7 @@
 //! a merge always finds it in one of them.
 //!
 //! A slot usually has a handful of pending records, for the milliseconds of a commit. Up to [`FEW_COUNT_MAX`] are in a sorted `Vec`, whose memory is
-//! reused. More are in a tree until the table is empty again.
+//! reused until the slot is trimmed. More are in a tree until the table is empty again.
 //!
 //! A record that was appended twice is here once, with the number of its other copies in data files. The keydir counts them as older values when the
 //! record is published.
@@ -128,7 +128,7 @@ impl Map {
             }
             Self::Many(many) => {
                 let pending = many.remove(&(lsn, key.into()));
-                self.drop_empty_tree();
+                self.free_if_empty();
                 pending
             }
         }
@@ -139,13 +139,13 @@ impl Map {
             Self::Few(few) => (!few.is_empty()).then(|| few.remove(0)),
             Self::Many(many) => {
                 let first = many.pop_first();
-                self.drop_empty_tree();
+                self.free_if_empty();
                 first
             }
         }
     }
 
-    fn drop_empty_tree(&mut self) {
+    fn free_if_empty(&mut self) {
         if self.count() == 0 {
             *self = Self::default();
         }
@@ -251,9 +251,18 @@ impl PendingTable {
         self.record_len
     }
 
+    /// Gives back the memory of an empty table.
+    pub(crate) fn trim(&mut self) {
+        self.map.free_if_empty();
+    }
+
     /// Returns about how many bytes of memory the table holds.
     pub(crate) fn memory_len(&self) -> usize {
-        self.map.count() * MEMORY_LEN + self.key_len
+        let map_len = match &self.map {
+            Map::Few(few) => few.capacity() * size_of::<(Key, Pending)>(),
+            Map::Many(many) => many.len() * MEMORY_LEN,
+        };
+        map_len + self.key_len
     }
 }
 
@@ -322,6 +331,7 @@ mod tests {
         assert!(table.relocate(b"k", &[FileId(2)], &pending(1, 9).entry).is_none());
         assert!(table.relocate(b"k", &[FileId(1)], &pending(1, 9).entry).is_some());
         table.remove(Lsn(1), b"k");
+        table.trim();
         assert_eq!((table.record_len(), table.memory_len(), table.lowest()), (0, 0, None));
     }
 }

@@ -1,29 +1,47 @@
 //! A cache of one slot's records. A get that finds its record here makes no system call.
 //!
 //! ```text
-//! ring   | record | record | … | oldest …     written round and round, so the oldest records go first
-//! sets   | 4 × (hash, place) | …              where in the ring the record of a key may be
-//! place  position 51 bits | length 13 bits    0: free
+//! ring   | record | dead | record | … | free  |     records are appended
+//! sets   | 4 × (hash, place) | …                    where in the ring the record of a key may be
+//! place  position 51 bits | length 13 bits          0: free
 //! ```
 //!
 //! The cache has only the newest published records. When a key gets another record, the table overwrites or removes the old one in the same
 //! step. So a get that finds its record here need not look into the table. A merge moves records in files and changes nothing here.
 //!
-//! Positions count all bytes that were ever written to the ring. A place whose position is further back than the ring is long was overwritten.
-//! Ring and sets grow with their content. Only reads add keys, with records whose checksums were right. Records longer than [`RECORD_LEN_MAX`] are left out, because copying them costs
+//! Memory follows the live records, and comes from a [budget](CacheBudget) that all slots share:
+//!
+//! | when | what happens |
+//! |---|---|
+//! | the ring is full | it grows; if records are dead or expired, the others move to a new ring |
+//! | the budget refuses that | the ring is written round, so the oldest records go |
+//! | three quarters of the ring are dead or free | the live records move to a shorter ring |
+//! | other slots need memory | the older half of the records goes |
+//!
+//! Positions count all bytes that were ever written to a ring. A place whose position is further back than the ring is long was overwritten.
+//! Only reads add keys, with records whose checksums were right. Records longer than [`RECORD_LEN_MAX`] are left out, because copying them costs
 //! more than the system call.
 
 use std::hint::black_box;
 use std::ops::Range;
+use std::sync::Arc;
 
+use crate::clock::Clock;
 use crate::codec::{put_at, to_usize};
+use crate::keydir::cache_budget::{CacheBudget, Share};
+use crate::record::expiry_of;
 
 /// The longest record that is kept, in bytes.
 const RECORD_LEN_MAX: usize = 4096;
+/// The longest ring, in bytes. Its records are moved under the slot's lock, which takes some tens of milliseconds at this length.
+const RING_LEN_MAX: usize = 32 << 20;
+/// A shorter ring shrinks only when it is [trimmed](RecordCache::trim), so that a key that is read and written in turn allocates nothing.
+const SHRUNK_LEN_MIN: usize = 512;
 /// Entries of one set: 64 bytes, which a processor fetches at once.
 const SET_COUNT: usize = 4;
-/// Bytes of memory for which there is an entry: short records are what it is for.
-const ENTRY_SPACING: usize = 96;
+/// Fewer sets than this, 8 KiB, double whenever one is full. Among more, some set is full long before the others, so they double
+/// at three records for two sets.
+const FEW_SETS_COUNT: usize = 128;
 /// Bits of a place that are the record's length.
 const LEN_BITS: u32 = 13;
 
@@ -38,10 +56,21 @@ struct Set([CachedAt; SET_COUNT]);
 /// A bounded cache of one slot's records.
 #[derive(Debug, Default)]
 pub(crate) struct RecordCache {
-    ring: Vec<u8>,
-    sets: Vec<Set>,
+    ring: Box<[u8]>,
+    sets: Box<[Set]>,
     /// Bytes that ever went into the ring.
     position: u64,
+    /// The records that the sets point to. Those that the ring has overwritten count until it is full again.
+    live_count: usize,
+    /// Their bytes.
+    live_len: usize,
+    /// No record expires earlier, in milliseconds since 1970; `None`: none expires.
+    first_expiry_ms: Option<u64>,
+    share: Share,
+}
+
+fn len_of(place: u64) -> usize {
+    to_usize(place & ((1 << LEN_BITS) - 1))
 }
 
 impl RecordCache {
@@ -59,12 +88,15 @@ impl RecordCache {
         self.sets.get_mut(index).map_or(&mut [], |set| &mut set.0)
     }
 
+    /// Returns whether a place has a record, which is among the last `len` bytes that were written.
+    fn is_within(&self, place: u64, len: usize) -> bool {
+        place != 0 && self.position - (place >> LEN_BITS) <= len as u64
+    }
+
     /// Returns the bytes of the ring that a place means, unless it is free or they were overwritten.
     fn range(&self, place: u64) -> Option<Range<usize>> {
-        let (position, len) = (place >> LEN_BITS, place & ((1 << LEN_BITS) - 1));
-        let ring_len = self.ring.len() as u64;
-        let start = to_usize(position.checked_rem(ring_len)?);
-        (len > 0 && self.position - position <= ring_len).then(|| start..start + to_usize(len))
+        let start = to_usize((place >> LEN_BITS).checked_rem(self.ring.len() as u64)?);
+        self.is_within(place, self.ring.len()).then(|| start..start + len_of(place))
     }
 
     fn place(&self, hash: u64) -> Option<u64> {
@@ -81,9 +113,15 @@ impl RecordCache {
         black_box(self.set(hash).first().copied());
     }
 
+    /// Removes the record kept under `hash`, if there is one.
+    #[inline]
     pub(crate) fn forget(&mut self, hash: u64) {
-        let own = self.set_mut(hash).iter_mut().filter(|(known, _)| *known == hash);
-        own.for_each(|entry| *entry = (0, 0));
+        if self.place(hash).is_some() {
+            self.point(hash, 0);
+            if self.ring.len() >= SHRUNK_LEN_MIN {
+                self.shrink_if_sparse();
+            }
+        }
     }
 
     /// Overwrites the record kept under `hash`, if there is one, or forgets it if `record` does not fit into its place. So
@@ -94,144 +132,204 @@ impl RecordCache {
             return self.forget(hash);
         };
         put_at(&mut self.ring, old.start, record);
-        self.insert(hash, place - (old.len() - record.len()) as u64);
+        self.note_expiry(record);
+        if record.len() < old.len() {
+            self.point(hash, place - (old.len() - record.len()) as u64);
+        }
     }
 
-    /// Keeps a record under `hash`, within about `len_max` bytes of memory.
-    pub(crate) fn keep(&mut self, hash: u64, record: &[u8], len_max: usize) {
-        if record.len() > RECORD_LEN_MAX || len_max < RECORD_LEN_MAX {
+    /// Keeps a record under `hash`, if the budget or the slot's older records have room for it.
+    pub(crate) fn keep(
+        &mut self,
+        hash: u64,
+        record: &[u8],
+        budget: &Arc<CacheBudget>,
+        clock: &Clock,
+    ) {
+        if record.len() > RECORD_LEN_MAX {
             return;
         }
-        let set_count_max = len_max / (ENTRY_SPACING * SET_COUNT);
-        while self.sets.len() < set_count_max && !self.has_room_in_set(hash) {
-            self.grow_sets((2 * self.sets.len()).clamp(1, set_count_max));
+        if !self.has_room(record.len()) && !self.make_room(record.len(), budget, clock) {
+            return;
         }
-        let ring_len_max = len_max - set_count_max * size_of::<Set>();
-        let Some(start) = self.make_room(record.len(), ring_len_max) else { return };
-        let Some(room) = self.ring.get_mut(start..start + record.len()) else { return };
-        room.copy_from_slice(record);
-        self.insert(hash, (self.position << LEN_BITS) | record.len() as u64);
+        while self.needs_more_sets(hash)
+            && self.share.grow_to(self.memory_len() + size_of_val(&*self.sets), budget)
+        {
+            self.double_sets();
+        }
+        self.append(hash, record);
+    }
+
+    /// Removes the records that have expired by `now_ms`, and gives back memory that is not needed.
+    pub(crate) fn trim(&mut self, now_ms: u64) {
+        if self.first_expiry_ms.is_some_and(|first_ms| first_ms <= now_ms) {
+            self.remove_expired(now_ms);
+        }
+        self.shrink_if_sparse();
+    }
+
+    /// Removes the older half of the records, and gives back all memory that the others do not fill.
+    pub(crate) fn halve(&mut self) {
+        self.keep_newest(self.ring.len().min(to_usize(self.position)) / 2);
+        self.move_to_ring(self.live_len);
+    }
+
+    pub(crate) fn memory_len(&self) -> usize {
+        self.ring.len() + size_of_val(&*self.sets)
+    }
+
+    /// Returns where in the ring the next record goes. A ring that was filled to its last byte has its length here, not 0.
+    fn offset(&self) -> usize {
+        let last = self.position.checked_sub(1);
+        last.and_then(|last| last.checked_rem(self.ring.len() as u64))
+            .map_or(0, |last| to_usize(last) + 1)
+    }
+
+    fn has_room(&self, len: usize) -> bool {
+        self.offset() + len <= self.ring.len()
+    }
+
+    /// Makes room for `len` bytes in a full ring. Returns whether it could.
+    fn make_room(&mut self, len: usize, budget: &Arc<CacheBudget>, clock: &Clock) -> bool {
+        if let Some(first_ms) = self.first_expiry_ms
+            && let now_ms = clock.now_ms()
+            && first_ms <= now_ms
+        {
+            self.remove_expired(now_ms);
+        }
+        if self.position > self.ring.len() as u64 {
+            self.keep_newest(self.ring.len());
+        }
+        // The more records have died, the more free space, or the others would be moved all the time.
+        let (needed_len, dead_len) = (self.live_len + len, self.ring.len() - self.live_len);
+        let free_len = (2 * dead_len).clamp(needed_len / 4, needed_len);
+        let wanted_len = (needed_len + free_len).min(RING_LEN_MAX);
+        let sets_len = self.sets.len().max(1) * size_of::<Set>();
+        let is_granted = self.share.grow_to(wanted_len + sets_len, budget);
+        let ring_len = if is_granted { wanted_len } else { self.ring.len() };
+        if ring_len > self.ring.len() && self.is_dense() {
+            self.lengthen_ring(ring_len);
+        } else if ring_len > self.ring.len() || needed_len + needed_len / 4 <= ring_len {
+            self.move_to_ring(ring_len);
+        }
+        if !self.has_room(len) {
+            self.position += (self.ring.len() - self.offset()) as u64;
+        }
+        len <= self.ring.len()
+    }
+
+    /// Returns whether the ring has records, never went round, and has too few dead ones to be worth a move.
+    fn is_dense(&self) -> bool {
+        let len_max = self.ring.len().min(self.live_len + self.live_len / 16);
+        (1..=len_max as u64).contains(&self.position)
+    }
+
+    /// Adds free space to a ring that never went round. The records keep their places.
+    fn lengthen_ring(&mut self, len: usize) {
+        let mut ring = std::mem::take(&mut self.ring).into_vec();
+        ring.reserve_exact(len - ring.len());
+        ring.resize(len, 0);
+        self.ring = ring.into();
+    }
+
+    /// Writes a record at the position. The caller has made room for it.
+    fn append(&mut self, hash: u64, record: &[u8]) {
+        let Some(start) = self.position.checked_rem(self.ring.len() as u64) else { return };
+        put_at(&mut self.ring, to_usize(start), record);
+        self.note_expiry(record);
+        self.point(hash, (self.position << LEN_BITS) | record.len() as u64);
         self.position += record.len() as u64;
     }
 
-    fn has_room_in_set(&self, hash: u64) -> bool {
-        self.set(hash).iter().any(|(known, place)| *known == hash || self.range(*place).is_none())
-    }
-
-    fn grow_sets(&mut self, count: usize) {
-        let old = std::mem::replace(&mut self.sets, vec![Set::default(); count]);
-        for (hash, place) in old.iter().flat_map(|set| set.0).filter(|(_, place)| *place != 0) {
-            self.insert(hash, place);
+    fn note_expiry(&mut self, record: &[u8]) {
+        if let Some(at_ms) = expiry_of(record) {
+            self.first_expiry_ms = Some(self.first_expiry_ms.map_or(at_ms, |ms| ms.min(at_ms)));
         }
     }
 
     /// Notes a place in the hash's own entry if there is one, else in the oldest. A free one is older than all.
-    fn insert(&mut self, hash: u64, place: u64) {
+    fn point(&mut self, hash: u64, place: u64) {
         let own_or_oldest =
             |(known, place): &&mut CachedAt| (*known != hash || *place == 0, *place);
-        if let Some(entry) = self.set_mut(hash).iter_mut().min_by_key(own_or_oldest) {
-            *entry = (hash, place);
+        let Some(entry) = self.set_mut(hash).iter_mut().min_by_key(own_or_oldest) else { return };
+        let (_, old) = std::mem::replace(entry, (hash, place));
+        self.live_count = self.live_count + usize::from(place != 0) - usize::from(old != 0);
+        self.live_len = self.live_len + len_of(place) - len_of(old);
+    }
+
+    fn needs_more_sets(&self, hash: u64) -> bool {
+        let is_taken =
+            |(known, place): &CachedAt| *known != hash && self.is_within(*place, self.ring.len());
+        // In a ring that goes round, the count is up to twice too high.
+        let lap_count = if self.position > self.ring.len() as u64 { 2 } else { 1 };
+        let is_crowded = 2 * self.live_count > 3 * lap_count * self.sets.len();
+        (is_crowded || self.sets.len() < FEW_SETS_COUNT) && self.set(hash).iter().all(is_taken)
+    }
+
+    fn double_sets(&mut self) {
+        let new = vec![Set::default(); 2 * self.sets.len()].into();
+        let old = std::mem::replace(&mut self.sets, new);
+        (self.live_count, self.live_len) = (0, 0);
+        for (hash, place) in old.iter().flat_map(|set| set.0).filter(|(_, place)| *place != 0) {
+            self.point(hash, place);
         }
     }
 
-    /// Moves the position to where `len` bytes lie in one piece, and returns that place in the ring.
-    fn make_room(&mut self, len: usize, ring_len_max: usize) -> Option<usize> {
-        let end = self.ring.len() + len;
-        let was_never_round = self.position == self.ring.len() as u64;
-        if was_never_round && end <= ring_len_max {
-            if self.ring.capacity() < end {
-                let capacity = (2 * self.ring.capacity()).clamp(end, ring_len_max);
-                self.ring.reserve_exact(capacity - self.ring.len());
+    /// Removes the entries whose places `is_kept` does not accept.
+    fn retain(&mut self, mut is_kept: impl FnMut(&Self, u64) -> bool) {
+        let mut sets = std::mem::take(&mut self.sets);
+        for (_, place) in sets.iter_mut().flat_map(|set| &mut set.0) {
+            if *place != 0 && !is_kept(self, *place) {
+                self.live_count -= 1;
+                self.live_len -= len_of(std::mem::take(place));
             }
-            self.ring.resize(end, 0);
-            return Some(end - len);
         }
-        let ring_len = self.ring.len() as u64;
-        let start = self.position.checked_rem(ring_len)?;
-        if start + len as u64 <= ring_len {
-            return Some(to_usize(start));
-        }
-        self.position += ring_len - start;
-        Some(0)
+        self.sets = sets;
     }
 
-    pub(crate) fn memory_len(&self) -> usize {
-        self.ring.capacity() + size_of_val(self.sets.as_slice())
+    /// Removes the records that are not among the last `len` bytes that were written.
+    fn keep_newest(&mut self, len: usize) {
+        self.retain(|cache, place| cache.is_within(place, len));
+    }
+
+    fn remove_expired(&mut self, now_ms: u64) {
+        let mut first_ms = u64::MAX;
+        self.retain(|cache, place| {
+            let record = cache.range(place).and_then(|range| cache.ring.get(range));
+            let at_ms = record.map_or(0, |record| expiry_of(record).unwrap_or(u64::MAX));
+            if at_ms > now_ms {
+                first_ms = first_ms.min(at_ms);
+            }
+            at_ms > now_ms
+        });
+        self.first_expiry_ms = Some(first_ms).filter(|ms| *ms < u64::MAX);
+    }
+
+    fn shrink_if_sparse(&mut self) {
+        if self.live_len * 4 < self.ring.len() {
+            self.move_to_ring(2 * self.live_len);
+        }
+    }
+
+    /// Moves the live records to a new ring of `len` bytes, which they fit into and which the share covers.
+    fn move_to_ring(&mut self, len: usize) {
+        let set_count = match len {
+            0 => 0,
+            _ if len < self.ring.len() => self.sets.len().min(self.live_count.next_power_of_two()),
+            _ => self.sets.len().max(1),
+        };
+        let (ring, sets) = (vec![0; len].into(), vec![Set::default(); set_count].into());
+        let share = std::mem::take(&mut self.share);
+        let old = std::mem::replace(self, Self { ring, sets, share, ..Self::default() });
+        for (hash, place) in old.sets.iter().flat_map(|set| set.0).filter(|(_, place)| *place != 0)
+        {
+            if let Some(record) = old.range(place).and_then(|range| old.ring.get(range)) {
+                self.append(hash, record);
+            }
+        }
+        self.share.shrink_to(self.memory_len());
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const LEN_MAX: usize = 1 << 16;
-
-    fn hash(index: u64) -> u64 {
-        (index + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
-    }
-
-    /// Bytes that tell which they are.
-    fn record(index: u64, len: usize) -> Vec<u8> {
-        index.to_le_bytes().into_iter().cycle().take(len).collect()
-    }
-
-    #[test]
-    fn a_found_record_is_the_newest_however_often_the_ring_went_round() {
-        let (mut cache, mut rng) = (RecordCache::default(), fastrand::Rng::with_seed(1));
-        let (mut newest, mut found_count) = (vec![Vec::new(); 400], 0);
-        for step in 0..50_000 {
-            let key = rng.usize(..newest.len());
-            if let Some(found) = cache.find(hash(key as u64)) {
-                assert_eq!(found, newest[key], "step {step}");
-                found_count += 1;
-            }
-            newest[key] = record(step, rng.usize(8..300));
-            if rng.bool() {
-                cache.keep(hash(key as u64), &newest[key], LEN_MAX);
-                assert_eq!(cache.find(hash(key as u64)), Some(&*newest[key]));
-            } else {
-                cache.overwrite(hash(key as u64), &newest[key]);
-            }
-            assert!(cache.memory_len() <= LEN_MAX);
-        }
-        assert!(found_count > 20_000, "{found_count}");
-    }
-
-    #[test]
-    fn the_cache_grows_with_its_records_and_loses_none_by_that() {
-        let mut cache = RecordCache::default();
-        for count in 1..=200 {
-            cache.keep(hash(count), &record(count, 50), LEN_MAX);
-            assert!((1..=count).all(|index| cache.find(hash(index)).is_some()), "{count}");
-            assert!(cache.memory_len() as u64 <= 200 * count, "{count}");
-        }
-    }
-
-    #[test]
-    fn what_is_forgotten_or_kept_anew_is_not_found_as_it_was() {
-        let mut cache = RecordCache::default();
-        cache.keep(hash(1), b"one", LEN_MAX);
-        cache.keep(hash(2), b"two", LEN_MAX);
-        cache.keep(hash(1), b"three", LEN_MAX);
-        assert_eq!(cache.find(hash(1)), Some(&b"three"[..]));
-        cache.forget(hash(1));
-        assert_eq!(cache.find(hash(1)), None);
-        assert_eq!(cache.find(hash(2)), Some(&b"two"[..]));
-    }
-
-    #[test]
-    fn a_record_at_the_limit_is_kept_and_one_byte_more_is_not() {
-        for (len, is_kept) in [(RECORD_LEN_MAX, true), (RECORD_LEN_MAX + 1, false)] {
-            let mut cache = RecordCache::default();
-            cache.keep(hash(1), &record(1, len), LEN_MAX);
-            assert_eq!(cache.find(hash(1)).is_some(), is_kept);
-        }
-    }
-
-    #[test]
-    fn without_room_nothing_is_kept() {
-        let mut cache = RecordCache::default();
-        cache.keep(hash(1), b"record", 0);
-        assert_eq!((cache.find(hash(1)), cache.memory_len()), (None, 0));
-    }
-}
+mod tests;

@@ -206,6 +206,13 @@ impl RequestTable {
         (self.request_only_count * REQUEST_RECORD_LEN) as u64
     }
 
+    /// Gives back the memory of removed entries, if it is more than growing leaves spare.
+    pub(crate) fn trim(&mut self) {
+        if self.entries.capacity() > 4 * self.entries.len() {
+            self.entries.shrink_to_fit();
+        }
+    }
+
     pub(crate) fn memory_len(&self) -> usize {
         self.entries.capacity() * size_of::<LastRequest>()
     }

@@ -21,10 +21,13 @@ use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use std::hash::BuildHasher;
 use std::hint::black_box;
+use std::sync::Arc;
 
+use crate::clock::Clock;
 use crate::codec::{Reader, put_at, to_u32};
 use crate::entry::Entry;
 use crate::file_id::FileId;
+use crate::keydir::cache_budget::CacheBudget;
 use crate::keydir::record_cache::RecordCache;
 use crate::lsn::Lsn;
 use crate::rules::{newest_wins, tombstones};
@@ -37,8 +40,6 @@ const TOMBSTONE: u32 = 1 << 31;
 const EXPIRY: u32 = 1 << 30;
 const VACANT: u32 = 1 << 29;
 const RECORD_LEN: u32 = (1 << 28) - 1;
-/// An arena smaller than this is never copied for its vacant places.
-const COMPACT_LEN_MIN: usize = 1024;
 /// An arena of this many bytes takes no more appends: places have 32 bits, and what was appended before the
 /// refusal must still find room.
 const ARENA_FULL_LEN: usize = 3 << 30;
@@ -170,11 +171,26 @@ impl Table {
         key: &[u8],
         entry: &Entry,
         record: &[u8],
-        len_max: usize,
+        budget: &Arc<CacheBudget>,
+        clock: &Clock,
     ) {
         if self.find(hash, key) == Some(*entry) {
-            self.cache.keep(hash, record, len_max);
+            self.cache.keep(hash, record, budget, clock);
         }
+    }
+
+    /// Removes the records that have expired by `now_ms` from the cache, and gives back its spare memory.
+    pub(crate) fn trim_cache(&mut self, now_ms: u64) {
+        if newest_wins::must_forget_cached() {
+            self.cache.trim(now_ms);
+        }
+    }
+
+    /// Removes the older half of the cache's records. Returns the bytes of memory that this frees.
+    pub(crate) fn halve_cache(&mut self) -> usize {
+        let len = self.cache_len();
+        self.cache.halve();
+        len - self.cache_len()
     }
 
     /// Returns the bytes of memory that records read lately hold.
@@ -376,11 +392,7 @@ impl Table {
     }
 
     fn compact_if_worth(&mut self, hasher: &RandomState) {
-        let is_worth = match self.index.is_empty() {
-            true => !self.arena.is_empty(),
-            false => self.arena.len() >= COMPACT_LEN_MIN && self.vacant_len > self.arena.len() / 4,
-        };
-        if is_worth && self.walk_count == 0 {
+        if self.vacant_len > self.arena.len() / 4 && self.walk_count == 0 {
             self.compact(hasher);
         }
     }

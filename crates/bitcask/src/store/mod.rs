@@ -41,6 +41,7 @@ use crate::recovery::{self, Recovery};
 use crate::slot_id::SlotId;
 use crate::stats::{SlotStats, Stats};
 use crate::threads::{self, Threads};
+use crate::trim::Trimmer;
 
 pub use pending::PendingInfo;
 pub use prefetch::Intent;
@@ -74,7 +75,7 @@ impl Store {
         config.check()?;
         let lock = lock(&*disk)?;
         let (manifest, _) = Manifest::open(&disk, backup::new_id())?;
-        let keydir = Keydir::new();
+        let keydir = Keydir::new(config.cache_len);
         for (slot, state) in &manifest.state.slots {
             let mut slot = keydir.lock(*slot);
             slot.generation = state.is_live.then_some(state.generation);
@@ -98,6 +99,7 @@ impl Store {
             background: Background::default(),
             last_sweep: LastRun::default(),
             last_early_seal,
+            trimmer: Trimmer::default(),
             has_groups: AtomicBool::new(manifest.state.has_groups),
             counts_are_low: AtomicBool::new(false),
             dropped_slots: Mutex::default(),

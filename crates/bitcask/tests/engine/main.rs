@@ -13,6 +13,7 @@ mod groups;
 mod histories;
 mod ledger;
 mod look;
+mod memory;
 mod mutants;
 mod oracle;
 mod passing;

@@ -1,0 +1,95 @@
+//! The memory that the caches of all slots share.
+//!
+//! A cache asks the budget only when it changes its size, so a get that finds its record never touches it. A cache that is refused
+//! overwrites its own oldest records, and the budget notes the shortage. [`trim`](crate::trim) then takes memory from all caches in turn.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+/// At most this part of the budget is freed at a time, so that the caches stay nearly full.
+const FREED_PART: usize = 8;
+
+/// The bytes that all caches may hold together.
+#[derive(Debug)]
+pub(crate) struct CacheBudget {
+    len_max: usize,
+    free_len: AtomicUsize,
+    /// Bytes that were refused since the last [`take_shortage`](Self::take_shortage).
+    refused_len: AtomicUsize,
+}
+
+impl CacheBudget {
+    pub(crate) fn new(len_max: usize) -> Arc<Self> {
+        let (free_len, refused_len) = (AtomicUsize::new(len_max), AtomicUsize::new(0));
+        Arc::new(Self { len_max, free_len, refused_len })
+    }
+
+    pub(crate) fn free_len(&self) -> usize {
+        self.free_len.load(Relaxed)
+    }
+
+    /// Returns how many bytes should be free for the caches that were refused since the last call.
+    pub(crate) fn take_shortage(&self) -> usize {
+        self.refused_len.swap(0, Relaxed).min(self.len_max / FREED_PART)
+    }
+
+    fn take(&self, len: usize) -> bool {
+        let taken = self.free_len.fetch_update(Relaxed, Relaxed, |free| free.checked_sub(len));
+        // Once the shortage is at its limit, refusals write nothing that processors share.
+        if taken.is_err() && self.refused_len.load(Relaxed) < self.len_max / FREED_PART {
+            self.refused_len.fetch_add(len, Relaxed);
+        }
+        taken.is_ok()
+    }
+}
+
+/// What one cache holds of the budget. Dropping it gives that back.
+#[derive(Debug, Default)]
+pub(crate) struct Share {
+    budget: Option<Arc<CacheBudget>>,
+    len: usize,
+}
+
+impl Share {
+    /// Raises the share to at least `len` bytes. Returns whether the budget had them.
+    pub(crate) fn grow_to(&mut self, len: usize, budget: &Arc<CacheBudget>) -> bool {
+        if len > self.len && budget.take(len - self.len) {
+            self.budget.get_or_insert_with(|| Arc::clone(budget));
+            self.len = len;
+        }
+        len <= self.len
+    }
+
+    /// Gives back what the share has above `len` bytes.
+    pub(crate) fn shrink_to(&mut self, len: usize) {
+        if let Some(budget) = self.budget.as_ref().filter(|_| len < self.len) {
+            budget.free_len.fetch_add(self.len - len, Relaxed);
+            self.len = len;
+        }
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        self.shrink_to(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shares_get_the_whole_budget_and_not_one_byte_more() {
+        let budget = CacheBudget::new(800);
+        let (mut one, mut other) = (Share::default(), Share::default());
+        assert!(one.grow_to(500, &budget) && other.grow_to(300, &budget));
+        assert!(!other.grow_to(301, &budget) && other.grow_to(299, &budget));
+        assert_eq!((budget.take_shortage(), budget.take_shortage()), (1, 0));
+        assert!(!other.grow_to(700, &budget));
+        assert_eq!(budget.take_shortage(), 800 / FREED_PART);
+        one.shrink_to(400);
+        drop(other);
+        assert_eq!(budget.free_len(), 400);
+    }
+}

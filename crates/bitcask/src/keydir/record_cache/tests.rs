@@ -1,0 +1,150 @@
+//! Tests of the cache of records.
+
+use super::*;
+use crate::record::HEADER_LEN;
+
+const LEN_MAX: usize = 1 << 16;
+
+fn hash(index: u64) -> u64 {
+    (index + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
+/// Returns bytes that tell which they are, and that do not expire.
+fn record(index: u64, len: usize) -> Vec<u8> {
+    let mut record: Vec<_> = index.to_le_bytes().into_iter().cycle().take(len).collect();
+    record.iter_mut().skip(HEADER_LEN - 1).take(1).for_each(|flags| *flags = 0);
+    record
+}
+
+fn expiring(index: u64, len: usize, at_ms: u64) -> Vec<u8> {
+    let mut record = record(index, len);
+    record[HEADER_LEN - 1] = 1;
+    put_at(&mut record, HEADER_LEN, &at_ms.to_le_bytes());
+    record
+}
+
+/// A cache with a budget and a clock of its own.
+struct Alone {
+    cache: RecordCache,
+    budget: Arc<CacheBudget>,
+    clock: Clock,
+}
+
+impl Alone {
+    fn new(len_max: usize) -> Self {
+        let (budget, clock) = (CacheBudget::new(len_max), Clock::by_hand(0));
+        Self { cache: RecordCache::default(), budget, clock }
+    }
+
+    fn keep(&mut self, index: u64, record: &[u8]) {
+        self.cache.keep(hash(index), record, &self.budget, &self.clock);
+    }
+
+    fn find(&self, index: u64) -> Option<&[u8]> {
+        self.cache.find(hash(index))
+    }
+}
+
+#[test]
+fn a_found_record_is_the_newest_and_the_budget_has_what_the_cache_has_not() {
+    for (len_max, found_count_min) in [(LEN_MAX, 20_000), (LEN_MAX / 8, 2_000), (1 << 20, 20_000)] {
+        let (mut alone, mut rng) = (Alone::new(len_max), fastrand::Rng::with_seed(1));
+        let (mut newest, mut found_count) = (vec![Vec::new(); 400], 0);
+        for step in 0..60_000 {
+            alone.clock.set(step);
+            let key = rng.u64(..400);
+            let newest = &mut newest[to_usize(key)];
+            if let Some(found) = alone.find(key) {
+                assert_eq!(found, *newest, "step {step}");
+                found_count += 1;
+            }
+            *newest = match rng.u8(..20) {
+                0 => expiring(step, rng.usize(40..300), step + rng.u64(1..2_000)),
+                _ => record(step, rng.usize(8..300)),
+            };
+            if rng.bool() {
+                alone.keep(key, newest);
+                assert_eq!(alone.find(key), Some(&**newest));
+            } else {
+                alone.cache.overwrite(hash(key), newest);
+            }
+            match rng.u16(..10_000) {
+                0 => alone.cache.halve(),
+                1..10 => alone.cache.trim(step),
+                10..200 => alone.cache.forget(hash(key)),
+                _ => {}
+            }
+            assert_eq!(alone.cache.memory_len() + alone.budget.free_len(), len_max);
+        }
+        assert!(found_count > found_count_min, "{found_count} with {len_max} bytes");
+    }
+}
+
+#[test]
+fn the_cache_grows_with_its_records_and_loses_none_by_that() {
+    let mut alone = Alone::new(LEN_MAX);
+    for count in 1..=200 {
+        alone.keep(count, &record(count, 50));
+        assert!((1..=count).all(|index| alone.find(index).is_some()), "{count}");
+        assert!(alone.cache.memory_len() as u64 <= 200 * count, "{count}");
+    }
+}
+
+#[test]
+fn the_cache_shrinks_with_its_records() {
+    let mut alone = Alone::new(1 << 20);
+    (0..2_000).for_each(|index| alone.keep(index, &record(index, 200)));
+    for index in (0..2_000).rev() {
+        alone.cache.forget(hash(index));
+        assert!(alone.cache.memory_len() as u64 <= 1_200 * index + 600, "{index}");
+    }
+    alone.cache.trim(0);
+    assert_eq!(alone.cache.memory_len(), 0);
+}
+
+#[test]
+fn a_record_that_gets_an_expiry_time_by_a_write_goes_at_that_time() {
+    let mut alone = Alone::new(LEN_MAX);
+    (1..=2).for_each(|index| alone.keep(index, &record(index, 50)));
+    alone.cache.overwrite(hash(1), &expiring(1, 50, 10));
+    alone.cache.trim(9);
+    assert!(alone.find(1).is_some());
+    alone.cache.trim(10);
+    assert!(alone.find(1).is_none() && alone.find(2).is_some());
+}
+
+#[test]
+fn what_is_forgotten_or_kept_anew_is_not_found_as_it_was() {
+    let mut alone = Alone::new(LEN_MAX);
+    alone.keep(1, b"one");
+    alone.keep(2, b"two");
+    alone.keep(1, b"three");
+    assert_eq!(alone.find(1), Some(&b"three"[..]));
+    alone.cache.forget(hash(1));
+    assert_eq!((alone.find(1), alone.find(2)), (None, Some(&b"two"[..])));
+}
+
+#[test]
+fn a_record_at_the_limit_is_kept_and_one_byte_more_is_not() {
+    for (len, is_kept) in [(RECORD_LEN_MAX, true), (RECORD_LEN_MAX + 1, false)] {
+        let mut alone = Alone::new(LEN_MAX);
+        alone.keep(1, &record(1, len));
+        assert_eq!(alone.find(1).is_some(), is_kept);
+    }
+}
+
+#[test]
+fn the_longest_ring_goes_round_though_the_budget_has_more() {
+    let mut alone = Alone::new(4 * RING_LEN_MAX);
+    let (bytes, count) = (record(1, RECORD_LEN_MAX), (RING_LEN_MAX / RECORD_LEN_MAX) as u64);
+    (0..3 * count).for_each(|index| alone.keep(index, &bytes));
+    assert_eq!((alone.cache.ring.len(), alone.budget.take_shortage()), (RING_LEN_MAX, 0));
+    assert!(alone.find(0).is_none() && alone.find(3 * count - 1).is_some());
+}
+
+#[test]
+fn without_room_nothing_is_kept() {
+    let mut alone = Alone::new(0);
+    alone.keep(1, b"record");
+    assert_eq!((alone.find(1), alone.cache.memory_len()), (None, 0));
+}
