@@ -9,6 +9,7 @@
 mod client_commands;
 mod cluster_script;
 mod comings_and_goings;
+mod connections;
 mod crowds;
 mod data_in_and_out;
 mod durability;

@@ -28,7 +28,7 @@ fn help_names_every_flag_and_default() {
         --spawn-max|--spawn-timeout-s|[default: 60]|--secret-file|--insecure|--max-connections|[default: 1024]|rebuild";
     let kvserver = "[default: 5153]|[default: ringcask-data]|-b, --bootstrap|--advertise|--sync|[default: always]|\
         --dialect|[default: native]|--max-key-bytes|[default: 1024]|--max-value-bytes|[default: 16MiB]|\
-        --max-connections|[default: 4096]|--idle-timeout-s|[default: 300]|--request-timeout-s|--write-timeout-s|\
+        --max-connections|[default: 4096]|--idle-timeout-s|[default: 300,|--request-timeout-s|--write-timeout-s|\
         [default: 10]|--file-bytes|[default: 128MiB]|--reserve-bytes|[default: 64MiB]|--merge-dead-percent|\
         [default: 30]|--merge-rate";
     for (program, arguments, texts) in [

@@ -57,6 +57,21 @@ def pipelines(client):
         expect.assertEqual(transaction.execute(), [True, 2, b"2"])
 
 
+# redis-py writes a whole pipeline before it reads. If that got stuck, it would send the INCR again.
+def long_pipeline():
+    counter, key = "redis_py:long:counter", "redis_py:long:" + "k" * 100
+    with redis.Redis.from_url(URL, socket_timeout=30) as client:
+        client.delete(counter)
+        client.set(key, "v" * 100)
+        with client.pipeline(transaction=False) as pipeline:
+            pipeline.incr(counter)
+            for _ in range(200_000):
+                pipeline.get(key)
+            expect.assertEqual(pipeline.execute(), [1] + [b"v" * 100] * 200_000)
+        expect.assertEqual(client.get(counter), b"1")
+        client.delete(counter, key)
+
+
 # Two threads add by reading, watching and writing. No addition may get lost.
 def watch(client):
     key = "redis_py:watch"
@@ -141,3 +156,4 @@ for protocol in 2, 3:
     with redis.Redis.from_url(URL, protocol=protocol) as client:
         for check in strings, times_to_live, pipelines, watch, scans, locks:
             check(client)
+long_pipeline()

@@ -68,6 +68,7 @@ impl Running {
             args.secret_file.as_deref().map(|path| read_secret(path, Secret::new)).transpose()?;
         let security = Security::start(&args.access, true, secret.as_ref().map(Secret::as_bytes));
         let security = security.map_err(Error::Access)?;
+        security.share_connections(args.max_connections);
         let config = service::config(args.max_connections);
         let listener = Listener::bind(&args.address, args.port, config).map_err(Error::Net)?;
         let address = listener.address();

@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use access::{Login, Need};
+use access::{Login, LoginError, Need};
 use cluster::coordinator::elastic::By;
 use cluster::coordinator::{Answer, Command, Event, PlannedCommand};
 use cluster::{Map, ServerId, SlotId};
@@ -30,10 +30,10 @@ pub(crate) fn answer(
     let mut words = text.split(' ');
     let verb = words.next().unwrap_or_default().to_ascii_lowercase();
     let words: Vec<_> = words.collect();
-    if let Some(reply) = check_access(login, &verb, line) {
+    if let Some((reply, next)) = check_access(login, &verb, line, replies) {
         reply_now(replies, &reply);
         replies.end_reply();
-        return Next::Continue;
+        return next;
     }
     match (verb.as_str(), words.as_slice()) {
         ("status", []) => reply_when_durable(host, replies, json_reply("status", &host.status())),
@@ -72,18 +72,28 @@ pub(crate) fn answer(
 }
 
 /// Returns the reply to an `auth`, or to a line for which the connection lacks the right. Every user may look, and admins may change.
-fn check_access(login: &mut Login, verb: &str, line: &[u8]) -> Option<String> {
+fn check_access(
+    login: &mut Login,
+    verb: &str,
+    line: &[u8],
+    replies: &Replies,
+) -> Option<(String, Next)> {
     login.refresh();
     if let Some(credentials) = Credentials::parse(line) {
-        let outcome = credentials.and_then(|credentials| login.log_in(&credentials));
-        return Some(outcome.map_or_else(|why| format!("error {why}"), |()| AUTH_SUCCESS.into()));
+        let log_in = |credentials| login.log_in(&credentials, &|| replies.has_peer_ended());
+        return Some(match credentials.map(log_in) {
+            Ok(Ok(())) => (AUTH_SUCCESS.into(), Next::Continue),
+            Ok(Err(why @ LoginError::Unchecked)) => (format!("error {why}"), Next::Close),
+            Ok(Err(why)) => (format!("error {why}"), Next::Continue),
+            Err(usage) => (format!("error {usage}"), Next::Continue),
+        });
     }
     let need = match verb {
         "ping" | "quit" => return None,
         "status" | "ring" | "plan" | "map" | "keyrange" | "keyrange_read" | "ecs" => Need::Login,
         _ => Need::Admin,
     };
-    login.check(need).err().map(|denial| format!("error {denial}"))
+    login.check(need).err().map(|denial| (format!("error {denial}"), Next::Continue))
 }
 
 /// Returns whether to level shares of bytes or operations.

@@ -140,22 +140,23 @@ pub struct Args {
     #[arg(long, value_name = "COUNT", default_value_t = 4096, value_parser = parse_count)]
     pub max_connections: usize,
 
-    /// Memory for large requests that are being received, in bytes; requests that do not fit wait. The same limit applies
+    /// Memory for large requests and long pipelines that are being received, in bytes; requests that do not fit wait. The same limit applies
     /// separately to writes that wait for the log, to large replies, and to replies that wait for slow readers
     #[arg(long, value_name = "BYTES", default_value = "256MiB", value_parser = parse_size)]
     pub buffer_bytes: u64,
 
-    /// Seconds without a request after which a connection is closed; 0 for never
-    #[arg(long, value_name = "SECONDS", default_value = "300", value_parser = parse_seconds)]
-    pub idle_timeout_s: Duration,
+    /// Seconds without a request after which a connection is closed; 0 for never [default: 300, and never for Redis clients]
+    #[arg(long, value_name = "SECONDS", value_parser = parse_seconds)]
+    pub idle_timeout_s: Option<Duration>,
 
     /// Longest time for receiving one request, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_some_seconds)]
     pub request_timeout_s: Duration,
 
-    /// Seconds after which a client that does not read its replies is disconnected
-    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_some_seconds)]
-    pub write_timeout_s: Duration,
+    /// Seconds after which a client that does not read its replies is disconnected [default: after 10, but only if
+    /// others wait for its memory or its pipeline is too long]
+    #[arg(long, value_name = "SECONDS", value_parser = parse_some_seconds)]
+    pub write_timeout_s: Option<Duration>,
 
     /// Size at which a data file is closed and a new one started, in bytes (64KiB to 2GiB)
     #[arg(long, value_name = "BYTES", default_value = "128MiB", value_parser = parse_file_len)]

@@ -7,6 +7,7 @@ use access::Security;
 use bitcask::Store;
 use protocol::{Dialect, Limits, Reply};
 
+use crate::idle_timeouts::IdleTimeouts;
 use crate::latencies::Latencies;
 use crate::request_counts::Counts;
 use crate::server_facts::ServerFacts;
@@ -17,6 +18,7 @@ pub(crate) struct ServerContext {
     pub(crate) store: Store,
     pub(crate) dialect: Dialect,
     pub(crate) limits: Limits,
+    pub(crate) idle_timeouts: IdleTimeouts,
     pub(crate) counts: Counts,
     pub(crate) latencies: Latencies,
     pub(crate) facts: ServerFacts,

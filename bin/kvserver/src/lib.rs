@@ -24,6 +24,7 @@ mod args;
 mod context;
 mod ecs_address;
 mod error;
+mod idle_timeouts;
 mod info;
 mod latencies;
 mod merge_report;

@@ -23,6 +23,7 @@ use protocol::Limits;
 use crate::args::Args;
 use crate::context::ServerContext;
 use crate::error::Error;
+use crate::idle_timeouts::IdleTimeouts;
 use crate::info::sync_name;
 use crate::latencies::Latencies;
 use crate::monitoring::Monitoring;
@@ -32,7 +33,7 @@ use crate::node::{
 use crate::request_counts::Counts;
 use crate::server_facts::ServerFacts;
 use crate::timed_service::TimedService;
-use descriptors::connection_count_max;
+use descriptors::{connection_count_max, refusal_count};
 use disk_watch::DiskWatch;
 
 /// Time that connections have to finish when the server stops.
@@ -89,13 +90,16 @@ impl Running {
         let password = secret.as_ref().map(Secret::as_bytes);
         let security = Security::start(&args.access, args.bootstrap.is_some(), password);
         let security = security.map_err(Error::Access)?;
-        let bind = |port| {
+        security.share_connections(config.connection_count_max);
+        let bind = |port, config| {
             let listener = Listener::bind(&args.address, port, config).map_err(Error::Net)?;
             check_open(args, listener.address())?;
             security.warn_if_open(listener.address());
             Ok::<_, Error>(listener.with_tls(security.acceptor()))
         };
-        let (listener, redis_listener) = (bind(args.port)?, args.redis_port.map(bind).transpose()?);
+        let listener = bind(args.port, config)?;
+        let bind_redis = |port| bind(port, redis_port_config(config, &security));
+        let redis_listener = args.redis_port.map(bind_redis).transpose()?;
         // Opening a large store takes minutes, in which monitors must see that the process runs.
         let monitoring = Arc::new(Monitoring::default());
         let metrics_server = start_monitoring(args, &security, &monitoring)?;
@@ -105,6 +109,7 @@ impl Running {
             security,
             dialect: args.dialect,
             limits,
+            idle_timeouts: IdleTimeouts::new(args.idle_timeout_s),
             counts: Counts::default(),
             latencies: Latencies::default(),
             facts: ServerFacts {
@@ -275,21 +280,29 @@ fn check_open(args: &Args, address: SocketAddr) -> Result<(), Error> {
 }
 
 fn net_config(args: &Args, limits: &Limits) -> net::Config {
-    let reserved_count = if args.bootstrap.is_some() { RESERVED_COUNT } else { 0 };
+    let reserved_count = if args.bootstrap.is_some() { RESERVED_COUNT } else { refusal_count() };
+    let defaults = net::Config::default();
     net::Config {
         connection_count_max: connection_count_max(args.max_connections, &args.dir, reserved_count),
         reserved_count,
         line_len_max: limits.line_len_max().saturating_add(LINE_END_ROOM),
-        idle_timeout: Some(args.idle_timeout_s).filter(|timeout| !timeout.is_zero()),
+        idle_timeout: IdleTimeouts::new(args.idle_timeout_s).lines,
         request_timeout: args.request_timeout_s,
-        write_timeout: args.write_timeout_s,
+        write_timeout: args.write_timeout_s.unwrap_or(defaults.write_timeout),
+        keeps_paused_clients: args.write_timeout_s.is_none(),
         input_budget_len: buffer_len(args),
         reply_budget_len: buffer_len(args),
         // A server's answers to another are acknowledgements, and reports in parts.
         queue_len_max: PEER_QUEUE_LEN_MAX,
         stack_len: STACK_LEN,
-        ..net::Config::default()
+        ..defaults
     }
+}
+
+/// Returns the settings of `--redis-port`. Its protocol is known, so only TLS makes a refusal wait for the client.
+fn redis_port_config(config: net::Config, security: &Security) -> net::Config {
+    let reserved_count = if security.acceptor().is_some() { config.reserved_count } else { 0 };
+    net::Config { reserved_count, ..config }
 }
 
 /// Returns the limit for each kind of buffer.

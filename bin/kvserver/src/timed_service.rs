@@ -53,6 +53,10 @@ impl<S: Service> Service for TimedService<S> {
     fn refusal(&self, refusal: Refusal) -> Vec<u8> {
         self.service.refusal(refusal)
     }
+
+    fn refusal_after(&self, first_byte: u8, refusal: Refusal) -> Vec<u8> {
+        self.service.refusal_after(first_byte, refusal)
+    }
 }
 
 impl<S: Session> Session for TimedSession<S> {

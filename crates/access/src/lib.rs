@@ -10,9 +10,11 @@
 //!
 //! `docs/SECURITY.md` describes it for operators.
 
+mod checker;
 mod client_flags;
 mod error;
 mod login;
+mod login_queue;
 mod new_password;
 mod password;
 mod password_input;
@@ -26,7 +28,7 @@ mod users_file;
 
 pub use client_flags::{ClientAccess, ClientFlags};
 pub use error::Error;
-pub use login::{Denial, Login};
+pub use login::{Denial, Login, LoginError};
 pub use new_password::NewPassword;
 pub use rights::Need;
 pub use security::Security;

@@ -6,8 +6,9 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use protocol::{AUTH_REQUIRED, Credentials};
+use protocol::{AUTH_REQUIRED, Credentials, TOO_MANY_CONNECTIONS};
 
+use crate::checker::Verdict;
 use crate::password::Password;
 use crate::rights::Need;
 use crate::users::Users;
@@ -31,6 +32,21 @@ impl fmt::Display for Denial {
     }
 }
 
+/// Why a login fails. `Display` is the text for the client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LoginError {
+    /// The process has no users.
+    #[error("there are no users here, so no login is needed")]
+    NoUsers,
+    /// There is no such user, or it has another password.
+    #[error("wrong user name or password")]
+    Wrong,
+    /// The password was not checked, and may be right. The connection gets no other try, and is to
+    /// be closed. Clients know the text's beginning as a reason to connect again.
+    #[error("{TOO_MANY_CONNECTIONS} wait for a login, try again")]
+    Unchecked,
+}
+
 /// The user of a connection. Where a process has no users, it allows everything.
 #[derive(Clone, Debug)]
 pub struct Login {
@@ -41,11 +57,14 @@ pub struct Login {
     /// The user whose rights it has, as of `version` of the users.
     user: Option<Arc<User>>,
     version: Option<u64>,
+    /// Whether a login was not checked. The rest of a batch must not guess without waiting.
+    was_turned_away: bool,
 }
 
 impl Login {
     pub(crate) fn new(users: Option<Arc<Users>>, remote: SocketAddr) -> Self {
-        let mut login = Self { users, remote, proven: None, user: None, version: None };
+        let mut login =
+            Self { users, remote, proven: None, user: None, version: None, was_turned_away: false };
         login.refresh();
         login
     }
@@ -77,29 +96,54 @@ impl Login {
         }
     }
 
-    /// Logs in. After a failure the connection keeps its user.
+    /// Logs in. After a failure the connection keeps its user. `has_ended` tells whether the client
+    /// has ended its side of the connection, so that no work is done for one that has gone.
     ///
     /// # Errors
-    /// The text for the client. Neither it nor the time taken shows whether the user exists.
-    pub fn log_in(&mut self, credentials: &Credentials) -> Result<(), &'static str> {
-        let users = self.users.as_ref().ok_or("there are no users here, so no login is needed")?;
+    /// Why not. Neither the error nor the time taken shows whether the user exists.
+    pub fn log_in(
+        &mut self,
+        credentials: &Credentials,
+        has_ended: &dyn Fn() -> bool,
+    ) -> Result<(), LoginError> {
+        let users = self.users.as_ref().ok_or(LoginError::NoUsers)?;
+        if self.was_turned_away {
+            return Err(LoginError::Unchecked);
+        }
         let user = users.find(&credentials.user);
         let nobody = Password::exactly(None);
         let password = user.as_ref().map_or(Some(&nobody), |user| user.password.as_deref());
-        if password.is_some_and(|password| !password.matches(&credentials.password)) {
+        let check = |password| users.checker.check(password, credentials, self.remote, has_ended);
+        let verdict = password.map_or(Verdict::Right, check);
+        if verdict != Verdict::Right {
+            self.was_turned_away = verdict == Verdict::Unchecked;
             // An unknown name may be a password in the wrong place.
             let name = user.as_ref().map_or("an unknown user", |user| &user.name);
-            log::warn!("{}: refused a login as {name}", self.remote);
-            return Err("wrong user name or password");
+            return Err(self.refuse(users, name, verdict));
         }
         (self.proven, self.version) = (user, None);
         self.refresh();
         Ok(())
     }
 
+    /// Logs a refusal. Those that cost no hash can be thousands a second, so they share their lines.
+    fn refuse(&self, users: &Users, name: &str, verdict: Verdict) -> LoginError {
+        let (remote, is_unchecked) = (self.remote, verdict == Verdict::Unchecked);
+        if verdict == Verdict::Wrong {
+            log::warn!("{remote}: refused a login as {name}");
+        } else if let Some(count) = users.checker.count_cheap_refusal() {
+            let why = if is_unchecked { "too many fail" } else { "it was wrong before" };
+            log::warn!(
+                "{remote}: did not check a login as {name}: {why} ({count} since the last such line)"
+            );
+        }
+        if is_unchecked { LoginError::Unchecked } else { LoginError::Wrong }
+    }
+
     /// Forgets the user, as on a new connection.
     pub fn log_out(&mut self) {
-        *self = Self::new(self.users.clone(), self.remote);
+        (self.proven, self.version) = (None, None);
+        self.refresh();
     }
 
     /// Checks that the connection has a right.
@@ -122,5 +166,25 @@ impl Login {
     #[must_use]
     pub fn may_read(&self, key: &[u8]) -> bool {
         self.check(Need::Read(key)).is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_connection_whose_login_was_not_checked_gets_no_other_try() {
+        let users = Arc::new(Users::load("/dev/null".as_ref(), Some(b"secret")).unwrap());
+        let connect = || Login::new(Some(Arc::clone(&users)), ([127, 0, 0, 1], 1).into());
+        let try_as = |login: &mut Login, password: &str| {
+            login.log_in(&Credentials::new(crate::CLUSTER_USER, password), &|| true)
+        };
+        let mut gone = connect();
+        let mut outcomes = (0..10).map(|number| try_as(&mut gone, &number.to_string()));
+        assert_eq!(outcomes.position(|outcome| outcome == Err(LoginError::Unchecked)), Some(4));
+        gone.log_out();
+        assert_eq!(try_as(&mut gone, "secret"), Err(LoginError::Unchecked));
+        assert_eq!(try_as(&mut connect(), "secret"), Ok(()));
     }
 }

@@ -1,7 +1,7 @@
 //! Hashes of passwords: Argon2id, in the usual text form (`$argon2id$v=19$m=19456,t=2,p=1$salt$hash`).
 //!
 //! A hash takes 19 MiB and some ten milliseconds on purpose. A process computes one at a time, so guessing costs it one processor at
-//! most. A password that was right is recognised by a fast digest from then on, so pools of connections neither pay again nor wait
+//! most (module `checker`). A password that was right is recognised by a fast digest from then on, so pools of connections neither pay again nor wait
 //! behind somebody who guesses.
 
 use std::fmt;
@@ -9,7 +9,9 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use argon2::password_hash::phc::{Output, PasswordHash};
 use argon2::{Algorithm, Argon2, Block, Params, PasswordHasher as _, Version};
-use blake2::{Blake2b512, Digest as _};
+use blake2::{Blake2b512, Blake2s256, Digest as _};
+
+use crate::login_queue::Digest;
 
 /// Most memory of a hash in KiB, and most passes over it. Beyond these, logins would take seconds.
 const MEMORY_MAX: u32 = 256 * 1024;
@@ -57,6 +59,20 @@ impl Password {
         exact
     }
 
+    /// Returns whether `password` has been right before. This needs no hash.
+    pub(crate) fn is_known(&self, password: &[u8]) -> bool {
+        self.digest(password).is_some_and(|digest| self.known.get() == Some(&digest))
+    }
+
+    /// Returns what identifies a try of `password` as the user `name`. It changes with the user's password.
+    pub(crate) fn digest_of_attempt(&self, name: &Digest, password: &[u8]) -> Digest {
+        let mut stored = [0; Output::MAX_LENGTH];
+        // It has the same length for users that do not exist, so that it takes the same time.
+        let hash = self.hash.iter().flat_map(Output::as_bytes);
+        stored.iter_mut().zip(hash).for_each(|(to, from)| *to = *from);
+        digest_of(&[name, &stored, password])
+    }
+
     /// Returns whether `password` is the right one.
     pub(crate) fn matches(&self, password: &[u8]) -> bool {
         let Some(digest) = self.digest(password) else { return false };
@@ -65,9 +81,7 @@ impl Password {
             return true;
         }
         let mut memory = MEMORY.lock().unwrap_or_else(PoisonError::into_inner);
-        // Another connection of the same pool may have been first.
-        if !is_known() && self.compute(password, &mut memory).is_some_and(|h| Some(h) == self.hash)
-        {
+        if self.compute(password, &mut memory).is_some_and(|h| Some(h) == self.hash) {
             self.known.get_or_init(|| digest);
         }
         is_known()
@@ -85,6 +99,11 @@ impl Password {
     fn digest(&self, password: &[u8]) -> Option<Output> {
         Output::new(&Blake2b512::new_with_prefix(&self.salt).chain_update(password).finalize()).ok()
     }
+}
+
+/// Returns a fast digest of `parts`, one after the other.
+pub(crate) fn digest_of(parts: &[&[u8]]) -> Digest {
+    parts.iter().fold(Blake2s256::new(), |all, part| all.chain_update(part)).finalize().into()
 }
 
 impl PartialEq for Password {

@@ -75,6 +75,13 @@ impl Security {
         self.connector.clone()
     }
 
+    /// Says how many connections a port allows, so that logins that wait for their check leave most of them free.
+    pub fn share_connections(&self, connection_count_max: usize) {
+        if let Some(users) = &self.users {
+            users.checker.share_connections(connection_count_max);
+        }
+    }
+
     /// Returns the state of a new connection from `remote`.
     #[must_use]
     pub fn login(&self, remote: SocketAddr) -> Login {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
+use crate::checker::Checker;
 use crate::error::Error;
 use crate::password::Password;
 use crate::rights::Rights;
@@ -20,6 +21,7 @@ pub(crate) struct Users {
     path: PathBuf,
     by_name: RwLock<BTreeMap<String, Arc<User>>>,
     cluster: Arc<User>,
+    pub(crate) checker: Checker,
     /// Rises with each reload, so that connections notice one without a lock.
     version: AtomicU64,
 }
@@ -33,6 +35,7 @@ impl Users {
             path: path.to_owned(),
             by_name: RwLock::default(),
             cluster: Arc::new(cluster),
+            checker: Checker::new(),
             version: AtomicU64::new(0),
         };
         users.reload().map(|()| users)

@@ -5,8 +5,9 @@
 //!
 //! *Reserved places.* Beyond the limit of connections there are places for privileged ones. A connection that takes
 //! such a place is on probation: it must send a first line that the service calls privileged within [`PROBATION`]. If
-//! these places are full too, the connection that has been on probation longest is closed. So clients that send
-//! nothing cannot hold the places.
+//! these places are full too, the connection that has been on probation longest is refused. So clients that send
+//! nothing cannot hold the places. A connection on probation has a thread and its handshake, so its refusal is encrypted
+//! if need be, and in the protocol that its first byte shows.
 //!
 //! *Health.* The loop counts its turns (`Counters::accept_turns`), at least one every [`TURN_MAX`], to show that it
 //! works. It also counts while it is at its limit or has no descriptors: the server still answers its clients, and
@@ -16,8 +17,8 @@
 //! *No threads.* If the system cannot start a thread and there are reserved places, a reserved thread (module
 //! `threads`) serves the connection, on probation.
 //!
-//! A connection that finds no place or no thread gets a refusal line and is closed, without waiting. What the peer
-//! has sent is read once and discarded, because otherwise the kernel would reset the connection.
+//! A connection that finds no place or no thread is refused by the loop itself, which never waits for a peer. What the
+//! peer has sent is read once and discarded, because otherwise the kernel would reset the connection.
 
 use std::io::IoSlice;
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -25,7 +26,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::buffer::spare_capacity;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -150,7 +151,7 @@ fn admit<S: Service>(
     let limit = shared.config.connection_count_max;
     let Some(registered) = shared.register(&socket) else {
         let refusal = Refusal::TooManyConnections { limit };
-        return refuse(&socket, &shared.counters, &**service, refusal);
+        return refuse_at_once(&socket, shared, &**service, refusal);
     };
     let connection = Connection {
         socket: Arc::clone(&socket),
@@ -170,13 +171,13 @@ fn admit<S: Service>(
         Err((error, work)) => {
             shared.note_thread_refused(remote, &error);
             if !serve_on_reserved_thread(shared, work) {
-                refuse(&socket, &shared.counters, &**service, Refusal::NoThread);
+                refuse_at_once(&socket, shared, &**service, Refusal::NoThread);
             }
         }
     }
 }
 
-/// Serves a connection on a reserved thread, if there are any. If all are busy, it closes the connection that has
+/// Serves a connection on a reserved thread, if there are any. If all are busy, it refuses the connection that has
 /// been on probation longest, so that the next one finds a thread.
 fn serve_on_reserved_thread(shared: &Shared, work: Work) -> bool {
     if shared.config.reserved_count == 0 {
@@ -221,42 +222,82 @@ fn serve_connection<S: Service>(
     thread_kind: ThreadKind,
 ) {
     let mut cycle = Loop::new(connection);
-    let must_show =
-        |place: &&RegisteredConnection| place.is_reserved || thread_kind == ThreadKind::Reserved;
-    let on_probation = registered.filter(must_show).inspect(|place| place.begin_probation());
-    let timeout = on_probation.map_or(connection.config.request_timeout, |_| PROBATION);
-    if registered.is_some_and(|place| !shake_hands(connection, service, &place.shared, timeout)) {
-        return;
-    }
-    if let Some(place) = on_probation {
-        if !cycle.await_valid_first_line(PROBATION, |line| service.is_privileged(line)) {
-            let limit = connection.config.connection_count_max;
-            let refusal = match thread_kind {
-                ThreadKind::Own => Refusal::TooManyConnections { limit },
-                ThreadKind::Reserved => Refusal::NoThread,
-            };
-            return refuse(&connection.socket, &connection.counters, service, refusal);
+    let is_admitted = match registered {
+        None => true,
+        Some(place) if place.is_reserved || thread_kind == ThreadKind::Reserved => {
+            pass_probation(connection, &mut cycle, service, place, thread_kind)
         }
-        place.end_probation();
+        Some(place) => {
+            let timeout = connection.config.request_timeout;
+            shake_hands(connection, service, &place.shared, timeout) == Handshake::Done
+        }
+    };
+    if is_admitted {
+        cycle.serve(service);
     }
-    cycle.serve(service);
 }
 
-/// Begins TLS, if the listener has it. Returns whether the connection is to be served.
+/// Returns whether the connection shows in time that it is privileged. Otherwise it is refused.
+fn pass_probation<S: Service>(
+    connection: &Connection,
+    cycle: &mut Loop<'_>,
+    service: &S,
+    place: &RegisteredConnection,
+    thread_kind: ThreadKind,
+) -> bool {
+    let Connection { socket, counters, config, .. } = connection;
+    place.begin_probation();
+    let begun_at = Instant::now();
+    let wait = match shake_hands(connection, service, &place.shared, PROBATION) {
+        Handshake::Failed => return false,
+        Handshake::Silent => Duration::ZERO,
+        Handshake::Done if socket.is_encrypted() => PROBATION,
+        Handshake::Done => PROBATION.saturating_sub(begun_at.elapsed()),
+    };
+    if cycle.await_valid_first_line(wait, |line| service.is_privileged(line))
+        && place.end_probation()
+    {
+        return true;
+    }
+    let refusal = match thread_kind {
+        ThreadKind::Own => Refusal::TooManyConnections { limit: config.connection_count_max },
+        ThreadKind::Reserved => Refusal::NoThread,
+    };
+    refuse(socket, counters, service, refusal, cycle.first_byte());
+    match thread_kind {
+        ThreadKind::Own => linger(socket.tcp()),
+        // Another server may need this thread.
+        ThreadKind::Reserved => drop(receive_once(socket)),
+    }
+    false
+}
+
+/// How a connection began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Handshake {
+    /// With TLS, or without where that is allowed.
+    Done,
+    /// The peer sent nothing, where TLS is required.
+    Silent,
+    /// The peer was told why.
+    Failed,
+}
+
+/// Begins TLS, if the listener has it.
 fn shake_hands<S: Service>(
     connection: &Connection,
     service: &S,
     shared: &Shared,
     timeout: Duration,
-) -> bool {
+) -> Handshake {
     let Connection { socket, counters, peer, .. } = connection;
-    let Some(tls) = &shared.tls else { return true };
+    let Some(tls) = &shared.tls else { return Handshake::Done };
     match tls.accept(socket, timeout) {
-        Ok(Accepted::Ready) => return true,
-        Ok(Accepted::Silent) => return false,
+        Ok(Accepted::Ready) => return Handshake::Done,
+        Ok(Accepted::Silent) => return Handshake::Silent,
         Ok(Accepted::NeedsTls { first_byte }) => {
             shared.note_tls_failure(peer.remote, &"it does not use TLS");
-            refuse(socket, counters, service, Refusal::NeedsTls { first_byte });
+            refuse(socket, counters, service, Refusal::NeedsTls, Some(first_byte));
         }
         Err(error) => {
             shared.note_tls_failure(peer.remote, &error);
@@ -264,18 +305,40 @@ fn shake_hands<S: Service>(
         }
     }
     linger(socket.tcp());
-    false
+    Handshake::Failed
+}
+
+/// Refuses a connection on the thread of the accept loop, by what it has sent so far.
+fn refuse_at_once<S: Service>(socket: &Socket, shared: &Shared, service: &S, refusal: Refusal) {
+    let first_byte = receive_once(socket).first().copied();
+    refuse(socket, &shared.counters, service, refusal, first_byte);
+    drop(receive_once(socket));
 }
 
 /// Sends a peer the reason why it is refused, without waiting.
-fn refuse<S: Service>(socket: &Socket, counters: &Counters, service: &S, refusal: Refusal) {
+fn refuse<S: Service>(
+    socket: &Socket,
+    counters: &Counters,
+    service: &S,
+    refusal: Refusal,
+    first_byte: Option<u8>,
+) {
     count(&counters.refused);
-    let line = service.refusal(refusal);
+    let line = match first_byte {
+        Some(first_byte) => service.refusal_after(first_byte, refusal),
+        None => service.refusal(refusal),
+    };
     // The peer may be gone.
     send_ready(socket, &mut [IoSlice::new(&line)]).unwrap_or_default();
     socket.shutdown(Shutdown::Write).unwrap_or_default();
-    let mut scrap = Vec::with_capacity(START_LEN);
-    recv(socket.tcp(), spare_capacity(&mut scrap), RecvFlags::DONTWAIT)
-        .map(|_| ())
+}
+
+/// Returns what has arrived, without waiting.
+fn receive_once(socket: &Socket) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(START_LEN);
+    // After an error there are none.
+    recv(socket.tcp(), spare_capacity(&mut bytes), RecvFlags::DONTWAIT)
+        .map(drop)
         .unwrap_or_default();
+    bytes
 }

@@ -41,6 +41,7 @@ pub struct Config {
     /// Connections served at once. Further ones are refused, unless they get a reserved place.
     pub connection_count_max: usize,
     /// Places beyond `connection_count_max` for connections whose first line the service calls privileged.
+    /// Others are refused from there, with TLS and in their own protocol.
     pub reserved_count: usize,
     /// Bytes of a line without its LF.
     pub line_len_max: usize,
@@ -50,9 +51,13 @@ pub struct Config {
     pub request_timeout: Duration,
     /// How long a peer may read nothing of its replies.
     pub write_timeout: Duration,
+    /// Whether a client ([`Replies::mark_client`](crate::Replies::mark_client)) may read nothing
+    /// for longer than that, as long as nobody waits for its memory.
+    pub keeps_paused_clients: bool,
     /// Bytes of unsent replies from which on a connection is not read.
     pub outbox_len_max: usize,
-    /// Bytes that all connections together hold for lines that do not fit into their ordinary buffers.
+    /// Bytes that all connections together hold for lines that do not fit into their ordinary buffers,
+    /// and for requests that are read ahead. One client's may take half.
     pub input_budget_len: usize,
     /// Bytes that all connections together may hold for large replies, and the same again for unsent replies.
     pub reply_budget_len: usize,
@@ -73,6 +78,7 @@ impl Default for Config {
             idle_timeout: Some(IDLE_TIMEOUT),
             request_timeout: REQUEST_TIMEOUT,
             write_timeout: WRITE_TIMEOUT,
+            keeps_paused_clients: false,
             outbox_len_max: OUTBOX_LEN_MAX,
             input_budget_len: INPUT_LEN_MAX,
             reply_budget_len: OWED_LEN_MAX,

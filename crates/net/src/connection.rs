@@ -10,6 +10,7 @@
 //! | a line begun | the rest of the request time-out | refuses the request and closes |
 //!
 //! In the third state it first tries a read that does not wait, because the rest of a fast sender's line has usually arrived.
+//! Bytes that were read ahead (module `read_ahead`) come before those in the socket.
 //!
 //! To close, it sends all outstanding replies, shuts the write side, and discards for a moment what the peer still
 //! sends: if a socket is closed with unread bytes, the kernel resets it, and the peer may lose the last reply. When
@@ -32,6 +33,7 @@ use crate::counters::{Counters, count};
 use crate::input::{Input, START_LEN};
 use crate::input_budget::{Grant, InputBudget, InputClaim};
 use crate::outbox::Outbox;
+use crate::read_ahead::ReadAhead;
 use crate::refusal::Refusal;
 use crate::replies::Replies;
 use crate::reply_budget::ReplyBudget;
@@ -101,13 +103,14 @@ pub(crate) struct Loop<'a> {
 impl<'a> Loop<'a> {
     pub(crate) fn new(connection: &'a Connection) -> Self {
         let Connection { socket, counters, config, reply_budget, .. } = connection;
-        let outbox = Outbox::new(Arc::clone(socket), Arc::clone(counters), reply_budget);
+        let outbox = Outbox::new(Arc::clone(socket), Arc::clone(counters), reply_budget, config);
+        let ahead = ReadAhead::new(connection.input_budget.clone());
         let sender = Sender::new(Arc::clone(socket), Arc::clone(counters), config.queue_len_max);
         Self {
             connection,
             input: Input::new(config.line_len_max),
             claim: InputClaim::new(connection.input_budget.clone()),
-            replies: Replies::new(outbox, sender, config),
+            replies: Replies::new(outbox, sender, ahead, config),
             receive_timeout: None,
             request_due_at: None,
             last_read_count: 0,
@@ -131,6 +134,11 @@ impl<'a> Loop<'a> {
         is_right(self.input.lines().split(|byte| *byte == b'\n').next().unwrap_or_default())
     }
 
+    /// Returns the first byte that has arrived and is not answered.
+    pub(crate) fn first_byte(&self) -> Option<u8> {
+        self.input.bytes().first().copied()
+    }
+
     /// Serves the connection to its end. The session is dropped before the connection waits for its peer to close.
     pub(crate) fn serve<S: Service>(mut self, service: &S) {
         let is_encrypted = self.connection.socket.is_encrypted();
@@ -142,6 +150,8 @@ impl<'a> Loop<'a> {
         self.input = Input::new(0);
         self.claim.shrink_to(0);
         self.claim.end_turn();
+        self.replies.ahead.clear();
+        self.replies.ahead.has_large_input = false;
         match end {
             End::Gone => {
                 self.replies.end_sender();
@@ -204,6 +214,7 @@ impl Loop<'_> {
     fn answer(&mut self, session: &mut impl Session) -> Option<End> {
         let input = if self.replies.is_unframed { self.input.bytes() } else { self.input.lines() };
         let input_len = input.len();
+        self.replies.ahead.has_large_input = self.input.is_large();
         let next =
             if input_len == 0 { Next::Continue } else { session.handle(input, &mut self.replies) };
         self.replies.flush_all();
@@ -220,18 +231,22 @@ impl Loop<'_> {
         if is_line_too_long {
             return Some(End::Refuse(self.replies.line_too_long()));
         }
-        if !self.input.has_begun_line() {
-            self.request_due_at = None;
-        } else if len > 0 || self.request_due_at.is_none() {
-            self.request_due_at = Some(Instant::now() + self.connection.config.request_timeout);
-        }
         if self.replies.is_exempt {
             self.claim.exempt();
         } else if len > 0 && self.input.is_large() && self.claim.end_turn() {
             self.give_back();
         }
         self.is_large = self.input.is_large() || self.replies.is_large() || session.is_large();
+        let waiting_since = (len == 0 && !self.replies.is_idle()).then(Instant::now);
         self.replies.wait_for_room();
+        // The time for a request does not run while the connection is not read.
+        if !self.input.has_begun_line() {
+            self.request_due_at = None;
+        } else if len > 0 || self.request_due_at.is_none() {
+            self.request_due_at = Some(Instant::now() + self.connection.config.request_timeout);
+        } else if let (Some(due_at), Some(since)) = (&mut self.request_due_at, waiting_since) {
+            *due_at += since.elapsed();
+        }
         None
     }
 
@@ -262,6 +277,14 @@ impl Loop<'_> {
                 Grant::Late => return Ok(Read::Starved),
                 Grant::Over => return Ok(Read::End),
             }
+        }
+        if !self.replies.ahead.is_empty() {
+            // Nobody would learn the outcomes.
+            if self.replies.is_dead() {
+                return Ok(Read::End);
+            }
+            self.input.take(&mut self.replies.ahead);
+            return Ok(Read::Bytes);
         }
         if is_stopping || self.request_due_at.is_some() {
             match read_outcome(self.input.read(socket, RecvFlags::DONTWAIT))? {

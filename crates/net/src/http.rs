@@ -212,7 +212,7 @@ impl Service for HttpService {
             Refusal::TooManyConnections { .. }
             | Refusal::NoThread
             | Refusal::TooMuchInput { .. } => "503 Service Unavailable",
-            Refusal::NeedsTls { .. } | Refusal::NeedsLogin => "400 Bad Request",
+            Refusal::NeedsTls | Refusal::NeedsLogin => "400 Bad Request",
             Refusal::LineTooLong { .. } => TOO_LARGE,
             Refusal::RequestTimedOut { .. } => "408 Request Timeout",
         };

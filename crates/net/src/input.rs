@@ -11,6 +11,8 @@
 use rustix::net::RecvFlags;
 use tls::Socket;
 
+use crate::read_ahead::ReadAhead;
+
 /// Initial size of a buffer: enough for a hundred ordinary requests, and small for thousands of connections.
 pub(crate) const START_LEN: usize = 16 * 1024;
 
@@ -54,14 +56,31 @@ impl Input {
     /// # Errors
     /// The operating system's error.
     pub(crate) fn read(&mut self, socket: &Socket, flags: RecvFlags) -> std::io::Result<usize> {
-        self.bytes.reserve_exact(self.wanted_capacity() - self.bytes.len());
-        let searched = self.bytes.len();
+        let searched = self.make_room();
         let count = socket.recv_append(&mut self.bytes, flags)?;
+        self.find_lines(searched);
+        Ok(count)
+    }
+
+    /// Takes bytes that were read ahead, as many as one read would.
+    pub(crate) fn take(&mut self, ahead: &mut ReadAhead) {
+        let searched = self.make_room();
+        ahead.take_into(&mut self.bytes);
+        self.find_lines(searched);
+    }
+
+    /// Makes room for more bytes, and returns how many there are.
+    fn make_room(&mut self) -> usize {
+        self.bytes.reserve_exact(self.wanted_capacity() - self.bytes.len());
+        self.bytes.len()
+    }
+
+    /// Looks for the last LF behind the first `searched` bytes.
+    fn find_lines(&mut self, searched: usize) {
         let fresh = self.bytes.get(searched..).unwrap_or_default();
         if let Some(index) = memchr::memrchr(b'\n', fresh) {
             self.lines_len = searched + index + 1;
         }
-        Ok(count)
     }
 
     /// Returns the whole lines of legal length that have arrived, possibly none.

@@ -1,4 +1,4 @@
-//! Limits the memory that all connections of a listener together use for unfinished lines.
+//! Limits the memory that all connections of a listener together use for unfinished lines, and for requests that are read ahead.
 //!
 //! Each connection has a small buffer for ordinary requests, which is not counted. A line that does not fit *claims*
 //! more memory as its bytes arrive, up to [`Config::input_budget_len`](crate::Config) for all connections. If too
@@ -20,6 +20,10 @@
 //!
 //! A client that sends large lines slowly to block others must repeat them within each request time, and sends at
 //! least half a byte for each byte held. There are no separate limits for each peer address.
+//!
+//! *Reading ahead* (module `read_ahead`) gets memory while half of the limit is free. Pipelines that
+//! all lack some more would wait for each other, so one stuck connection at a time may go on into the
+//! other half. No connection gets more than half, and reading ahead never exceeds the limit.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
@@ -46,6 +50,8 @@ struct State {
     next_turn: u64,
     waiting_count: usize,
     is_closed: bool,
+    /// Whether a connection may read ahead into the second half.
+    is_second_half_taken: bool,
 }
 
 /// The outcome of a claim.
@@ -65,6 +71,28 @@ pub(crate) struct InputClaim {
     input_budget: Option<Arc<InputBudget>>,
     len: usize,
     turn: Option<u64>,
+}
+
+/// The memory that one connection has claimed to read ahead. Dropping it frees the memory.
+#[derive(Debug)]
+pub(crate) struct AheadClaim {
+    /// `None`: it gets none.
+    input_budget: Option<Arc<InputBudget>>,
+    len: usize,
+    is_waiting: bool,
+    has_second_half: bool,
+}
+
+/// The outcome of a claim to read ahead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AheadGrant {
+    Granted,
+    /// Others have the memory. The connection counts as waiting until it stops asking.
+    NotNow,
+    /// The connection has all that one may have.
+    AtLimit {
+        limit: usize,
+    },
 }
 
 impl InputBudget {
@@ -92,6 +120,13 @@ impl InputBudget {
         if state.waiting_count > 0 {
             self.less.notify_all();
         }
+    }
+
+    /// Counts that a connection begins or ceases to wait.
+    fn count_waiting(&self, state: &mut State, was_waiting: bool, is_waiting: bool) {
+        state.waiting_count =
+            state.waiting_count + usize::from(is_waiting) - usize::from(was_waiting);
+        self.counters.input_waiting.store(state.waiting_count as u64, Relaxed);
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -130,8 +165,7 @@ impl InputClaim {
             if left.is_some_and(|left| left.is_zero()) {
                 return Grant::Late;
             }
-            state.waiting_count += 1;
-            input_budget.counters.input_waiting.store(state.waiting_count as u64, Relaxed);
+            input_budget.count_waiting(&mut state, false, true);
             state = match left {
                 Some(left) => {
                     let outcome = input_budget.less.wait_timeout(state, left);
@@ -139,8 +173,7 @@ impl InputClaim {
                 }
                 None => input_budget.less.wait(state).unwrap_or_else(PoisonError::into_inner),
             };
-            state.waiting_count -= 1;
-            input_budget.counters.input_waiting.store(state.waiting_count as u64, Relaxed);
+            input_budget.count_waiting(&mut state, true, false);
         }
         input_budget.take(&mut state, more);
         self.len += more;
@@ -179,6 +212,71 @@ impl InputClaim {
 impl Drop for InputClaim {
     fn drop(&mut self) {
         self.exempt();
+    }
+}
+
+impl AheadClaim {
+    pub(crate) fn new(input_budget: Option<Arc<InputBudget>>) -> Self {
+        Self { input_budget, len: 0, is_waiting: false, has_second_half: false }
+    }
+
+    /// Raises the claim by `more` bytes, without waiting.
+    pub(crate) fn grow_by(&mut self, more: usize, is_stuck: bool) -> AheadGrant {
+        let half = self.input_budget.as_ref().map_or(0, |all| all.len_max / 2);
+        let Some(input_budget) = self.input_budget.as_ref().filter(|_| self.len + more <= half)
+        else {
+            self.stop_asking();
+            return AheadGrant::AtLimit { limit: half };
+        };
+        let mut state = input_budget.lock();
+        let wanted_len = state.held_len.saturating_add(more);
+        if wanted_len > half && is_stuck && !state.is_second_half_taken {
+            (state.is_second_half_taken, self.has_second_half) = (true, true);
+        }
+        let is_granted =
+            wanted_len <= if self.has_second_half { input_budget.len_max } else { half };
+        input_budget.count_waiting(&mut state, self.is_waiting, !is_granted);
+        self.is_waiting = !is_granted;
+        if !is_granted {
+            return AheadGrant::NotNow;
+        }
+        input_budget.take(&mut state, more);
+        self.len += more;
+        AheadGrant::Granted
+    }
+
+    /// Lowers the claim to `len` bytes.
+    pub(crate) fn shrink_to(&mut self, len: usize) {
+        if let Some(input_budget) = &self.input_budget
+            && len < self.len
+        {
+            input_budget.give(&mut input_budget.lock(), self.len - len);
+            self.len = len;
+        }
+    }
+
+    /// Ceases to wait, and leaves the second half to the next connection.
+    pub(crate) fn stop_asking(&mut self) {
+        if let Some(input_budget) = &self.input_budget
+            && (self.is_waiting || self.has_second_half)
+        {
+            let mut state = input_budget.lock();
+            input_budget.count_waiting(&mut state, std::mem::take(&mut self.is_waiting), false);
+            state.is_second_half_taken &= !std::mem::take(&mut self.has_second_half);
+        }
+    }
+
+    /// Returns whether another connection waits for input memory.
+    pub(crate) fn do_others_wait(&self) -> bool {
+        let own_count = usize::from(self.is_waiting);
+        self.input_budget.as_ref().is_some_and(|all| all.lock().waiting_count > own_count)
+    }
+}
+
+impl Drop for AheadClaim {
+    fn drop(&mut self) {
+        self.stop_asking();
+        self.shrink_to(0);
     }
 }
 
@@ -267,6 +365,26 @@ mod tests {
         drop((first, second));
         let mut last = InputClaim::new(Some(Arc::clone(&input_budget)));
         assert_eq!(grow(&mut last, 10, NOW), Grant::Granted, "what fits is granted to the end");
+    }
+
+    #[test]
+    fn reading_ahead_shares_one_half_and_one_stuck_connection_at_a_time_gets_the_other() {
+        let (input_budget, counters) = input_budget(100);
+        let [mut first, mut second, mut third] =
+            [0; 3].map(|_| AheadClaim::new(Some(Arc::clone(&input_budget))));
+        assert_eq!(first.grow_by(50, false), AheadGrant::Granted);
+        assert_eq!(first.grow_by(1, true), AheadGrant::AtLimit { limit: 50 });
+        assert_eq!(second.grow_by(1, false), AheadGrant::NotNow);
+        assert!(first.do_others_wait() && !second.do_others_wait());
+        assert_eq!(second.grow_by(30, true), AheadGrant::Granted);
+        assert_eq!(third.grow_by(1, true), AheadGrant::NotNow);
+        second.stop_asking();
+        assert_eq!(third.grow_by(20, true), AheadGrant::Granted);
+        assert_eq!(third.grow_by(1, true), AheadGrant::NotNow, "all is held");
+        assert_eq!((counters.read().input_held_len, counters.read().input_waiting), (100, 1));
+        drop((first, second, third));
+        assert_eq!((counters.read().input_held_len, counters.read().input_waiting), (0, 0));
+        assert!(!input_budget.lock().is_second_half_taken);
     }
 
     #[test]

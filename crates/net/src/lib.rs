@@ -24,11 +24,12 @@
 //! | time for a request | 10 s | the same |
 //! | idle time | 5 min | the connection closes |
 //! | before a login: bytes of a line, idle time | 16 KiB, 1 min | as above |
-//! | a peer reads nothing | 10 s | the connection closes |
+//! | a peer reads nothing | 10 s | the connection closes; a client may be kept ([`Config::keeps_paused_clients`]) |
+//! | bytes of a client's requests while it reads nothing | 128 MiB | the connection is not read, and closes after 10 s |
 //! | bytes of large lines, all connections | 256 MiB | others wait, and are refused when their request time is over |
 //! | bytes of large replies, all connections | 256 MiB | others wait, and readers that are too slow are disconnected |
 //! | bytes of unsent replies, all connections | 256 MiB | connections with more than 64 KiB of them are not read |
-//! | bytes of unsent replies, open tickets | 1 MiB, 256 | the connection is not read until there is room |
+//! | bytes of unsent replies, open tickets | 1 MiB, 256 | no request is executed until there is room |
 //! | bytes queued in a sender | 64 MiB | the connection closes |
 //!
 //! [`HttpServer`] is a service of this kind for monitors and browsers, and [`MetricsText`] what monitors read.
@@ -48,6 +49,8 @@ mod input_budget;
 mod listener;
 mod metrics_text;
 mod outbox;
+mod pause;
+mod read_ahead;
 mod refusal;
 mod registry;
 mod replies;

@@ -18,6 +18,10 @@
 //!
 //! The outbox itself has no limit. The connection's thread stops reading (`wait_for_room`) while too many bytes or
 //! tickets are outstanding. The module `reply_budget` limits the memory of all connections together.
+//!
+//! A thread that sends to a *client* waits for it in steps (module `pause`), and decides after each
+//! whether to keep it. While the connection's thread waits for a client, it reads ahead (module
+//! `read_ahead`). For all other peers the kernel waits, under the write time-out.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -26,13 +30,21 @@ use std::net::Shutdown;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
+use std::time::{Duration, Instant};
 
+use rustix::event::PollFlags;
 use tls::Socket;
 
-use crate::config::STACK_LEN;
+use crate::config::{Config, STACK_LEN};
 use crate::counters::{Counters, count};
+use crate::pause::{Pause, TooSlow, next_wait, wait_for};
+use crate::read_ahead::{READ_AHEAD_AFTER, ReadAhead};
 use crate::reply_budget::{ReplyAccount, ReplyBudget, ReplyClaim};
-use crate::send::{send_all, send_ready};
+use crate::send::{self, send_all, send_ready};
+use crate::socket_options::allow_pauses;
+
+/// Time for the flush thread to use a socket that has room again, before the connection's thread looks.
+const FLUSH_TIME: Duration = Duration::from_millis(1);
 
 /// The outstanding replies of a connection, in order.
 #[derive(Debug)]
@@ -41,6 +53,12 @@ pub(crate) struct Outbox {
     counters: Arc<Counters>,
     /// Whether no place is taken and no thread is writing. Changed under the lock, read without it.
     is_idle: AtomicBool,
+    /// Whether the connection has ended. Changed under the lock, read without it.
+    is_dead: AtomicBool,
+    /// Whether the peer is a client that is logged in or needs no login.
+    is_client: AtomicBool,
+    write_timeout: Duration,
+    keeps_paused_clients: bool,
     state: Mutex<State>,
     /// This connection's part in the common limits.
     account: ReplyAccount,
@@ -56,11 +74,12 @@ struct State {
     /// Bytes of ready replies, including those being written.
     ready_len: usize,
     is_writing: bool,
-    is_dead: bool,
     /// How much of `ready_len` is counted in the common limit.
     noted_len: usize,
     /// Threads that wait on `less`. Without any, the wake-up and its system call are skipped.
     waiter_count: usize,
+    /// Since when a client has read nothing, while the flush thread waits for it.
+    paused_since: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -119,12 +138,17 @@ impl Outbox {
         socket: Arc<Socket>,
         counters: Arc<Counters>,
         reply_budget: &Arc<ReplyBudget>,
+        config: &Config,
     ) -> Arc<Self> {
         Arc::new(Self {
             account: reply_budget.account(Arc::clone(&socket)),
             socket,
             counters,
             is_idle: AtomicBool::new(true),
+            is_dead: AtomicBool::new(false),
+            is_client: AtomicBool::new(false),
+            write_timeout: config.write_timeout,
+            keeps_paused_clients: config.keeps_paused_clients,
             state: Mutex::default(),
             less: Condvar::new(),
         })
@@ -135,18 +159,92 @@ impl Outbox {
         self.is_idle.load(Ordering::Acquire)
     }
 
+    /// Says whether the peer is treated as a client from now on.
+    pub(crate) fn set_client(&self, is_client: bool) {
+        if is_client == self.is_client.load(Ordering::Relaxed) {
+            return;
+        }
+        self.is_client.store(is_client, Ordering::Relaxed);
+        if is_client && self.keeps_paused_clients {
+            // If the socket has failed, the next read shows it.
+            allow_pauses(self.socket.tcp()).unwrap_or_default();
+        }
+    }
+
+    /// Returns whether the peer has closed the connection, or at least sends no more.
+    pub(crate) fn has_peer_ended(&self) -> bool {
+        #[cfg(target_os = "linux")]
+        let ended = PollFlags::RDHUP;
+        #[cfg(not(target_os = "linux"))]
+        let ended = PollFlags::HUP;
+        wait_for(&self.socket, ended, Duration::ZERO).is_ok_and(|found| !found.is_empty())
+    }
+
     /// Sends `pieces` at once and waits for the reader. The outbox must be idle.
-    pub(crate) fn send_direct(&self, pieces: &mut [IoSlice<'_>]) {
+    pub(crate) fn send_direct(&self, pieces: &mut [IoSlice<'_>], ahead: &mut ReadAhead) {
         debug_assert!(self.is_idle(), "replies would overtake each other");
-        if let Err(error) = send_all(&self.socket, pieces) {
+        let (len, mut is_counted) = (send::len_of(pieces), false);
+        let outcome = self.send(pieces, |since| {
+            if !std::mem::replace(&mut is_counted, true) {
+                self.account.note(0, len);
+            }
+            let paused = self.check_pause(since, len)?;
+            ahead.wait(&self.socket, paused, self.write_timeout)
+        });
+        if is_counted {
+            self.account.note(len, 0);
+            ahead.end_wait();
+        }
+        if let Err(error) = outcome {
             self.fail(&error);
+        }
+    }
+
+    /// Sends all `pieces`. Whenever a client's socket is full, it calls `wait` with the time since
+    /// which the client has read nothing.
+    fn send(
+        &self,
+        mut pieces: &mut [IoSlice<'_>],
+        mut wait: impl FnMut(Instant) -> io::Result<()>,
+    ) -> io::Result<()> {
+        if !self.is_client.load(Ordering::Relaxed) {
+            return send_all(&self.socket, pieces);
+        }
+        let mut pause: Option<Pause> = None;
+        loop {
+            let sent = send_ready(&self.socket, pieces)?;
+            IoSlice::advance_slices(&mut pieces, sent);
+            if pieces.is_empty() {
+                return Ok(());
+            }
+            if let Some(pause) = &mut pause {
+                pause.note_taken(sent);
+            }
+            wait(pause.get_or_insert_with(Pause::begin).since)?;
+        }
+    }
+
+    /// Returns for how long a client with `len` unsent bytes has paused.
+    ///
+    /// # Errors
+    /// `TimedOut` if it is to be disconnected.
+    fn check_pause(&self, since: Instant, len: usize) -> io::Result<Duration> {
+        let paused = since.elapsed();
+        if paused < self.write_timeout {
+            Ok(paused)
+        } else if !self.keeps_paused_clients {
+            Err(TooSlow::WriteTimeout.report(&self.socket))
+        } else if self.account.holds_up_others(len) {
+            Err(TooSlow::OthersWait.report(&self.socket))
+        } else {
+            Ok(paused)
         }
     }
 
     /// Appends a ready reply with its claim. [`Outbox::write`] sends it.
     pub(crate) fn push(&self, bytes: Vec<u8>, room: Option<ReplyClaim>) {
         let mut state = self.lock();
-        if !state.is_dead {
+        if !self.is_dead() {
             self.is_idle.store(false, Ordering::Release);
             state.ready_len += bytes.len();
             state.places.push_back(Place::Ready(Ready { bytes, _room: room }));
@@ -157,7 +255,7 @@ impl Outbox {
     /// Has `call` called when all replies so far are complete, by the thread that sends them. [`Outbox::write`] must follow.
     pub(crate) fn call_when_complete(&self, call: Box<dyn FnOnce() + Send>) {
         let mut state = self.lock();
-        if !state.is_dead {
+        if !self.is_dead() {
             self.is_idle.store(false, Ordering::Release);
             state.places.push_back(Place::Call(Call(call)));
         }
@@ -167,7 +265,7 @@ impl Outbox {
     pub(crate) fn reserve(self: &Arc<Self>, room: Option<ReplyClaim>) -> Ticket {
         let mut state = self.lock();
         let number = state.front_number + state.places.len() as u64;
-        if !state.is_dead {
+        if !self.is_dead() {
             self.is_idle.store(false, Ordering::Release);
             state.awaited_count += 1;
             state.places.push_back(Place::Awaited(room));
@@ -182,32 +280,30 @@ impl Outbox {
     }
 
     /// Waits until at most `len_max` bytes and fewer than `awaited_max` tickets are outstanding.
-    pub(crate) fn wait_for_room(&self, len_max: usize, awaited_max: usize) {
-        let is_too_much = |state: &State| {
-            state.ready_len > self.account.ready_len_max(len_max)
-                || state.awaited_count >= awaited_max
-        };
-        self.wait_while(is_too_much);
+    pub(crate) fn wait_for_room(&self, len_max: usize, awaited_max: usize, ahead: &mut ReadAhead) {
+        let state = self.wait_while(|state| state.awaited_count >= awaited_max);
+        let is_too_much = |state: &State| state.ready_len > self.account.ready_len_max(len_max);
+        self.wait_for_reader(state, is_too_much, ahead);
     }
 
     pub(crate) fn wait_completed(&self) {
-        self.wait_while(|state| state.awaited_count > 0);
+        drop(self.wait_while(|state| state.awaited_count > 0));
     }
 
     /// Waits until everything is sent.
-    pub(crate) fn wait_idle(&self) {
-        self.wait_while(|_| !self.is_idle());
+    pub(crate) fn wait_idle(&self, ahead: &mut ReadAhead) {
+        self.wait_for_reader(self.lock(), |_| !self.is_idle(), ahead);
     }
 
     /// Returns whether the connection has ended, so that further replies are discarded.
     pub(crate) fn is_dead(&self) -> bool {
-        self.lock().is_dead
+        self.is_dead.load(Ordering::Acquire)
     }
 
     /// Ends the connection, closes its socket and discards outstanding replies.
     pub(crate) fn kill(&self) {
         let mut state = self.lock();
-        state.is_dead = true;
+        self.is_dead.store(true, Ordering::Release);
         state.front_number += state.places.len() as u64;
         state.places.clear();
         state.awaited_count = 0;
@@ -219,7 +315,7 @@ impl Outbox {
 
     fn complete(self: &Arc<Self>, number: u64, bytes: Vec<u8>) {
         let mut state = self.lock();
-        if state.is_dead {
+        if self.is_dead() {
             return;
         }
         let index = usize::try_from(number - state.front_number).unwrap_or(usize::MAX);
@@ -287,13 +383,14 @@ impl Outbox {
             let mut slices = slices_of(&batch);
             let mut rest = slices.as_mut_slice();
             IoSlice::advance_slices(&mut rest, sent);
-            if let Err(error) = send_all(&self.socket, rest) {
+            if let Err(error) = self.send(rest, |since| self.wait_in_flush(since)) {
                 self.fail(&error);
             }
             // Free the claims before the outbox becomes idle.
             batch.clear();
             let mut state = self.lock();
             state.end_writing(len);
+            state.paused_since = None;
             batch = state.take_ready();
             sent = 0;
             if batch.is_empty() {
@@ -303,6 +400,18 @@ impl Outbox {
             self.update_ready_len(&mut state);
             self.wake(&state);
         }
+    }
+
+    /// Waits a while for a client that has read nothing `since`, and lets the connection's thread read ahead.
+    fn wait_in_flush(&self, since: Instant) -> io::Result<()> {
+        let mut state = self.lock();
+        if state.paused_since.replace(since).is_none() {
+            self.wake(&state);
+        }
+        let len = state.ready_len;
+        drop(state);
+        let paused = self.check_pause(since, len)?;
+        wait_for(&self.socket, PollFlags::OUT, next_wait(paused, self.write_timeout)).map(drop)
     }
 
     /// Ends the connection because its socket failed.
@@ -333,8 +442,8 @@ impl Outbox {
 
     /// Waits for memory for a large reply; `None` if the connection has ended. Open tickets must be with other
     /// threads. It first sends all earlier replies, which frees their claims, so connections cannot wait for each other.
-    pub(crate) fn claim(&self, len: usize) -> Option<ReplyClaim> {
-        self.wait_idle();
+    pub(crate) fn claim(&self, len: usize, ahead: &mut ReadAhead) -> Option<ReplyClaim> {
+        self.wait_idle(ahead);
         if self.is_dead() {
             return None;
         }
@@ -359,13 +468,52 @@ impl Outbox {
         }
     }
 
-    fn wait_while(&self, is_too_much: impl Fn(&State) -> bool) {
+    fn wait_while(&self, is_too_much: impl Fn(&State) -> bool) -> MutexGuard<'_, State> {
         let mut state = self.lock();
-        while is_too_much(&state) && !state.is_dead {
-            state.waiter_count += 1;
-            state = self.less.wait(state).unwrap_or_else(PoisonError::into_inner);
-            state.waiter_count -= 1;
+        while is_too_much(&state) && !self.is_dead() {
+            state = self.wait(state, None);
         }
+        state
+    }
+
+    /// Waits like [`wait_while`](Self::wait_while) for what needs the reader, and reads ahead while a client pauses.
+    fn wait_for_reader<'a>(
+        &'a self,
+        mut state: MutexGuard<'a, State>,
+        is_too_much: impl Fn(&State) -> bool,
+        ahead: &mut ReadAhead,
+    ) {
+        while is_too_much(&state) && !self.is_dead() {
+            let paused = state.paused_since.map(|since| since.elapsed());
+            let Some(paused) = paused.filter(|paused| *paused >= READ_AHEAD_AFTER) else {
+                ahead.end_wait();
+                state = self.wait(state, paused.map(|paused| READ_AHEAD_AFTER - paused));
+                continue;
+            };
+            drop(state);
+            if let Err(error) = ahead.wait(&self.socket, paused, self.write_timeout) {
+                self.fail(&error);
+            }
+            state = self.wait(self.lock(), Some(FLUSH_TIME));
+        }
+        ahead.end_wait();
+    }
+
+    /// Waits until less is outstanding or a client begins to pause, for `timeout` at most.
+    fn wait<'a>(
+        &self,
+        mut state: MutexGuard<'a, State>,
+        timeout: Option<Duration>,
+    ) -> MutexGuard<'a, State> {
+        state.waiter_count += 1;
+        state = match timeout {
+            Some(timeout) => {
+                self.less.wait_timeout(state, timeout).unwrap_or_else(PoisonError::into_inner).0
+            }
+            None => self.less.wait(state).unwrap_or_else(PoisonError::into_inner),
+        };
+        state.waiter_count -= 1;
+        state
     }
 
     /// The state is valid after a panic elsewhere, because the code that changes it cannot panic.

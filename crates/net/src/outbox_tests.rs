@@ -17,7 +17,8 @@ fn pair() -> (Arc<Outbox>, TcpStream, Arc<Counters>) {
     socket.set_write_timeout(Some(WRITE_TIMEOUT)).unwrap();
     let counters = Arc::new(Counters::default());
     let reply_budget = ReplyBudget::new(usize::MAX, Arc::clone(&counters));
-    (Outbox::new(Arc::new(socket.into()), Arc::clone(&counters), &reply_budget), reader, counters)
+    let (socket, config) = (Arc::new(socket.into()), Config::default());
+    (Outbox::new(socket, Arc::clone(&counters), &reply_budget, &config), reader, counters)
 }
 
 fn read_exactly(reader: &mut TcpStream, len: usize) -> Vec<u8> {
@@ -42,7 +43,7 @@ fn replies_leave_in_order_whatever_the_order_of_completion() {
         }
         let text = String::from_utf8(read_exactly(&mut reader, 24)).unwrap();
         assert_eq!(text, "t0 r0 t1 r1 t2 r2 t3 r3 ", "completed in order {order:?}");
-        outbox.wait_idle();
+        outbox.wait_idle(&mut ReadAhead::new(None));
     }
 }
 
@@ -71,7 +72,7 @@ fn many_threads_completing_at_once_keep_the_order() {
     for thread in threads {
         thread.join().unwrap();
     }
-    outbox.wait_idle();
+    outbox.wait_idle(&mut ReadAhead::new(None));
     assert!(outbox.is_idle());
 }
 
@@ -87,7 +88,7 @@ fn a_slow_reader_does_not_hold_up_who_completes() {
     let bytes = read_exactly(&mut reader, len + 10);
     assert!(bytes[..len].iter().all(|byte| *byte == b'a'));
     assert_eq!(&bytes[len..], b"bbbbbbbbbb");
-    outbox.wait_idle();
+    outbox.wait_idle(&mut ReadAhead::new(None));
     assert_eq!(counters.too_slow.load(Relaxed), 0);
 }
 
@@ -98,7 +99,7 @@ fn a_reader_that_takes_nothing_is_cut_off() {
     outbox.reserve(None).complete(vec![b'a'; 32 * 1024 * 1024]);
     let late = outbox.reserve(None);
     assert!(!outbox.is_dead());
-    outbox.wait_idle();
+    outbox.wait_idle(&mut ReadAhead::new(None));
     assert!(begun_at.elapsed() >= WRITE_TIMEOUT);
     assert!(outbox.is_dead());
     assert_eq!(counters.too_slow.load(Relaxed), 1);
@@ -114,10 +115,10 @@ fn waiting_for_room_ends_at_the_bound_and_not_before() {
     let (outbox, mut reader, _) = pair();
     let first = outbox.reserve(None);
     outbox.push(vec![b'x'; 100], None);
-    outbox.wait_for_room(100, 2);
+    outbox.wait_for_room(100, 2, &mut ReadAhead::new(None));
     let waiter = {
         let outbox = Arc::clone(&outbox);
-        thread::spawn(move || outbox.wait_for_room(99, 2))
+        thread::spawn(move || outbox.wait_for_room(99, 2, &mut ReadAhead::new(None)))
     };
     while outbox.lock().waiter_count == 0 {
         thread::yield_now();
@@ -127,10 +128,10 @@ fn waiting_for_room_ends_at_the_bound_and_not_before() {
     assert_eq!(read_exactly(&mut reader, 100), vec![b'x'; 100]);
 
     let tickets = [outbox.reserve(None), outbox.reserve(None)];
-    outbox.wait_for_room(0, 3);
+    outbox.wait_for_room(0, 3, &mut ReadAhead::new(None));
     let waiter = {
         let outbox = Arc::clone(&outbox);
-        thread::spawn(move || outbox.wait_for_room(0, 2))
+        thread::spawn(move || outbox.wait_for_room(0, 2, &mut ReadAhead::new(None)))
     };
     while outbox.lock().waiter_count == 0 {
         thread::yield_now();
@@ -141,7 +142,7 @@ fn waiting_for_room_ends_at_the_bound_and_not_before() {
     waiter.join().unwrap();
     first.complete(Vec::new());
     outbox.wait_completed();
-    outbox.wait_idle();
+    outbox.wait_idle(&mut ReadAhead::new(None));
 }
 
 #[test]
@@ -154,7 +155,7 @@ fn a_ticket_dropped_without_a_reply_ends_the_connection() {
     let mut rest = Vec::new();
     reader.read_to_end(&mut rest).unwrap();
     assert!(rest.is_empty());
-    outbox.wait_idle();
+    outbox.wait_idle(&mut ReadAhead::new(None));
 }
 
 #[test]

@@ -14,10 +14,7 @@ pub enum Refusal {
     /// The machine cannot start another thread.
     NoThread,
     /// The peer does not speak TLS, which is required.
-    NeedsTls {
-        /// The first byte that it sent, which may show its protocol.
-        first_byte: u8,
-    },
+    NeedsTls,
     /// The peer sends a large request before it has logged in.
     NeedsLogin,
     /// A line is longer than allowed.
@@ -44,7 +41,7 @@ impl fmt::Display for Refusal {
                 write!(f, "too many connections (limit {limit})")
             }
             Self::NoThread => f.write_str("too many connections (no thread left)"),
-            Self::NeedsTls { .. } => f.write_str("this port requires TLS"),
+            Self::NeedsTls => f.write_str("this port requires TLS"),
             Self::NeedsLogin => f.write_str("authentication required"),
             Self::LineTooLong { limit } => write!(f, "line too long (limit {limit} bytes)"),
             Self::TooMuchInput { limit } => {

@@ -1,7 +1,8 @@
 //! The connections of a listener, and the limits that they share.
 //!
 //! A connection on a reserved place is *on probation* until it has shown that it is privileged. When all places are
-//! taken, the connection that has been on probation longest is closed to make room for the next.
+//! taken, the connection that has been on probation longest is refused to make room for the next. Connections
+//! on probation do not count as open, so those that are being refused keep nobody from a free place.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::{Shutdown, SocketAddr};
@@ -19,6 +20,10 @@ use crate::threads;
 
 /// Least time between two warnings about handshakes. Clients with wrong settings try again and again.
 const TLS_WARNING_EVERY: Duration = Duration::from_secs(10);
+
+/// Connections that have lost their places and whose threads have yet to refuse them. Each still
+/// holds a descriptor, so no further one loses its place until one of them has ended.
+const ENDING_COUNT_MAX: usize = 64;
 
 /// What the accept loop, the connections and the server share.
 #[derive(Debug)]
@@ -41,6 +46,8 @@ struct Connections {
     sockets: HashMap<u64, Arc<Socket>>,
     /// Numbers of the connections on probation, oldest first.
     on_probation: BTreeSet<u64>,
+    /// See [`ENDING_COUNT_MAX`].
+    ending_count: usize,
     next_number: u64,
 }
 
@@ -76,7 +83,7 @@ impl Shared {
     /// Registers `socket`; `None` if no place is free.
     pub(crate) fn register(self: &Arc<Self>, socket: &Arc<Socket>) -> Option<RegisteredConnection> {
         let mut connected = self.lock();
-        let is_reserved = connected.sockets.len() >= self.config.connection_count_max;
+        let is_reserved = connected.open_count() >= self.config.connection_count_max;
         if is_reserved {
             let places = self.config.connection_count_max + self.config.reserved_count;
             if connected.sockets.len() >= places && !connected.cut_off_probationer() {
@@ -89,7 +96,7 @@ impl Shared {
         if is_reserved {
             connected.on_probation.insert(number);
         }
-        self.counters.open.store(connected.sockets.len() as u64, Ordering::Relaxed);
+        self.counters.open.store(connected.open_count() as u64, Ordering::Relaxed);
         Some(RegisteredConnection { shared: Arc::clone(self), number, is_reserved })
     }
 
@@ -118,7 +125,7 @@ impl Shared {
         log::warn!("{remote}: no TLS handshake: {why}");
     }
 
-    /// Closes the connection that has been on probation longest.
+    /// Refuses the connection that has been on probation longest.
     pub(crate) fn cut_off_probationer(&self) {
         self.lock().cut_off_probationer();
     }
@@ -152,14 +159,22 @@ impl Shared {
 }
 
 impl Connections {
-    /// Closes the connection that has been on probation longest and frees its place at once; `false` if there is none.
+    fn open_count(&self) -> usize {
+        self.sockets.len() - self.on_probation.len()
+    }
+
+    /// Refuses the connection that has been on probation longest and frees its place at once; `false` if there is none.
     fn cut_off_probationer(&mut self) -> bool {
+        if self.ending_count >= ENDING_COUNT_MAX {
+            return false;
+        }
         let Some(socket) = self.on_probation.pop_first().and_then(|one| self.sockets.remove(&one))
         else {
             return false;
         };
-        // The socket may be closed already. The connection's thread ends.
-        socket.shutdown(Shutdown::Both).unwrap_or_default();
+        // The socket may be closed already. The connection's thread stops waiting, refuses it and ends.
+        socket.shutdown(Shutdown::Read).unwrap_or_default();
+        self.ending_count += 1;
         true
     }
 }
@@ -174,18 +189,23 @@ impl RegisteredConnection {
         }
     }
 
-    /// Ends the probation: the connection keeps its place.
-    pub(crate) fn end_probation(&self) {
-        self.shared.lock().on_probation.remove(&self.number);
+    /// Ends the probation, and returns whether the connection still has its place.
+    pub(crate) fn end_probation(&self) -> bool {
+        let mut connected = self.shared.lock();
+        let has_place = connected.on_probation.remove(&self.number);
+        self.shared.counters.open.store(connected.open_count() as u64, Ordering::Relaxed);
+        has_place
     }
 }
 
 impl Drop for RegisteredConnection {
     fn drop(&mut self) {
         let mut connected = self.shared.lock();
-        connected.sockets.remove(&self.number);
+        if connected.sockets.remove(&self.number).is_none() {
+            connected.ending_count -= 1;
+        }
         connected.on_probation.remove(&self.number);
-        self.shared.counters.open.store(connected.sockets.len() as u64, Ordering::Relaxed);
+        self.shared.counters.open.store(connected.open_count() as u64, Ordering::Relaxed);
         self.shared.emptied.notify_all();
     }
 }

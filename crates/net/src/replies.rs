@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::input::START_LEN;
 use crate::outbox::{Outbox, Ticket};
+use crate::read_ahead::ReadAhead;
 use crate::refusal::Refusal;
 use crate::reply_budget::ReplyClaim;
 use crate::sender::Sender;
@@ -28,6 +29,10 @@ const STRANGER_IDLE: Duration = Duration::from_secs(60);
 pub struct Replies {
     outbox: Arc<Outbox>,
     sender: Sender,
+    /// Requests that arrived while replies waited.
+    pub(crate) ahead: ReadAhead,
+    /// Whether [`mark_client`](Self::mark_client) was called.
+    is_client: bool,
     /// Whether [`sender`](Self::sender) was called, so that only the sender writes to the socket.
     is_sent_to: bool,
     /// Whether its input is exempt from the common limit.
@@ -48,10 +53,17 @@ pub struct Replies {
 }
 
 impl Replies {
-    pub(crate) fn new(outbox: Arc<Outbox>, sender: Sender, config: &Config) -> Self {
+    pub(crate) fn new(
+        outbox: Arc<Outbox>,
+        sender: Sender,
+        ahead: ReadAhead,
+        config: &Config,
+    ) -> Self {
         Self {
             outbox,
             sender,
+            ahead,
+            is_client: false,
             is_sent_to: false,
             is_exempt: false,
             room: None,
@@ -92,9 +104,24 @@ impl Replies {
         self.line_len_max = line_len_max;
     }
 
-    /// Says whether the peer has yet to log in. Until then it gets no memory for large requests, and cannot stay idle for long.
+    /// Says that the peer is a client and no server. A client's requests are read while its replies
+    /// wait, and it may pause as [`Config::keeps_paused_clients`] says.
+    pub fn mark_client(&mut self) {
+        self.is_client = true;
+        self.limit_stranger(self.is_stranger);
+    }
+
+    /// Says whether the peer has yet to log in. Until then it gets no memory for large requests or
+    /// long pipelines, and cannot stay idle or pause for long.
     pub fn limit_stranger(&mut self, is_stranger: bool) {
         self.is_stranger = is_stranger;
+        self.outbox.set_client(self.is_client && !is_stranger);
+    }
+
+    /// Returns whether the peer has closed the connection, or at least sends no more. It costs a system call.
+    #[must_use]
+    pub fn has_peer_ended(&self) -> bool {
+        self.outbox.has_peer_ended()
     }
 
     pub(crate) fn line_len_max(&self) -> usize {
@@ -137,7 +164,7 @@ impl Replies {
     pub fn claim(&mut self, len: usize) -> bool {
         let has_room = self.try_claim(len);
         if !has_room {
-            self.room = self.outbox.claim(len);
+            self.room = self.outbox.claim(len, &mut self.ahead);
         }
         self.room.is_some()
     }
@@ -160,7 +187,7 @@ impl Replies {
             return;
         }
         let mut pieces = [&self.buffered, value, end].map(IoSlice::new);
-        self.outbox.send_direct(&mut pieces);
+        self.outbox.send_direct(&mut pieces, &mut self.ahead);
         self.buffered.clear();
         self.room = None;
     }
@@ -242,7 +269,7 @@ impl Replies {
     /// Sends everything outstanding and waits for that. Nothing can be sent afterwards.
     pub(crate) fn finish(&mut self) {
         self.flush();
-        self.outbox.wait_idle();
+        self.wait_idle();
         self.sender.finish();
     }
 
@@ -257,7 +284,7 @@ impl Replies {
     pub(crate) fn flush(&mut self) {
         if self.outbox.is_idle() {
             if !self.buffered.is_empty() {
-                self.outbox.send_direct(&mut [IoSlice::new(&self.buffered)]);
+                self.outbox.send_direct(&mut [IoSlice::new(&self.buffered)], &mut self.ahead);
                 self.buffered.clear();
                 self.room = None;
             }
@@ -268,16 +295,16 @@ impl Replies {
     }
 
     /// Waits while too many replies are unsent or outstanding to read more requests.
-    pub(crate) fn wait_for_room(&self) {
+    pub(crate) fn wait_for_room(&mut self) {
         if !self.outbox.is_idle() {
             self.outbox.write();
-            self.outbox.wait_for_room(self.len_max, self.awaited_max);
+            self.outbox.wait_for_room(self.len_max, self.awaited_max, &mut self.ahead);
         }
     }
 
     /// Waits until everything was sent.
-    pub(crate) fn wait_idle(&self) {
-        self.outbox.wait_idle();
+    pub(crate) fn wait_idle(&mut self) {
+        self.outbox.wait_idle(&mut self.ahead);
     }
 
     /// Frees memory that only large replies need.

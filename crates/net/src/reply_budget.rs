@@ -6,7 +6,8 @@
 //! * **Large replies** ([`LARGE_REPLY_LEN`]) need a [`ReplyClaim`] before their values are read. A claim is for one reply. It is given
 //!   back when the reply has been sent or dropped.
 //! * **Unsent replies** are ready replies to slow readers. Above the limit, a connection is read again only when it
-//!   has at most [`ORDINARY_LEN`] bytes of them. They are still sent.
+//!   has at most [`ORDINARY_LEN`] bytes of them. They are still sent, but a client that has more and has
+//!   read nothing for the write time-out is disconnected.
 //!
 //! ```text
 //!   claim ──▶ fits, and nobody waits ──▶ granted ──▶ reply sent, or connection closed: given back
@@ -23,11 +24,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::event::PollFlags;
 use tls::Socket;
 
 use crate::counters::Counters;
 use crate::counters::count;
+use crate::pause::{TooSlow, wait_for};
 
 /// Length of a value from which on a reply needs a claim.
 pub const LARGE_REPLY_LEN: usize = 256 * 1024;
@@ -195,6 +197,7 @@ impl ReplyAccount {
             }
             for socket in slow {
                 count(&self.reply_budget.counters.too_slow);
+                TooSlow::OthersWait.log(&socket);
                 // The socket may be closed already.
                 socket.shutdown(Shutdown::Both).unwrap_or_default();
             }
@@ -231,6 +234,12 @@ impl ReplyAccount {
             > self.reply_budget.len_max as u64;
         if is_over_limit { len_max.min(ORDINARY_LEN) } else { len_max }
     }
+
+    /// Returns whether this connection's `len` unsent bytes hold up other connections.
+    pub(crate) fn holds_up_others(&self, len: usize) -> bool {
+        let all_len = self.reply_budget.counters.unsent_reply_len.load(Relaxed);
+        len > ORDINARY_LEN && all_len > self.reply_budget.len_max.max(len) as u64
+    }
 }
 
 impl Drop for ReplyClaim {
@@ -244,11 +253,9 @@ impl Drop for ReplyClaim {
 
 /// Returns whether the connection has failed. A peer that only stopped sending may still read.
 fn is_gone(socket: &Socket) -> bool {
-    let mut descriptors = [PollFd::new(socket.tcp(), PollFlags::empty())];
-    let now = Timespec { tv_sec: 0, tv_nsec: 0 };
     // If this cannot be determined, the next write will show it.
-    poll(&mut descriptors, Some(&now)).is_ok()
-        && descriptors.iter().any(|found| found.revents().contains(PollFlags::ERR))
+    wait_for(socket, PollFlags::empty(), Duration::ZERO)
+        .is_ok_and(|found| found.contains(PollFlags::ERR))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use rustix::net::SendFlags;
 use tls::Socket;
 
 /// Bytes that a reader must take within one write time-out, or all if there are fewer.
-const TAKEN_LEN_MIN: usize = 64 * 1024;
+pub(crate) const TAKEN_LEN_MIN: usize = 64 * 1024;
 
 /// Pieces in one system call. The kernel's limit is 1,024.
 const PIECE_COUNT_MAX: usize = 64;
@@ -68,6 +68,6 @@ fn first_pieces<'a, 'b>(pieces: &'a [IoSlice<'b>]) -> &'a [IoSlice<'b>] {
     pieces.get(..PIECE_COUNT_MAX).unwrap_or(pieces)
 }
 
-fn len_of(pieces: &[IoSlice<'_>]) -> usize {
+pub(crate) fn len_of(pieces: &[IoSlice<'_>]) -> usize {
     pieces.iter().map(|piece| piece.len()).sum()
 }

@@ -22,6 +22,11 @@ pub trait Service: Send + Sync + 'static {
 
     /// Returns the whole line, with its end, that tells a peer why it is refused.
     fn refusal(&self, refusal: Refusal) -> Vec<u8>;
+
+    /// Returns the refusal for a peer that gets no session and has sent `first_byte`, which may show its protocol.
+    fn refusal_after(&self, _first_byte: u8, refusal: Refusal) -> Vec<u8> {
+        self.refusal(refusal)
+    }
 }
 
 /// Serves one connection, on that connection's thread.

@@ -9,6 +9,10 @@
 //! last packet from the peer ──▶ probe ───▶ probe ───▶ probe ───▶ closed        (write time-out of 10 s)
 //!                               4 s        6 s        8 s        10 s
 //! ```
+//!
+//! The user time-out also ends the connection of a live peer that reads nothing. So a client that may
+//! pause has none. Three unanswered probes end its connection at the same time as above. If it
+//! disappears while data is on its way, the kernel's quarter of an hour applies.
 
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
@@ -23,8 +27,11 @@ const ASK_EVERY_MAX: Duration = Duration::from_secs(5);
 /// The kernel counts in whole seconds, from 1 on.
 const ASK_EVERY_MIN: Duration = Duration::from_secs(1);
 
-/// The time-out, in probe intervals: two before the first probe, and three probes without an answer.
-const GIVE_UP_AFTER: u32 = 5;
+/// Probes without an answer after which the peer counts as dead.
+const PROBE_COUNT: u32 = 3;
+
+/// The time-out, in probe intervals: two before the first probe, and those of the probes.
+const GIVE_UP_AFTER: u32 = 2 + PROBE_COUNT;
 
 /// Longest user time-out: the kernel accepts no more milliseconds.
 const GIVE_UP_MAX: Duration = Duration::from_millis(i32::MAX as u64);
@@ -48,6 +55,20 @@ pub(crate) fn set_socket_options(
     let keepalive = TcpKeepalive::new().with_time(every * 2).with_interval(every);
     SockRef::from(socket).set_tcp_keepalive(&keepalive)?;
     socket.local_addr()
+}
+
+/// Keeps the kernel from closing the connection of a live peer that reads nothing.
+#[cfg(target_os = "linux")]
+pub(crate) fn allow_pauses(socket: &TcpStream) -> std::io::Result<()> {
+    let socket = SockRef::from(socket);
+    socket.set_tcp_keepalive(&TcpKeepalive::new().with_retries(PROBE_COUNT))?;
+    socket.set_tcp_user_timeout(None)
+}
+
+/// Other systems have no user time-out.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn allow_pauses(_: &TcpStream) -> std::io::Result<()> {
+    Ok(())
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -77,5 +98,17 @@ mod tests {
             // The kernel decides when a probe is due, so the third must be due before the time-out.
             assert!(after + every * 2 < give_up, "{write_timeout_s}");
         }
+    }
+
+    #[test]
+    fn a_client_that_may_pause_has_no_user_time_out_and_is_found_dead_by_keepalive_as_early() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let socket = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        set_socket_options(&socket, &Config::default()).unwrap();
+        allow_pauses(&socket).unwrap();
+        let set = SockRef::from(&socket);
+        assert_eq!((set.tcp_user_timeout().unwrap(), set.keepalive().unwrap()), (None, true));
+        let probing = set.tcp_keepalive_interval().unwrap() * set.tcp_keepalive_retries().unwrap();
+        assert_eq!(set.tcp_keepalive_time().unwrap() + probing, Config::default().write_timeout);
     }
 }

@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod accepting;
+mod pauses;
 mod peers;
 mod readers;
 
@@ -17,7 +18,8 @@ use net::{
 /// Far above what any step takes, far below what a person waits.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Answers `echo WORDS`, `later` (a ticket that the test completes), `wait` (for the tickets), `big LEN`, `large LEN` (which claims room), `panic`, `close`.
+/// Answers `echo WORDS`, `later` (a ticket that the test completes), `wait` (for the tickets), `big LEN`, `large LEN` (which claims room), `panic`, `close`,
+/// `soon LEN` (a ticket that is completed at once), and `client` and `stranger`, which say who the peer is.
 #[derive(Default)]
 struct Verbs {
     tickets: Mutex<Vec<Ticket>>,
@@ -56,6 +58,12 @@ impl Session for Lines {
                     let value = vec![b'v'; len.parse().unwrap()];
                     replies.push_value(&value, b"\n");
                 }
+                ("soon", len) => {
+                    let reply = "v".repeat(len.parse().unwrap()) + "\n";
+                    replies.reserve().complete(reply.into_bytes());
+                }
+                ("client", _) => replies.mark_client(),
+                ("stranger", _) => replies.limit_stranger(true),
                 ("wait", _) => replies.wait_completed(),
                 ("large", len) => {
                     let len = len.parse().unwrap();
@@ -122,6 +130,7 @@ impl Client {
     fn connect(server: &Server) -> Self {
         let stream = TcpStream::connect(server.address()).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_write_timeout(Some(PATIENCE)).unwrap();
         stream.set_nodelay(true).unwrap();
         Self { reader: BufReader::new(stream) }
     }
@@ -413,6 +422,23 @@ fn one_connection_past_the_limit_is_refused_with_a_line() {
     third.send("echo 3\n");
     assert_eq!(third.line(), "3");
     assert_eq!(fixture.counters.read().refused, 1);
+}
+
+#[test]
+fn connections_that_wait_for_their_refusal_take_no_place_and_all_get_it() {
+    let fixture = start(Config { connection_count_max: 1, reserved_count: 4, ..Config::default() });
+    let first = fixture.connect();
+    let mut silent: Vec<_> = (0..20).map(|_| fixture.connect()).collect();
+    fixture.wait_until("all are accepted", |counters| counters.read().refused >= 16);
+    assert_eq!(fixture.counters.read().open, 1);
+    drop(first);
+    fixture.wait_until("a place is free", |counters| counters.read().open == 0);
+    let mut next = fixture.connect();
+    next.send("echo in\n");
+    assert_eq!(next.line(), "in");
+    for client in &mut silent {
+        assert_eq!(client.rest(), "error too many connections (limit 1)\r\n");
+    }
 }
 
 #[test]

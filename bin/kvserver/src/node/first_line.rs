@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use cluster::lines::{Opening, Secret, read_opening};
 use net::{Next, Peer, Refusal, Replies};
-use protocol::Reply;
+use protocol::{Dialect, Reply};
 
 use super::gossip::GossipSession;
 use super::host::Node;
@@ -57,6 +57,10 @@ impl net::Service for ClusterService {
 
     fn open(&self, peer: &Peer, replies: &mut Replies) -> Session {
         self.common.dialect.encode_greeting(peer.local, replies.buffer());
+        if self.common.dialect == Dialect::Native {
+            // A pool of a Redis client may connect long before it sends a command.
+            replies.limit_idle(self.common.idle_timeouts.redis);
+        }
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         let client = Client::new(&self.common, &self.node, number, peer, replies);
         Session {
@@ -67,13 +71,14 @@ impl net::Service for ClusterService {
     }
 
     fn refusal(&self, refusal: Refusal) -> Vec<u8> {
-        if let Refusal::NeedsTls { first_byte: b'*' } = refusal {
-            return RedisSession::refusal(refusal);
-        }
         let mut line = Vec::new();
         Reply::Error { what: refusal.to_string().into() }
             .encode_into(self.common.dialect, &mut line);
         line
+    }
+
+    fn refusal_after(&self, first_byte: u8, refusal: Refusal) -> Vec<u8> {
+        if first_byte == b'*' { RedisSession::refusal(refusal) } else { self.refusal(refusal) }
     }
 
     fn is_privileged(&self, line: &[u8]) -> bool {
@@ -127,8 +132,9 @@ impl net::Session for Session {
         }
         if !has_first_line && let ConnectionKind::Client(client) = &self.kind {
             let first = lines.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default();
+            replies.limit_idle(client.common.idle_timeouts.lines);
             match read_peer_opening(&client.node, first) {
-                None => {}
+                None => replies.mark_client(),
                 Some(Ok(peer_kind)) => {
                     replies.limit_stranger(false);
                     self.kind = match peer_kind {

@@ -189,9 +189,10 @@ impl Client {
             Ok(Request::With(with)) => self.write(with, requests, replies),
             other => {
                 self.submit(requests, replies);
-                if line_rights::answer_auth(&mut self.login, line, common.dialect, replies.buffer())
+                if let Some(next) =
+                    line_rights::answer_auth(&mut self.login, line, common.dialect, replies)
                 {
-                    return Next::Continue;
+                    return next;
                 }
                 if other.is_err() && refuse_http(line, NOT_HTTP, replies.buffer()) {
                     return Next::Close;
@@ -216,6 +217,10 @@ impl Client {
         let keys = reads.iter().map(|(_, token, key)| (self.node.slot_of(*token), &**key));
         let begun_at = self.node.begin_reads(keys);
         for read in reads.drain(..) {
+            // The connection must free its memory soon, and nobody would get the values.
+            if replies.is_dead() {
+                break;
+            }
             self.read(read, begun_at, requests, replies);
             replies.end_reply();
         }

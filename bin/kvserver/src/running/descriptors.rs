@@ -16,8 +16,20 @@ const NEW_FILE_COUNT: u64 = 256;
 /// Other files that may be open at the same time: the log, the map, and those of merges and backups.
 const OTHER_FILE_COUNT: u64 = 64;
 
+/// Most connections beyond the limit that a standalone server keeps until it knows in which protocol to refuse them.
+const REFUSAL_COUNT_MAX: u64 = 256;
+
+/// Those connections take one in this many descriptors at most.
+const REFUSAL_SHARE: u64 = 64;
+
+/// Returns how many connections beyond the limit a standalone server keeps for a moment, to refuse them.
+pub(crate) fn refusal_count() -> usize {
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    usize::try_from((limit / REFUSAL_SHARE).clamp(1, REFUSAL_COUNT_MAX)).unwrap_or(1)
+}
+
 /// Returns how many connections clients may have: `wanted`, or fewer if the files in `dir` and `peer_count`
-/// connections with other servers leave fewer descriptors.
+/// connections beyond the limit leave fewer descriptors.
 pub(crate) fn connection_count_max(wanted: usize, dir: &Path, peer_count: usize) -> usize {
     let Some(limit) = getrlimit(Resource::Nofile).current else { return wanted };
     let file_count = fs::read_dir(dir).map_or(0, Iterator::count) as u64;

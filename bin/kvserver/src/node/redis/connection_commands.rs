@@ -1,11 +1,11 @@
 //! Commands about the connection: `PING`, `HELLO`, `CLIENT`, `SELECT` and their like.
 
-use access::DEFAULT_USER;
+use access::{DEFAULT_USER, LoginError};
 use net::{Next, Replies};
 use protocol::Credentials;
 use resp::{Protocol, parse_integer};
 
-use super::redis_session::{RedisSession, ReplyMode};
+use super::redis_session::{RedisSession, ReplyMode, TOO_MANY_CLIENTS};
 use super::transaction_state::Transaction;
 use crate::redis::call::{Call, Failure, REDIS_VERSION, Verb};
 
@@ -32,8 +32,8 @@ impl RedisSession {
                 return Next::Close;
             }
             Verb::Ping | Verb::Echo => self.echo(call, replies),
-            Verb::Hello => self.hello(call, replies),
-            Verb::Auth => self.auth(call, replies),
+            Verb::Hello => return self.hello(call, replies),
+            Verb::Auth => return self.auth(call, replies),
             Verb::Select => self.select(call, replies),
             Verb::Reset => {
                 self.transaction = Transaction::default();
@@ -121,48 +121,55 @@ impl RedisSession {
     }
 
     /// `HELLO [version [AUTH user password] [SETNAME name]]`.
-    fn hello(&mut self, call: &Call<'_>, replies: &mut Replies) {
-        let mut protocol = self.protocol;
-        if let Some(version) = call.args.get(1) {
-            protocol = match parse_integer(version) {
-                Some(2) => Protocol::Resp2,
-                Some(3) => Protocol::Resp3,
-                Some(_) => {
-                    return self.writer(replies).error("NOPROTO unsupported protocol version");
-                }
-                None => {
-                    let text = "ERR Protocol version is not an integer or out of range";
-                    return self.writer(replies).error(text);
-                }
-            };
+    fn hello(&mut self, call: &Call<'_>, replies: &mut Replies) -> Next {
+        match self.take_hello_options(call, replies) {
+            Ok(protocol) => self.greet(protocol, replies),
+            Err(error) => return self.refuse_login(&error, replies),
         }
+        Next::Continue
+    }
+
+    /// Logs in and sets the name as `HELLO` says. Returns the protocol that it asks for, or the error.
+    fn take_hello_options(
+        &mut self,
+        call: &Call<'_>,
+        replies: &mut Replies,
+    ) -> Result<Protocol, String> {
+        let protocol = match call.args.get(1).map(|version| parse_integer(version)) {
+            None => self.protocol,
+            Some(Some(2)) => Protocol::Resp2,
+            Some(Some(3)) => Protocol::Resp3,
+            Some(Some(_)) => return Err("NOPROTO unsupported protocol version".into()),
+            Some(None) => {
+                return Err("ERR Protocol version is not an integer or out of range".into());
+            }
+        };
         let mut options = call.args_from(2);
         loop {
             options = match options {
-                [] => break,
+                [] if self.login.is_pending() => return Err(HELLO_NEEDS_LOGIN.into()),
+                [] => return Ok(protocol),
                 [option, user, password, rest @ ..] if option.eq_ignore_ascii_case(b"auth") => {
-                    if let Err(error) = self.log_in(user, password) {
-                        return self.writer(replies).error(error);
-                    }
+                    self.log_in(user, password, replies)?;
                     rest
                 }
                 [option, given, rest @ ..] if option.eq_ignore_ascii_case(b"setname") => {
                     if !is_name(given) {
-                        return self.writer(replies).error(INVALID_NAME);
+                        return Err(INVALID_NAME.into());
                     }
                     self.registration.change(|info| info.name = given.to_vec());
                     rest
                 }
                 [option, ..] => {
                     let option = String::from_utf8_lossy(option);
-                    let text = format!("ERR Syntax error in HELLO option '{option}'");
-                    return self.writer(replies).error(text);
+                    return Err(format!("ERR Syntax error in HELLO option '{option}'"));
                 }
             }
         }
-        if self.login.is_pending() {
-            return self.writer(replies).error(HELLO_NEEDS_LOGIN);
-        }
+    }
+
+    /// Switches to `protocol`, and answers `HELLO` in it.
+    fn greet(&mut self, protocol: Protocol, replies: &mut Replies) {
         self.set_protocol(protocol);
         let id = self.registration.info.id;
         let mode = if self.node.is_standalone() { "standalone" } else { "cluster" };
@@ -185,28 +192,47 @@ impl RedisSession {
     }
 
     /// `AUTH [user] password`.
-    fn auth(&mut self, call: &Call<'_>, replies: &mut Replies) {
+    fn auth(&mut self, call: &Call<'_>, replies: &mut Replies) -> Next {
         let outcome = match call.args_from(1) {
-            [password] if self.login.has_users() => self.log_in(DEFAULT_USER.as_bytes(), password),
+            [password] if self.login.has_users() => {
+                self.log_in(DEFAULT_USER.as_bytes(), password, replies)
+            }
             [_] => Err(NO_PASSWORD),
-            [user, password] => self.log_in(user, password),
+            [user, password] => self.log_in(user, password, replies),
             _ => Err("ERR syntax error"),
         };
         match outcome {
             Ok(()) => self.writer(replies).simple("OK"),
-            Err(error) => self.writer(replies).error(error),
+            Err(error) => return self.refuse_login(error, replies),
         }
+        Next::Continue
     }
 
     /// Logs in. Without users, everybody is the user `default`, with any password.
-    fn log_in(&mut self, user: &[u8], password: &[u8]) -> Result<(), &'static str> {
+    fn log_in(
+        &mut self,
+        user: &[u8],
+        password: &[u8],
+        replies: &mut Replies,
+    ) -> Result<(), &'static str> {
         if !self.login.has_users() && user == DEFAULT_USER.as_bytes() {
             return Ok(());
         }
         let credentials = Credentials::new(String::from_utf8_lossy(user), password);
-        self.login.log_in(&credentials).or(Err(WRONG_PASSWORD))?;
+        match self.login.log_in(&credentials, &|| replies.has_peer_ended()) {
+            Ok(()) => replies.limit_stranger(false),
+            // Client libraries connect again after this error, and take most others for a wrong password.
+            Err(LoginError::Unchecked) => return Err(TOO_MANY_CLIENTS),
+            Err(LoginError::Wrong | LoginError::NoUsers) => return Err(WRONG_PASSWORD),
+        }
         self.registration.change(|info| info.user.clone_from(&credentials.user));
         Ok(())
+    }
+
+    /// Answers with `error`. The connection is closed if its password was not checked.
+    fn refuse_login(&self, error: &str, replies: &mut Replies) -> Next {
+        self.writer(replies).error(error);
+        if error == TOO_MANY_CLIENTS { Next::Close } else { Next::Continue }
     }
 
     /// There is only database 0.

@@ -30,6 +30,9 @@ const ARG_COUNT_MAX: usize = 1024 * 1024;
 /// How much of an unknown command is shown in the error.
 const SHOWN_LEN_MAX: usize = 128;
 
+/// Redis's error at its limit of connections.
+pub(super) const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
+
 /// Whether replies are sent: `CLIENT REPLY`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReplyMode {
@@ -93,10 +96,10 @@ impl RedisSession {
         replies: &mut Replies,
     ) -> Self {
         replies.frame_by_session();
-        // Pools of Redis clients keep their connections open for hours.
-        replies.limit_idle(None);
+        replies.limit_idle(common.idle_timeouts.redis);
         let login = common.security.login(peer.remote);
         replies.limit_stranger(login.is_pending());
+        replies.mark_client();
         let protocol = Protocol::Resp2;
         let info = ClientInfo {
             id: 0,
@@ -169,9 +172,7 @@ impl RedisSession {
     pub(in crate::node) fn refusal(refusal: Refusal) -> Vec<u8> {
         let mut out = Vec::new();
         let text = match refusal {
-            Refusal::TooManyConnections { .. } | Refusal::NoThread => {
-                "ERR max number of clients reached".to_owned()
-            }
+            Refusal::TooManyConnections { .. } | Refusal::NoThread => TOO_MANY_CLIENTS.to_owned(),
             Refusal::NeedsLogin => command_rights::NO_LOGIN.to_owned(),
             refusal => format!("ERR {refusal}"),
         };

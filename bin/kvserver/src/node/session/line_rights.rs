@@ -1,21 +1,26 @@
 //! The rights that requests in lines need, and the line `auth`.
 
-use access::{Denial, Login, Need};
+use access::{Denial, Login, LoginError, Need};
+use net::{Next, Replies};
 use protocol::{AUTH_SUCCESS, Credentials, Dialect, Reply, Request, With};
 
-/// Answers `line` if it is an `auth`, and returns whether it is.
+/// Answers `line` if it is an `auth`; `None` if it is not.
 pub(super) fn answer_auth(
     login: &mut Login,
     line: &[u8],
     dialect: Dialect,
-    out: &mut Vec<u8>,
-) -> bool {
-    let Some(credentials) = Credentials::parse(line) else { return false };
-    match credentials.and_then(|credentials| login.log_in(&credentials)) {
-        Ok(()) => out.extend(AUTH_SUCCESS.bytes().chain(*b"\r\n")),
-        Err(why) => error(why).encode_into(dialect, out),
+    replies: &mut Replies,
+) -> Option<Next> {
+    let log_in = |credentials| login.log_in(&credentials, &|| replies.has_peer_ended());
+    let outcome = Credentials::parse(line)?.map(log_in);
+    replies.limit_stranger(login.is_pending());
+    let out = replies.buffer();
+    match outcome {
+        Ok(Ok(())) => out.extend(AUTH_SUCCESS.bytes().chain(*b"\r\n")),
+        Ok(Err(why)) => error(why).encode_into(dialect, out),
+        Err(usage) => error(usage).encode_into(dialect, out),
     }
-    true
+    Some(if outcome == Ok(Err(LoginError::Unchecked)) { Next::Close } else { Next::Continue })
 }
 
 /// Returns the reply that refuses a request, unless the connection has the rights for it.

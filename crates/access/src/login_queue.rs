@@ -1,0 +1,257 @@
+//! Decides which login gets the next hash. It has no threads, clock or hashes of its own.
+//!
+//! One hash is computed at a time, some fifty a second, and wrong passwords can arrive much faster.
+//! So the work for them is limited, and the logins that are most likely right go first:
+//!
+//! * **A wrong password is remembered**, and refused without a hash from then on. Equal attempts
+//!   that wait together share one hash. So an application with an old password costs one hash.
+//! * **The order** is: the address with the fewest recent failures; an attempt that was made before
+//!   and got no verdict, because applications repeat their password and guessers do not; the user
+//!   name with the fewest recent failures; the oldest. Every [`OLDEST_EVERY`]th hash goes to the
+//!   oldest attempt, so none waits for ever.
+//! * **The queue has a limit.** Beyond it the last in that order is turned away.
+//! * **A client that has gone** leaves the queue, once its address has [`FAILURE_COUNT_MAX`] recent
+//!   failures. TCP does not tell it from one that only shut its side and awaits the reply, as
+//!   `nc -N` does, so until then it keeps its place.
+//!
+//! Nothing here depends on whether a user exists, so the time of a refusal does not show that.
+
+use std::collections::{HashMap, VecDeque};
+use std::hash::Hash;
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+/// Wrong attempts that are remembered, and as many that got no verdict: 300 a second for 13 s.
+const REMEMBERED_COUNT_MAX: usize = 4096;
+
+/// How long a failure counts against its address and user name.
+const RECENT: Duration = Duration::from_secs(10);
+
+/// Recent failures of an address from which on its clients must stay connected to get a hash.
+/// A person who mistypes has fewer.
+const FAILURE_COUNT_MAX: usize = 4;
+
+/// One in this many hashes goes to the oldest attempt, whatever its rank.
+const OLDEST_EVERY: u64 = 4;
+
+/// A digest of a user name, or of a name, a password and what it is checked against.
+pub(crate) type Digest = [u8; 32];
+
+/// Names one connection's wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Ticket(pub(crate) u64);
+
+/// A login whose password is not known to be right.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Attempt {
+    pub(crate) digest: Digest,
+    pub(crate) name: Digest,
+    pub(crate) address: IpAddr,
+}
+
+/// What has happened.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Event {
+    /// A connection wants a verdict.
+    Arrived(Ticket, Attempt),
+    /// A connection gives up its place, also if it has been told to hash.
+    Left(Ticket),
+    /// The connection that was told to hash has done so.
+    Hashed { is_right: bool },
+}
+
+/// What a connection is told.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    /// Compute the hash and report the result, or leave.
+    Hash,
+    /// An equal attempt was right.
+    Accept,
+    /// An equal attempt was wrong.
+    Refuse,
+    /// The password is not checked.
+    TurnAway,
+}
+
+/// The attempts that wait, and what is known of earlier ones.
+#[derive(Debug)]
+pub(crate) struct LoginQueue {
+    /// Most different attempts that wait.
+    waiting_count_max: usize,
+    waiting: Vec<Group>,
+    /// The attempt that is being hashed, by the first of its connections.
+    hashing: Option<Group>,
+    hash_count: u64,
+    wrong: Latest<Digest>,
+    unchecked: Latest<Digest>,
+    /// When each of the failures below happened.
+    failed_at: VecDeque<Instant>,
+    failed_addresses: Latest<IpAddr>,
+    failed_names: Latest<Digest>,
+}
+
+/// Connections with equal attempts, oldest first. Its address is that of the first.
+#[derive(Debug)]
+struct Group {
+    attempt: Attempt,
+    tickets: Vec<Ticket>,
+}
+
+impl LoginQueue {
+    pub(crate) fn new(waiting_count_max: usize) -> Self {
+        Self {
+            waiting_count_max,
+            waiting: Vec::new(),
+            hashing: None,
+            hash_count: 0,
+            wrong: Latest::new(),
+            unchecked: Latest::new(),
+            failed_at: VecDeque::new(),
+            failed_addresses: Latest::new(),
+            failed_names: Latest::new(),
+        }
+    }
+
+    pub(crate) fn limit_waiting(&mut self, waiting_count_max: usize) {
+        self.waiting_count_max = waiting_count_max;
+    }
+
+    /// Returns whether a client at `address` that has ended its side of the connection counts as gone.
+    pub(crate) fn is_suspect(&mut self, now: Instant, address: IpAddr) -> bool {
+        self.forget_old_failures(now);
+        self.failed_addresses.count(&address) >= FAILURE_COUNT_MAX
+    }
+
+    /// Returns what connections are to do after `event`. A ticket gets one action, unless it leaves.
+    pub(crate) fn step(&mut self, now: Instant, event: Event) -> Vec<(Ticket, Action)> {
+        self.forget_old_failures(now);
+        let mut actions = match event {
+            Event::Arrived(ticket, attempt) => self.arrive(ticket, attempt),
+            Event::Left(ticket) => self.leave(ticket),
+            Event::Hashed { is_right } => self.finish(now, is_right),
+        };
+        actions.extend(self.begin_next());
+        actions
+    }
+}
+
+impl LoginQueue {
+    fn arrive(&mut self, ticket: Ticket, attempt: Attempt) -> Vec<(Ticket, Action)> {
+        if self.wrong.count(&attempt.digest) > 0 {
+            return vec![(ticket, Action::Refuse)];
+        }
+        let mut groups = self.hashing.iter_mut().chain(&mut self.waiting);
+        match groups.find(|group| group.attempt.digest == attempt.digest) {
+            Some(group) => group.tickets.push(ticket),
+            None => self.waiting.push(Group { attempt, tickets: vec![ticket] }),
+        }
+        if self.waiting.len() <= self.waiting_count_max {
+            return Vec::new();
+        }
+        let last = self.ranks().max().map_or(0, |(.., index)| index);
+        let group = self.waiting.remove(last);
+        self.unchecked.push(group.attempt.digest);
+        group.tell(Action::TurnAway)
+    }
+
+    fn leave(&mut self, ticket: Ticket) -> Vec<(Ticket, Action)> {
+        if let Some(group) = self.hashing.take_if(|group| group.tickets.first() == Some(&ticket)) {
+            self.waiting.insert(0, group);
+        }
+        for group in self.hashing.iter_mut().chain(&mut self.waiting) {
+            group.tickets.retain(|other| *other != ticket);
+        }
+        for group in self.waiting.extract_if(.., |group| group.tickets.is_empty()) {
+            self.unchecked.push(group.attempt.digest);
+        }
+        Vec::new()
+    }
+
+    fn finish(&mut self, now: Instant, is_right: bool) -> Vec<(Ticket, Action)> {
+        let Some(mut group) = self.hashing.take() else { unreachable!("nobody was told to hash") };
+        group.tickets.remove(0);
+        if is_right {
+            return group.tell(Action::Accept);
+        }
+        self.wrong.push(group.attempt.digest);
+        self.failed_at.push_back(now);
+        self.failed_addresses.push(group.attempt.address);
+        self.failed_names.push(group.attempt.name);
+        group.tell(Action::Refuse)
+    }
+
+    /// Gives the next hash to the first attempt in the order, unless one is being computed.
+    fn begin_next(&mut self) -> Option<(Ticket, Action)> {
+        if self.hashing.is_some() {
+            return None;
+        }
+        let (.., first) = self.ranks().min()?;
+        self.hash_count += 1;
+        let index = if self.hash_count.is_multiple_of(OLDEST_EVERY) { 0 } else { first };
+        let group = self.hashing.insert(self.waiting.remove(index));
+        Some((*group.tickets.first()?, Action::Hash))
+    }
+
+    /// Returns the rank of each waiting attempt. The lowest goes first.
+    fn ranks(&self) -> impl Iterator<Item = (usize, bool, usize, usize)> {
+        self.waiting.iter().enumerate().map(|(index, Group { attempt, tickets })| {
+            let is_new = tickets.len() == 1 && self.unchecked.count(&attempt.digest) == 0;
+            let address_count = self.failed_addresses.count(&attempt.address);
+            (address_count, is_new, self.failed_names.count(&attempt.name), index)
+        })
+    }
+
+    fn forget_old_failures(&mut self, now: Instant) {
+        let is_old = |at: &Instant| now.saturating_duration_since(*at) > RECENT;
+        while self.failed_at.front().is_some_and(is_old)
+            || self.failed_at.len() >= REMEMBERED_COUNT_MAX
+        {
+            self.failed_at.pop_front();
+            self.failed_addresses.pop();
+            self.failed_names.pop();
+        }
+    }
+}
+
+impl Group {
+    fn tell(self, action: Action) -> Vec<(Ticket, Action)> {
+        self.tickets.into_iter().map(|ticket| (ticket, action)).collect()
+    }
+}
+
+/// The last [`REMEMBERED_COUNT_MAX`] items, and how often each is among them.
+#[derive(Debug)]
+struct Latest<T> {
+    order: VecDeque<T>,
+    counts: HashMap<T, usize>,
+}
+
+impl<T: Copy + Eq + Hash> Latest<T> {
+    fn new() -> Self {
+        Self { order: VecDeque::new(), counts: HashMap::new() }
+    }
+
+    fn count(&self, item: &T) -> usize {
+        self.counts.get(item).copied().unwrap_or(0)
+    }
+
+    fn push(&mut self, item: T) {
+        if self.order.len() >= REMEMBERED_COUNT_MAX {
+            self.pop();
+        }
+        self.order.push_back(item);
+        *self.counts.entry(item).or_default() += 1;
+    }
+
+    /// Forgets the oldest item.
+    fn pop(&mut self) {
+        let Some(item) = self.order.pop_front() else { return };
+        if let Some(count @ 2..) = self.counts.remove(&item) {
+            self.counts.insert(item, count - 1);
+        }
+    }
+}
+
+#[cfg(test)]
+#[path = "login_queue_tests.rs"]
+mod tests;
