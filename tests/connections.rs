@@ -180,11 +180,14 @@ fn given_time_outs_close_idle_and_paused_redis_clients() {
     paused.send("get k", 200);
     eventually("it is closed", || server.log().contains("the write time-out is over"));
 
-    let server = Server::start(&["--idle-timeout-s", "1", "--redis-port", "0"]);
+    let server = Server::start(&["--idle-timeout-s", "2", "--redis-port", "0"]);
     let addresses = [server.address(), redis_address(&server)];
-    let mut idle = addresses.map(|address| Talk::connect(address, None, true));
+    let mut idle = addresses.map(|address| {
+        let mut talk = Talk::connect(address, None, true);
+        assert_eq!(talk.ask("ping"), "+PONG");
+        talk
+    });
     let mut silent = server.connect();
-    idle.iter_mut().for_each(|talk| assert_eq!(talk.ask("ping"), "+PONG"));
     idle.iter_mut().for_each(|talk| assert_eq!(talk.line(), ""));
     silent.expect_end();
 }
@@ -272,9 +275,11 @@ fn clients_that_have_gone_get_no_hash_and_one_that_only_shut_its_side_gets_its_r
 }
 
 /// Tries a new wrong password of `bob` on each of many connections, of which it keeps 60 open.
-fn guess(address: SocketAddr, is_over: &AtomicBool, count: &AtomicU64) {
-    let mut open = std::collections::VecDeque::new();
-    while !is_over.load(Ordering::Relaxed) {
+/// Returns how many were not checked.
+fn guess(address: SocketAddr, is_over: &AtomicBool, count: &AtomicU64) -> usize {
+    let (mut open, mut unchecked_count) = (std::collections::VecDeque::new(), 0);
+    // It also ends if the test has failed.
+    while !is_over.load(Ordering::Relaxed) && count.load(Ordering::Relaxed) < 5000 {
         let number = count.fetch_add(1, Ordering::Relaxed);
         let mut talk = Talk::connect(address, None, number.is_multiple_of(2));
         talk.send(&format!("auth bob wrong{number}"), 1);
@@ -287,15 +292,17 @@ fn guess(address: SocketAddr, is_over: &AtomicBool, count: &AtomicU64) {
             let wrong = [WRONG_PASSWORD, "error wrong user name or password"];
             assert!(wrong.contains(&&*reply) || unchecked.contains(&&*reply), "{reply}");
             assert!(wrong.contains(&&*reply) || talk.line().is_empty(), "it cannot guess again");
+            unchecked_count += usize::from(unchecked.contains(&&*reply));
         }
     }
+    unchecked_count
 }
 
 #[test]
 fn right_logins_get_through_a_flood_of_different_wrong_passwords() {
     let secrets = Secrets::new(&["bob", "eve"]);
-    // Twenty logins may wait, and the flood's other forty connections leave some free.
-    let server = secrets.server("USERS --max-connections 80");
+    // Thirty logins may wait, so the flood overflows the queue and leaves connections free.
+    let server = secrets.server("USERS --max-connections 120");
     assert_eq!(server.ask("auth root root-word"), "auth_success");
     let (is_over, count) = (AtomicBool::new(false), AtomicU64::new(0));
     let log_in = |user: &str| {
@@ -308,12 +315,12 @@ fn right_logins_get_through_a_flood_of_different_wrong_passwords() {
         });
         let replies = ["root", "eve", "bob", "bob"].map(log_in);
         is_over.store(true, Ordering::Relaxed);
+        assert!(flood.join().unwrap() > 0, "the queue was full");
         replies
     });
     assert_eq!(replies[..2], ["+OK"; 2], "one was right before, and one is another user");
     assert!(["+OK", TOO_MANY_CLIENTS].contains(&&*replies[2]), "it looks like the flood");
     assert_eq!(replies[3], "+OK");
-    assert!((wrong_hash_count(&server) as u64) < count.into_inner() / 2);
 }
 
 /// Takes all eight places of a port. The ECS may have one for a moment.

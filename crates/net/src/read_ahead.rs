@@ -123,10 +123,13 @@ impl ReadAhead {
         if found.contains(PollFlags::OUT) {
             return Ok(());
         }
-        let grant = match found.contains(PollFlags::IN) {
-            true => self.receive(socket, paused >= STUCK_AFTER)?,
-            false => AheadGrant::Granted,
-        };
+        let mut grant = AheadGrant::Granted;
+        if found.contains(PollFlags::IN) {
+            grant = self.receive(socket, paused >= STUCK_AFTER)?;
+        } else {
+            // It has sent all, so nobody must be disconnected or wait for its sake.
+            self.end_wait();
+        }
         if self.grown_at.map_or(paused, |at| paused.min(at.elapsed())) >= timeout {
             self.check(grant).map_err(|why| why.report(socket))?;
         }
@@ -137,7 +140,7 @@ impl ReadAhead {
         }
     }
 
-    /// Stops asking for memory, because the client reads again.
+    /// Stops asking for memory, because the client reads again or sends no more.
     pub(crate) fn end_wait(&mut self) {
         self.claim.stop_asking();
     }

@@ -130,6 +130,21 @@ fn pipelines_that_do_not_fit_together_take_turns() {
 }
 
 #[test]
+fn a_paused_client_that_has_sent_all_waits_for_no_memory_and_holds_up_no_other_pipeline() {
+    let fixture = start(Config { write_timeout: crate::PATIENCE * 10, ..patient() });
+    let mut clients = [(); 3].map(|()| stuck(&fixture, WAYS[0]));
+    // The second and the third need the other half, and the third fills it to the last byte.
+    let mut held_len = 0;
+    for (client, count) in clients.iter_mut().zip([1024, 512, 512]) {
+        client.send(&echoes(count));
+        held_len += count as u64 * 1024;
+        fixture.wait_until("it is read, and nobody waits", |counters| {
+            (counters.read().input_held_len, counters.read().input_waiting) == (held_len, 0)
+        });
+    }
+}
+
+#[test]
 fn a_pause_outlasts_the_time_outs_for_writing_and_for_a_begun_request() {
     let fixture = start(Config { request_timeout: WRITE_TIMEOUT * 4, ..patient() });
     let mut clients = WAYS.map(|way| stuck(&fixture, &format!("{way}echo be")));
