@@ -37,6 +37,8 @@ mod redis_replies;
 mod redis_scripts;
 mod released;
 mod replication;
+#[path = "soak/checks.rs"]
+mod soak;
 mod strangers;
 mod streams;
 mod users;

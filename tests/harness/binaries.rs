@@ -22,6 +22,13 @@ pub(crate) fn binary(name: &str) -> &'static Path {
     built.get(name).unwrap_or_else(|| panic!("cargo built no `{name}`, only {:?}", built.keys()))
 }
 
+/// Takes all binaries from `folder`, and builds none.
+#[allow(dead_code, reason = "only the soak test uses it")]
+pub(crate) fn take_from(folder: &Path) {
+    let binaries = ["ecs", "kvclient", "kvserver"].map(|name| (name.to_owned(), folder.join(name)));
+    BUILT.set(binaries.into()).expect("no binary was used yet");
+}
+
 /// Returns the folder of the binaries of the released commit `commit`, built once from the repository's history. A clone
 /// without that history has none: then `None`.
 pub(crate) fn released(commit: &str) -> Option<PathBuf> {
