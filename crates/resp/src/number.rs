@@ -13,8 +13,8 @@ pub fn parse_integer(text: &[u8]) -> Option<i64> {
         [b'0', ..] => false,
         _ => text.len() <= LEN_MAX && digits.iter().all(u8::is_ascii_digit),
     };
-    // The digits are ASCII.
-    std::str::from_utf8(text).ok().filter(|_| is_number)?.parse().ok()
+    // The digits are ASCII. Any other text may be long, and is not read.
+    std::str::from_utf8(is_number.then_some(text)?).ok()?.parse().ok()
 }
 
 /// Appends a number as decimal digits.

@@ -5,6 +5,8 @@ use std::borrow::Cow;
 use cluster::{Current, NewState};
 use resp::{Arg, Protocol, Writer, parse_integer};
 
+use super::change::Change;
+
 /// The version of Redis whose replies are given. Clients choose their commands by it.
 pub(crate) const REDIS_VERSION: &str = "7.0.15";
 
@@ -15,8 +17,8 @@ pub(crate) struct Failure(pub(crate) Cow<'static, str>);
 /// The result of a command.
 pub(crate) type Outcome<T> = Result<T, Failure>;
 
-/// A function that carries out a command for one key. It writes the reply and returns the key's new state.
-pub(crate) type Run = fn(&Call<'_>, Option<Current<'_>>, &mut Writer<'_>) -> Outcome<NewState>;
+/// A function that carries out a command for one key. It writes the reply and returns the key's change.
+pub(crate) type Run = fn(&Call<'_>, Option<Current<'_>>, &mut Writer<'_>) -> Outcome<Change>;
 
 impl Failure {
     pub(crate) const NOT_AN_INTEGER: Self =
@@ -176,15 +178,21 @@ impl Command {
 }
 
 /// A look at the present value of a key.
-pub(crate) type Look<'l> = &'l mut dyn FnMut(Option<Current<'_>>) -> NewState;
+pub(crate) type Look<'l> = &'l mut dyn FnMut(Option<Current<'_>>) -> Change;
 
 /// Keys that a command can read and change.
 pub(crate) trait Keyspace {
-    /// Gives a key's value to `look`, which returns the key's new state.
+    /// Gives a key's value to `look`, which returns the key's change.
     fn look_at(&mut self, key: &[u8], look: Look<'_>) -> Outcome<()>;
 
-    /// Returns how many bytes can still change.
-    fn room_len(&self) -> usize;
+    /// Moves the value of `from`, with its expiry, to another key.
+    fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()>;
+
+    /// Marks the present state, so that the changes that follow can be undone. Marks do not nest.
+    fn set_savepoint(&mut self);
+
+    /// Keeps or undoes the changes since the savepoint.
+    fn end_savepoint(&mut self, is_undone: bool);
 }
 
 /// What a command needs to know besides its arguments.
@@ -296,16 +304,21 @@ impl Call<'_> {
 
     /// Runs a command for one key: appends the reply to `out`, and returns the key's new state.
     pub(crate) fn run(&self, current: Option<Current<'_>>, out: &mut Vec<u8>) -> NewState {
+        self.change(current, out).into_state(current)
+    }
+
+    /// Runs a command for one key: appends the reply to `out`, and returns the key's change.
+    pub(super) fn change(&self, current: Option<Current<'_>>, out: &mut Vec<u8>) -> Change {
         let (Kind::Read(run) | Kind::Write(run)) = self.command.kind else {
             unreachable!("{} is no command for one key", self.command.name)
         };
         let begin = out.len();
         let mut writer = Writer::new(out, self.cx.protocol);
-        let state = run(self, self.alive(current), &mut writer);
-        state.unwrap_or_else(|Failure(text)| {
+        let change = run(self, self.alive(current), &mut writer);
+        change.unwrap_or_else(|Failure(text)| {
             out.truncate(begin);
             Writer::new(out, self.cx.protocol).error(text.as_bytes());
-            NewState::Same
+            Change::Same
         })
     }
 }

@@ -5,8 +5,9 @@
 
 use access::{Denial, Login, Need};
 
-use super::call::{Call, Failure, Keyspace, Kind, Look, Outcome, Verb};
+use super::call::{Call, Failure, Keyspace, Kind, Outcome, Verb};
 use super::execute::execute;
+use super::keyspace::Guarded;
 
 /// The error for a connection that must log in first.
 pub(crate) const NO_LOGIN: &str = "NOAUTH Authentication required.";
@@ -62,26 +63,9 @@ pub(crate) fn execute_as(
     keyspace: &mut dyn Keyspace,
     out: &mut Vec<u8>,
 ) {
+    let check = |key: &[u8]| check_key(login, call, 0, key);
     match login.has_users() && call.is_script() {
-        true => execute(call, &mut Guarded { login, script: call, keyspace }, out),
+        true => execute(call, &mut Guarded { keyspace, check }, out),
         false => execute(call, keyspace, out),
-    }
-}
-
-/// The keys that a user's script may use.
-struct Guarded<'a> {
-    login: &'a Login,
-    script: &'a Call<'a>,
-    keyspace: &'a mut dyn Keyspace,
-}
-
-impl Keyspace for Guarded<'_> {
-    fn look_at(&mut self, key: &[u8], look: Look<'_>) -> Outcome<()> {
-        check_key(self.login, self.script, 0, key)?;
-        self.keyspace.look_at(key, look)
-    }
-
-    fn room_len(&self) -> usize {
-        self.keyspace.room_len()
     }
 }

@@ -11,7 +11,7 @@ pub(crate) fn execute(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Ve
     let Kind::Session(verb @ (Verb::Eval | Verb::EvalRo)) = call.command.kind else {
         return run_command(call, keyspace, out);
     };
-    match Script::new(verb, call, call.arg(1)) {
+    match Script::new(verb, call) {
         Ok(script) => script.run(keyspace, out),
         Err(Failure(text)) => Writer::new(out, call.cx.protocol).error(text.as_bytes()),
     }

@@ -1,9 +1,10 @@
 //! Times to live, and other facts about one key.
 
-use cluster::{Current, NewState};
+use cluster::Current;
 use resp::{Writer, parse_integer};
 
 use super::call::{Call, Failure, Outcome, count};
+use super::change::Change;
 
 /// Longest value that Redis keeps together with its object. `OBJECT ENCODING` shows it.
 const EMBEDDED_LEN_MAX: usize = 44;
@@ -106,7 +107,7 @@ pub(super) fn expire(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     set_expiry(call, current, ExpiryOption { unit: Unit::Seconds, is_absolute: false }, out)
 }
 
@@ -114,7 +115,7 @@ pub(super) fn pexpire(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     set_expiry(call, current, ExpiryOption { unit: Unit::Milliseconds, is_absolute: false }, out)
 }
 
@@ -122,7 +123,7 @@ pub(super) fn expireat(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     set_expiry(call, current, ExpiryOption { unit: Unit::Seconds, is_absolute: true }, out)
 }
 
@@ -130,7 +131,7 @@ pub(super) fn pexpireat(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     set_expiry(call, current, ExpiryOption { unit: Unit::Milliseconds, is_absolute: true }, out)
 }
 
@@ -140,7 +141,7 @@ fn set_expiry(
     current: Option<Current<'_>>,
     option: ExpiryOption,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     let conditions = Conditions::parse(call)?;
     let time = call.integer(2)?;
     let millis = match option.unit {
@@ -153,33 +154,30 @@ fn set_expiry(
     let old = |current: &Current<'_>| current.expires_at_ms.and_then(|at| i64::try_from(at).ok());
     let Some(current) = current.filter(|current| conditions.are_met(old(current), new)) else {
         out.integer(0);
-        return Ok(NewState::Same);
+        return Ok(Change::Same);
     };
     out.integer(1);
     if new <= now(call) {
-        return Ok(NewState::Absent);
+        return Ok(Change::Absent);
     }
-    Ok(NewState::Value { value: current.value.to_vec(), expires_at_ms: u64::try_from(new).ok() })
+    Ok(Change::expiry(current, u64::try_from(new).ok()))
 }
 
 pub(super) fn persist(
     _: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     let expiring = current.filter(|current| current.expires_at_ms.is_some());
     out.integer(i64::from(expiring.is_some()));
-    Ok(expiring.map_or(NewState::Same, |current| NewState::Value {
-        value: current.value.to_vec(),
-        expires_at_ms: None,
-    }))
+    Ok(expiring.map_or(Change::Same, |current| Change::expiry(current, None)))
 }
 
 pub(super) fn ttl(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     show_expiry(current, now(call), Unit::Seconds, out)
 }
 
@@ -187,7 +185,7 @@ pub(super) fn pttl(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     show_expiry(current, now(call), Unit::Milliseconds, out)
 }
 
@@ -195,7 +193,7 @@ pub(super) fn expiretime(
     _: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     show_expiry(current, 0, Unit::Seconds, out)
 }
 
@@ -203,7 +201,7 @@ pub(super) fn pexpiretime(
     _: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     show_expiry(current, 0, Unit::Milliseconds, out)
 }
 
@@ -213,7 +211,7 @@ fn show_expiry(
     since: i64,
     unit: Unit,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     let expiry = current.map(|current| current.expires_at_ms.and_then(|at| i64::try_from(at).ok()));
     out.integer(match (expiry, unit) {
         (None, _) => -2,
@@ -221,34 +219,34 @@ fn show_expiry(
         (Some(Some(at)), Unit::Milliseconds) => (at - since).max(0),
         (Some(Some(at)), Unit::Seconds) => ((at - since).max(0) + 500) / 1000,
     });
-    Ok(NewState::Same)
+    Ok(Change::Same)
 }
 
 pub(super) fn del(
     _: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     out.integer(i64::from(current.is_some()));
-    Ok(if current.is_some() { NewState::Absent } else { NewState::Same })
+    Ok(if current.is_some() { Change::Absent } else { Change::Same })
 }
 
 pub(super) fn exists(
     _: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     out.integer(i64::from(current.is_some()));
-    Ok(NewState::Same)
+    Ok(Change::Same)
 }
 
 pub(super) fn kind(
     _: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     out.simple(if current.is_some() { "string" } else { "none" });
-    Ok(NewState::Same)
+    Ok(Change::Same)
 }
 
 /// `OBJECT ENCODING` and its like: what Redis would say of such a value.
@@ -256,10 +254,10 @@ pub(super) fn object(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     let Some(Current { value, .. }) = current else {
         out.null();
-        return Ok(NewState::Same);
+        return Ok(Change::Same);
     };
     let number = parse_integer(value);
     match call.command.name {
@@ -277,7 +275,7 @@ pub(super) fn object(
         }
         _ => out.integer(0),
     }
-    Ok(NewState::Same)
+    Ok(Change::Same)
 }
 
 /// `MEMORY USAGE`: the bytes of the key and its value. Redis looks at some `SAMPLES` of nested values, which do not exist here.
@@ -285,7 +283,7 @@ pub(super) fn memory_usage(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     match call.args_from(2) {
         [] => {}
         [option, _] if option.eq_ignore_ascii_case(b"samples") => {
@@ -299,7 +297,7 @@ pub(super) fn memory_usage(
         Some(current) => out.integer(count(call.key().len() + current.value.len())),
         None => out.null(),
     }
-    Ok(NewState::Same)
+    Ok(Change::Same)
 }
 
 /// The version of the key's value, or 0: for `WATCH`, between servers.
@@ -307,8 +305,8 @@ pub(super) fn version(
     _: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     let version = current.map_or(0, |current| current.version.0);
     out.bulk(version.to_string());
-    Ok(NewState::Same)
+    Ok(Change::Same)
 }

@@ -1,15 +1,19 @@
 //! Commands for counters.
 
-use cluster::{Current, NewState};
+use cluster::Current;
 use resp::{Writer, parse_integer, push_decimal};
 
 use super::call::{Call, Failure, Outcome};
+use super::change::Change;
 use super::strings::parts;
 
 const NOT_A_FLOAT: &str = "ERR value is not a valid float";
 
 /// Longest number of 64 bits, with its sign.
 const DIGIT_COUNT_MAX: usize = 20;
+
+/// Longest float, as in Redis. So a large value is refused without being read.
+const FLOAT_LEN_MAX: usize = 5 * 1024 - 1;
 
 /// Decimal places of a sum of floats.
 const PLACE_COUNT: u32 = 17;
@@ -21,7 +25,7 @@ pub(super) fn incr(
     _: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     add(current, 1, out)
 }
 
@@ -29,7 +33,7 @@ pub(super) fn decr(
     _: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     add(current, -1, out)
 }
 
@@ -37,7 +41,7 @@ pub(super) fn incrby(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     add(current, call.integer(2)?, out)
 }
 
@@ -45,18 +49,18 @@ pub(super) fn decrby(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     let amount = call.integer(2)?.checked_neg();
     add(current, amount.ok_or(Failure::from("ERR decrement would overflow"))?, out)
 }
 
-fn add(current: Option<Current<'_>>, amount: i64, out: &mut Writer<'_>) -> Outcome<NewState> {
+fn add(current: Option<Current<'_>>, amount: i64, out: &mut Writer<'_>) -> Outcome<Change> {
     let old = current.map_or(Some(0), |current| parse_integer(current.value));
     let sum = old.ok_or(Failure::NOT_AN_INTEGER)?.checked_add(amount);
     let sum = sum.ok_or(Failure::from("ERR increment or decrement would overflow"))?;
     out.integer(sum);
     let (_, expires_at_ms) = parts(current);
-    Ok(NewState::Value { value: decimal(sum), expires_at_ms })
+    Ok(Change::Value { value: decimal(sum), expires_at_ms })
 }
 
 fn decimal(number: i64) -> Vec<u8> {
@@ -72,12 +76,12 @@ pub(super) fn incrbyfloat(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     let (old, expires_at_ms) = parts(current);
     let old = if current.is_some() { old } else { b"0" };
     let text = add_floats(old, call.arg(2))?;
     out.bulk(&text);
-    Ok(NewState::Value { value: text.into_bytes(), expires_at_ms })
+    Ok(Change::Value { value: text.into_bytes(), expires_at_ms })
 }
 
 /// Adds two decimal numbers. Redis uses floats of 80 bits, which show the sum of 0.1 and 0.2 as 0.3. Floats of 64 bits do not, so
@@ -105,6 +109,9 @@ fn shortened(text: String) -> String {
 
 /// Parses a float as C's `strtold` does, without spaces around it, and no `nan`.
 fn parse_float(text: &[u8]) -> Outcome<f64> {
+    if text.len() > FLOAT_LEN_MAX {
+        return Err(NOT_A_FLOAT.into());
+    }
     let text = std::str::from_utf8(text).or(Err(NOT_A_FLOAT))?;
     let unsigned = text.trim_start_matches(['+', '-']);
     let value = match unsigned.strip_prefix("0x").or_else(|| unsigned.strip_prefix("0X")) {
@@ -156,5 +163,7 @@ mod tests {
             assert_eq!(add_floats(text.as_bytes(), b"1"), Err(NOT_A_FLOAT.into()), "{text:?}");
         }
         assert!(add_floats(b"inf", b"1").is_err());
+        assert_eq!(add_floats(&[b'0'; FLOAT_LEN_MAX], b"1"), Ok("1".to_owned()));
+        assert_eq!(add_floats(&[b'0'; FLOAT_LEN_MAX + 1], b"1"), Err(NOT_A_FLOAT.into()));
     }
 }

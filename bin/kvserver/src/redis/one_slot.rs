@@ -14,8 +14,9 @@ use cluster::{Compute, Current, NewState, Updated};
 use resp::{Arg, Protocol, Writer, parse_integer};
 
 use super::call::{Call, CallContext, Command, Failure, Kind, Outcome, SHORT_REPLY_LEN, command};
+use super::change::Change;
 use super::execute::execute;
-use super::keyspace::{Overlay, Source};
+use super::overlay::{Overlay, Source};
 use super::script::share_time;
 
 /// Most keys that a command, a transaction or a script can use in a cluster.
@@ -149,9 +150,13 @@ impl Source for OneSlot<'_> {
 }
 
 /// Carries out the command of [`for_keys`] for one key.
-fn run(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<NewState> {
+fn run(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     let states = share_time(|| run_steps(call, &[current], out))?;
-    Ok(states.into_iter().next().unwrap_or(NewState::Same))
+    Ok(match states.into_iter().next() {
+        Some(NewState::Value { value, expires_at_ms }) => Change::Value { value, expires_at_ms },
+        Some(NewState::Absent) => Change::Absent,
+        Some(NewState::Same) | None => Change::Same,
+    })
 }
 
 fn run_steps(

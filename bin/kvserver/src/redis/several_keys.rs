@@ -1,10 +1,11 @@
 //! Commands for several keys.
 
-use cluster::{Current, NewState};
+use cluster::Current;
 use resp::{Arg, Writer};
 
 use super::call::{Call, Failure, Keyspace, Outcome, count};
-use super::keyspace::{REPLY_LEN_MAX, Written, too_long};
+use super::change::{Change, Written};
+use super::keyspace::{REPLY_LEN_MAX, too_long};
 
 pub(super) fn mget(
     call: &Call<'_>,
@@ -22,7 +23,7 @@ pub(super) fn mget(
                 Some(current) => out.bulk(current.value),
                 None => out.null(),
             }
-            NewState::Same
+            Change::Same
         })
     })
 }
@@ -64,7 +65,7 @@ fn pairs<'a>(call: &'a Call<'_>) -> Outcome<Vec<&'a [Arg<'a>]>> {
 fn set_all(pairs: Vec<&[Arg<'_>]>, keyspace: &mut dyn Keyspace) -> Outcome<()> {
     for pair in pairs {
         let [key, value] = pair else { return Err(Failure::SYNTAX) };
-        write(keyspace, key, &Some((value.to_vec(), None)))?;
+        write(keyspace, key, Some((value.to_vec(), None)))?;
     }
     Ok(())
 }
@@ -98,11 +99,12 @@ pub(super) fn rename(
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let (from, to, is_nx) = (call.arg(1), call.arg(2), call.command.name == "renamenx");
-    let value = read(call, keyspace, from)?.ok_or(Failure::from("ERR no such key"))?;
-    let is_free = !is_nx || from != to && read(call, keyspace, to)?.is_none();
+    if !has_value(call, keyspace, from)? {
+        return Err("ERR no such key".into());
+    }
+    let is_free = !is_nx || from != to && !has_value(call, keyspace, to)?;
     if is_free && from != to {
-        write(keyspace, from, &None)?;
-        write(keyspace, to, &Some(value))?;
+        keyspace.rename(from, to)?;
     }
     if is_nx {
         out.integer(i64::from(is_free))
@@ -135,10 +137,11 @@ pub(super) fn copy(
     if from == to {
         return Err("ERR source and destination objects are the same".into());
     }
-    let value = read(call, keyspace, from)?;
-    let is_copied = value.is_some() && (is_replacing || read(call, keyspace, to)?.is_none());
+    let is_copied =
+        has_value(call, keyspace, from)? && (is_replacing || !has_value(call, keyspace, to)?);
     if is_copied {
-        write(keyspace, to, &value)?;
+        let value = read(call, keyspace, from)?;
+        write(keyspace, to, value)?;
     }
     out.integer(i64::from(is_copied));
     Ok(())
@@ -156,19 +159,25 @@ fn count_values<'a>(
 ) -> Outcome<usize> {
     let mut value_count = 0;
     for key in keys {
-        keyspace.look_at(key, &mut |current| {
-            value_count += usize::from(is_alive(call, current).is_some());
-            NewState::Same
-        })?;
+        value_count += usize::from(has_value(call, keyspace, key)?);
     }
     Ok(value_count)
+}
+
+fn has_value(call: &Call<'_>, keyspace: &mut dyn Keyspace, key: &[u8]) -> Outcome<bool> {
+    let mut has_value = false;
+    keyspace.look_at(key, &mut |current| {
+        has_value = is_alive(call, current).is_some();
+        Change::Same
+    })?;
+    Ok(has_value)
 }
 
 fn read(call: &Call<'_>, keyspace: &mut dyn Keyspace, key: &[u8]) -> Outcome<Written> {
     let mut found = None;
     keyspace.look_at(key, &mut |current| {
         found = is_alive(call, current).map(|it| (it.value.to_vec(), it.expires_at_ms));
-        NewState::Same
+        Change::Same
     })?;
     Ok(found)
 }
@@ -178,16 +187,14 @@ fn take(call: &Call<'_>, keyspace: &mut dyn Keyspace, key: &[u8]) -> Outcome<Opt
     let mut found = None;
     keyspace.look_at(key, &mut |current| {
         found = is_alive(call, current).map(|_| ());
-        if found.is_some() { NewState::Absent } else { NewState::Same }
+        if found.is_some() { Change::Absent } else { Change::Same }
     })?;
     Ok(found)
 }
 
-fn write(keyspace: &mut dyn Keyspace, key: &[u8], written: &Written) -> Outcome<()> {
-    keyspace.look_at(key, &mut |_| match written {
-        Some((value, expires_at_ms)) => {
-            NewState::Value { value: value.clone(), expires_at_ms: *expires_at_ms }
-        }
-        None => NewState::Absent,
+fn write(keyspace: &mut dyn Keyspace, key: &[u8], mut written: Written) -> Outcome<()> {
+    keyspace.look_at(key, &mut |_| match written.take() {
+        Some((value, expires_at_ms)) => Change::Value { value, expires_at_ms },
+        None => Change::Absent,
     })
 }

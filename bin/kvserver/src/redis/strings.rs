@@ -1,9 +1,10 @@
 //! Commands for strings.
 
-use cluster::{Current, NewState};
+use cluster::Current;
 use resp::{Arg, Writer};
 
 use super::call::{Call, Failure, Outcome, count};
+use super::change::Change;
 use super::expiry::{ExpiryOption, Unit};
 
 const TOO_LONG: &str = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
@@ -12,21 +13,21 @@ pub(super) fn get(
     _: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     match current {
         Some(current) => out.bulk(current.value),
         None => out.null(),
     }
-    Ok(NewState::Same)
+    Ok(Change::Same)
 }
 
 pub(super) fn strlen(
     _: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     out.integer(count(current.map_or(0, |current| current.value.len())));
-    Ok(NewState::Same)
+    Ok(Change::Same)
 }
 
 /// `GETRANGE` and `SUBSTR`: a part of the value. Negative positions count from its end.
@@ -34,11 +35,11 @@ pub(super) fn getrange(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     let (start, end) = (call.integer(2)?, call.integer(3)?);
     let value = current.map_or(&[][..], |current| current.value);
     out.bulk(range(value, start, end));
-    Ok(NewState::Same)
+    Ok(Change::Same)
 }
 
 fn range(value: &[u8], start: i64, end: i64) -> &[u8] {
@@ -102,7 +103,7 @@ pub(super) fn set(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     let options = Options::parse(call.args_from(3), true)?;
     let expires_at_ms = options.expires_at_ms(call)?;
     let is_refused = if current.is_some() { options.is_nx } else { options.is_xx };
@@ -113,13 +114,13 @@ pub(super) fn set(
         _ => out.simple("OK"),
     }
     if is_refused {
-        return Ok(NewState::Same);
+        return Ok(Change::Same);
     }
     if expires_at_ms.is_some_and(|expires_at_ms| expires_at_ms <= call.cx.now_ms) {
-        return Ok(if current.is_some() { NewState::Absent } else { NewState::Same });
+        return Ok(if current.is_some() { Change::Absent } else { Change::Same });
     }
     let kept = current.filter(|_| options.is_keepttl).and_then(|current| current.expires_at_ms);
-    Ok(NewState::Value { value: call.arg(2).to_vec(), expires_at_ms: expires_at_ms.or(kept) })
+    Ok(Change::Value { value: call.arg(2).to_vec(), expires_at_ms: expires_at_ms.or(kept) })
 }
 
 /// Returns the value and its expiry if the command only stores them and replies `OK`, whatever the key's present value is.
@@ -140,11 +141,11 @@ pub(super) fn setnx(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     out.integer(i64::from(current.is_none()));
     Ok(match current {
-        Some(_) => NewState::Same,
-        None => NewState::Value { value: call.arg(2).to_vec(), expires_at_ms: None },
+        Some(_) => Change::Same,
+        None => Change::Value { value: call.arg(2).to_vec(), expires_at_ms: None },
     })
 }
 
@@ -152,7 +153,7 @@ pub(super) fn setex(
     call: &Call<'_>,
     _: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     set_with_expiry(call, Unit::Seconds, out)
 }
 
@@ -160,53 +161,53 @@ pub(super) fn psetex(
     call: &Call<'_>,
     _: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     set_with_expiry(call, Unit::Milliseconds, out)
 }
 
-fn set_with_expiry(call: &Call<'_>, unit: Unit, out: &mut Writer<'_>) -> Outcome<NewState> {
+fn set_with_expiry(call: &Call<'_>, unit: Unit, out: &mut Writer<'_>) -> Outcome<Change> {
     let option = ExpiryOption { unit, is_absolute: false };
     let expires_at_ms = Some(option.expires_at_ms(call.arg(2), call)?);
     out.simple("OK");
-    Ok(NewState::Value { value: call.arg(3).to_vec(), expires_at_ms })
+    Ok(Change::Value { value: call.arg(3).to_vec(), expires_at_ms })
 }
 
 pub(super) fn getset(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     get(call, current, out)?;
-    Ok(NewState::Value { value: call.arg(2).to_vec(), expires_at_ms: None })
+    Ok(Change::Value { value: call.arg(2).to_vec(), expires_at_ms: None })
 }
 
 pub(super) fn getdel(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     get(call, current, out)?;
-    Ok(if current.is_some() { NewState::Absent } else { NewState::Same })
+    Ok(if current.is_some() { Change::Absent } else { Change::Same })
 }
 
 pub(super) fn getex(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     let options = Options::parse(call.args_from(2), false)?;
-    let Some(Current { value, expires_at_ms: old, .. }) = current else {
+    let Some(current @ Current { value, expires_at_ms: old, .. }) = current else {
         out.null();
-        return Ok(NewState::Same);
+        return Ok(Change::Same);
     };
     let expires_at_ms = options.expires_at_ms(call)?;
     out.bulk(value);
     let is_over = expires_at_ms.is_some_and(|expires_at_ms| expires_at_ms <= call.cx.now_ms);
     let is_persisted = options.is_persist && old.is_some();
     Ok(match expires_at_ms {
-        Some(_) if is_over => NewState::Absent,
-        None if !is_persisted => NewState::Same,
-        expires_at_ms => NewState::Value { value: value.to_vec(), expires_at_ms },
+        Some(_) if is_over => Change::Absent,
+        None if !is_persisted => Change::Same,
+        expires_at_ms => Change::expiry(current, expires_at_ms),
     })
 }
 
@@ -214,41 +215,35 @@ pub(super) fn append(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
-    let (old, expires_at_ms) = parts(current);
+) -> Outcome<Change> {
+    let (old, _) = parts(current);
     let len = old.len().saturating_add(call.arg(2).len());
     if len > call.cx.value_len_max {
         return Err(TOO_LONG.into());
     }
-    let value = [old, call.arg(2)].concat();
-    out.integer(count(value.len()));
-    Ok(NewState::Value { value, expires_at_ms })
+    out.integer(count(len));
+    Ok(Change::patch(current, old.len(), call.arg(2)))
 }
 
 pub(super) fn setrange(
     call: &Call<'_>,
     current: Option<Current<'_>>,
     out: &mut Writer<'_>,
-) -> Outcome<NewState> {
+) -> Outcome<Change> {
     let offset = call.integer(2)?;
     let offset = usize::try_from(offset).or(Err(Failure::from("ERR offset is out of range")))?;
     let piece = call.arg(3);
-    let (old, expires_at_ms) = parts(current);
+    let (old, _) = parts(current);
     if piece.is_empty() {
         out.integer(count(old.len()));
-        return Ok(NewState::Same);
+        return Ok(Change::Same);
     }
     let end = offset.saturating_add(piece.len());
     if end > call.cx.value_len_max {
         return Err(TOO_LONG.into());
     }
-    let mut value = old.to_vec();
-    value.resize(old.len().max(end), 0);
-    if let Some(place) = value.get_mut(offset..end) {
-        place.copy_from_slice(piece);
-    }
-    out.integer(count(value.len()));
-    Ok(NewState::Value { value, expires_at_ms })
+    out.integer(count(old.len().max(end)));
+    Ok(Change::patch(current, offset, piece))
 }
 
 /// Returns the value and its expiry; an empty value if there is none.

@@ -3,6 +3,7 @@
 //! The command runs while this thread has the machine's lock, so no write comes between. Its changes are appended as one group, which
 //! a crash leaves whole or not at all. Values are read before the lock is taken, so that they are in memory when they are needed.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cluster::{Current, Entry, Refusal, Storage as _, Write};
@@ -15,7 +16,10 @@ use super::super::machine::Core;
 use super::super::storage::engine_slot;
 use super::replies::{UNKNOWN, error_reply, refusal_text};
 use crate::redis::call::{Failure, Keyspace, Outcome};
-use crate::redis::keyspace::{Overlay, REPLY_LEN_MAX, Source, Written};
+use crate::redis::change::Written;
+use crate::redis::keyspace::REPLY_LEN_MAX;
+use crate::redis::overlay::{Overlay, Source};
+use crate::redis::read_cache::{CACHED_LEN_MIN, ReadCache};
 use crate::redis::script;
 use resp::{Protocol, Writer};
 
@@ -63,7 +67,8 @@ impl Node {
             if !watched.iter().all(|watched| *watched == self.watch_in(core, &watched.key)) {
                 return Writer::new(&mut reply, protocol).null_array();
             }
-            let mut overlay = Overlay::new(LockedKeys { core, node: self }, CHANGES_LEN_MAX);
+            let source = ReadCache::new(LockedKeys { core, node: self });
+            let mut overlay = Overlay::new(source, CHANGES_LEN_MAX);
             reply = script::share_time(|| work(&mut overlay));
             let changes = overlay.into_changes();
             if let Err(Failure(text)) = self.commit(changes, core) {
@@ -103,10 +108,18 @@ impl Node {
         if len >= LARGE_REPLY_LEN && !replies.claim(len.min(REPLY_LEN_MAX)) {
             return false;
         }
-        let mut buf = Vec::new();
-        for (slot, key) in keys {
+        let (mut buf, mut large) = (Vec::new(), BTreeSet::new());
+        for (slot, key) in &keys {
+            let key = key.as_ref();
+            if large.contains(key) {
+                continue;
+            }
             // An error shows when the value is needed.
-            drop(self.store.get(engine_slot(slot), key.as_ref(), &mut buf));
+            if let Ok(Some(found)) = self.store.get(engine_slot(*slot), key, &mut buf)
+                && found.value.len() >= CACHED_LEN_MIN
+            {
+                large.insert(key);
+            }
         }
         true
     }

@@ -1,41 +1,137 @@
 //! The scripts that a server knows.
+//!
+//! | a script of | stays until | when its part of the cache is full |
+//! |---|---|---|
+//! | `SCRIPT LOAD` | `SCRIPT FLUSH` | a new one is refused |
+//! | `EVAL` | it is evicted | the least recently used ones are evicted |
+//!
+//! Clients of `EVAL` have the source, and send it again after `NOSCRIPT`. No operation but `clear`
+//! takes longer when more scripts are known.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use lru::LruCache;
 
 use crate::redis::script::sha1_hex;
 
-/// Bytes of all known scripts. Beyond it they are forgotten, and clients send them again.
-const LEN_MAX: usize = 64 << 20;
+/// Most bytes of the scripts of `SCRIPT LOAD`: thousands of times what applications load.
+pub(super) const LOADED_LEN_MAX: usize = 64 << 20;
+
+/// Most bytes of the scripts of `EVAL`. An application that writes its arguments into the source
+/// fills any cache, so this one is small. The newest script stays even if it is larger.
+const EVALUATED_LEN_MAX: usize = 16 << 20;
+
+/// What a script takes besides its source: its hash, and its place in a table.
+const ENTRY_LEN: usize = 200;
 
 /// Known scripts, by their hashes.
 #[derive(Debug, Default)]
-pub(in crate::node) struct Scripts(Mutex<BTreeMap<String, Arc<[u8]>>>);
+pub(in crate::node) struct Scripts(Mutex<Known>);
+
+#[derive(Debug)]
+struct Known {
+    loaded: HashMap<String, Arc<[u8]>>,
+    loaded_len: usize,
+    evaluated: LruCache<String, Arc<[u8]>>,
+    evaluated_len: usize,
+}
+
+impl Default for Known {
+    fn default() -> Self {
+        let evaluated = LruCache::unbounded();
+        Self { loaded: HashMap::new(), loaded_len: 0, evaluated, evaluated_len: 0 }
+    }
+}
+
+impl Known {
+    fn get(&mut self, sha: &str) -> Option<&Arc<[u8]>> {
+        self.loaded.get(sha).or_else(|| self.evaluated.get(sha))
+    }
+}
 
 impl Scripts {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Arc<[u8]>>> {
+    fn lock(&self) -> MutexGuard<'_, Known> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn add(&self, source: &[u8]) -> String {
-        let sha = sha1_hex(source);
-        let mut scripts = self.lock();
-        if !scripts.contains_key(&sha) {
-            let len: usize = scripts.values().map(|source| source.len()).sum();
-            if len + source.len() > LEN_MAX {
-                scripts.clear();
+    /// Keeps a script of `SCRIPT LOAD` and returns its hash; `None` if there is no space for it.
+    pub(super) fn add(&self, source: &[u8]) -> Option<String> {
+        let (sha, len) = (sha1_hex(source), ENTRY_LEN + source.len());
+        let mut known = self.lock();
+        if !known.loaded.contains_key(&sha) {
+            if known.loaded_len + len > LOADED_LEN_MAX {
+                return None;
             }
-            scripts.insert(sha.clone(), source.into());
+            if known.evaluated.pop(&sha).is_some() {
+                known.evaluated_len -= len;
+            }
+            known.loaded_len += len;
+            known.loaded.insert(sha.clone(), source.into());
         }
-        sha
+        Some(sha)
     }
 
+    /// Keeps a script of `EVAL` for as long as there is space.
+    pub(super) fn add_evaluated(&self, source: &[u8]) {
+        let sha = sha1_hex(source);
+        let mut known = self.lock();
+        if known.get(&sha).is_some() {
+            return;
+        }
+        known.evaluated_len += ENTRY_LEN + source.len();
+        while known.evaluated_len > EVALUATED_LEN_MAX
+            && let Some((_, old)) = known.evaluated.pop_lru()
+        {
+            known.evaluated_len -= ENTRY_LEN + old.len();
+        }
+        known.evaluated.put(sha, source.into());
+    }
+
+    /// Returns a script's source. This counts as a use.
     pub(super) fn get(&self, sha: &[u8]) -> Option<Arc<[u8]>> {
         let sha = String::from_utf8(sha.to_ascii_lowercase()).ok()?;
         self.lock().get(&sha).cloned()
     }
 
     pub(super) fn clear(&self) {
-        self.lock().clear();
+        // The scripts are freed after the lock is released.
+        let _old = std::mem::take(&mut *self.lock());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a source that takes `len` bytes of the cache.
+    fn source(number: usize, len: usize) -> Vec<u8> {
+        let mut source = number.to_string().into_bytes();
+        source.resize(len - ENTRY_LEN, b' ');
+        source
+    }
+
+    fn is_known(scripts: &Scripts, source: &[u8]) -> bool {
+        scripts.get(sha1_hex(source).as_bytes()).is_some()
+    }
+
+    #[test]
+    fn a_new_script_of_eval_evicts_the_least_recently_used_one_and_no_other() {
+        const LEN: usize = EVALUATED_LEN_MAX / 8;
+        let scripts = Scripts::default();
+        // It begins as the oldest script of `EVAL`.
+        scripts.add_evaluated(b"loaded");
+        scripts.add(b"loaded").unwrap();
+        (0..8).for_each(|number| scripts.add_evaluated(&source(number, LEN)));
+        assert_eq!(scripts.lock().evaluated.len(), 8);
+        assert!(is_known(&scripts, &source(0, LEN)));
+        scripts.add_evaluated(&source(1, LEN));
+        scripts.add_evaluated(b"one more");
+        let evicted: Vec<_> = (0..8).filter(|n| !is_known(&scripts, &source(*n, LEN))).collect();
+        assert_eq!(evicted, [2]);
+        let large = source(9, EVALUATED_LEN_MAX + 1);
+        scripts.add_evaluated(&large);
+        assert!(is_known(&scripts, &large) && is_known(&scripts, b"loaded"));
+        assert_eq!(scripts.lock().evaluated_len, EVALUATED_LEN_MAX + 1);
     }
 }

@@ -9,12 +9,11 @@ use super::super::unsynced_replies::{UnsyncedReplies, Waiting};
 use super::alone::Watched;
 use super::redis_session::RedisSession;
 use super::replies::{UNKNOWN, error_reply};
-use super::scripts::NoKeys;
-use super::transaction_state::Transaction;
+use super::scripts::run_without_keys;
+use super::transaction_state::{CALLS_LEN_MAX, Transaction};
 use crate::redis::call::{Call, Failure, Keyspace, Kind, Verb};
 use crate::redis::command_rights::{check, check_key, execute_as};
 use crate::redis::one_slot::{Step, Used};
-use crate::redis::script::share_time;
 
 impl RedisSession {
     pub(super) fn answer_transaction(
@@ -67,11 +66,11 @@ impl RedisSession {
             return self.writer(replies).error(text.as_bytes());
         }
         // What has nothing to do with keys is answered before the machine is locked. Times to live count from now.
-        let cx = self.context();
+        let (cx, mut free_len) = (self.context(), CALLS_LEN_MAX);
         let (calls, answered): (Vec<_>, Vec<_>) = calls
             .unwrap_or_default()
             .into_iter()
-            .map(|call| self.answer_apart(Call { cx, ..call }, replies))
+            .map(|call| self.answer_apart(Call { cx, ..call }, &mut free_len, replies))
             .unzip();
         if !self.node.is_standalone() {
             return self.exec_in_slot(&calls, &answered, &versions, replies);
@@ -150,7 +149,7 @@ impl RedisSession {
         let watched = versions.iter().map(|(key, version)| (&**key, Some(&**version)));
         let keys: Vec<Used<'_>> = watched.chain(used).collect();
         if keys.is_empty() {
-            let reply = share_time(|| self.execute_all(calls, answered, &mut NoKeys));
+            let reply = run_without_keys(|keyspace| self.execute_all(calls, answered, keyspace));
             return replies.buffer().extend_from_slice(&reply);
         }
         // The slot's server does not know the user, and lets a script use all keys of its transaction.
@@ -174,12 +173,13 @@ impl RedisSession {
     fn answer_apart(
         &mut self,
         call: Call<'static>,
+        free_len: &mut usize,
         replies: &mut Replies,
     ) -> (Call<'static>, Option<Vec<u8>>) {
         let Kind::Session(verb) = call.command.kind else { return (call, None) };
         let begin = replies.buffer().len();
         if call.is_script() {
-            match self.with_source(verb, call.clone()) {
+            match self.with_source(verb, call.clone(), free_len) {
                 Ok(call) => return (call, None),
                 Err(Failure(text)) => self.writer(replies).error(text.as_bytes()),
             }

@@ -7,7 +7,7 @@ use crate::redis::call::{Call, Command, Kind, Verb};
 
 /// Most commands of a transaction, and most bytes of their arguments.
 const CALL_COUNT_MAX: usize = 100_000;
-const CALLS_LEN_MAX: usize = 128 << 20;
+pub(super) const CALLS_LEN_MAX: usize = 128 << 20;
 
 /// The transaction of a connection.
 #[derive(Debug, Default)]

@@ -1,8 +1,18 @@
 //! Arguments of library functions, with the errors of Lua's own functions.
 
-use mlua::{Lua, MultiValue, Value};
+use mlua::{Function, IntoLuaMulti, Lua, MultiValue, Value};
 
-use super::time_limit;
+use super::errors::{error_at_caller, load_own};
+use super::limits;
+
+/// A function that needs as much of Lua's stacks as the prelude's finalizer.
+const PROBE: &str = "local function a() end local function b() a() end return function() b() end";
+
+/// The numbers that C's `long` can hold.
+const LONG: std::ops::Range<f64> = i64::MIN as f64..i64::MAX as f64;
+
+/// The compiled [`PROBE`].
+struct Probe(Function);
 
 /// The arguments of a call. The first one has the index 1.
 pub(super) struct Arguments<'l> {
@@ -10,20 +20,48 @@ pub(super) struct Arguments<'l> {
     given: MultiValue,
 }
 
-/// Returns an error with the place in the script that called the function.
-pub(super) fn error_at_caller(lua: &Lua, text: &str) -> mlua::Error {
-    let place = lua.inspect_stack(1, |caller| {
-        let line = caller.current_line().filter(|line| *line > 0)?;
-        Some(format!("{}:{line}: ", caller.source().short_src?))
-    });
-    mlua::Error::runtime(format!("{}{text}", place.flatten().unwrap_or_default()))
+/// Prepares a new state for [`Arguments`].
+pub(super) fn prepare(lua: &Lua) -> mlua::Result<()> {
+    lua.set_app_data(Probe(load_own(lua, PROBE).call(())?));
+    Ok(())
+}
+
+/// Returns a function for scripts.
+pub(super) fn function<R: IntoLuaMulti>(
+    lua: &Lua,
+    work: impl Fn(&Lua, Arguments<'_>) -> mlua::Result<R> + Send + 'static,
+) -> mlua::Result<Function> {
+    lua.create_function(move |lua, args| work(lua, Arguments::new(lua, args)?))
+}
+
+/// Returns what Lua's `type` returns.
+pub(super) fn type_name(value: &Value) -> &'static str {
+    match value {
+        Value::Integer(_) => "number",
+        Value::LightUserData(_) => "userdata",
+        value => value.type_name(),
+    }
 }
 
 impl<'l> Arguments<'l> {
-    /// Returns the arguments of a call, unless the script's time is over: few calls may do much work.
+    /// Returns the arguments of a call, unless the script's time is over or Lua's stack is full.
+    ///
+    /// Every function in Rust begins with this. `mlua` may start a garbage collection outside of a
+    /// protected call. On a full stack a finalizer would fail there, and its error would jump over
+    /// Rust's frames and leave the state locked.
     pub(super) fn new(lua: &'l Lua, given: MultiValue) -> mlua::Result<Self> {
-        time_limit::check(lua)?;
+        limits::check(lua)?;
+        lua.app_data_ref::<Probe>().map_or(Ok(()), |probe| probe.0.call::<()>(()))?;
         Ok(Self { lua, given })
+    }
+
+    pub(super) fn all(&self) -> &MultiValue {
+        &self.given
+    }
+
+    /// Returns whether an argument is there and not `nil`.
+    pub(super) fn is_given(&self, index: usize) -> bool {
+        self.get(index).is_some_and(|value| !value.is_nil())
     }
 
     pub(super) fn count(&self) -> usize {
@@ -36,6 +74,9 @@ impl<'l> Arguments<'l> {
 
     /// Returns an argument as text. Numbers become texts.
     pub(super) fn text(&self, index: usize) -> mlua::Result<mlua::LuaString> {
+        if let Some(Value::String(text)) = self.get(index) {
+            return Ok(text.clone());
+        }
         let text = self.get(index).map(|value| self.lua.coerce_string(value.clone()));
         text.transpose()?.flatten().ok_or_else(|| self.wrong_type(index, "string"))
     }
@@ -45,7 +86,11 @@ impl<'l> Arguments<'l> {
         let number = match self.get(index) {
             Some(Value::Number(number)) => Some(*number),
             Some(Value::Integer(number)) => Some(*number as f64),
-            Some(value) => self.lua.coerce_number(value.clone())?,
+            Some(value) => {
+                // One long text can be thousands of arguments.
+                limits::check(self.lua)?;
+                self.lua.coerce_number(value.clone())?
+            }
             None => None,
         };
         number.ok_or_else(|| self.wrong_type(index, "number"))
@@ -60,20 +105,37 @@ impl<'l> Arguments<'l> {
         }
     }
 
+    /// Returns an argument as C's `long`. What does not fit becomes what it becomes on x86-64.
+    #[allow(clippy::cast_possible_truncation, reason = "numbers are cut to integers")]
+    pub(super) fn c_long(&self, index: usize) -> mlua::Result<i64> {
+        self.number(index)
+            .map(|number| if LONG.contains(&number) { number as i64 } else { i64::MIN })
+    }
+
+    /// Returns an argument as C's `int`.
+    #[allow(clippy::cast_possible_truncation, reason = "C keeps the lowest bits")]
+    pub(super) fn c_int(&self, index: usize) -> mlua::Result<i32> {
+        self.c_long(index).map(|number| number as i32)
+    }
+
     fn wrong_type(&self, index: usize, expected: &str) -> mlua::Error {
-        let found = match self.get(index) {
-            None => "no value",
-            Some(Value::Integer(_)) => "number",
-            Some(Value::LightUserData(_)) => "userdata",
-            Some(value) => value.type_name(),
-        };
+        let found = self.get(index).map_or("no value", type_name);
         self.error(index, &format!("{expected} expected, got {found}"))
     }
 
     /// Returns an error that names an argument and the function.
     pub(super) fn error(&self, index: usize, text: &str) -> mlua::Error {
-        let name = self.lua.inspect_stack(0, |own| own.names().name.map(|name| name.into_owned()));
-        let name = name.flatten().unwrap_or_else(|| "?".to_owned());
-        error_at_caller(self.lua, &format!("bad argument #{index} to '{name}' ({text})"))
+        let called_as = self.lua.inspect_stack(0, |own| {
+            let names = own.names();
+            Some((names.name?.into_owned(), names.name_what == Some("method")))
+        });
+        let text = match called_as.flatten().unwrap_or_else(|| ("?".to_owned(), false)) {
+            (name, true) if index == 1 => format!("calling '{name}' on bad self ({text})"),
+            (name, is_method) => {
+                let index = index.saturating_sub(is_method.into());
+                format!("bad argument #{index} to '{name}' ({text})")
+            }
+        };
+        error_at_caller(self.lua, &text)
     }
 }

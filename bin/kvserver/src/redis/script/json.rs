@@ -1,17 +1,17 @@
 //! Scripts' library `cjson`, and how it reads JSON. What it takes beyond JSON, and its error texts, are those of Redis.
 //!
 //! Crates for JSON refuse what scripts rely on: texts that are no UTF-8, `NaN`, `Infinity`, numbers such as `0x1f` and `007`. Nested values are kept in a list,
-//! because a connection's thread has a small stack.
+//! because a script can allow any depth.
 
 use std::borrow::Cow;
-use std::rc::Rc;
 
 use mlua::{Lua, MultiValue, Table, Value};
 
-use super::arguments::{Arguments, error_at_caller};
-use super::json_encode;
+use super::arguments::{Arguments, function};
+use super::errors::error_at_caller;
 use super::json_settings::{self, Choice, Settings, Shared};
-use super::time_limit::{self, WORK_LEN_MAX};
+use super::limits::{self, TOO_LONG};
+use super::{deadline, json_encode};
 
 /// A part of a JSON text.
 #[derive(Debug, PartialEq)]
@@ -129,6 +129,7 @@ impl<'a> Tokens<'a> {
                     self.offset += 1;
                     return Token::Text(text);
                 }
+                _ if deadline::is_over() => return self.invalid(TOO_LONG),
                 [b'\\', escaped @ ..] => escaped,
                 _ => return self.invalid("unexpected end of string"),
             };
@@ -260,13 +261,9 @@ impl<'a> Decoder<'a, '_> {
     }
 
     fn decode(&mut self) -> Result<Value, Failure> {
-        let mut count = 0_usize;
         let mut token = self.tokens.next();
         loop {
-            count += 1;
-            if count.is_multiple_of(WORK_LEN_MAX) {
-                time_limit::check(self.lua)?;
-            }
+            limits::check(self.lua)?;
             let value = match token {
                 Token::Text(text) => Value::String(self.lua.create_string(text)?),
                 Token::Number(number) => Value::Number(number),
@@ -382,25 +379,24 @@ fn decode(lua: &Lua, text: &[u8], settings: Settings) -> mlua::Result<Value> {
 pub(super) fn library(lua: &Lua, settings: &Shared) -> mlua::Result<Table> {
     let library = lua.create_table()?;
     json_settings::add_to(&library, lua, settings)?;
-    let own = Rc::clone(settings);
+    let own = settings.clone();
     let encode = move |lua: &Lua, args: MultiValue| {
         let args = Arguments::new(lua, args)?;
         let value = args.get(1).filter(|_| args.count() == 1);
         let value = value.ok_or_else(|| args.error(1, "expected 1 argument"))?;
-        lua.create_string(json_encode::encode(lua, value.clone(), *own.borrow())?)
+        lua.create_string(json_encode::encode(lua, value.clone(), *own.lock())?)
     };
-    let own = Rc::clone(settings);
+    let own = settings.clone();
     let decode = move |lua: &Lua, args: MultiValue| {
         let args = Arguments::new(lua, args)?;
         if args.count() != 1 {
             return Err(args.error(1, "expected 1 argument"));
         }
-        decode(lua, &args.text(1)?.as_bytes(), *own.borrow())
+        decode(lua, &args.text(1)?.as_bytes(), *own.lock())
     };
     library.set("encode", lua.create_function(encode)?)?;
     library.set("decode", lua.create_function(decode)?)?;
-    let new = |lua: &Lua, (): ()| self::library(lua, &Shared::default());
-    library.set("new", lua.create_function(new)?)?;
+    library.set("new", function(lua, |lua, _| self::library(lua, &Shared::default()))?)?;
     library.set("null", Value::NULL)?;
     library.set("_NAME", "cjson")?;
     library.set("_VERSION", "2.1.0")?;

@@ -1,17 +1,17 @@
 //! Writes values as JSON for scripts' library `cjson`, with the forms and error texts of Redis.
 //!
-//! Tables that contain others are kept in a list, because a connection's thread has a small stack.
+//! Tables that contain others are kept in a list, because a script can allow any depth.
 
 use std::iter::Peekable;
 use std::vec::IntoIter;
 
 use mlua::{Lua, Table, Value};
 
-use super::arguments::error_at_caller;
+use super::arguments::type_name;
+use super::errors::error_at_caller;
 use super::json_settings::{Choice, Settings};
-use super::source::MEMORY_LEN_MAX;
+use super::limits::{self, Held, WORK_LEN_MAX};
 use super::tables::{Items, Key, items_of};
-use super::time_limit::{self, WORK_LEN_MAX};
 use super::values::format_digits;
 
 /// A table that has begun.
@@ -21,6 +21,7 @@ struct Open {
     /// The last index that was written; `None` for an object.
     index: Option<i64>,
     is_empty: bool,
+    _held: Held,
 }
 
 struct Encoder<'l> {
@@ -28,14 +29,12 @@ struct Encoder<'l> {
     settings: Settings,
     out: Vec<u8>,
     open: Vec<Open>,
-    /// When `out` is this long, it is time to look at the clock.
-    check_at: usize,
 }
 
 /// Returns a value as JSON.
 pub(super) fn encode(lua: &Lua, value: Value, settings: Settings) -> mlua::Result<Vec<u8>> {
     let (out, open) = (Vec::new(), Vec::new());
-    let mut encoder = Encoder { lua, settings, out, open, check_at: WORK_LEN_MAX };
+    let mut encoder = Encoder { lua, settings, out, open };
     let mut next = Some(value);
     while let Some(value) = next {
         encoder.write(&value)?;
@@ -46,11 +45,7 @@ pub(super) fn encode(lua: &Lua, value: Value, settings: Settings) -> mlua::Resul
 
 impl Encoder<'_> {
     fn refuse<T>(&self, kind: &Value, reason: &str) -> mlua::Result<T> {
-        let kind = match kind {
-            Value::Integer(_) => "number",
-            Value::LightUserData(_) => "userdata",
-            kind => kind.type_name(),
-        };
+        let kind = type_name(kind);
         Err(error_at_caller(self.lua, &format!("Cannot serialise {kind}: {reason}")))
     }
 
@@ -68,7 +63,7 @@ impl Encoder<'_> {
                     let text = format!("Cannot serialise, excessive nesting ({depth})");
                     return Err(error_at_caller(self.lua, &text));
                 }
-                let Items { last_index, keys } = items_of(self.lua, table)?;
+                let Items { last_index, keys, held } = items_of(self.lua, table)?;
                 let is_array = match last_index {
                     Some(last) if self.is_sparse(last, keys.len()) => {
                         if self.settings.sparse_convert == Choice::Off {
@@ -81,7 +76,7 @@ impl Encoder<'_> {
                 self.out.push(if is_array { b'[' } else { b'{' });
                 let (table, keys) = (table.clone(), keys.into_iter().peekable());
                 let index = is_array.then_some(0);
-                self.open.push(Open { table, keys, index, is_empty: true });
+                self.open.push(Open { table, keys, index, is_empty: true, _held: held });
             }
             null if null.is_nil() || null.is_null() => self.out.extend_from_slice(b"null"),
             other => return self.refuse(other, "type not supported"),
@@ -90,15 +85,8 @@ impl Encoder<'_> {
     }
 
     /// Ends a script that takes too long or needs too much memory.
-    fn check(&mut self) -> mlua::Result<()> {
-        if self.out.len() < self.check_at {
-            return Ok(());
-        }
-        self.check_at = self.out.len() + WORK_LEN_MAX;
-        if self.out.len() > MEMORY_LEN_MAX {
-            return Err(mlua::Error::MemoryError("a JSON text is too long".to_owned()));
-        }
-        time_limit::check(self.lua)
+    fn check(&self) -> mlua::Result<()> {
+        limits::check_len(self.lua, self.out.len())
     }
 
     fn write_text(&mut self, text: &[u8]) -> mlua::Result<()> {

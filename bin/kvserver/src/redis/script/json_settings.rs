@@ -1,7 +1,6 @@
 //! What scripts can choose for `cjson`.
 
-use std::cell::RefCell;
-use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mlua::{Lua, MultiValue, Table, Value};
 
@@ -50,7 +49,18 @@ impl Default for Settings {
 }
 
 /// Settings that the functions of one `cjson` share.
-pub(super) type Shared = Rc<RefCell<Settings>>;
+#[derive(Clone, Debug, Default)]
+pub(super) struct Shared(Arc<Mutex<Settings>>);
+
+impl Shared {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Settings> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn reset(&self) {
+        *self.lock() = Settings::default();
+    }
+}
 
 /// One argument of a function for settings.
 #[derive(Clone, Copy)]
@@ -83,13 +93,13 @@ const FUNCTIONS: [(&str, &[Setting]); 7] = [
 /// Adds the functions for settings.
 pub(super) fn add_to(library: &Table, lua: &Lua, settings: &Shared) -> mlua::Result<()> {
     for (name, own) in FUNCTIONS {
-        let settings = Rc::clone(settings);
+        let settings = settings.clone();
         let function = move |lua: &Lua, args: MultiValue| {
             let args = Arguments::new(lua, args)?;
             if args.count() > own.len() {
                 return Err(args.error(own.len() + 1, "found too many arguments"));
             }
-            let mut settings = settings.borrow_mut();
+            let mut settings = settings.lock();
             let mut shown = Vec::new();
             for (index, setting) in (1..).zip(own) {
                 shown.push(change(lua, &args, index, *setting, &mut settings)?);

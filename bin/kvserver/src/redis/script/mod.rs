@@ -1,28 +1,46 @@
 //! Lua scripts: `EVAL` and its like.
 //!
 //! ```text
-//! source ─▶ compiled once for each connection ─▶ runs on a Keyspace, whose changes are carried out together at the end
-//!                                                 └─ redis.call ─▶ the same functions as for commands of clients
+//! source ─▶ a state of the pool compiles it once ─▶ runs on a Keyspace, which can undo its changes
+//!                                                    └─ redis.call ─▶ the same functions as for commands of clients
 //! ```
 //!
-//! Scripts are Lua 5.1 with its libraries `string`, `table` and `math`, and Redis's `cjson`, `cmsgpack`, `bit` and `struct`. They have no access to files, processes or the time, and share
-//! no variables. A script that runs longer than 100 ms of the processor, or needs more than 256 MiB, ends with an error, and nothing of it is
-//! done. It holds up all writes of the server meanwhile, and in a cluster its leases: so the time is short.
+//! Scripts are Lua 5.1 with its libraries `string`, `table` and `math`, and Redis's `cjson`,
+//! `cmsgpack`, `bit` and `struct`. They have no access to files, processes or the time, and share no
+//! variables. A script that runs longer than 100 ms of the processor, or needs more than 256 MiB,
+//! ends with an error, and nothing of it is done. It holds up all writes of the server meanwhile,
+//! and in a cluster its leases: so the time is short.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `source`, `run` | a script with its arguments; running it on a keyspace |
+//! | `pool`, `vm`, `prelude.lua` | the Lua states and their stacks; one state; its globals |
+//! | `deadline`, `limits` | the time of scripts; how a script is held to its limits |
+//! | `arguments`, `errors`, `values`, `tables` | what passes between Lua and Rust |
+//! | `string_library`, `pattern` | Lua's own functions, in versions that can be interrupted |
+//! | the others | the libraries `redis`, `cjson`, `cmsgpack`, `bit` and `struct` |
 
 mod arguments;
 mod bit;
+mod deadline;
+mod errors;
 mod json;
 mod json_encode;
 mod json_settings;
-mod library;
+mod limits;
 mod msgpack;
+mod pattern;
+mod pool;
+mod redis_library;
 mod run;
 mod source;
+mod string_library;
 mod structs;
 mod tables;
-mod time_limit;
 mod values;
 mod vm;
 
+pub(crate) use deadline::share_time;
+pub(crate) use pool::take_turn;
 pub(crate) use run::check;
-pub(crate) use source::{Script, sha1_hex, share_time};
+pub(crate) use source::{Script, sha1_hex};

@@ -1,14 +1,12 @@
 //! Reads and writes MessagePack for scripts' library `cmsgpack`. Binary data, dates and extensions are no part of it, as in Redis.
-//!
-//! Nested values are kept in a list, because a connection's thread has a small stack.
 
 use mlua::{Lua, MultiValue, Table, Value};
 use rmp::{Marker, encode};
 
-use super::arguments::{Arguments, error_at_caller};
-use super::source::MEMORY_LEN_MAX;
+use super::arguments::Arguments;
+use super::errors::error_at_caller;
+use super::limits;
 use super::tables::{Items, items_of};
-use super::time_limit::{self, WORK_LEN_MAX};
 
 /// Most values that a function may return and keep on Lua's stack.
 pub(super) const STACK_LEN_MAX: usize = 8000;
@@ -29,16 +27,12 @@ const PACKED_DEPTH_MAX: usize = 16;
 struct Encoder<'l> {
     lua: &'l Lua,
     out: Vec<u8>,
-    /// When `out` is this long, it is time to look at the clock.
-    check_at: usize,
 }
 
 impl Encoder<'_> {
     fn write(&mut self, value: &Value, depth: usize) -> mlua::Result<()> {
-        if self.out.len() >= self.check_at {
-            self.check_at = self.out.len() + WORK_LEN_MAX;
-            time_limit::check(self.lua)?;
-        }
+        let len = value.as_string().map_or(0, |text| text.as_bytes().len());
+        limits::check_len(self.lua, self.out.len() + len)?;
         let out = &mut self.out;
         let written = match value {
             Value::Boolean(is_true) => encode::write_bool(out, *is_true)
@@ -47,9 +41,6 @@ impl Encoder<'_> {
             Value::Number(number) => write_float(out, *number),
             Value::String(text) => {
                 let text = text.as_bytes();
-                if out.len() + text.len() > MEMORY_LEN_MAX {
-                    return Err(mlua::Error::MemoryError("a packed text is too long".to_owned()));
-                }
                 let written = encode::write_str_len(out, count(text.len())?).map(drop);
                 out.extend_from_slice(&text);
                 written
@@ -64,7 +55,7 @@ impl Encoder<'_> {
 
     /// A table is an array if its keys are the numbers from 1 to their count.
     fn write_items(&mut self, table: &Table, depth: usize) -> mlua::Result<()> {
-        let Items { last_index, keys } = items_of(self.lua, table)?;
+        let Items { last_index, keys, held: _held } = items_of(self.lua, table)?;
         let len = count(keys.len())?;
         let is_array = last_index == Some(len.into());
         let written = match is_array {
@@ -104,7 +95,7 @@ fn pack(lua: &Lua, args: MultiValue) -> mlua::Result<mlua::LuaString> {
     if args.count() == 0 {
         return Err(args.error(0, "MessagePack pack needs input."));
     }
-    let mut encoder = Encoder { lua, out: Vec::new(), check_at: WORK_LEN_MAX };
+    let mut encoder = Encoder { lua, out: Vec::new() };
     for index in 1..=args.count() {
         encoder.write(args.get(index).unwrap_or(&Value::Nil), 0)?;
     }
@@ -192,12 +183,8 @@ impl Decoder<'_, '_> {
 
     /// Reads one value. `kept_count` others are on the stack.
     fn decode(&mut self, kept_count: usize) -> mlua::Result<Value> {
-        let mut count = 0_usize;
         loop {
-            count += 1;
-            if count.is_multiple_of(WORK_LEN_MAX) {
-                time_limit::check(self.lua)?;
-            }
+            limits::check(self.lua)?;
             if kept_count + self.open.len() * OPEN_LEN + 2 > STACK_LEN_MAX {
                 return self.fail(match self.open.is_empty() {
                     true => {

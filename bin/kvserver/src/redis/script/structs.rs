@@ -10,10 +10,10 @@
 
 use mlua::{Lua, MultiValue, Table, Value};
 
-use super::arguments::{Arguments, error_at_caller};
+use super::arguments::Arguments;
+use super::errors::error_at_caller;
+use super::limits;
 use super::msgpack::STACK_LEN_MAX;
-use super::source::MEMORY_LEN_MAX;
-use super::time_limit::{self, WORK_LEN_MAX};
 
 /// Longest whole number in bytes.
 const WHOLE_LEN_MAX: usize = 32;
@@ -44,7 +44,7 @@ struct Format<'a, 'l> {
 impl<'a, 'l> Format<'a, 'l> {
     fn new(lua: &'l Lua, args: &'a Arguments<'l>, text: &'a [u8]) -> Self {
         // As in C, it ends at a zero byte.
-        let rest = text.split(|byte| *byte == 0).next().unwrap_or_default();
+        let rest = memchr::memchr(0, text).map_or(text, |len| text.split_at(len).0);
         Self { args, lua, rest, is_big_endian: false, alignment: 1 }
     }
 
@@ -63,6 +63,7 @@ impl<'a, 'l> Format<'a, 'l> {
     /// Returns the next part that stands for data. It begins at `position`, or after its padding.
     fn next(&mut self, position: usize) -> mlua::Result<Option<Part>> {
         while let Some((option, rest)) = self.rest.split_first() {
+            limits::check(self.lua)?;
             self.rest = rest;
             let option = *option;
             let len = match option {
@@ -87,7 +88,8 @@ impl<'a, 'l> Format<'a, 'l> {
             };
             let step = len.min(self.alignment);
             let padding_len = match option {
-                b'c' | b's' => 0,
+                b'c' => 0,
+                _ if len == 0 => 0,
                 _ => step.wrapping_sub(position & step.wrapping_sub(1)) & step.wrapping_sub(1),
             };
             return Ok(Some(Part { option, len, padding_len }));
@@ -156,9 +158,7 @@ fn pack(lua: &Lua, args: MultiValue) -> mlua::Result<mlua::LuaString> {
                 let Some(text) = text.get(..len) else {
                     return Err(args.error(index + 1, "string too short"));
                 };
-                if out.len() + len > MEMORY_LEN_MAX {
-                    return Err(mlua::Error::MemoryError("a packed text is too long".to_owned()));
-                }
+                limits::check_len(lua, out.len() + len)?;
                 out.extend_from_slice(text);
                 if option == b's' {
                     out.push(0);
@@ -175,9 +175,6 @@ fn pack(lua: &Lua, args: MultiValue) -> mlua::Result<mlua::LuaString> {
                 }
             }
         }
-    }
-    if out.len() >= WORK_LEN_MAX {
-        time_limit::check(lua)?;
     }
     lua.create_string(out)
 }

@@ -2,7 +2,7 @@
 
 use mlua::{Lua, Table, Value};
 
-use super::time_limit::{self, WORK_LEN_MAX};
+use super::limits::{self, Held, WORK_LEN_MAX};
 
 /// Highest index of an array: that of C's `int`.
 const INDEX_MAX: i64 = i32::MAX as i64;
@@ -12,6 +12,8 @@ pub(super) struct Items {
     /// The highest key if all of them are positive whole numbers. Then they are in order.
     pub(super) last_index: Option<i64>,
     pub(super) keys: Vec<Key>,
+    /// The memory of the keys. A table that contains itself has them once for each level.
+    pub(super) held: Held,
 }
 
 /// A key of a table.
@@ -37,7 +39,10 @@ impl Key {
 pub(super) fn items_of(lua: &Lua, table: &Table) -> mlua::Result<Items> {
     let mut keys = Vec::with_capacity(table.raw_len().min(WORK_LEN_MAX));
     let (mut is_array, mut is_ordered, mut last) = (true, true, 0);
+    let mut len = 0;
     table.for_each(|key: Value, _: Value| {
+        len += size_of::<Key>() + key.as_string().map_or(0, |text| text.as_bytes().len());
+        limits::check_len(lua, len)?;
         match key {
             Value::Integer(index @ 1..=INDEX_MAX) => {
                 is_ordered &= index > last;
@@ -49,10 +54,10 @@ pub(super) fn items_of(lua: &Lua, table: &Table) -> mlua::Result<Items> {
             Value::String(text) => Key::Text(text.as_bytes().to_vec()),
             other => Key::Other(other),
         });
-        if keys.len().is_multiple_of(WORK_LEN_MAX) { time_limit::check(lua) } else { Ok(()) }
+        Ok(())
     })?;
     if is_array && !is_ordered {
         keys.sort_unstable_by_key(Key::index);
     }
-    Ok(Items { last_index: is_array.then_some(last), keys })
+    Ok(Items { last_index: is_array.then_some(last), keys, held: Held::new(len) })
 }

@@ -11,11 +11,15 @@
 use mlua::{Lua, Table, Value};
 use resp::{Protocol, Reply, Writer};
 
+use super::limits;
+use crate::redis::keyspace::REPLY_LEN_MAX;
+
 /// How deeply tables may contain each other in a reply.
 const DEPTH_MAX: usize = 32;
 
 /// Returns a reply as a Lua value.
 pub(super) fn to_lua(lua: &Lua, reply: &Reply<'_>, protocol: Protocol) -> mlua::Result<Value> {
+    limits::check(lua)?;
     let tagged = |tag: &str, text: &[u8]| {
         let table = lua.create_table()?;
         table.raw_set(tag, lua.create_string(text)?)?;
@@ -47,13 +51,26 @@ pub(super) fn to_lua(lua: &Lua, reply: &Reply<'_>, protocol: Protocol) -> mlua::
     }
 }
 
+/// Fails if a reply, with those before it in its transaction, would be too long.
+pub(super) fn check_reply_len(len: usize) -> mlua::Result<()> {
+    if len > REPLY_LEN_MAX {
+        return Err(mlua::Error::runtime(format!("a reply has at most {REPLY_LEN_MAX} bytes")));
+    }
+    Ok(())
+}
+
 /// Appends a Lua value as a reply. `script_protocol` is what the script has chosen for itself.
 pub(super) fn write(
+    lua: &Lua,
     value: &Value,
     script_protocol: Protocol,
     writer: &mut Writer<'_>,
     depth: usize,
 ) -> mlua::Result<()> {
+    // A small table that contains itself, or one text many times, is a huge reply.
+    limits::check(lua)?;
+    let len = value.as_string().map_or(0, |text| text.as_bytes().len());
+    check_reply_len(writer.written_len() + len)?;
     match value {
         Value::String(text) => writer.bulk(&*text.as_bytes()),
         Value::Integer(number) => writer.integer(*number),
@@ -62,24 +79,30 @@ pub(super) fn write(
         Value::Boolean(is_true) if script_protocol == Protocol::Resp3 => writer.boolean(*is_true),
         Value::Boolean(true) => writer.integer(1),
         Value::Table(_) if depth > DEPTH_MAX => writer.error("ERR reached lua stack limit"),
-        Value::Table(table) => return write_table(table, script_protocol, writer, depth),
+        Value::Table(table) => return write_table(lua, table, script_protocol, writer, depth),
         _ => writer.null(),
     }
     Ok(())
 }
 
 fn write_table(
+    lua: &Lua,
     table: &Table,
     script_protocol: Protocol,
     writer: &mut Writer<'_>,
     depth: usize,
 ) -> mlua::Result<()> {
     if let Value::String(text) = table.raw_get("err")? {
+        check_reply_len(writer.written_len() + text.as_bytes().len())?;
         writer.error(&*text.as_bytes());
         return Ok(());
     }
     if let Value::String(text) = table.raw_get("ok")? {
-        writer.simple(&text.to_string_lossy());
+        // A byte that is no UTF-8 becomes three.
+        limits::check_len(lua, 3 * text.as_bytes().len())?;
+        let text = text.to_string_lossy();
+        check_reply_len(writer.written_len() + text.len())?;
+        writer.simple(&text);
         return Ok(());
     }
     if let Value::Number(number) = table.raw_get("double")? {
@@ -88,21 +111,24 @@ fn write_table(
     }
     if let Value::Table(map) = table.raw_get("map")? {
         // They stay in the table: Lua has room for a few thousand at a time outside of it.
-        writer.map(map.pairs::<Value, Value>().count());
+        let mut pairs = map.pairs::<Value, Value>();
+        writer.map(pairs.try_fold(0, |count, _| limits::check(lua).map(|()| count + 1))?);
         for pair in map.pairs() {
             let (key, value): (Value, Value) = pair?;
-            write(&key, script_protocol, writer, depth + 1)?;
-            write(&value, script_protocol, writer, depth + 1)?;
+            write(lua, &key, script_protocol, writer, depth + 1)?;
+            write(lua, &value, script_protocol, writer, depth + 1)?;
         }
         return Ok(());
     }
     let mut item_count = 0;
     while !table.raw_get::<Value>(item_count + 1)?.is_nil() {
+        limits::check(lua)?;
         item_count += 1;
     }
     writer.array(item_count);
-    (1..=item_count)
-        .try_for_each(|index| write(&table.raw_get(index)?, script_protocol, writer, depth + 1))
+    (1..=item_count).try_for_each(|index| {
+        write(lua, &table.raw_get(index)?, script_protocol, writer, depth + 1)
+    })
 }
 
 /// Writes a number as C does with `%.17g`.

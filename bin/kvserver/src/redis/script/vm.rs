@@ -1,26 +1,28 @@
-//! One Lua state for each connection's thread, made when its first script comes.
+//! A Lua state: it compiles scripts, keeps the recent ones, and runs them.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::rc::Rc;
+use std::cell::RefCell;
 
-use mlua::{Function, Lua, LuaOptions, MultiValue, StdLib, Table, Value};
-use resp::{Arg, Protocol, Writer, read_reply};
+use lru::LruCache;
+use mlua::{Function, Lua, LuaOptions, LuaString, RegistryKey, StdLib, Table, Value};
+use resp::Writer;
 
+use super::arguments::{self, Arguments, function};
+use super::errors::{self, Caught, NO_MEMORY};
 use super::json_settings::Shared;
-use super::library::{PATTERN_LEN_MAX, PRELUDE};
-use super::source::{MEMORY_LEN_MAX, Script, sha1_hex};
-use super::time_limit::{self, TOO_LONG};
-use super::{bit, json, msgpack, structs, values};
-use crate::redis::call::{Call, CallContext, Keyspace, Kind, REDIS_VERSION, Verb};
-use crate::redis::keyspace::run_command;
+use super::limits::{self, TOO_LONG};
+use super::redis_library::{self, ScriptProtocol};
+use super::source::Script;
+use super::{bit, deadline, json, msgpack, string_library, structs, values};
+use crate::redis::call::Keyspace;
 
-/// Compiled scripts that a connection keeps.
-const FUNCTION_COUNT_MAX: usize = 100;
+/// Most compiled scripts of a state, and most bytes of their sources. The least recently used ones
+/// are compiled again when they are needed. A larger heap would slow all scripts down.
+const FUNCTION_COUNT_MAX: usize = 500;
+const SOURCES_LEN_MAX: usize = 1 << 20;
 
-/// Separates the line of an error from its text.
-const LINE_MARK: char = '\u{1}';
+/// The heap that a state may keep between scripts: this much, and so much for each byte of source.
+const IDLE_LEN_MAX: usize = 1 << 20;
+const IDLE_LEN_PER_BYTE: usize = 4;
 
 /// Why a script ended.
 #[derive(Debug)]
@@ -30,373 +32,237 @@ pub(super) struct Stop {
     pub(super) is_undone: bool,
 }
 
-struct Vm {
-    lua: Lua,
+impl Stop {
+    pub(super) fn undone(text: &str) -> Self {
+        Self { text: text.into(), is_undone: true }
+    }
+
+    fn no_memory() -> Self {
+        Self::undone("ERR the script needs too much memory, so nothing of it was done")
+    }
+}
+
+/// An error outside of the script's own code.
+impl From<mlua::Error> for Stop {
+    fn from(error: mlua::Error) -> Self {
+        match errors::text_of(&error) {
+            _ if deadline::is_over() => Self::undone(TOO_LONG),
+            text if text == NO_MEMORY => Self::no_memory(),
+            text => Self::undone(&format!("ERR {text}, so nothing of the script was done")),
+        }
+    }
+}
+
+/// A Lua state.
+pub(super) struct Vm {
     /// The table behind the globals.
     base: Table,
     /// The globals and the libraries as scripts see them.
     shared: Vec<Table>,
     /// The table behind `redis`.
     redis: Table,
+    compile: Function,
+    pcall: Function,
     /// What the script has chosen for `cjson`.
     json_settings: Shared,
-    functions: BTreeMap<String, Function>,
-    /// The version of the protocol whose replies the script wants.
-    protocol: Rc<Cell<Protocol>>,
+    protocol: ScriptProtocol,
+    /// Compiled scripts with the lengths of their sources, by their hashes. They are in the
+    /// registry, because Rust can hold only 8,000 values and `redis.call` may need nearly all.
+    functions: LruCache<String, (RegistryKey, usize)>,
+    sources_len: usize,
+    lua: Lua,
 }
 
-thread_local! {
-    static VM: RefCell<Option<Vm>> = const { RefCell::new(None) };
-}
-
-/// Runs a script and appends its reply.
-pub(super) fn run(
-    script: &Script,
-    keyspace: &mut dyn Keyspace,
-    out: &mut Vec<u8>,
-) -> Result<(), Stop> {
-    VM.with_borrow_mut(|place| {
-        let refuse = |text: String| Stop { text: text.into_bytes(), is_undone: true };
-        if place.is_none() {
-            *place = Some(Vm::new().map_err(|error| refuse(format!("ERR {error}")))?);
-        }
-        let Some(vm) = place else { unreachable!("it was just made") };
-        let function = vm.function(&script.sha, &script.source).map_err(refuse)?;
-        // The crate panics where Rust holds more of Lua's values than there is room for.
-        let ran = catch_unwind(AssertUnwindSafe(|| vm.call(&function, script, keyspace, out)));
-        let Ok(ran) = ran else {
-            drop(function);
-            *place = None;
-            let text = "ERR the script uses too many values at once, so nothing of it was done";
-            return Err(refuse(text.into()));
-        };
-        let is_late = time_limit::was_late(&vm.lua);
-        let is_over = is_late || ran.as_ref().is_err_and(is_memory_error);
-        let Err(error) = ran else {
-            if is_over {
-                // The script has caught the error that was to end it.
-                *place = None;
-                return Err(refuse(TOO_LONG.into()));
-            }
-            return Ok(());
-        };
-        let stop = match is_over {
-            true if is_late => refuse(TOO_LONG.into()),
-            true => {
-                refuse("ERR the script needs too much memory, so nothing of it was done".into())
-            }
-            false => Stop { text: failure(&error, &script.sha), is_undone: false },
-        };
-        if is_over {
-            *place = None;
-        }
-        Err(stop)
-    })
-}
-
-/// Checks that a source can be compiled.
-pub(super) fn compile(source: &[u8]) -> Result<(), String> {
-    let lua =
-        Lua::new_with(StdLib::NONE, LuaOptions::default()).map_err(|error| error.to_string())?;
-    load(&lua, source).map(drop)
-}
-
-fn load(lua: &Lua, source: &[u8]) -> Result<Function, String> {
-    let chunk = lua.load(source).set_name("@user_script").set_mode(mlua::chunk::ChunkMode::Text);
-    chunk.into_function().map_err(|error| {
-        let text = match &error {
-            mlua::Error::SyntaxError { message, .. } => message.clone(),
-            error => error.to_string(),
-        };
-        format!("ERR Error compiling script (new function): {text}")
-    })
+/// Returns the functions that only the prelude calls.
+fn host_functions(lua: &Lua) -> mlua::Result<Table> {
+    let host = lua.create_table()?;
+    host.set("check", lua.create_function(|lua, ()| limits::check(lua))?)?;
+    host.set("after_collection", lua.create_function(|lua, ()| limits::after_collection(lua))?)?;
+    let is_lua = |_: &Lua, work: Function| Ok(work.info().what != "C");
+    host.set("is_lua", lua.create_function(is_lua)?)?;
+    let first = |args: &Arguments<'_>| args.get(1).cloned().unwrap_or(Value::Nil);
+    host.set(
+        "catch",
+        function(lua, move |lua, args| Ok(errors::catch(lua, first(&args))?.value))?,
+    )?;
+    for (name, error) in
+        [("throw", errors::throw as fn(&Lua, _) -> _), ("relocate", errors::relocated)]
+    {
+        host.set(name, function(lua, move |lua, args| Err::<(), _>(error(lua, first(&args))))?)?;
+    }
+    let raise =
+        function(lua, |lua, args| Err::<(), _>(errors::error_reply(lua, args.text(1)?.as_bytes())));
+    host.set("raise", raise?)?;
+    Ok(host)
 }
 
 impl Vm {
-    fn new() -> mlua::Result<Self> {
+    pub(super) fn new() -> mlua::Result<Self> {
         let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH;
         let lua = Lua::new_with(libraries, LuaOptions::default())?;
-        lua.set_memory_limit(MEMORY_LEN_MAX)?;
-        let protocol = Rc::new(Cell::new(Protocol::Resp2));
-        let (host, redis) = (lua.create_table()?, lua.create_table()?);
-        host.set(
-            "error_text",
-            lua.create_function(|lua, cause: Value| {
-                Ok(match cause {
-                    Value::Error(error) => {
-                        Value::String(lua.create_string(unmarked(&text_of(&error)).0)?)
-                    }
-                    other => other,
-                })
-            })?,
-        )?;
-        host.set("tick", lua.create_function(|lua, ()| time_limit::check(lua))?)?;
-        let raise = |lua: &Lua, text: mlua::LuaString| -> mlua::Result<()> {
-            // Between this function and the script stands the prelude's own.
-            Err(raised_at(lua, 2, &text.to_string_lossy()))
-        };
-        host.set("raise", lua.create_function(raise)?)?;
-        fill(&lua, &redis, &protocol)?;
+        limits::start(&lua)?;
+        arguments::prepare(&lua)?;
+        string_library::install(&lua, &lua.globals().get("string")?, &lua.globals().get("math")?)?;
+        let (json_settings, protocol) = (Shared::default(), ScriptProtocol::default());
+        let (host, redis) = (host_functions(&lua)?, redis_library::library(&lua, &protocol)?);
         host.set("redis", &redis)?;
-        let json_settings = Shared::default();
         host.set("cjson", json::library(&lua, &json_settings)?)?;
         host.set("cmsgpack", msgpack::library(&lua)?)?;
         host.set("bit", bit::library(&lua)?)?;
         host.set("struct", structs::library(&lua)?)?;
-        let (base, shared) =
-            lua.load(PRELUDE).set_name("@prelude").call((PATTERN_LEN_MAX, host))?;
-        Ok(Self { lua, base, shared, redis, json_settings, functions: BTreeMap::new(), protocol })
+        let prelude = errors::load_own(&lua, include_str!("prelude.lua"));
+        let (base, shared, compile, pcall) = prelude.call(host)?;
+        let (functions, sources_len) = (LruCache::unbounded(), 0);
+        Ok(Self {
+            base,
+            shared,
+            redis,
+            compile,
+            pcall,
+            json_settings,
+            protocol,
+            functions,
+            sources_len,
+            lua,
+        })
     }
 
-    fn function(&mut self, sha: &str, source: &[u8]) -> Result<Function, String> {
-        if let Some(function) = self.functions.get(sha) {
-            return Ok(function.clone());
+    /// Returns a script's function, with the script's hash.
+    pub(super) fn compiled(&mut self, source: &[u8]) -> Result<(Function, String), Stop> {
+        limits::start(&self.lua)?;
+        let sha = redis_library::sha1_in_time(&self.lua, source)?;
+        if let Some((key, _)) = self.functions.get(&sha) {
+            return Ok((self.lua.registry_value(key)?, sha));
         }
-        let function = load(&self.lua, source)?;
-        if self.functions.len() >= FUNCTION_COUNT_MAX {
-            self.functions.clear();
+        let function = match self.compile.call((self.lua.create_string(source)?, "@user_script"))? {
+            (Some(function), _) => function,
+            (None::<Function>, text) => return Err(syntax_error(text)),
+        };
+        let key = self.lua.create_registry_value(&function)?;
+        self.sources_len += source.len();
+        while (self.functions.len() >= FUNCTION_COUNT_MAX || self.sources_len > SOURCES_LEN_MAX)
+            && let Some((_, (old, len))) = self.functions.pop_lru()
+        {
+            self.sources_len -= len;
+            self.lua.remove_registry_value(old)?;
         }
-        self.functions.insert(sha.to_owned(), function.clone());
-        Ok(function)
+        self.functions.put(sha.clone(), (key, source.len()));
+        Ok((function, sha))
     }
 
-    fn call(
-        &self,
-        function: &Function,
-        script: &Script,
+    /// Runs a script and appends its reply.
+    pub(super) fn run(
+        &mut self,
+        script: &Script<'_>,
         keyspace: &mut dyn Keyspace,
         out: &mut Vec<u8>,
-    ) -> mlua::Result<()> {
-        let Self { lua, base, protocol, .. } = self;
-        protocol.set(Protocol::Resp2);
-        self.json_settings.take();
-        // The script before may be another user's. What it left here by `rawset` must not run in this one.
-        self.shared.iter().try_for_each(Table::clear)?;
-        for (name, texts) in [("KEYS", &script.keys), ("ARGV", &script.args)] {
-            let table = lua.create_table()?;
-            for (index, text) in texts.iter().enumerate() {
-                table.raw_set(index + 1, lua.create_string(text)?)?;
-            }
-            base.raw_set(name, table)?;
-        }
-        time_limit::start(lua)?;
+    ) -> Result<(), Stop> {
+        let (function, sha) = self.compiled(script.source)?;
+        self.set_arguments(script)?;
         let keyspace = RefCell::new(keyspace);
-        let ran = lua.scope(|scope| {
+        let (is_done, value): (bool, Value) = self.lua.scope(|scope| {
             for (name, is_raised) in [("call", true), ("pcall", false)] {
-                let keyspace = &keyspace;
-                let call = scope.create_function(move |lua, args: MultiValue| {
-                    // A few instructions can copy large values many times.
-                    time_limit::check(lua)?;
-                    let reply = call(script, protocol.get(), &args, &mut **keyspace.borrow_mut());
-                    let invalid = |_| mlua::Error::runtime("a reply cannot be read");
-                    let read = read_reply(&reply).map_err(invalid)?;
-                    match read {
-                        Some((resp::Reply::Error(text), _)) if is_raised => {
-                            Err(raised(lua, &String::from_utf8_lossy(text)))
-                        }
-                        Some((reply, _)) => values::to_lua(lua, &reply, protocol.get()),
-                        None => Ok(Value::Nil),
-                    }
+                let (keyspace, protocol) = (&keyspace, &self.protocol);
+                let call = scope.create_function(move |lua, args| {
+                    let args = Arguments::new(lua, args)?;
+                    let keyspace = &mut **keyspace.borrow_mut();
+                    redis_library::call(lua, &args, (script, protocol.get()), keyspace, is_raised)
                 })?;
                 self.redis.raw_set(name, call)?;
             }
-            function.call::<Value>(())
-        });
-        lua.remove_hook();
-        let mut writer = Writer::new(out, script.cx.protocol);
-        values::write(&ran?, protocol.get(), &mut writer, 0)
-    }
-}
-
-/// Fills the table `redis` with what does not depend on the script.
-fn fill(lua: &Lua, redis: &Table, protocol: &Rc<Cell<Protocol>>) -> mlua::Result<()> {
-    for (name, level) in
-        [("LOG_DEBUG", 0), ("LOG_VERBOSE", 1), ("LOG_NOTICE", 2), ("LOG_WARNING", 3)]
-    {
-        redis.set(name, level)?;
-    }
-    for (name, tag) in [("error_reply", "err"), ("status_reply", "ok")] {
-        let function = lua.create_function(move |lua, args: MultiValue| {
-            let table = lua.create_table()?;
-            let mut args = args.iter();
-            let (Some(Value::String(text)), None) = (args.next(), args.next()) else {
-                table.set("err", "ERR wrong number or type of arguments")?;
-                return Ok(table);
-            };
-            let text = text.as_bytes().to_vec();
-            let text = match tag {
-                "err" => error_reply(&text),
-                _ => text,
-            };
-            table.set(tag, lua.create_string(text)?)?;
-            Ok(table)
+            self.pcall.call(function)
         })?;
-        redis.set(name, function)?;
-    }
-    redis.set(
-        "sha1hex",
-        lua.create_function(|lua, args: MultiValue| {
-            let mut args = args.into_iter();
-            let (Some(text), None) = (args.next(), args.next()) else {
-                return Err(raised(lua, "ERR wrong number of arguments"));
-            };
-            let text = lua.coerce_string(text)?;
-            Ok(sha1_hex(&text.map(|text| text.as_bytes().to_vec()).unwrap_or_default()))
-        })?,
-    )?;
-    redis.set(
-        "log",
-        lua.create_function(|_, (_level, text): (Value, mlua::LuaString)| {
-            log::debug!("a script says: {}", text.to_string_lossy());
-            Ok(())
-        })?,
-    )?;
-    redis.set("REDIS_VERSION", REDIS_VERSION)?;
-    let numbers = REDIS_VERSION.split('.').map(|number| number.parse::<u32>().unwrap_or_default());
-    redis.set("REDIS_VERSION_NUM", numbers.fold(0, |all, number| all << 8 | number))?;
-    redis.set("replicate_commands", lua.create_function(|_, ()| Ok(true))?)?;
-    let protocol = Rc::clone(protocol);
-    redis.set(
-        "setresp",
-        lua.create_function(move |lua, version: i64| {
-            protocol.set(match version {
-                2 => Protocol::Resp2,
-                3 => Protocol::Resp3,
-                _ => return Err(raised(lua, "ERR RESP version must be 2 or 3.")),
-            });
-            Ok(())
-        })?,
-    )
-}
-
-/// Returns an error with the line of the script that called.
-fn raised(lua: &Lua, text: &str) -> mlua::Error {
-    raised_at(lua, 1, text)
-}
-
-fn raised_at(lua: &Lua, level: usize, text: &str) -> mlua::Error {
-    let line = lua.inspect_stack(level, |at| at.current_line()).flatten().unwrap_or_default();
-    mlua::Error::runtime(format!("{line}{LINE_MARK}{text}"))
-}
-
-/// An error reply begins with a word in capitals. A single word gets `ERR` before it.
-fn error_reply(text: &[u8]) -> Vec<u8> {
-    match text.strip_prefix(b"-") {
-        Some(text) => text.to_vec(),
-        None if text.contains(&b' ') => text.to_vec(),
-        None => [b"ERR ", text].concat(),
-    }
-}
-
-/// Carries out a command of a script, and returns its reply.
-fn call(
-    script: &Script,
-    protocol: Protocol,
-    args: &MultiValue,
-    keyspace: &mut dyn Keyspace,
-) -> Vec<u8> {
-    let mut reply = Vec::new();
-    let cx = CallContext { protocol, ..script.cx };
-    let refused = match call_of(args, cx) {
-        Err(text) => text,
-        Ok(call) if call.command.is("noscript") => {
-            "ERR This Redis command is not allowed from script"
+        if !is_done {
+            return Err(self.failure(value, &sha, out.len())?);
         }
-        Ok(call) if script.is_read_only && call.command.is("write") => {
-            "ERR Write commands are not allowed from read-only scripts."
-        }
-        Ok(call) => {
-            match call.command.kind {
-                Kind::Session(verb) => answer_simple(verb, &call, &mut reply),
-                _ => run_command(&call, keyspace, &mut reply),
+        let mut writer = Writer::new(out, script.cx.protocol);
+        Ok(values::write(&self.lua, &value, self.protocol.get(), &mut writer, 0)?)
+    }
+
+    fn set_arguments(&self, script: &Script<'_>) -> mlua::Result<()> {
+        for (name, texts) in [("KEYS", script.keys), ("ARGV", script.args)] {
+            let table = self.lua.create_table()?;
+            for (index, text) in texts.iter().enumerate() {
+                limits::check(&self.lua)?;
+                table.raw_set(index + 1, self.lua.create_string(text)?)?;
             }
-            return reply;
+            self.base.raw_set(name, table)?;
         }
-    };
-    Writer::new(&mut reply, protocol).error(refused);
-    reply
-}
-
-/// Returns a script's arguments as a command.
-fn call_of(args: &MultiValue, cx: CallContext) -> Result<Call<'static>, &'static str> {
-    let mut texts: Vec<Arg<'static>> = Vec::with_capacity(args.len());
-    for arg in args {
-        texts.push(match arg {
-            Value::String(text) => text.as_bytes().to_vec().into(),
-            #[allow(clippy::cast_precision_loss, reason = "it was a float")]
-            Value::Integer(number) => values::format_number(*number as f64).into_bytes().into(),
-            Value::Number(number) => values::format_number(*number).into_bytes().into(),
-            _ => return Err("ERR Lua redis lib command arguments must be strings or integers"),
-        });
+        limits::start(&self.lua)
     }
-    let Some(name) = texts.first() else {
-        return Err("ERR Please specify at least one argument for this redis lib call");
-    };
-    let mut command = (cx.find)(name);
-    let arg_count = texts.len();
-    if command.is_none()
-        && let Some(sub) = texts.get(1)
-    {
-        command = (cx.find)(&[name, &b"|"[..], sub].concat());
-        if command.is_some() {
-            texts.remove(0);
+
+    /// Returns the error reply of a script that failed. `written_len` bytes of replies precede it.
+    fn failure(&self, cause: Value, sha: &str, written_len: usize) -> mlua::Result<Stop> {
+        let Caught { value, reply_line } = errors::catch(&self.lua, cause)?;
+        let text = match value {
+            Value::String(text) => text,
+            // This may run the value's `__tostring`.
+            value => match self.pcall.call((self.base.raw_get::<Value>("tostring")?, value))? {
+                (true, Value::String(text)) => text,
+                _ => self.lua.create_string("the script's error has no text")?,
+            },
+        };
+        let text = &*text.as_bytes();
+        if text == NO_MEMORY.as_bytes() {
+            return Ok(Stop::no_memory());
         }
+        values::check_reply_len(written_len + text.len())?;
+        let line = reply_line.or_else(|| line_of(text));
+        let at = line.map_or(String::new(), |line| format!(", on @user_script:{line}"));
+        let prefix = if reply_line.is_some() { "" } else { "ERR " };
+        let text = [prefix.as_bytes(), text, format!(" script: {sha}{at}.").as_bytes()].concat();
+        Ok(Stop { text, is_undone: false })
     }
-    let command = command.ok_or("ERR Unknown Redis command called from script")?;
-    if !command.has_right_arity(arg_count) {
-        return Err("ERR Wrong number of args calling Redis command from script");
-    }
-    Ok(Call { command, args: texts, cx })
-}
 
-/// Answers the few commands without keys that scripts use.
-fn answer_simple(verb: Verb, call: &Call<'_>, reply: &mut Vec<u8>) {
-    let mut writer = Writer::new(reply, call.cx.protocol);
-    match (verb, call.args_from(1)) {
-        (Verb::Ping, []) => writer.simple("PONG"),
-        (Verb::Ping | Verb::Echo, [text, ..]) => writer.bulk(text),
-        (Verb::Select, [number]) if &**number == b"0" => writer.simple("OK"),
-        (Verb::Select, _) => writer.error("ERR DB index is out of range"),
-        (Verb::Time, _) => {
-            writer.array(2);
-            writer.bulk((call.cx.now_ms / 1000).to_string());
-            writer.bulk((call.cx.now_ms % 1000 * 1000).to_string());
+    /// Removes what a script has left. Returns the state, unless it stays larger than it should.
+    pub(super) fn tidied(self) -> Option<Self> {
+        self.protocol.reset();
+        self.json_settings.reset();
+        // The next script may be another user's. What this one left by `rawset` must not run there.
+        self.shared.iter().try_for_each(Table::clear).ok()?;
+        let len_max = IDLE_LEN_MAX + IDLE_LEN_PER_BYTE * self.sources_len;
+        // Up to half of the heap is garbage that waits for the next collection.
+        if self.lua.used_memory() <= 2 * len_max {
+            return Some(self);
         }
-        _ => writer.error(format!("ERR {} is not supported in scripts", call.command.name)),
+        ["KEYS", "ARGV"].into_iter().try_for_each(|name| self.base.raw_set(name, false)).ok()?;
+        self.lua.gc_collect().ok()?;
+        (self.lua.used_memory() <= len_max).then_some(self)
     }
 }
 
-/// Returns whether there was not enough memory, for the script or for a function that it called.
-fn is_memory_error(error: &mlua::Error) -> bool {
-    match error {
-        mlua::Error::MemoryError(_) => true,
-        mlua::Error::CallbackError { cause, .. } => is_memory_error(cause),
-        _ => false,
+fn syntax_error(text: Option<LuaString>) -> Stop {
+    match text.map(|text| text.to_string_lossy()).unwrap_or_default() {
+        text if text == NO_MEMORY => Stop::no_memory(),
+        text => Stop::undone(&format!("ERR Error compiling script (new function): {text}")),
     }
 }
 
-/// Returns the innermost text of an error.
-fn text_of(error: &mlua::Error) -> String {
-    match error {
-        mlua::Error::CallbackError { cause, .. } => text_of(cause),
-        mlua::Error::RuntimeError(text) => {
-            text.split("\nstack traceback:").next().unwrap_or_default().to_owned()
+/// Returns the line that the text of an error begins with.
+fn line_of(text: &[u8]) -> Option<usize> {
+    let rest = text.strip_prefix(b"user_script:")?;
+    resp::parse_integer(rest.get(..memchr::memchr(b':', rest)?)?)?.try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_script_evicts_only_the_least_recently_used_function() {
+        let mut vm = Vm::new().unwrap();
+        let source = |number: usize| format!("return {number}").into_bytes();
+        let (hot, _) = vm.compiled(b"return 'hot'").unwrap();
+        for number in 0..3 * FUNCTION_COUNT_MAX {
+            vm.compiled(&source(number)).unwrap();
+            assert_eq!(vm.compiled(b"return 'hot'").unwrap().0, hot, "it was compiled again");
+            assert_eq!(vm.functions.len(), FUNCTION_COUNT_MAX.min(number + 2));
+            vm = vm.tidied().unwrap();
         }
-        error => error.to_string(),
+        let large = vec![b' '; SOURCES_LEN_MAX - b"return 'hot'".len()];
+        vm.compiled(&large).unwrap();
+        assert_eq!((vm.functions.len(), vm.sources_len), (2, SOURCES_LEN_MAX));
+        vm.compiled(b" ").unwrap();
+        assert_eq!((vm.functions.len(), vm.sources_len), (2, large.len() + 1));
     }
-}
-
-/// Splits the line from an error's text.
-fn unmarked(text: &str) -> (&str, Option<&str>) {
-    text.split_once(LINE_MARK).map_or((text, None), |(line, text)| (text, Some(line)))
-}
-
-/// Returns the error reply of a script that failed.
-fn failure(error: &mlua::Error, sha: &str) -> Vec<u8> {
-    let text = text_of(error);
-    let (text, line) = unmarked(&text);
-    let place = text.strip_prefix("user_script:").and_then(|rest| rest.split(':').next());
-    let prefix = if line.is_some() { "" } else { "ERR " };
-    let at = line.or(place).map_or(String::new(), |line| format!(", on @user_script:{line}"));
-    format!("{prefix}{text} script: {sha}{at}.").into_bytes()
 }

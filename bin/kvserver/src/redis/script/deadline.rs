@@ -1,0 +1,56 @@
+//! The processor time that scripts may take.
+//!
+//! Reading a thread's processor time is a system call, and reading the wall clock is not. A thread
+//! cannot use more time than passes, so the first is read only when the second says that the time
+//! may be over.
+
+use std::cell::Cell;
+use std::time::{Duration, Instant};
+
+use rustix::time::{ClockId, clock_gettime};
+
+/// Longest time of the processor for one script: a quarter of a lease.
+const TIME_MAX: Duration = Duration::from_millis(100);
+
+#[derive(Clone, Copy, Debug)]
+struct Deadline {
+    /// In the thread's processor time.
+    until: Duration,
+    /// When that can be reached at the earliest.
+    not_before: Instant,
+}
+
+thread_local! {
+    static DEADLINE: Cell<Option<Deadline>> = const { Cell::new(None) };
+}
+
+fn processor_time() -> Duration {
+    let time = clock_gettime(ClockId::ThreadCPUTime);
+    let (seconds, nanos) = (u64::try_from(time.tv_sec), u32::try_from(time.tv_nsec));
+    Duration::new(seconds.unwrap_or_default(), nanos.unwrap_or_default())
+}
+
+/// Runs `work`, whose scripts have the time of one together, because the server does nothing else
+/// meanwhile.
+pub(crate) fn share_time<T>(work: impl FnOnce() -> T) -> T {
+    if DEADLINE.get().is_some() {
+        return work();
+    }
+    let not_before = Instant::now() + TIME_MAX;
+    DEADLINE.set(Some(Deadline { until: processor_time() + TIME_MAX, not_before }));
+    let done = work();
+    DEADLINE.set(None);
+    done
+}
+
+/// Returns whether the time of this thread's scripts is over. If it is, it stays over.
+pub(super) fn is_over() -> bool {
+    let Some(Deadline { until, not_before }) = DEADLINE.get() else { return false };
+    let now = Instant::now();
+    if now < not_before {
+        return false;
+    }
+    let left = until.saturating_sub(processor_time());
+    DEADLINE.set(Some(Deadline { until, not_before: now + left }));
+    left.is_zero()
+}

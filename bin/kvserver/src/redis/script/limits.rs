@@ -1,0 +1,106 @@
+//! Holds a running script to its limits of time and memory.
+//!
+//! Nothing can interrupt Lua from outside, so the script must come to look at the clock:
+//!
+//! | where it spends its time | what looks at the clock |
+//! |---|---|
+//! | instructions | a hook. One instruction can take time in proportion to the heap (`a < b`, `a .. b`, `next`), so the larger the heap, the more often it runs |
+//! | functions in C that allocate (`table.concat`, `string.upper`) | the end of each garbage collection, which comes at the latest when the heap has doubled |
+//! | functions in C that can run for long without allocating | they are replaced or wrapped: `prelude.lua`, `string_library` |
+//! | functions in Rust | they call [`check`] for each value |
+
+use std::cell::Cell;
+
+use mlua::{HookTriggers, Lua, VmState};
+
+use super::deadline;
+
+/// Most memory of a script, in bytes: a few of the largest values.
+pub(super) const MEMORY_LEN_MAX: usize = 256 << 20;
+
+/// Most instructions between two looks at the clock, as a power of two.
+const INSTRUCTIONS_LOG_MAX: u32 = 10;
+
+/// The instructions between two looks at the clock, times the bytes of the heap, as a power of two.
+/// If each instruction goes through the whole heap, they take some tens of milliseconds together.
+const WORK_LOG_MAX: u32 = 24;
+
+/// Bytes that a function of a library deals with between two looks at the clock.
+pub(super) const WORK_LEN_MAX: usize = 16 * 1024;
+
+pub(super) const TOO_LONG: &str = "ERR the script took too long, so nothing of it was done";
+
+thread_local! {
+    /// The bytes of all [`Held`].
+    static HELD_LEN: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Sets the limits for a script that begins.
+pub(super) fn start(lua: &Lua) -> mlua::Result<()> {
+    lua.set_memory_limit(MEMORY_LEN_MAX)?;
+    hook_every(lua, instruction_count(lua))
+}
+
+/// Returns how many instructions may run until the next look at the clock.
+fn instruction_count(lua: &Lua) -> u32 {
+    let heap_log = lua.used_memory().max(1).ilog2();
+    1 << WORK_LOG_MAX.saturating_sub(heap_log).min(INSTRUCTIONS_LOG_MAX)
+}
+
+fn hook_every(lua: &Lua, count: u32) -> mlua::Result<()> {
+    lua.set_global_hook(HookTriggers::new().every_nth_instruction(count), move |lua, _| {
+        check(lua)?;
+        // Tables grow without starting a collection.
+        let wanted = instruction_count(lua);
+        if wanted != count {
+            hook_every(lua, wanted)?;
+        }
+        Ok(VmState::Continue)
+    })
+}
+
+/// Runs after each garbage collection. It must not raise an error, because it may run inside a call
+/// that `mlua` does not protect. So a script whose time is over gets no more memory instead.
+pub(super) fn after_collection(lua: &Lua) -> mlua::Result<()> {
+    match check(lua) {
+        Ok(()) => hook_every(lua, instruction_count(lua)),
+        Err(_) => lua.set_memory_limit(1).map(drop),
+    }
+}
+
+/// Ends a script whose time is over: from now on every instruction fails, also where it catches
+/// errors.
+pub(super) fn check(lua: &Lua) -> mlua::Result<()> {
+    if !deadline::is_over() {
+        return Ok(());
+    }
+    let always = HookTriggers::new().every_nth_instruction(1);
+    lua.set_global_hook(always, |_, _| Err(mlua::Error::runtime(TOO_LONG)))?;
+    Err(mlua::Error::runtime(TOO_LONG))
+}
+
+/// Checks the time, and that there is memory for `len` bytes outside of Lua and one copy of them.
+pub(super) fn check_len(lua: &Lua, len: usize) -> mlua::Result<()> {
+    let free_len = || MEMORY_LEN_MAX.saturating_sub(lua.used_memory() + HELD_LEN.get());
+    if len > WORK_LEN_MAX && len > free_len() / 2 {
+        return Err(mlua::Error::MemoryError(String::new()));
+    }
+    check(lua)
+}
+
+/// Bytes outside of Lua that a function keeps while it calls others. [`check_len`] counts them.
+#[derive(Debug)]
+pub(super) struct Held(usize);
+
+impl Held {
+    pub(super) fn new(len: usize) -> Self {
+        HELD_LEN.set(HELD_LEN.get() + len);
+        Self(len)
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        HELD_LEN.set(HELD_LEN.get() - self.0);
+    }
+}

@@ -1,0 +1,261 @@
+-- Runs once in each new Lua state, before any script. It wraps the functions of Lua that could break a limit, and moves all
+-- globals behind a table that cannot be changed. `limits.rs` says how the limits are kept.
+local host = ...
+local error, pcall, rawget, rawset, select, tonumber, type = error, pcall, rawget, rawset, select, tonumber, type
+local collectgarbage, gcinfo, load, newproxy, tostring, unpack = collectgarbage, gcinfo, load, newproxy, tostring, unpack
+local foreach, foreachi, insert, remove, sort = table.foreach, table.foreachi, table.insert, table.remove, table.sort
+local modf, match, sub = math.modf, string.match, string.sub
+local real = _G
+local base = {}
+for _, name in ipairs({"assert", "getmetatable", "ipairs", "next", "pairs", "rawequal", "rawget", "rawset", "select",
+        "setmetatable", "tonumber", "tostring", "type", "_VERSION"}) do
+    base[name] = real[name]
+end
+
+-- A collection runs to its end at once, whenever the heap has doubled. It finalizes an object that nobody holds, and so
+-- tells the host.
+collectgarbage("setstepmul", 0)
+local template, watched = newproxy(true), setmetatable({}, {__mode = "v"})
+local function watch()
+    if not watched[1] then
+        watched[1] = newproxy(template)
+    end
+    -- A copy that stays on the stack would keep it alive.
+    local _, _, _, _, _, _, _, _ = nil
+end
+getmetatable(template).__gc = function()
+    watch()
+    host.after_collection()
+end
+watch()
+
+-- Settings of the collector would hold for later scripts, too.
+function base.collectgarbage(option, ...)
+    local is_work = option == nil or option == "collect" or option == "count" or option == "step"
+    if not is_work then
+        return 0
+    end
+    return collectgarbage(option, ...)
+end
+
+-- Returns the value of an error. If the stack has overflowed, the finalizer may have been what failed.
+local function catch(cause)
+    watch()
+    return host.catch(cause)
+end
+
+local function caught(is_done, ...)
+    if is_done then
+        return true, ...
+    end
+    return false, catch((...))
+end
+function base.pcall(...)
+    return caught(pcall(...))
+end
+
+-- Lua calls a handler where the error is raised. That may be in a hook or a finalizer, where no instructions are counted.
+-- So it is called afterwards. As in Lua, it gets its own errors too, up to the depth of C's stack.
+local function handled(handler, is_done, ...)
+    if is_done then
+        return true, ...
+    end
+    local cause = ...
+    for _ = 1, 200 do
+        is_done, cause = pcall(handler, catch(cause))
+        if is_done then
+            return false, cause
+        end
+    end
+    return false, "error in error handling"
+end
+function base.xpcall(work, handler)
+    return handled(handler, pcall(work))
+end
+
+-- An error reply that a script raises is its reply. The host carries what is no short text, so that it passes through
+-- functions in Rust unchanged.
+function base.error(cause, level)
+    if type(cause) == "table" and type(cause.err) == "string" then
+        host.raise(cause.err)
+    end
+    level = level or 1
+    if type(cause) == "string" and #cause < 1000 then
+        error(cause, level == 0 and 0 or level + 1)
+    end
+    host.throw((select(2, pcall(error, cause, level == 0 and 0 or level + 2))))
+end
+
+-- Returns a function whose errors name the script's line and not one of this file.
+local function finish(is_done, ...)
+    if is_done then
+        return ...
+    end
+    host.relocate((...))
+end
+local function relocating(work)
+    return function(...) return finish(pcall(work, ...)) end
+end
+
+-- Some sources take quadratic time, so the compiler gets them in pieces.
+local function compile(text, name)
+    -- Lua does not check compiled code well enough: it could reach all memory of the server.
+    if sub(text, 1, 1) == "\27" then
+        return nil, "compiled code cannot be loaded"
+    end
+    local at = 1
+    local compiled, cause = load(function()
+        host.check()
+        at = at + 512
+        return sub(text, at - 512, at - 1)
+    end, name)
+    if compiled then
+        return compiled
+    end
+    return nil, catch(cause)
+end
+local loadstring = loadstring
+base.loadstring = relocating(function(...)
+    local text, name = ...
+    local function is_text(value) return type(value) == "string" or type(value) == "number" end
+    if not is_text(text) or not (name == nil or is_text(name)) then
+        -- This raises the error.
+        loadstring(...)
+    end
+    -- Lua cuts the name at a zero byte, and would not keep the shorter one alive while it reads.
+    return compile(text, match(name or text, "^%Z*"))
+end)
+
+-- Returns an argument as C's `int`, or nothing if it is no number.
+local function int(value)
+    local number = tonumber(value)
+    if number then
+        number = (modf(number) + 2^31) % 2^32 - 2^31
+        return number == number and number or 0
+    end
+end
+
+-- The original crashes if the number of results is no `int`.
+local any_unpack = relocating(function(...)
+    local list, first, last = ...
+    if type(list) == "table" then
+        first, last = first == nil and 1 or int(first), last == nil and #list or int(last)
+        if first and last then
+            if last - first >= 2^30 then
+                error("too many results to unpack")
+            end
+            return unpack(list, first, last)
+        end
+    end
+    return unpack(...)
+end)
+function base.unpack(...)
+    local list, first, last = ...
+    if first == nil and last == nil and type(list) == "table" and #list < 7000 then
+        return unpack(list)
+    end
+    return any_unpack(...)
+end
+
+-- A table of 31 items can have a length of 2^30. If more items are to move than the heap can hold, instructions move them.
+local function are_mostly_holes(count)
+    return count > gcinfo() * 1024 / 16
+end
+
+local any_insert = relocating(function(...)
+    local list, at, item = ...
+    at = select("#", ...) == 3 and type(list) == "table" and int(at)
+    if not at then
+        return insert(...)
+    elseif not are_mostly_holes(#list - at) then
+        return insert(list, at, item)
+    end
+    for index = #list, at, -1 do
+        rawset(list, index + 1, rawget(list, index))
+    end
+    rawset(list, at, item)
+end)
+function table.insert(...)
+    if select("#", ...) == 2 and type((...)) == "table" then
+        return insert(...)
+    end
+    return any_insert(...)
+end
+
+local any_remove = relocating(function(...)
+    local list, at = ...
+    at = type(list) == "table" and int(at)
+    if not at then
+        return remove(...)
+    elseif at < 1 or not are_mostly_holes(#list - at) then
+        return remove(list, at)
+    end
+    local item, last = rawget(list, at), #list
+    for index = at, last - 1 do
+        rawset(list, index, rawget(list, index + 1))
+    end
+    rawset(list, last, nil)
+    return item
+end)
+function table.remove(...)
+    local list, at = ...
+    if type(list) == "table" and (at == nil or at == 1 and #list < 1000) then
+        return remove(list, at)
+    end
+    return any_remove(...)
+end
+
+-- A function in C that calls another executes no instruction, so one is put between them.
+local function counted(work)
+    if type(work) == "function" and not host.is_lua(work) then
+        return function(...) return work(...) end
+    end
+    return work
+end
+local function is_less(left, right)
+    return left < right
+end
+table.sort = relocating(function(...)
+    local list, order = ...
+    if type(list) ~= "table" then
+        return sort(...)
+    end
+    return sort(list, order == nil and is_less or counted(order))
+end)
+table.foreach = relocating(function(list, work) return foreach(list, counted(work)) end)
+table.foreachi = relocating(function(list, work) return foreachi(list, counted(work)) end)
+
+string.dump = nil
+getmetatable("").__metatable = false
+
+local function locked()
+    error("Attempt to modify a readonly table", 2)
+end
+
+-- The tables that scripts share. They are empty, unless a script goes around their lock.
+local shared = {real}
+local function read_only(library)
+    shared[#shared + 1] = setmetatable({}, {__index = library, __newindex = locked, __metatable = false})
+    return shared[#shared]
+end
+for _, name in ipairs({"math", "string", "table"}) do
+    base[name] = read_only(real[name])
+end
+for _, name in ipairs({"bit", "cjson", "cmsgpack", "redis", "struct"}) do
+    base[name] = read_only(host[name])
+end
+base._G = real
+
+for name in pairs(real) do real[name] = nil end
+base.setmetatable(real, {
+    __index = function(_, name)
+        local value = base[name]
+        if value == nil and name ~= "KEYS" and name ~= "ARGV" then
+            error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+        end
+        return value
+    end,
+    __newindex = locked,
+    __metatable = false,
+})
+return base, shared, compile, pcall
