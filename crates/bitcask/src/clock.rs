@@ -6,18 +6,40 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The system's clock, or one that a test sets by hand. Clones of a clock share their time.
 #[derive(Clone, Debug, Default)]
-pub struct Clock(Option<Arc<AtomicU64>>);
+pub struct Clock(Source);
+
+#[derive(Clone, Debug, Default)]
+enum Source {
+    #[default]
+    System,
+    Hand(Arc<AtomicU64>),
+    Program(Arc<Functions>),
+}
+
+#[derive(Debug)]
+struct Functions {
+    now_ms: fn() -> u64,
+    merge_ms: fn() -> u64,
+}
 
 impl Clock {
     /// Returns a clock that stands at `now_ms`, in milliseconds since 1970-01-01 UTC, until it is set: for tests.
     #[must_use]
     pub fn by_hand(now_ms: u64) -> Self {
-        Self(Some(Arc::new(AtomicU64::new(now_ms))))
+        Self(Source::Hand(Arc::new(AtomicU64::new(now_ms))))
+    }
+
+    /// Returns a clock that asks the program. Merges remove expired values for good, so they go by
+    /// `merge_ms`, which may lag while the program doubts its time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_program(now_ms: fn() -> u64, merge_ms: fn() -> u64) -> Self {
+        Self(Source::Program(Arc::new(Functions { now_ms, merge_ms })))
     }
 
     /// Sets a clock [that stands](Self::by_hand). The system's clock stays as it is.
     pub fn set(&self, now_ms: u64) {
-        if let Some(hand) = &self.0 {
+        if let Source::Hand(hand) = &self.0 {
             hand.store(now_ms, Ordering::Release);
         }
     }
@@ -26,11 +48,20 @@ impl Clock {
     #[must_use]
     pub fn now_ms(&self) -> u64 {
         match &self.0 {
-            Some(hand) => hand.load(Ordering::Acquire),
-            None => {
+            Source::Hand(hand) => hand.load(Ordering::Acquire),
+            Source::Program(functions) => (functions.now_ms)(),
+            Source::System => {
                 let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                 u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
             }
+        }
+    }
+
+    /// Returns the time by which merges remove expired values.
+    pub(crate) fn merge_ms(&self) -> u64 {
+        match &self.0 {
+            Source::Program(functions) => (functions.merge_ms)(),
+            Source::System | Source::Hand(_) => self.now_ms(),
         }
     }
 }
@@ -38,7 +69,12 @@ impl Clock {
 /// Two clocks are equal when they always show the same time.
 impl PartialEq for Clock {
     fn eq(&self, other: &Self) -> bool {
-        self.0.as_ref().map(Arc::as_ptr) == other.0.as_ref().map(Arc::as_ptr)
+        match (&self.0, &other.0) {
+            (Source::System, Source::System) => true,
+            (Source::Hand(one), Source::Hand(other)) => Arc::ptr_eq(one, other),
+            (Source::Program(one), Source::Program(other)) => Arc::ptr_eq(one, other),
+            _ => false,
+        }
     }
 }
 

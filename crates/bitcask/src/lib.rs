@@ -140,6 +140,8 @@ pub use database::{Database, Entries};
 #[cfg(any(test, feature = "sim"))]
 pub use disk::{CrashMode, Fault, FaultKind, Operation, SimDisk, SimWorld, Traced};
 pub use disk::{Disk, DiskFile, DiskLock, RealDisk};
+#[doc(hidden)]
+pub use disk::{SyncObserver, observe_syncs};
 pub use durability::Position;
 pub use entry::EntryInfo;
 pub use error::{Error, Result};

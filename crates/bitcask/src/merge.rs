@@ -45,7 +45,7 @@ pub struct MergeReport {
 /// Who asks for it `now` does not wait for as many dead bytes as the background does.
 pub(crate) fn run(engine: &Engine, now: bool) -> Result<Option<MergeReport>> {
     let _one_at_a_time = engine.lock_merging();
-    let now_ms = engine.config.clock.now_ms();
+    let now_ms = engine.config.clock.merge_ms();
     if engine.config.has_background {
         engine.background.note_appended(engine.durability.appended().0);
     }
@@ -84,7 +84,7 @@ fn seal_growing_if_worth(engine: &Engine, policy: &MergePolicy, now_ms: u64) -> 
             && policy.is_worth(growing)
             && policy.has_reached(&all)
     });
-    if !is_worth || engine.health.check().is_err() || !sweep::may_seal_early(engine, now_ms) {
+    if !is_worth || engine.health.check().is_err() || !sweep::may_seal_early(engine) {
         return Ok(());
     }
     match engine.log.seal(&engine.log_context()) {

@@ -73,7 +73,7 @@ struct Copied {
 impl<'a> MergeCopier<'a> {
     pub(crate) fn new(engine: &'a Engine) -> Self {
         let output = DataFileWriter::new(engine, engine.config.file_len_max);
-        let now_ms = engine.config.clock.now_ms();
+        let now_ms = engine.config.clock.merge_ms();
         Self { engine, output, copied_len: 0, now_ms, scanned: Vec::new() }
     }
 

@@ -45,7 +45,8 @@ fn tombstone_pressure(waiting_count: usize, key_count: usize) -> u64 {
 /// Sweeps the slots where something changed, if it is time. Returns the [pressure](tombstone_pressure) of the tombstones that are left. No merge
 /// may run meanwhile, because it has counted values as removed that are still in their files.
 pub(crate) fn run(engine: &Engine, now_ms: u64) -> u64 {
-    let is_due = !engine.config.has_background || engine.last_sweep.is_due(SWEEP_EVERY_MS, now_ms);
+    let is_due = !engine.config.has_background
+        || engine.last_sweep.is_due(SWEEP_EVERY_MS, engine.config.clock.now_ms());
     if is_due && !engine.counts_are_low.load(Ordering::Acquire) {
         SlotId::all().for_each(|slot| sweep(engine, slot));
     }
@@ -60,8 +61,8 @@ pub(crate) fn run(engine: &Engine, now_ms: u64) -> u64 {
 }
 
 /// Returns whether the growing file may be sealed before its time again. If so, it counts as sealed.
-pub(crate) fn may_seal_early(engine: &Engine, now_ms: u64) -> bool {
-    engine.last_early_seal.is_due(SEAL_EVERY_MS, now_ms)
+pub(crate) fn may_seal_early(engine: &Engine) -> bool {
+    engine.last_early_seal.is_due(SEAL_EVERY_MS, engine.config.clock.now_ms())
 }
 
 /// Takes the tombstones that nobody needs out of a slot, if there may be new ones.

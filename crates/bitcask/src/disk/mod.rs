@@ -20,6 +20,7 @@ mod real;
 mod reserve_file;
 #[cfg(any(test, feature = "sim"))]
 mod sim;
+mod sync_observer;
 
 use std::fmt;
 use std::io;
@@ -29,6 +30,7 @@ use std::sync::Arc;
 pub use real::RealDisk;
 #[cfg(any(test, feature = "sim"))]
 pub use sim::{CrashMode, Fault, FaultKind, Operation, SimDisk, SimWorld, Traced};
+pub use sync_observer::{SyncObserver, observe_syncs};
 
 /// One folder of files, without subfolders.
 pub trait Disk: fmt::Debug + Send + Sync {

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use rustix::fs::Advice;
 
 use super::reserve_file::ReserveFile;
+use super::sync_observer::observed;
 use super::{Disk, DiskFile, DiskLock};
 
 /// Bytes that a new name, or an entry moved within the folder, takes at most: a block of the largest usual size.
@@ -104,7 +105,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_folder(&self) -> io::Result<()> {
-        self.open_folder.sync_all()
+        observed(&|| self.open_folder.sync_all())
     }
 
     fn lock(&self, name: &str) -> io::Result<Box<dyn DiskLock>> {
@@ -174,7 +175,7 @@ impl DiskFile for RealFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
+        observed(&|| self.file.sync_data())
     }
 
     fn begin_write_back(&self, offset: u64, len: u64) {
