@@ -1,7 +1,8 @@
 //! The pauses between the attempts of an operation.
 //!
 //! Each pause is half as long again as the one before, from [`PAUSE_MIN`] to [`PAUSE_MAX`]. So an operation is tried again soon
-//! after it has become possible. The actual pause is drawn at random from the upper half, so that clients which were refused
+//! after it has become possible. In the first second, in which a crashed server is replaced, no pause exceeds [`EAGER_PAUSE_MAX`].
+//! The actual pause is drawn at random from the upper half, so that clients which were refused
 //! together do not return together. "Full jitter" would let some of them return at once, and so overload a server that is starting.
 
 use std::time::Duration;
@@ -9,25 +10,35 @@ use std::time::Duration;
 /// The first pause: less than a slot's writes wait in a hand-over.
 pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(2);
 
-/// The longest pause. It is short compared with the second or so that it takes to replace a crashed server.
+/// How long a client expects that a server is being replaced right now.
+pub(crate) const EAGER_FOR: Duration = Duration::from_secs(1);
+
+/// The longest pause in that time: a tenth of what it takes to replace a server that was killed.
+pub(crate) const EAGER_PAUSE_MAX: Duration = Duration::from_millis(50);
+
+/// The longest pause. It is short compared with the time limit of an operation.
 pub(crate) const PAUSE_MAX: Duration = Duration::from_millis(320);
 
 /// The state of one operation's retries.
 #[derive(Debug)]
 pub(crate) struct Backoff {
     pause: Duration,
+    /// All pauses so far.
+    paused_for: Duration,
 }
 
 impl Backoff {
     /// Returns the state before the first retry.
     pub(crate) fn new() -> Self {
-        Self { pause: PAUSE_MIN }
+        Self { pause: PAUSE_MIN, paused_for: Duration::ZERO }
     }
 
     pub(crate) fn next_pause(&mut self) -> Duration {
-        let pause = self.pause;
-        self.pause = (pause * 3 / 2).min(PAUSE_MAX);
-        pause.mul_f64(0.5 + 0.5 * fastrand::f64())
+        let pause = self.pause.mul_f64(0.5 + 0.5 * fastrand::f64());
+        self.paused_for += pause;
+        let pause_max = if self.paused_for < EAGER_FOR { EAGER_PAUSE_MAX } else { PAUSE_MAX };
+        self.pause = (self.pause * 3 / 2).min(pause_max);
+        pause
     }
 }
 
@@ -36,13 +47,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_by_half_up_to_the_limit_and_keep_their_upper_half() {
+    fn pauses_grow_by_half_stay_short_for_a_second_and_keep_their_upper_half() {
         let mut backoff = Backoff::new();
-        let mut full = PAUSE_MIN;
-        for _ in 0..14 {
+        let (mut full, mut total) = (PAUSE_MIN, Duration::ZERO);
+        for _ in 0..60 {
             let pause = backoff.next_pause();
             assert!(pause >= full / 2 && pause <= full, "{pause:?} of {full:?}");
-            full = (full * 3 / 2).min(PAUSE_MAX);
+            assert!(total >= EAGER_FOR || pause <= EAGER_PAUSE_MAX, "{pause:?} after {total:?}");
+            total += pause;
+            full = (full * 3 / 2).min(if total < EAGER_FOR { EAGER_PAUSE_MAX } else { PAUSE_MAX });
         }
         assert_eq!(full, PAUSE_MAX);
     }

@@ -15,7 +15,8 @@
 //!   member accepts a write, the *newcomer* is asked first: the server last added to the map, or one that accepted a write of a
 //!   slot listed for another. Slots are moving to it.
 //! * **Requests for the map** are limited. After a new map, at least [`MAP_QUERY_PAUSE_MIN`] pass before the next request. Each
-//!   answer without news doubles the pause, up to [`MAP_QUERY_PAUSE_MAX`]. The pause is never shorter than
+//!   answer without news doubles the pause, up to [`EAGER_PAUSE_MAX`] in the first second and [`MAP_QUERY_PAUSE_MAX`] later.
+//!   The pause is never shorter than
 //!   [`MAP_QUERY_COST_FACTOR`] times the time that the last answer took. All operations that need a newer map wait for the same
 //!   answer.
 //! * **The map is requested** from the server that was just not responsible, because it knows which one is, then from the servers
@@ -34,7 +35,7 @@ use std::time::{Duration, Instant};
 use hashring::{SlotId, Token};
 use protocol::Range;
 
-use crate::backoff::Backoff;
+use crate::backoff::{Backoff, EAGER_FOR, EAGER_PAUSE_MAX};
 use crate::map::Map;
 
 /// The pause between two requests for the map if the first one brought news.
@@ -137,6 +138,8 @@ pub(crate) struct Router {
     map_number: u64,
     map_query_due_at: Option<Instant>,
     map_query_pause: Duration,
+    /// Since when requests for the map have followed each other without news.
+    no_news_since: Option<Instant>,
     /// The server with probably the newest map.
     likely_map_source: Option<usize>,
     /// The server to request the map from next.
@@ -348,9 +351,12 @@ impl Router {
         self.map_received_at = Some(now);
         self.map_number = self.map_number.saturating_add(1);
         let is_rare = self.map_query_due_at.is_none_or(|at| at + MAP_QUERY_PAUSE_MAX < now);
+        let since = self.no_news_since.filter(|_| !is_new && !is_rare).unwrap_or(now);
+        self.no_news_since = Some(since);
+        let pause_max = if now < since + EAGER_FOR { EAGER_PAUSE_MAX } else { MAP_QUERY_PAUSE_MAX };
         self.map_query_pause = match is_new || is_rare {
             true => MAP_QUERY_PAUSE_MIN,
-            false => self.map_query_pause.saturating_mul(2).min(MAP_QUERY_PAUSE_MAX),
+            false => self.map_query_pause.saturating_mul(2).min(pause_max),
         };
         let pause = self.map_query_pause.max(cost.saturating_mul(MAP_QUERY_COST_FACTOR));
         self.map_query_due_at = now.checked_add(jittered(pause));

@@ -188,16 +188,17 @@ fn a_map_that_took_long_to_come_is_asked_for_less_often() {
 }
 
 #[test]
-fn questions_for_the_map_that_bring_nothing_new_get_rarer_up_to_the_limit() {
+fn questions_for_the_map_that_bring_nothing_new_get_rarer_after_a_second_up_to_the_limit() {
     let (mut router, mut now) = router();
     let same = ranges_of([&[0, 1, 2], &[1, 2, 0]]);
-    let mut pause = MAP_QUERY_PAUSE_MIN;
-    for _ in 0..8 {
+    let (mut pause, eager_until) = (MAP_QUERY_PAUSE_MIN, now + EAGER_FOR);
+    for _ in 0..50 {
         let mut route = write();
         refused_by_all(&mut router, &mut route, now);
         assert_eq!(router.next(&mut route, now), Step::QueryMap);
         assert!(!router.handle_new_map(1, &same, Duration::ZERO, now));
-        pause = (pause * 2).min(MAP_QUERY_PAUSE_MAX);
+        pause =
+            (pause * 2).min(if now < eager_until { EAGER_PAUSE_MAX } else { MAP_QUERY_PAUSE_MAX });
         assert_eq!(router.next(&mut route, now), Step::Ask(0), "the map may be right after all");
         refused_by_all(&mut router, &mut route, now);
         let Step::Wait(at) = router.next(&mut route, now) else { panic!("no pause") };
