@@ -55,6 +55,26 @@ groups:
           description: >-
             Free space, delete entries, or add a server. The cluster refuses puts to every slot of a server with a full disk.
 
+      - alert: RingcaskDiskSlow
+        expr: ringcask_disk_slow == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the disk of {{ $labels.instance }} is slow"
+          description: >-
+            Writes to every slot of this server wait for its disk. Repair the disk, or replace the server.
+
+      - alert: RingcaskClockWrong
+        expr: abs(ringcask_clock_skew_seconds) > 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the clock of {{ $labels.instance }} differs from those of the other servers"
+          description: >-
+            Synchronize it (NTP). Values expire by the median of the servers' clocks, so a second wrong clock could lose data.
+
       - alert: RingcaskSlow
         expr: >-
           histogram_quantile(0.99,

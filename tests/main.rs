@@ -7,6 +7,7 @@
 #![cfg(test)]
 
 mod client_commands;
+mod clocks;
 mod cluster_script;
 mod comings_and_goings;
 mod connections;
@@ -22,6 +23,7 @@ mod gossip;
 mod growing;
 mod harness;
 mod life;
+mod liveness;
 mod lost_copies;
 mod memory;
 mod monitoring;

@@ -102,6 +102,8 @@ fn each_alert_comes_when_it_should_and_not_before() {
         ("RingcaskCopiesMissing", "ringcask_cluster_slots_short_of_copies", "0x60 7x60"),
         ("RingcaskDiskFailed", "ringcask_disk_failed", "0x60 1x60"),
         ("RingcaskDiskFull", "ringcask_disk_free_bytes", "1000000x60 1000000-10000x60"),
+        ("RingcaskDiskSlow", "ringcask_disk_slow", "0x60 1x60"),
+        ("RingcaskClockWrong", "ringcask_clock_skew_seconds", "0.9x60 -7200x60"),
         ("RingcaskSlow", &format!(r#"{slow},le="1"}}"#), "0x60 0+600x60"),
     ];
     assert_eq!(alerts.collect::<Vec<_>>(), cases.map(|(alert, ..)| alert));

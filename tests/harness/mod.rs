@@ -17,6 +17,7 @@
 //! | [`resp`] | a client of Redis's protocol: [`Resp`](resp::Resp) |
 //! | [`secrets`] | certificates and users |
 //! | [`server`] | a `kvserver` or `ecs` in a folder of its own: [`Server`] |
+//! | [`shim`], [`throttle`] | a slow disk, a wrong clock and a slow network for one server |
 //! | [`tool`] | a command that is run to its end: [`run`] |
 //! | [`wait`] | [`eventually`], deadlines, and [`skip`] |
 //!
@@ -39,6 +40,8 @@ pub(crate) mod records;
 pub(crate) mod resp;
 pub(crate) mod secrets;
 pub(crate) mod server;
+pub(crate) mod shim;
+pub(crate) mod throttle;
 pub(crate) mod tool;
 pub(crate) mod wait;
 

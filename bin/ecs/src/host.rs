@@ -48,6 +48,8 @@ const DURABLE_CHECK_EVERY: Duration = Duration::from_millis(2);
 pub(crate) struct Host {
     pub(crate) queries: ServerQueries,
     pub(crate) open_ports: OpenPorts,
+    /// Slow disks and wrong clocks, as the servers last reported them.
+    server_warnings: Mutex<Vec<String>>,
     core: Mutex<Core>,
     refusing_servers: Mutex<RefusingServers>,
     /// Wakes threads that wait for room in the queue.
@@ -107,6 +109,7 @@ impl Host {
         Self {
             queries,
             open_ports,
+            server_warnings: Mutex::default(),
             core: Mutex::new(core),
             refusing_servers: Mutex::default(),
             room: Condvar::new(),
@@ -204,6 +207,11 @@ impl Host {
         see(self.lock().machine.map())
     }
 
+    /// Replaces the warnings about servers' disks and clocks.
+    pub(crate) fn set_server_warnings(&self, warnings: Vec<String>) {
+        *self.server_warnings.lock().unwrap_or_else(PoisonError::into_inner) = warnings;
+    }
+
     /// Returns the state of the cluster. It must be sent with [`Host::reply`].
     pub(crate) fn status(&self) -> Status {
         self.status_of(self.lock())
@@ -214,6 +222,9 @@ impl Host {
         status.spawned.clone_from(&core.spawned);
         drop(core);
         self.refusing_servers.lock().unwrap_or_else(PoisonError::into_inner).tell(&mut status);
+        status.hints.extend_from_slice(
+            &self.server_warnings.lock().unwrap_or_else(PoisonError::into_inner),
+        );
         status.hints.extend(self.open_ports.warning());
         status
     }

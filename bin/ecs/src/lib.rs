@@ -18,7 +18,7 @@
 //! | `refusing_servers` | servers that refuse this ECS |
 //! | `spawn` | servers that the ECS starts and ends itself |
 //! | `free_space` | asks servers how full their disks are |
-//! | `open_ports`, `server_survey` | finds processes without authentication |
+//! | `open_ports`, `server_survey` | finds processes without authentication, slow disks and wrong clocks |
 //! | `recover` | slots whose members are all lost |
 //! | `rebuild` | makes a new folder from the servers' maps |
 //! | `server_queries` | sends requests to servers |

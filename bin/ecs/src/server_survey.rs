@@ -1,7 +1,7 @@
-//! Asks servers whether they let in other machines without authentication: after each of their starts, and then now and again.
+//! Asks servers what `status` must warn of: missing authentication, slow disks and wrong clocks.
 //!
-//! The answer is in their `info`. Servers do not report it themselves, because an older ECS would refuse the line, and older servers
-//! would stay unnoticed.
+//! The answers are in their `info`. Servers do not report this themselves, because an older ECS would refuse the line, and older
+//! servers without authentication would stay unnoticed.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cluster::{Incarnation, ServerId};
+use cluster::{Incarnation, SKEW_MAX_MS, ServerId};
 
 use crate::error::Error;
 use crate::host::Host;
@@ -17,11 +17,17 @@ use crate::host::Host;
 /// How often the thread looks for servers that have started.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// How often a server is asked again. Its file of users may have changed.
-const ASK_EVERY: Duration = Duration::from_secs(30);
+/// How often a server is asked again, at most.
+const ASK_EVERY_MIN: Duration = Duration::from_secs(2);
 
-/// For each run of a server: when it answered, and whether it is open.
-type Answers = BTreeMap<(ServerId, Incarnation, String), (Instant, bool)>;
+/// In a large cluster, the time between two questions to any servers.
+const ASK_STEP: Duration = Duration::from_millis(50);
+
+/// A server's figures by name.
+type Info = BTreeMap<String, String>;
+
+/// For each run of a server: when it answered, and what.
+type Answers = BTreeMap<(ServerId, Incarnation, String), (Instant, Info)>;
 
 /// Starts the thread. It ends after the host.
 pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
@@ -30,16 +36,22 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
     let mut look = move || {
         thread::sleep(LOOK_EVERY);
         let runs = connected_runs(&*host.upgrade()?);
-        let before = std::mem::take(&mut answers);
+        let every = ASK_EVERY_MIN.max(ASK_STEP * u32::try_from(runs.len()).unwrap_or(u32::MAX));
+        let mut before = std::mem::take(&mut answers);
         for run in runs {
-            let old = before.get(&run).copied();
-            let ask = || Some((Instant::now(), is_open(&queries.info(&run.2)?)));
-            let answer = old.filter(|(at, _)| at.elapsed() < ASK_EVERY).or_else(ask).or(old);
+            let old = before.remove(&run);
+            let is_due = old.as_ref().is_none_or(|(at, _)| at.elapsed() >= every);
+            let new = is_due.then(|| queries.info(&run.2)).flatten();
+            let answer = new.map(|info| (Instant::now(), info)).or(old);
             answers.extend(answer.map(|answer| (run, answer)));
         }
-        let open = answers.iter().filter(|(_, (_, is_open))| *is_open);
-        let addresses = open.map(|((_, _, address), _)| address.clone()).collect();
-        host.upgrade().map(|host| host.open_ports.set_servers(addresses))
+        let all = answers.iter().map(|((_, _, address), (_, info))| (address, info));
+        let open =
+            all.clone().filter(|(_, info)| is_open(info)).map(|(address, _)| address.clone());
+        let host = host.upgrade()?;
+        host.open_ports.set_servers(open.collect());
+        host.set_server_warnings(all.flat_map(|(address, info)| warnings(address, info)).collect());
+        Some(())
     };
     let started =
         thread::Builder::new().name("survey".into()).spawn(move || while look().is_some() {});
@@ -55,8 +67,22 @@ fn connected_runs(host: &Host) -> Vec<(ServerId, Incarnation, String)> {
     })
 }
 
-fn is_open(info: &BTreeMap<String, String>) -> bool {
+fn is_open(info: &Info) -> bool {
     let address = info.get("address").and_then(|address| address.parse::<SocketAddr>().ok());
     address.is_some_and(|address| !address.ip().is_loopback())
         && info.get("authentication").is_none_or(|answer| answer != "yes")
+}
+
+/// Returns the warnings about a server's disk and clock.
+fn warnings(address: &str, info: &Info) -> impl Iterator<Item = String> + use<> {
+    let ms = |name: &str| info.get(name).and_then(|us| us.parse::<i64>().ok()).unwrap_or(0) / 1000;
+    let slow = info.get("disk_slow").filter(|answer| *answer == "yes").map(|_| {
+        let ms = ms("slowest_sync_us");
+        format!("the disk of {address} is slow: a sync takes up to {ms} ms, and writes wait for it")
+    });
+    let skew = Some(ms("clock_skew_us")).filter(|ms| ms.unsigned_abs() > SKEW_MAX_MS).map(|ms| {
+        let (seconds, side) = (ms.unsigned_abs() / 1000, if ms > 0 { "ahead" } else { "behind" });
+        format!("the clock of {address} is {seconds} s {side}: synchronize the clocks (NTP)")
+    });
+    slow.into_iter().chain(skew)
 }

@@ -211,9 +211,12 @@ fn read_server_opening(line: &[u8], secret: Option<&Secret>) -> Option<Result<Se
             let is_right = secret.is_none_or(|secret| said.as_ref() == Some(secret));
             if is_right { Ok(from) } else { Err("wrong secret".to_owned()) }
         }
-        Ok(Opening::Peer { .. } | Opening::Gossip { .. } | Opening::Redis { .. }) => {
-            Err("this is the ECS, not a server".to_owned())
-        }
+        Ok(
+            Opening::Peer { .. }
+            | Opening::Gossip { .. }
+            | Opening::Heartbeats { .. }
+            | Opening::Redis { .. },
+        ) => Err("this is the ECS, not a server".to_owned()),
         Err(error) => Err(error.to_string()),
     })
 }

@@ -99,6 +99,11 @@ pub struct Args {
     #[arg(long, value_name = "MS", default_value = "600", value_parser = parse_millis)]
     pub silence_ms: Duration,
 
+    /// How long a server that sends heartbeats may make no progress before it is replaced, in milliseconds: the longest sync
+    /// that counts as slow and not as hung
+    #[arg(long, value_name = "MS", default_value = "3000", value_parser = parse_millis)]
+    pub stall_ms: Duration,
+
     /// Rate at which this server copies data to other servers, in bytes a second
     #[arg(long, value_name = "BYTES", default_value = "64MiB", value_parser = parse_rate)]
     pub move_rate: u64,
@@ -205,6 +210,7 @@ impl Args {
             read_lease: self.read_lease_ms,
             grace: self.grace_ms,
             silence_max: self.silence_ms,
+            stall: self.stall_ms,
             move_rate: self.move_rate,
             is_durable_when_written: self.sync != SyncPolicy::Always,
             ..cluster::Config::default()

@@ -9,6 +9,7 @@ use protocol::InfoPair;
 
 use crate::context::ServerContext;
 use crate::request_counts::Kind;
+use crate::sync_times;
 
 /// Returns all figures. `more` are those that depend on whether the server is standalone.
 pub(crate) fn pairs(
@@ -20,6 +21,8 @@ pub(crate) fn pairs(
     pairs.extend(of_store(&common.store.stats()));
     let room = common.store.room().map_or("unknown".into(), |len| len.to_string());
     pairs.push(pair("disk_free_bytes", room));
+    pairs.push(pair("disk_slow", if sync_times::slow_time().is_some() { "yes" } else { "no" }));
+    pairs.push(pair("slowest_sync_us", sync_times::times().longest().as_micros().to_string()));
     let poisoned = common.store.poison_cause();
     pairs.push(pair("writes", if poisoned.is_some() { "refused" } else { "accepted" }));
     pairs.push(pair("writes_refused_because", poisoned.unwrap_or_default()));

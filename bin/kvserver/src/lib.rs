@@ -37,6 +37,7 @@ mod running;
 mod scan;
 mod server_facts;
 mod shutdown;
+mod sync_times;
 mod timed_service;
 mod unsettled_keys;
 mod wall_clock;

@@ -101,6 +101,7 @@ const METRICS: &[Metric] = &[
     plain("data_files", "ringcask_data_files", "Data files."),
     plain("damaged_files", "ringcask_damaged_files", "Data files with bytes that cannot be read."),
     plain("keydir_bytes", "ringcask_keydir_bytes", "Memory for the keys."),
+    plain("cache_bytes", "ringcask_cache_bytes", "Memory for the cache of recent records."),
     plain("merges", "ringcask_merges_total", "Merges of data files."),
     plain("merges_failed", "ringcask_merges_failed_total", "Merges that were given up."),
     plain("merged_bytes", "ringcask_merged_bytes_total", "Bytes that merges copied."),
@@ -112,6 +113,12 @@ const METRICS: &[Metric] = &[
         "Bytes that puts may still use of the disk.",
     ),
     plain("disk_full", "ringcask_disk_full", "1 while puts are refused because the disk is full."),
+    plain("disk_slow", "ringcask_disk_slow", "1 while most syncs take 0.2 s or more."),
+    plain(
+        "slowest_sync_us",
+        "ringcask_slowest_sync_seconds",
+        "The slowest sync of the last minute.",
+    ),
     plain("writes", "ringcask_disk_failed", "1 if writes are refused because the disk failed."),
     plain("slots", "ringcask_slots_stored", "Slots with data in this server's folder."),
     ("slots_primary", "ringcask_slots", Some(("role", "primary")), ROLES),
@@ -130,6 +137,16 @@ const METRICS: &[Metric] = &[
         "replication_bytes",
         "ringcask_replication_queue_bytes",
         "Bytes that wait to be sent to other servers: how far their copies are behind.",
+    ),
+    plain(
+        "writes_throttled",
+        "ringcask_writes_throttled",
+        "Writes that wait because another server has not acknowledged earlier ones.",
+    ),
+    plain(
+        "clock_skew_us",
+        "ringcask_clock_skew_seconds",
+        "How far this machine's clock is ahead of the median of its own and its peers' clocks.",
     ),
     plain(
         "writes_deferred",

@@ -33,6 +33,7 @@ use crate::node::{
 use crate::request_counts::Counts;
 use crate::server_facts::ServerFacts;
 use crate::timed_service::TimedService;
+use crate::{sync_times, wall_clock};
 use descriptors::{connection_count_max, refusal_count};
 use disk_watch::DiskWatch;
 
@@ -42,10 +43,10 @@ const DRAIN: Duration = Duration::from_secs(10);
 /// Carriage returns that may surround a line. The limits do not count them.
 const LINE_END_ROOM: usize = 2;
 
-/// Connections beyond the limit for servers of the cluster: two in each direction, and some that are ending.
+/// Connections beyond the limit for servers of the cluster: several for each peer, and some that are ending.
 const RESERVED_COUNT: usize = 256;
 
-/// Stack of a connection's thread: Lua scripts call functions within functions. Only what is used takes memory.
+/// Stack of a connection's thread. Only what is used takes memory.
 const STACK_LEN: usize = 2 << 20;
 
 /// Bytes of answers that may wait for another server.
@@ -125,7 +126,8 @@ impl Running {
             },
         });
         let no_thread = |cause| Error::System { what: "start a thread", cause };
-        let disk_watch = DiskWatch::start(&common.store).map_err(no_thread)?;
+        let disk_watch =
+            DiskWatch::start(&common.store, common.facts.dir.clone()).map_err(no_thread)?;
         let (server, node, threads) =
             start_node(args, secret, listener, &common, &recovery, is_ending, ends)?;
         log::info!(
@@ -329,8 +331,10 @@ fn open_store(args: &Args) -> Result<(Store, Recovery), Error> {
             rate: args.merge_rate,
             ..bitcask::MergeConfig::default()
         },
+        clock: bitcask::Clock::of_program(wall_clock::now_ms, wall_clock::merge_ms),
         ..bitcask::Config::default()
     };
+    bitcask::observe_syncs(sync_times::timed);
     let (store, recovery) = Store::open(&args.dir, config).map_err(failed)?;
     if !SlotId::all().any(|slot| store.has_slot(slot)) {
         log::info!("the data folder {} is new", args.dir.display());

@@ -8,6 +8,9 @@
 //!
 //! So with G ≥ L + L' + margin every lease ends before another server can serve. The margin covers clocks that run up to 1 % fast
 //! or slow, and the time between checking a lease and acting on it.
+//!
+//! B may ask sooner if P refuses connections or is stalled: after r + L + margin, where r is the last beacon that B answered with a
+//! grant (R27). P's read leases may then still run, but their holders stay members and learn of the new primary before it serves.
 
 use std::time::Duration;
 
@@ -24,10 +27,14 @@ pub struct Config {
     pub grace: Duration,
     /// How long a backup may be silent before its primary requests its removal.
     pub silence_max: Duration,
-    /// How long a backup may leave a record unacknowledged before its primary requests its removal (R16).
+    /// How long a peer that sends heartbeats may make no progress before it is accused (R16).
+    pub stall: Duration,
+    /// How long a backup without heartbeats may leave a record unacknowledged before it is accused.
     pub prepare_max: Duration,
-    /// How long a sync may take before beacons stop (R16).
+    /// How long a sync may take before beacons to peers without heartbeats stop.
     pub sync_max: Duration,
+    /// The bytes that may be on their way to a peer, however slow it is (R26).
+    pub window_len_min: usize,
     /// Whether data counts as durable when it is written, before any sync.
     pub is_durable_when_written: bool,
     /// How long to wait before a connection or a request is tried again.
@@ -59,6 +66,11 @@ impl Config {
         self.grace.saturating_sub(self.lease + self.read_lease)
     }
 
+    /// Returns how long the grantor of a lease waits before it regards the lease as ended (R27).
+    pub(crate) fn with_margin(lease: Duration) -> Duration {
+        lease.saturating_add(Self::MARGIN_MIN.max(lease / 20))
+    }
+
     /// Checks the relations between the times that keep leases safe.
     ///
     /// # Errors
@@ -86,8 +98,10 @@ impl Default for Config {
             read_lease: Duration::from_millis(400),
             grace: Duration::from_millis(1000),
             silence_max: Duration::from_millis(600),
+            stall: Duration::from_secs(3),
             prepare_max: Duration::from_millis(1000),
             sync_max: Duration::from_millis(300),
+            window_len_min: 1 << 20,
             is_durable_when_written: false,
             retry_every: Duration::from_millis(100),
             move_rate: 64 << 20,

@@ -4,11 +4,14 @@
 //! an action does no harm. The host decides nothing. It is a process with threads and sockets, or the simulator.
 
 use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
 
+use crate::clocks::AgreedTime;
 use crate::map::Delta;
-use crate::message::{FromEcs, Message, ToEcs};
+use crate::message::{Beacon, FromEcs, Message, Terms, ToEcs, Vitals};
 use crate::storage_types::{Page, Position};
-use crate::types::{Bytes, Lsn, Request, ServerId, Session, SlotId, Version};
+use crate::types::{Bytes, Lsn, Request, ServerId, Session, SlotId, Time, Version};
 use crate::update::Update;
 
 /// A client's operation. The host gives it a number, which is unique until the operation is answered.
@@ -22,6 +25,54 @@ pub enum Link {
     Out(ServerId, Session),
     /// Opened by the peer.
     In(ServerId, Session),
+}
+
+impl Link {
+    /// Returns the server at the other end.
+    #[must_use]
+    pub fn peer(self) -> ServerId {
+        let (Self::Out(id, _) | Self::In(id, _)) = self;
+        id
+    }
+}
+
+/// Why a peer is accused, and for how long that has been so.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Cause {
+    /// Nothing was heard from it.
+    Silent(Duration),
+    /// Nothing was heard from it, and it refuses connections.
+    Gone(Duration),
+    /// It is heard, but does not hear this server.
+    Deaf(Duration),
+    /// One of its syncs does not return.
+    HungDisk(Duration),
+    /// It sends heartbeats, but its state machine sends no beacons.
+    Stuck(Duration),
+    /// It owes answers on the data connection and gives none.
+    Unanswered(Duration),
+}
+
+impl Cause {
+    /// Returns whether the peer runs and can be reached, but makes no progress.
+    pub(crate) fn is_stall(self) -> bool {
+        matches!(self, Self::HungDisk(_) | Self::Stuck(_) | Self::Unanswered(_))
+    }
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (what, time) = match self {
+            Self::Silent(time) => ("it has been silent", time),
+            Self::Gone(time) => ("it refuses connections and has been silent", time),
+            Self::Deaf(time) => ("it has not heard this server", time),
+            Self::HungDisk(time) => ("a sync of its disk has not returned", time),
+            Self::Stuck(time) => ("it sends heartbeats but has done no work", time),
+            Self::Unanswered(time) => ("it has not answered on the connection for records", time),
+        };
+        write!(f, "{what} for {} ms", time.as_millis())
+    }
 }
 
 /// The condition of a write.
@@ -100,7 +151,7 @@ pub enum Refusal {
     WriteLock,
     /// The server is not on the ring, has no lease, or is not ready yet: try again.
     Stopped,
-    /// Too many writes of the slot are waiting for their commit: try again later.
+    /// Too many writes are waiting for their commit or for credit: try again later.
     Busy,
     /// The slot has fewer complete copies than `--min-copies` requires.
     FewCopies,
@@ -153,6 +204,21 @@ pub enum Event {
     Connected(Link),
     /// A connection ended, or could not be made.
     Closed(Link),
+    /// A connection could not be made because nothing listens at the address. This is a hint that the peer is gone (R27).
+    Refused(Link),
+    /// A heartbeat or a beacon arrived on a heartbeat connection: see [`Heartbeats`](crate::Heartbeats).
+    Heard {
+        /// The connection.
+        link: Link,
+        /// What the peer has stated on it.
+        terms: Terms,
+        /// When the message arrived.
+        arrived_at: Time,
+        /// The message.
+        message: Message,
+    },
+    /// What the host has measured. It sends this before each tick.
+    Vitals(Vitals),
     /// A message arrived. The first one on an [`Link::In`] is a [`Message::Hello`].
     Received(Link, Message),
     /// The connection to the ECS is open.
@@ -184,6 +250,8 @@ pub enum Event {
         /// The operation.
         ask: Ask,
     },
+    /// A waiting script may run now: the answer to [`Action::WantTurn`].
+    Turn,
     /// The value that [`Action::Read`] asked for.
     ReadDone {
         /// The ticket of the read.
@@ -218,6 +286,27 @@ pub enum Action {
         /// Where the peer listens.
         address: String,
     },
+    /// Open a heartbeat connection to a peer, and state [`Server::terms`](crate::Server::terms) on it. When the peer has
+    /// stated its own, add the connection to the host's [`Heartbeats`](crate::Heartbeats). Report its end as [`Event::Closed`].
+    ConnectHeartbeats {
+        /// The connection to make.
+        link: Link,
+        /// Where the peer listens.
+        address: String,
+    },
+    /// Send a beacon on a heartbeat connection.
+    SendBeacon(Link, Beacon),
+    /// Stop sending heartbeats because this server cannot work, or resume them (R16).
+    Mute(bool),
+    /// Go by these clocks from now on (R29).
+    SetTime(AgreedTime),
+    /// Log that this server asks the ECS to remove a peer from slots.
+    Accused {
+        /// The peer.
+        peer: ServerId,
+        /// Why.
+        cause: Cause,
+    },
     /// Close a connection.
     Close(Link),
     /// Send a message. If that fails, drop the message and report the connection closed.
@@ -228,6 +317,8 @@ pub enum Action {
     CloseEcs,
     /// Make this change of the map durable, and then report [`Event::MapPersisted`].
     PersistMap(Delta),
+    /// Scripts wait. Send [`Event::Turn`] when ticks and other servers' messages have had theirs.
+    WantTurn,
     /// Answer a client.
     Reply(OpId, Reply),
     /// Read the newest published value of a key, and then report [`Event::ReadDone`].

@@ -3,7 +3,7 @@
 //! ```text
 //!        holder                              grantor
 //!  t ──── beacon sent t ───────────────▶ r   heard_at = r
-//!    ◀─── beacon, echo t, grant, v ─────     granted_at = r: promised until r + G (or r + L')
+//!    ◀─── beacon, echo t, grant, v ─────     promised until r + L (or r + L') and a margin
 //!  holds until t + L (or t + L')
 //! ```
 //!
@@ -47,8 +47,10 @@ pub(crate) struct Lease {
     heard: Option<(Incarnation, Time, Time)>,
     /// When this server sent the newest beacon that the peer has heard, as its echoes show.
     echoed_at: Option<Time>,
-    /// When the newest beacon arrived that was answered with a read lease.
-    read_granted_at: Option<Time>,
+    /// When the last read lease that was granted to the peer ends, without a margin.
+    read_granted_until: Option<Time>,
+    /// When the last primary lease that was granted to the peer has certainly ended.
+    granted_until: Time,
 }
 
 impl Lease {
@@ -98,14 +100,26 @@ impl Lease {
         self.heard.map(|(_, _, at)| at)
     }
 
-    /// Records that a read lease is granted with the next beacon.
-    pub(crate) fn note_read_grant(&mut self) {
-        self.read_granted_at = self.heard_at();
+    /// Records that a primary lease is granted with the next beacon, which `binds_for` so long.
+    pub(crate) fn note_grant(&mut self, binds_for: Duration) {
+        let until = self.heard_at().map(|at| at + binds_for);
+        self.granted_until = self.granted_until.max(until.unwrap_or_default());
+    }
+
+    /// Returns whether all primary leases that were granted to the peer have certainly ended (R27).
+    pub(crate) fn is_primary_over(&self, now: Time) -> bool {
+        self.granted_until <= now
+    }
+
+    /// Records that a read lease of this length is granted with the next beacon.
+    pub(crate) fn note_read_grant(&mut self, read_lease: Duration) {
+        let until = self.heard_at().map(|at| at + read_lease);
+        self.read_granted_until = self.read_granted_until.max(until);
     }
 
     /// Returns whether all read leases that were granted to the peer have certainly ended (R21).
-    pub(crate) fn is_read_over(&self, now: Time, read_lease: Duration, margin: Duration) -> bool {
-        self.read_granted_at.is_none_or(|at| now.since(at) >= read_lease + margin)
+    pub(crate) fn is_read_over(&self, now: Time, margin: Duration) -> bool {
+        self.read_granted_until.is_none_or(|until| until + margin <= now)
     }
 
     /// Returns the map version of the newest primary lease that has not ended.
@@ -247,11 +261,11 @@ mod tests {
     fn a_read_lease_is_over_when_what_it_answered_is_old_enough_r21() {
         let mut lease = Lease::default();
         let margin = Duration::from_millis(200);
-        assert!(lease.is_read_over(ms(0), LEASE, margin), "none was given");
+        assert!(lease.is_read_over(ms(0), margin), "none was given");
         lease.note_beacon(ms(1000), Incarnation(1), ms(77));
-        lease.note_read_grant();
-        assert!(!lease.is_read_over(ms(1599), LEASE, margin));
-        assert!(lease.is_read_over(ms(1600), LEASE, margin));
+        lease.note_read_grant(LEASE);
+        assert!(!lease.is_read_over(ms(1599), margin));
+        assert!(lease.is_read_over(ms(1600), margin));
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //!        │ events                    ▲ actions
 //!        ▼                           │
 //!   Server::step(now, event, storage, actions)         one kvserver
+//!   Heartbeats::beat(now, vitals)                      one kvserver: signs of life, beside the Server
 //!   Coordinator::step(now, event, actions)             the ECS
 //!   Gossip::step(now, event, actions)                  one kvserver: live servers, newer maps, and loads
 //! ```
@@ -26,11 +27,13 @@
 #[macro_use]
 mod mutants;
 
+mod clocks;
 mod config;
 pub mod coordinator;
 mod event;
 mod followers;
 pub mod gossip;
+mod heartbeats;
 mod json_ids;
 mod json_map;
 mod lease;
@@ -40,6 +43,7 @@ mod map;
 mod message;
 mod pauses;
 mod peer;
+mod peer_health;
 mod pending;
 mod permit;
 mod replica;
@@ -52,17 +56,21 @@ mod storage;
 mod storage_types;
 mod types;
 mod update;
+mod window;
 mod write;
 
+pub use clocks::{AgreedTime, SKEW_MAX_MS};
 pub use config::{Config, ConfigError};
 pub use event::{
-    Action, Ask, Condition, Event, Link, OpId, Outcome, PageTicket, ReadTicket, Refusal, Reply,
-    StopReason,
+    Action, Ask, Cause, Condition, Event, Link, OpId, Outcome, PageTicket, ReadTicket, Refusal,
+    Reply, StopReason,
 };
+pub use heartbeats::Heartbeats;
 pub use listed::{Server as ServerInfo, Slot, Standing};
 pub use map::{Delta, DeltaError, Map};
 pub use message::{
-    Beacon, Change, CommitPoint, FromEcs, Message, RequestEntry, SlotMessage, State, ToEcs,
+    Beacon, Change, CommitPoint, FromEcs, Heartbeat, Message, RequestEntry, SlotMessage, State,
+    SyncTimes, Terms, ToEcs, Vitals,
 };
 #[cfg(feature = "mutants")]
 pub use mutants::{ELASTIC_MUTANTS, GOSSIP_MUTANTS, MUTANTS, Planted};

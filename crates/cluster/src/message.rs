@@ -1,7 +1,7 @@
 //! The messages between servers, and between servers and the coordinator.
 //!
-//! A server opens one connection to each peer with which it shares a slot. On it the opener sends its messages as **primary**, and
-//! its beacons. The other side answers on the same connection, as backup or learner. So two servers that share slots have two
+//! A server opens one connection to each peer with which it shares a slot. On it the opener sends its messages as **primary**.
+//! The other side answers on the same connection, as backup or learner. So two servers that share slots have two
 //! connections, one opened by each.
 //!
 //! ```text
@@ -12,6 +12,13 @@
 //!   Slot(Prepare …), Slot(Group …), Slot(Chunk …), Slot(Commit) ▶
 //!                              ◀─────────────────────────  Ack: everything before this position is durable
 //!  Commits: for many slots, a few bytes each ───────────▶
+//! ```
+//!
+//! Beside each of these *data connections* is a *heartbeat connection*. Without one, beacons use the data connection.
+//!
+//! ```text
+//!   Terms ◀──────────────────────────────────────────────▶ Terms
+//!   Heartbeat ◀──────────────────────────────────────────▶ Heartbeat
 //!   Beacon ──────────────────────────────────────────────▶
 //! ```
 //!
@@ -22,6 +29,7 @@
 //! Every message about a slot carries the slot's epoch (R9). The sender's incarnation is that of the connection.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::map::Delta;
 use crate::types::{
@@ -45,6 +53,10 @@ pub enum Message {
     },
     /// A sign of life with a grant.
     Beacon(Beacon),
+    /// The first message of each side of a heartbeat connection.
+    Terms(Terms),
+    /// A sign of life that needs no turn of the sender's state machine.
+    Heartbeat(Heartbeat),
     /// Asks for the changes of the map since a version. The first one on a connection says instead that the acceptor knows groups of
     /// records.
     Pull {
@@ -111,6 +123,8 @@ impl Message {
             Self::Commits(points) => points.iter().any(|p| p.commit.epoch() > p.epoch.0),
             Self::Hello { .. }
             | Self::Beacon(_)
+            | Self::Terms(_)
+            | Self::Heartbeat(_)
             | Self::Pull { .. }
             | Self::Push(_)
             | Self::Ack { .. } => false,
@@ -231,6 +245,61 @@ pub struct Beacon {
     pub leases: BTreeMap<ServerId, Version>,
     /// Whether the sender's disk is full.
     pub is_full: bool,
+}
+
+/// What a server states about itself when a heartbeat connection opens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Terms {
+    /// The random number that its process drew at its start.
+    pub life: u64,
+    /// How long it reads as a primary on a lease that it is granted.
+    pub lease: Duration,
+    /// How long it reads as a backup on a lease that it is granted.
+    pub read_lease: Duration,
+}
+
+/// A sign of life, with what tells a slow server from a stalled one (R16, R28).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Heartbeat {
+    /// When it was sent, by the sender's clock.
+    pub sent_at: Time,
+    /// When the receiver sent its newest heartbeat on this connection.
+    pub echo: Option<Time>,
+    /// The sender's own time of day, in milliseconds since 1970-01-01 UTC (R29).
+    pub wall_ms: u64,
+    /// How long the sender's disk takes.
+    pub syncs: SyncTimes,
+    /// A number that changes while the sender cannot answer yet but works: it is receiving a large value from the receiver, or its
+    /// state machine is waiting for a sync.
+    pub progress: u64,
+}
+
+/// How long the sync calls of a server take, for records and for maps.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SyncTimes {
+    /// The age of the oldest call that has not returned; zero if there is none.
+    pub running: Duration,
+    /// The slowest call that returned in the last minute.
+    pub slowest: Duration,
+}
+
+impl SyncTimes {
+    /// Returns the longer of the two times.
+    #[must_use]
+    pub fn longest(self) -> Duration {
+        self.running.max(self.slowest)
+    }
+}
+
+/// What a host measures of its own server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Vitals {
+    /// A number that rises with each step of the server's state machine.
+    pub step_count: u64,
+    /// How long the disk takes.
+    pub syncs: SyncTimes,
+    /// The machine's own time of day, in milliseconds since 1970-01-01 UTC.
+    pub wall_ms: u64,
 }
 
 /// A message from a server to the ECS.

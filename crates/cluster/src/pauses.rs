@@ -32,7 +32,8 @@ impl Pauses {
             return;
         }
         // At least one beacon interval before each pause counts as silence. So after this many pauses any silence is long enough.
-        let longest = config.grace.max(config.silence_max).max(config.prepare_max);
+        let longest =
+            config.grace.max(config.silence_max).max(config.prepare_max).max(config.stall);
         let count_max = longest.as_nanos() / config.beacon_every.as_nanos().max(1) + 1;
         self.pauses.push_back((now, pause));
         while self.pauses.len() as u128 > count_max {

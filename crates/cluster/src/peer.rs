@@ -6,10 +6,13 @@
 
 use std::collections::VecDeque;
 
+use crate::config::Config;
 use crate::lease::Lease;
 use crate::message::Message;
+use crate::peer_health::Health;
 use crate::storage_types::Position;
 use crate::types::{Incarnation, Lsn, Number, Session, SlotId, Time, Version};
+use crate::window::{Credit, Window};
 
 /// How many messages of one session may wait for a newer map. If there are more, the session is closed and begins again.
 pub(crate) const BLOCKED_COUNT_MAX: usize = 65_536;
@@ -24,6 +27,9 @@ pub(crate) struct Peer {
     pub(crate) outward: Option<Outward>,
     pub(crate) inward: Option<Inward>,
     pub(crate) lease: Lease,
+    pub(crate) health: Health,
+    /// The life of the peer that `health` describes.
+    pub(crate) life: Option<u64>,
     /// No new connection is opened before this time.
     pub(crate) connect_at: Time,
     pub(crate) beacon_at: Option<Time>,
@@ -58,6 +64,7 @@ pub(crate) struct Outward {
     pub(crate) acked: u64,
     /// What the acknowledgements will prove, sorted by position.
     pub(crate) marks: VecDeque<(u64, Mark)>,
+    pub(crate) window: Window,
 }
 
 /// What the acknowledgement of a position proves.
@@ -94,6 +101,24 @@ pub(crate) struct Inward {
     blocked: VecDeque<(u64, Message)>,
     /// Their bytes.
     blocked_len: usize,
+}
+
+impl Peer {
+    /// Returns when its newest beacon or heartbeat arrived.
+    pub(crate) fn heard_at(&self) -> Option<Time> {
+        self.lease.heard_at().max(self.health.heard_at())
+    }
+
+    /// Returns when this server sent the newest beacon or heartbeat that the peer has heard.
+    pub(crate) fn echoed_at(&self) -> Option<Time> {
+        self.lease.echoed_at().max(self.health.echoed_at)
+    }
+
+    /// Returns which writes the peer has room for (R26).
+    pub(crate) fn credit(&self, config: &Config) -> Credit {
+        let window = self.outward.as_ref().map(|outward| &outward.window);
+        window.map_or(Credit::Any, |window| window.credit(config.window_len_min))
+    }
 }
 
 impl Inward {

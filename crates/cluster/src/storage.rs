@@ -106,6 +106,10 @@ pub trait Storage {
 
     /// Returns the facts about a key's newest published record that are kept in memory.
     fn newest(&self, slot: SlotId, key: &[u8]) -> Option<Entry>;
+    /// Returns the approximate bytes of a key's newest published record, or zero if there is none.
+    fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
+        self.read(slot, key).map_or(0, |record| record.byte_len())
+    }
     /// Returns the newest published record of a key, even if it is a tombstone; `None` if there is none or it cannot be read.
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record>;
     /// Gives `look` the newest published value of a key that has not expired. Returns `false` if there is one that cannot be read.

@@ -7,7 +7,7 @@ use cluster::Time;
 use rustix::time::{ClockId, clock_gettime};
 
 /// Returns the present moment.
-pub(super) fn now() -> Time {
+pub(crate) fn now() -> Time {
     let at = clock_gettime(ClockId::Boottime);
     let seconds = u64::try_from(at.tv_sec).unwrap_or(0);
     let nanos = u64::try_from(at.tv_nsec).unwrap_or(0);

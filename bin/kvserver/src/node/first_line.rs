@@ -14,6 +14,7 @@ use net::{Next, Peer, Refusal, Replies};
 use protocol::{Dialect, Reply};
 
 use super::gossip::GossipSession;
+use super::heartbeats::HeartbeatSession;
 use super::host::Node;
 use super::peers::{PeerSession, refusal_line};
 use super::redis::passed_on::PassedOnSession;
@@ -44,6 +45,7 @@ enum ConnectionKind {
     PassedOn(Box<PassedOnSession>),
     Peer(Box<PeerSession>),
     Gossip(Box<GossipSession>),
+    Heartbeats(Box<HeartbeatSession>),
 }
 
 impl ClusterService {
@@ -93,6 +95,8 @@ enum PeerKind {
     Peer(cluster::ServerId),
     /// Gossip.
     Gossip(cluster::ServerId),
+    /// Heartbeats and beacons.
+    Heartbeats(cluster::ServerId),
     /// Commands of Redis clients.
     Redis,
 }
@@ -102,6 +106,7 @@ fn admit(node: &Node, opening: &Opening) -> Result<PeerKind, &'static str> {
     let (peer_kind, to, secret) = match opening {
         Opening::Peer { from, to, secret } => (PeerKind::Peer(*from), to, secret),
         Opening::Gossip { from, to, secret } => (PeerKind::Gossip(*from), to, secret),
+        Opening::Heartbeats { from, to, secret } => (PeerKind::Heartbeats(*from), to, secret),
         Opening::Redis { to, secret, .. } => (PeerKind::Redis, to, secret),
         Opening::Server { .. } => return Err("this is no ECS but a server"),
     };
@@ -140,11 +145,17 @@ impl net::Session for Session {
                     self.kind = match peer_kind {
                         PeerKind::Peer(from) => {
                             let node = Arc::clone(&client.node);
-                            ConnectionKind::Peer(Box::new(PeerSession::new(node, from, None)))
+                            ConnectionKind::Peer(Box::new(PeerSession::new(
+                                node, from, None, replies,
+                            )))
                         }
                         PeerKind::Gossip(from) => {
                             let session = GossipSession::accepted(&client.node, from, replies);
                             ConnectionKind::Gossip(Box::new(session))
+                        }
+                        PeerKind::Heartbeats(from) => {
+                            let session = HeartbeatSession::accepted(&client.node, from, replies);
+                            ConnectionKind::Heartbeats(Box::new(session))
                         }
                         PeerKind::Redis => {
                             let session =
@@ -162,7 +173,8 @@ impl net::Session for Session {
             }
         }
         match &mut self.kind {
-            ConnectionKind::Peer(peer) => peer.handle_lines(lines, replies),
+            ConnectionKind::Peer(peer) => peer.handle_input(lines, replies),
+            ConnectionKind::Heartbeats(peer) => peer.handle_lines(lines),
             ConnectionKind::Gossip(peer) => peer.handle_lines(lines, replies),
             ConnectionKind::Client(client) => client.handle(lines, replies),
             ConnectionKind::Redis(client) => client.handle_input(lines, replies),

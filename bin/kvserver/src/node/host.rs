@@ -6,7 +6,7 @@
 //!
 //! The machine decides. The host carries out its actions in their order, and reports the results back as events.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -20,23 +20,20 @@ use protocol::Limits;
 use super::clock;
 use super::ecs_connector::EcsConnector;
 use super::gossip_state::GossipState;
+use super::heartbeat_state::HeartbeatState;
 use super::inbox::Inbox;
 use super::machine::{Core, Effects};
 use super::metadata::{Metadata, lock_metadata};
+use super::patience::Progress;
 use super::redis::state::RedisState;
 use super::storage::engine_slot;
 use super::syncer::Syncer;
+use super::turns::Turns;
 use super::unreachable_peers::UnreachablePeers;
 use super::unsynced_replies::{UnsyncedReplies, Waiting};
 
-/// Bytes that may wait for a peer before clients' writes wait too: what the network transfers in a tenth of a second.
-const BACKLOG_LEN_MAX: usize = 16 << 20;
-
-/// Longest time that a client's writes wait for a peer: longer than its removal takes.
-const BACKLOG_WAIT_MAX: Duration = Duration::from_secs(2);
-
-/// Pause between two checks of a peer's backlog.
-const BACKLOG_CHECK_EVERY: Duration = Duration::from_millis(1);
+/// Pause between two checks whether a standalone server serves.
+const BEGIN_CHECK_EVERY: Duration = Duration::from_millis(1);
 
 /// How long a standalone server may take to start serving.
 const BEGIN_MAX: Duration = Duration::from_secs(5);
@@ -84,8 +81,11 @@ pub(crate) struct Node {
     pub(super) ranges: Mutex<Ranges>,
     /// Whether the server is stopping. It then opens no more connections.
     pub(super) is_ending: AtomicBool,
-    /// Bytes that waited for the slowest peer at the last check.
-    pub(super) backlog_len: AtomicUsize,
+    /// Whether writes waited for credit at the last tick.
+    pub(super) is_throttled: AtomicBool,
+    pub(super) heartbeats: Arc<HeartbeatState>,
+    pub(super) turns: Arc<Turns>,
+    pub(super) progress: Progress,
     pub(super) redis: RedisState,
 }
 
@@ -106,6 +106,13 @@ impl Node {
         self.carry_out(effects);
     }
 
+    /// Like [`run`](Self::run), for the ticker. It leaves syncs to the helper thread.
+    pub(super) fn run_without_sync(self: &Arc<Self>, work: impl FnOnce(&mut Core)) {
+        let effects = Self::step(self.lock(), work);
+        self.inbox.wake_helper();
+        self.execute(effects, false);
+    }
+
     /// Like [`run`](Self::run), for bulk work that may wait for the processor.
     pub(super) fn run_bulk_work(self: &Arc<Self>, work: impl FnOnce(&mut Core)) {
         let effects = Self::step(self.lock_for_bulk_work(), work);
@@ -114,8 +121,11 @@ impl Node {
     }
 
     pub(super) fn step(mut core: MutexGuard<'_, Core>, work: impl FnOnce(&mut Core)) -> Effects {
+        let begun_at = Instant::now();
         work(&mut core);
-        core.end()
+        let effects = core.end();
+        core.turns.end_hold(begun_at);
+        effects
     }
 
     /// Gives the machine one event.
@@ -124,19 +134,18 @@ impl Node {
     }
 
     pub(super) fn carry_out(self: &Arc<Self>, effects: Effects) {
+        self.execute(effects, true);
+    }
+
+    fn execute(self: &Arc<Self>, effects: Effects, may_sync: bool) {
         let mut next = Some(effects);
         while let Some(mut effects) = next.take() {
             if effects.failure.is_some() {
                 // Record this before other servers learn of it, because they may then continue without this one.
                 self.record_disk_failure();
             }
-            let mut backlog_len = 0;
             for sender in effects.senders.drain(..) {
                 sender.flush();
-                backlog_len = backlog_len.max(sender.queued_len());
-            }
-            if backlog_len > BACKLOG_LEN_MAX {
-                self.backlog_len.fetch_max(backlog_len, Ordering::Relaxed);
             }
             for sender in effects.closes.drain(..) {
                 sender.close();
@@ -153,15 +162,21 @@ impl Node {
             for (link, address) in effects.dials.drain(..) {
                 self.dial_peer(link, &address);
             }
+            for (link, address) in effects.heartbeat_dials.drain(..) {
+                self.dial_heartbeats(link, &address);
+            }
             for ticket in effects.pages.drain(..) {
                 // If this fails, the process is ending.
                 self.pages.send(ticket).unwrap_or_default();
+            }
+            if effects.wants_turn {
+                self.inbox.push_turn();
             }
             self.report(&effects);
             if let Some(upto) = effects.unsynced {
                 // Clients that came meanwhile need not wait for this sync before their writes are appended.
                 self.inbox.wake_helper();
-                self.sync(upto);
+                self.sync(upto, may_sync);
             }
             if !effects.reads.is_empty() {
                 next = Some(self.read(&effects.reads));
@@ -185,6 +200,12 @@ impl Node {
     pub(super) fn report(&self, effects: &Effects) {
         if let Some(error) = &effects.failure {
             log::error!("the disk failed, so this server refuses writes: {error}");
+        }
+        for (peer, cause) in &effects.accused {
+            let address =
+                |core: &Core| Some(core.machine.map().servers().get(peer)?.address.clone());
+            let address = self.inspect(address).unwrap_or_default();
+            log::warn!("asking the ECS to replace server {peer} at {address}: {cause}");
         }
         if let Some(version) = effects.version {
             log::debug!("map {version} is in force");
@@ -252,7 +273,7 @@ impl Node {
         // This happens in that one step, unless the disk is full or fails. Then the server serves what it can.
         let until = Instant::now() + BEGIN_MAX;
         while !self.inspect(is_ready) && Instant::now() < until {
-            std::thread::sleep(BACKLOG_CHECK_EVERY);
+            std::thread::sleep(BEGIN_CHECK_EVERY);
         }
     }
 
@@ -296,21 +317,15 @@ impl Node {
         let links = std::mem::take(&mut core.links);
         let ecs = core.ecs.take();
         drop(core);
-        for sender in links.into_values().chain(ecs) {
+        let of_heartbeats = std::mem::take(&mut self.heartbeats.lock().senders);
+        for sender in links.into_values().chain(of_heartbeats.into_values()).chain(ecs) {
             sender.close();
         }
     }
 
-    /// Delays a client's writes while another server has too many unsent bytes in its queue. The delay is limited, because the
-    /// ECS may be about to remove that server.
-    pub(super) fn wait_for_room(&self) {
-        let until = Instant::now() + BACKLOG_WAIT_MAX;
-        while self.backlog_len.load(Ordering::Relaxed) > BACKLOG_LEN_MAX && Instant::now() < until {
-            std::thread::sleep(BACKLOG_CHECK_EVERY);
-            let queued_len = |core: &Core| core.links.values().map(net::Sender::queued_len).max();
-            let len = self.inspect(queued_len).unwrap_or(0);
-            self.backlog_len.store(len, Ordering::Relaxed);
-        }
+    /// Returns whether writes wait for other servers. A client should then send no more until its own are answered.
+    pub(super) fn is_throttled(&self) -> bool {
+        self.is_throttled.load(Ordering::Relaxed)
     }
 
     pub(super) fn is_ending(&self) -> bool {

@@ -1,11 +1,13 @@
 //! Batches of operations that wait for the machine.
 //!
-//! A thread that finds the machine locked leaves its batch here. The next thread that takes the lock gives all waiting
+//! A thread that finds the machine locked leaves its batch here. The next thread that takes the lock gives waiting
 //! batches to the machine, in the order in which they came (`submit.rs`).
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering, fence};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
+use cluster::Event;
 use crossbeam_channel::{Receiver, Sender, bounded};
 
 use super::machine::Core;
@@ -13,6 +15,13 @@ use super::operations::{Batch, Operation};
 
 /// Bytes added for each batch to those of its keys and values.
 const BATCH_LEN: usize = 64;
+
+/// How long a thread gives batches to the machine before it releases the lock: half a tick.
+const TURN_MAX: Duration = Duration::from_millis(5);
+
+fn batch_len(operations: &[Operation]) -> usize {
+    operations.iter().map(Operation::len).sum::<usize>() + BATCH_LEN
+}
 
 /// The waiting batches.
 #[derive(Debug)]
@@ -24,14 +33,16 @@ pub(super) struct Inbox {
     helper: Sender<()>,
     /// Whether writes wait for the end of a sync.
     is_paused: AtomicBool,
+    /// Whether the machine has scripts that wait for a turn.
+    wants_turn: AtomicBool,
 }
 
 impl Inbox {
     /// Returns an empty inbox, and the channel that wakes its helper thread.
     pub(super) fn new() -> (Self, Receiver<()>) {
         let (helper, calls) = bounded(1);
-        let (batches, len, is_paused) = Default::default();
-        (Self { batches, len, helper, is_paused }, calls)
+        let (batches, len, is_paused, wants_turn) = Default::default();
+        (Self { batches, len, helper, is_paused, wants_turn }, calls)
     }
 
     /// Returns the bytes of the waiting batches.
@@ -40,17 +51,23 @@ impl Inbox {
     }
 
     pub(super) fn push(&self, batch: Arc<Batch>, operations: Vec<Operation>) {
-        let len = operations.iter().map(Operation::len).sum::<usize>() + BATCH_LEN;
+        let len = batch_len(&operations);
         let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
         batches.push((batch, operations));
         self.len.fetch_add(len, Ordering::Relaxed);
+    }
+
+    /// Has a thread give the machine a turn for a waiting script, as if that were a batch.
+    pub(super) fn push_turn(&self) {
+        self.wants_turn.store(true, Ordering::SeqCst);
+        self.wake_helper();
     }
 
     /// Returns whether batches wait. Call this after releasing the machine's lock. A thread that finds the lock taken
     /// adds its batch before it checks the lock, so one of the two threads always sees the other's step.
     pub(super) fn has_more(&self) -> bool {
         fence(Ordering::SeqCst);
-        self.len() > 0 && !self.is_paused()
+        (self.len() > 0 || self.wants_turn.load(Ordering::Relaxed)) && !self.is_paused()
     }
 
     pub(super) fn is_paused(&self) -> bool {
@@ -69,17 +86,38 @@ impl Inbox {
 
     /// Gives all waiting batches to the machine, in order of arrival.
     pub(super) fn deliver_to(&self, core: &mut Core) {
-        if self.len() == 0 {
-            return;
+        while !self.deliver_some_to(core) {}
+    }
+
+    /// Gives waiting batches to the machine, in order of arrival, for [`TURN_MAX`] at most. Returns whether all had their turn.
+    pub(super) fn deliver_some_to(&self, core: &mut Core) -> bool {
+        if self.wants_turn.load(Ordering::Relaxed) {
+            self.wants_turn.store(false, Ordering::SeqCst);
+            core.step(Event::Turn);
         }
-        let batches = {
+        if self.len() == 0 {
+            return true;
+        }
+        let mut batches = {
             let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
             self.len.store(0, Ordering::Relaxed);
-            std::mem::take(&mut *batches)
+            std::mem::take(&mut *batches).into_iter()
         };
-        for (batch, mut operations) in batches {
+        let begun_at = Instant::now();
+        for (batch, mut operations) in batches.by_ref() {
             core.submit(&batch, &mut operations);
+            if begun_at.elapsed() >= TURN_MAX {
+                break;
+            }
         }
+        if batches.len() == 0 {
+            return true;
+        }
+        let len = batches.as_slice().iter().map(|(_, operations)| batch_len(operations)).sum();
+        let mut newer = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
+        newer.splice(..0, batches);
+        self.len.fetch_add(len, Ordering::Relaxed);
+        false
     }
 
     /// Wakes the helper thread if a batch waits.

@@ -37,8 +37,8 @@ impl Node {
     /// makes many concurrent writes faster. But a thread that yields runs after all others, which takes a tenth of a
     /// second with fifty threads. So the ticker must not yield, because leases depend on it.
     fn lock_yielding(&self, yield_count: u32) -> MutexGuard<'_, Core> {
-        self.spin_for_lock(yield_count)
-            .unwrap_or_else(|| self.core.lock().unwrap_or_else(|_| abort_after_panic()))
+        let sleep = || self.core.lock().unwrap_or_else(|_| abort_after_panic());
+        self.spin_for_lock(yield_count).unwrap_or_else(|| self.turns.sleep_in(sleep))
     }
 
     /// Takes the lock if it is released soon: in the time of a few batches of `operation_count` operations.
@@ -64,8 +64,11 @@ impl Node {
         None
     }
 
-    /// Takes the lock if it is free.
+    /// Takes the lock if it is free, and if no sleeping thread goes first.
     pub(super) fn try_lock(&self) -> Option<MutexGuard<'_, Core>> {
+        if self.turns.are_owed() {
+            return None;
+        }
         match self.core.try_lock() {
             Ok(core) => Some(core),
             Err(TryLockError::WouldBlock) => None,

@@ -13,18 +13,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bitcask::SyncPolicy;
-use cluster::lines::{write_message, write_to_ecs};
+use cluster::lines::{write_message, write_message_unescaped, write_to_ecs};
 use cluster::{
-    Action, Bytes, Compute, Current, Delta, Event, Link, Message, OpId, PageTicket, ReadTicket,
-    Refusal, Reply, Server, SlotId, StopReason, Storage as _, Time, Version, Write,
+    Action, Bytes, Cause, Compute, Current, Delta, Event, Link, Message, OpId, PageTicket,
+    ReadTicket, Refusal, Reply, Server, ServerId, SlotId, StopReason, Storage as _, Time, Version,
+    Write,
 };
 use crossbeam_channel::Sender;
 
 use super::clock;
+use super::heartbeat_state::HeartbeatState;
 use super::operations::{Answers, Batch, OpenOperations, Operation, Outcome};
 use super::standalone::StandaloneEcs;
 use super::storage::NodeStorage;
+use super::turns::Turns;
 use super::unsynced_replies::UnsyncedReplies;
+use crate::wall_clock;
 
 /// The machine and its connections, operations and storage.
 #[derive(Debug)]
@@ -35,6 +39,8 @@ pub(super) struct Core {
     pub(super) ops: OpenOperations,
     /// The open connections with other servers.
     pub(super) links: BTreeMap<Link, net::Sender>,
+    heartbeats: Arc<HeartbeatState>,
+    pub(super) turns: Arc<Turns>,
     /// The connection to the ECS.
     pub(super) ecs: Option<net::Sender>,
     /// The ECS of a standalone server.
@@ -71,6 +77,12 @@ pub(super) struct Effects {
     pub(super) senders: Vec<net::Sender>,
     /// Connections to open.
     pub(super) dials: Vec<(Link, String)>,
+    /// Heartbeat connections to open.
+    pub(super) heartbeat_dials: Vec<(Link, String)>,
+    /// The peers that this server has accused.
+    pub(super) accused: Vec<(ServerId, Cause)>,
+    /// Whether scripts wait in the machine for a turn.
+    pub(super) wants_turn: bool,
     /// Connections to close.
     pub(super) closes: Vec<net::Sender>,
     /// The version of a map that is now in force.
@@ -105,12 +117,15 @@ impl Core {
         keeper: Sender<Delta>,
         is_standalone: bool,
         unsynced_replies: Option<Arc<UnsyncedReplies>>,
+        heartbeats: Arc<HeartbeatState>,
     ) -> Self {
         Self {
             machine,
             storage,
             ops: OpenOperations::default(),
             links: BTreeMap::new(),
+            heartbeats,
+            turns: Arc::default(),
             ecs: None,
             standalone_ecs: is_standalone.then(|| StandaloneEcs::new(clock::now())),
             sync,
@@ -145,6 +160,14 @@ impl Core {
             self.act(action);
         }
         self.actions = actions;
+    }
+
+    /// Gives the machine what has arrived on heartbeat connections.
+    pub(super) fn hear(&mut self) {
+        let events = self.heartbeats.lock().heartbeats.take_events();
+        if !events.is_empty() {
+            self.step_all(events);
+        }
     }
 
     /// Ends a thread's turn under the lock: writes the appended records, and returns what is left to do.
@@ -273,8 +296,20 @@ impl Core {
         match action {
             Action::Connect { link, address } => self.effects.dials.push((link, address)),
             Action::Close(link) => {
-                self.effects.closes.extend(self.links.remove(&link));
+                let of_heartbeats = || self.heartbeats.lock().senders.get(&link).cloned();
+                self.effects.closes.extend(self.links.remove(&link).or_else(of_heartbeats));
             }
+            Action::ConnectHeartbeats { link, address } => {
+                self.effects.heartbeat_dials.push((link, address));
+            }
+            Action::SendBeacon(link, beacon) => {
+                let sender = self.heartbeats.lock().queue(link, &Message::Beacon(beacon));
+                self.effects.senders.extend(sender);
+            }
+            Action::WantTurn => self.effects.wants_turn = true,
+            Action::Mute(is_muted) => self.heartbeats.lock().heartbeats.mute(is_muted),
+            Action::SetTime(agreed) => wall_clock::set(agreed),
+            Action::Accused { peer, cause } => self.effects.accused.push((peer, cause)),
             Action::Send(link, message) => self.send(link, &message),
             Action::ToEcs(message) => {
                 if let Some(local) = &mut self.standalone_ecs {
@@ -304,7 +339,9 @@ impl Core {
 
     fn send(&mut self, link: Link, message: &Message) {
         let Some(sender) = self.links.get(&link) else { return };
-        sender.queue(|line| write_message(line, message));
+        let has_terms = self.machine.has_terms(link.peer());
+        let write = if has_terms { write_message_unescaped } else { write_message };
+        sender.queue(|line| write(line, message));
         if !self.effects.flushes.contains(&link) {
             self.effects.flushes.push(link);
             self.effects.senders.push(sender.clone());

@@ -30,6 +30,8 @@ use cluster::lines::Welcome;
 use cluster::{Delta, Map, Version};
 use serde::{Deserialize, Serialize};
 
+use crate::sync_times::timed;
+
 /// Length of the log at which a new map replaces it: some hundred changes during a busy reconfiguration.
 const LOG_LEN_MAX: u64 = 4 << 20;
 
@@ -310,7 +312,7 @@ impl Metadata {
             .log
             .set_len(self.log_len)
             .and_then(|()| (&self.log).write_all(&lines))
-            .and_then(|()| self.log.sync_data());
+            .and_then(|()| timed(&|| self.log.sync_data()));
         written.map_err(|cause| MetadataError::Io { path, cause })?;
         self.log_len += lines.len() as u64;
         for delta in deltas {
@@ -339,7 +341,7 @@ impl Metadata {
             return Err(failed(cause));
         }
         self.log_len = 0;
-        self.log.sync_data().map_err(failed)
+        timed(&|| self.log.sync_data()).map_err(failed)
     }
 
     fn write_about(&self) -> Result<(), MetadataError> {
@@ -361,7 +363,7 @@ pub(super) fn lock_metadata(metadata: &Mutex<Metadata>) -> MutexGuard<'_, Metada
 fn open_log(path: &Path, len: u64) -> Result<(File, u64), MetadataError> {
     let opened = OpenOptions::new().create(true).append(true).open(path).and_then(|file| {
         file.set_len(len)?;
-        file.sync_data()?;
+        timed(&|| file.sync_data())?;
         Ok(file)
     });
     let file = opened.map_err(|cause| MetadataError::Io { path: path.to_path_buf(), cause })?;
@@ -375,7 +377,7 @@ fn rewrite_in_place(path: &Path, len: u64) -> Result<(), MetadataError> {
         bytes.truncate(usize::try_from(len).unwrap_or(usize::MAX));
         let file = OpenOptions::new().write(true).open(path)?;
         (&file).write_all(&bytes)?;
-        file.sync_data()
+        timed(&|| file.sync_data())
     };
     write().map_err(|cause| MetadataError::Io { path: path.to_path_buf(), cause })
 }
@@ -444,9 +446,9 @@ fn replace_file(dir: &Path, name: &str, bytes: &[u8]) -> Result<(), MetadataErro
     let write = || -> io::Result<()> {
         let mut file = File::create(&new)?;
         file.write_all(bytes)?;
-        file.sync_all()?;
+        timed(&|| file.sync_all())?;
         fs::rename(&new, &path)?;
-        File::open(dir)?.sync_all()
+        timed(&|| File::open(dir)?.sync_all())
     };
     write().map_err(|cause| MetadataError::Io { path: path.clone(), cause })
 }

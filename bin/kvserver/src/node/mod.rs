@@ -12,6 +12,8 @@
 //! | file | what it does |
 //! |---|---|
 //! | `clock` | the clock of leases |
+//! | `turns`, `patience` | who gets the machine's lock next; how long a command waits |
+//! | `heartbeat_state` | the heartbeat connections, behind a small lock |
 //! | `metadata` | stores the map and the cluster's number on disk |
 //! | `operations` | clients' operations inside the machine, and their replies |
 //! | `unsynced_replies` | holds replies back until the disk has synced |
@@ -29,6 +31,7 @@
 //! | `submit` | gives clients' requests to the machine |
 //! | `sync` | decides which thread syncs |
 //! | `peers`, `ecs_connection`, `gossip` | connections with other servers and the ECS |
+//! | `heartbeats` | sends and receives heartbeats, without the machine's lock |
 //! | `redis/` | connections of Redis clients |
 //! | `first_line` | tells the connections of clients from those of servers |
 //! | `session` | the connection of a client that sends lines |
@@ -36,13 +39,15 @@
 
 mod accept_watch;
 mod client_requests;
-mod clock;
+pub(crate) mod clock;
 mod ecs_connection;
 mod ecs_connector;
 mod ecs_outage;
 mod first_line;
 mod gossip;
 mod gossip_state;
+mod heartbeat_state;
+mod heartbeats;
 mod host;
 mod immediate_commits;
 mod inbox;
@@ -50,6 +55,7 @@ mod lock;
 mod machine;
 mod metadata;
 mod operations;
+mod patience;
 mod peers;
 mod permitted_reads;
 mod queries;
@@ -61,6 +67,7 @@ mod submit;
 mod sync;
 mod syncer;
 mod threads;
+mod turns;
 mod unreachable_peers;
 mod unsynced_replies;
 

@@ -12,12 +12,12 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Thread};
-use std::time::Instant;
 
 use cluster::{Ask, Bytes, OpId, Refusal, Reply as MachineReply, SlotId};
 use net::{Replies, Ticket};
 use protocol::{Dialect, Reply};
 
+use super::patience::Patience;
 use super::redis;
 
 /// Most operations in a batch. Each has a bit.
@@ -141,14 +141,14 @@ impl Batch {
     /// Waits for all outcomes, and returns them.
     pub(super) fn wait(&self) -> Vec<(Kind, Outcome)> {
         let ended = |(kind, outcome): (Kind, Option<Outcome>)| Some((kind, outcome?));
-        self.wait_until(None).into_iter().filter_map(ended).collect()
+        self.wait_with(None).into_iter().filter_map(ended).collect()
     }
 
-    /// Waits for the outcomes until a time, and returns those that are there.
-    pub(super) fn wait_until(&self, until: Option<Instant>) -> Vec<(Kind, Option<Outcome>)> {
+    /// Waits for the outcomes as long as `patience` lasts, and returns those that are there.
+    pub(super) fn wait_with(&self, patience: Option<Patience<'_>>) -> Vec<(Kind, Option<Outcome>)> {
         let mut state = self.lock();
         while state.left_count > 0 {
-            let left = until.map(|until| until.saturating_duration_since(Instant::now()));
+            let left = patience.map(|patience| patience.left());
             if left.is_some_and(|left| left.is_zero()) {
                 break;
             }

@@ -1,4 +1,4 @@
-//! Connections with other servers: for each pair one in each direction, opened by the server that is the primary on it.
+//! Data connections with other servers: for each pair one in each direction, opened by the server that is the primary on it.
 //!
 //! ```text
 //! opened here:   dial ─▶ `peer 1 <me> <peer> [<secret>]` ─▶ Connected(Out) ─▶ the machine's Hello …
@@ -23,11 +23,11 @@ use super::machine::Core;
 /// Time limit for connecting to a peer. It is short, because leases expire meanwhile and another attempt follows.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How long a peer may read nothing before the connection is closed.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a peer may read nothing before the connection is closed: longer than a slow disk needs for a new data file.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Bytes that may wait for a peer. Clients' writes wait long before this. It must hold a batch from each of many
-/// clients, and everything that is sent again on a new connection.
+/// Bytes that may wait for a peer. Clients' writes wait for credit long before this. It must hold everything that is sent
+/// again on a new connection.
 const QUEUE_LEN_MAX: usize = 1 << 30;
 
 /// Messages for which a connection keeps memory: those of an ordinary read.
@@ -37,13 +37,23 @@ const KEPT_MESSAGE_COUNT_MAX: usize = 512;
 pub(super) const TUM_GREETING: &[u8] = b"Connection to KVServer established";
 
 impl Node {
-    /// Opens a connection to a peer.
+    /// Opens a data connection to a peer.
     pub(super) fn dial_peer(self: &Arc<Self>, link: Link, address: &str) {
-        let service = Arc::new(PeerDialer { node: Arc::clone(self), link });
+        self.dial(link, address, Arc::new(PeerDialer { node: Arc::clone(self), link }));
+    }
+
+    /// Opens a connection that the machine has asked for, and tells the machine if that fails.
+    pub(super) fn dial(
+        self: &Arc<Self>,
+        link: Link,
+        address: &str,
+        service: Arc<impl net::Service>,
+    ) {
         let (of_failure, tried) = (Arc::clone(self), address.to_owned());
         let failed = move |error: std::io::Error| {
-            of_failure.unreachable_peers.note_failure(server_of(link), &tried, &error);
-            of_failure.link_closed(link);
+            of_failure.unreachable_peers.note_failure(link.peer(), &tried, &error);
+            let is_refused = error.kind() == std::io::ErrorKind::ConnectionRefused;
+            of_failure.handle(if is_refused { Event::Refused(link) } else { Event::Closed(link) });
         };
         let config = net::Config {
             line_len_max: message_len_max(&self.limits),
@@ -58,15 +68,10 @@ impl Node {
         }
         let tls = self.tls.clone();
         if let Err(error) = net::dial(address, tls, &config, CONNECT_TIMEOUT, service, failed) {
-            log::warn!("cannot connect to server {}: {error}", server_of(link));
+            log::warn!("cannot connect to server {}: {error}", link.peer());
             self.link_closed(link);
         }
     }
-}
-
-fn server_of(link: Link) -> ServerId {
-    let (Link::Out(id, _) | Link::In(id, _)) = link;
-    id
 }
 
 /// Makes the session of a connection that this server opened.
@@ -80,7 +85,7 @@ impl net::Service for PeerDialer {
     type Session = PeerSession;
 
     fn open(&self, _: &Peer, replies: &mut Replies) -> PeerSession {
-        let to = server_of(self.link);
+        let to = self.link.peer();
         self.node.unreachable_peers.note_connected(to);
         let sender = replies.sender();
         let (from, secret) = (self.node.id, self.node.secret.clone());
@@ -89,7 +94,7 @@ impl net::Service for PeerDialer {
             core.links.insert(self.link, sender.clone());
             core.step(Event::Connected(self.link));
         });
-        PeerSession::new(Arc::clone(&self.node), to, Some(self.link))
+        PeerSession::new(Arc::clone(&self.node), to, Some(self.link), replies)
     }
 
     fn refusal(&self, refusal: Refusal) -> Vec<u8> {
@@ -119,36 +124,48 @@ pub(super) struct PeerSession {
 }
 
 impl net::Session for PeerSession {
-    fn handle(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
-        self.handle_lines(lines, replies)
+    fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
+        self.handle_input(input, replies)
     }
 }
 
 impl PeerSession {
-    pub(super) fn new(node: Arc<Node>, peer: ServerId, link: Option<Link>) -> Self {
+    pub(super) fn new(
+        node: Arc<Node>,
+        peer: ServerId,
+        link: Option<Link>,
+        replies: &mut Replies,
+    ) -> Self {
+        replies.frame_by_session();
+        replies.limit_lines(message_len_max(&node.limits));
+        // Without writes nothing is sent here. The kernel's keepalive finds a peer that is gone.
+        replies.limit_idle(None);
+        // Other servers' writes depend on these messages, so clients must not delay them.
+        replies.exempt_input();
         let reader = Reader::new(node.limits);
         Self { node, peer, link, reader, messages: Vec::new(), may_get_greeting: link.is_some() }
     }
 
-    /// Gives the messages in these lines to the machine.
-    pub(super) fn handle_lines(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
-        let mut messages = std::mem::take(&mut self.messages);
-        let mut outcome = Ok(());
-        for line in lines.split_inclusive(|byte| *byte == b'\n') {
-            if std::mem::take(&mut self.may_get_greeting) && line.starts_with(TUM_GREETING) {
-                continue;
-            }
-            match self.reader.read(line.strip_suffix(b"\n").unwrap_or(line)) {
-                Ok(message) => messages.extend(message),
-                Err(error) => {
-                    outcome = Err(error);
-                    break;
-                }
+    /// Parses what has arrived, and returns how many bytes at its end begin a line.
+    fn read(&mut self, mut input: &[u8], messages: &mut Vec<Message>) -> Result<usize, LineError> {
+        if self.may_get_greeting {
+            let Some(len) = memchr::memchr(b'\n', input) else { return Ok(input.len()) };
+            self.may_get_greeting = false;
+            if input.starts_with(TUM_GREETING) {
+                input = input.get(len + 1..).unwrap_or_default();
             }
         }
-        replies.limit_lines(message_len_max(&self.node.limits));
-        // Other servers' writes depend on these messages, so clients must not delay them.
-        replies.exempt_input();
+        let consumed = self.reader.read_bytes(input, messages)?;
+        if let Some(link) = self.link.filter(|_| consumed.value_len > 0) {
+            self.node.heartbeats.lock().heartbeats.count_received(link, consumed.value_len as u64);
+        }
+        Ok(input.len() - consumed.len)
+    }
+
+    /// Gives the messages that these bytes complete to the machine.
+    pub(super) fn handle_input(&mut self, input: &[u8], replies: &mut Replies) -> Next {
+        let mut messages = std::mem::take(&mut self.messages);
+        let outcome = self.read(input, &mut messages).map(|rest_len| replies.keep_rest(rest_len));
         if let Some(Err(why)) = messages.first().map(|first| self.learn_link(first, replies)) {
             replies.buffer().extend_from_slice(&refusal_line(why));
             return Next::Close;

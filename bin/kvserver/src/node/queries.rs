@@ -11,7 +11,7 @@ use protocol::{Range, write_ranges};
 use super::clock;
 use super::host::{Node, Ranges};
 use super::machine::Core;
-use crate::info;
+use crate::{info, wall_clock};
 
 impl Node {
     /// Returns the key ranges with their primaries, as in `keyrange`, or with all members, as in `keyrange_read`.
@@ -123,6 +123,8 @@ impl Node {
             pair("ecs_connected", if core.ecs.is_some() { "yes" } else { "no" }.into()),
             pair("links", core.links.len().to_string()),
             pair("replication_bytes", replication_len.to_string()),
+            pair("writes_throttled", machine.throttled_count().to_string()),
+            pair("clock_skew_us", wall_clock::skew_ms().saturating_mul(1000).to_string()),
             pair("operations_waiting", core.ops.count().to_string()),
             pair("slots_primary", primary.to_string()),
             pair("slots_backup", backup.to_string()),

@@ -385,9 +385,6 @@ impl Client {
         if requests.is_empty() {
             return;
         }
-        if !requests.write_tokens.is_empty() {
-            self.node.wait_for_room();
-        }
         let dialect = self.common.dialect;
         let (has_more, sync_position) = self.node.submit(requests, dialect, &mut self.batch);
         let mut is_answered = match sync_position.filter(|_| requests.has_replies()) {
@@ -403,6 +400,9 @@ impl Client {
         if !is_answered {
             self.unsettled_writes.note(&requests.write_tokens, replies);
             self.unsettled_reads.note(&requests.read_tokens, replies);
+            if !requests.write_tokens.is_empty() && self.node.is_throttled() {
+                replies.wait_completed();
+            }
         }
         requests.clear();
     }

@@ -584,6 +584,10 @@ impl Storage for NodeStorage {
         }
     }
 
+    fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
+        self.store.entry(engine_slot(slot), key).map_or(0, |entry| entry.record_len as usize)
+    }
+
     fn newest(&self, slot: SlotId, key: &[u8]) -> Option<Entry> {
         let id = engine_slot(slot);
         let staged = self.stage.borrow().commits.newest(id, key);

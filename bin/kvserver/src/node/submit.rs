@@ -67,14 +67,18 @@ impl Node {
         let mut has_more = true;
         let effects = Self::step(core, |core| {
             // The inbox may hold earlier requests of this connection.
-            self.inbox.deliver_to(core);
+            let is_next = self.inbox.deliver_some_to(core);
             if has_sole_copies {
-                requests.commit_first(core);
+                if is_next {
+                    requests.commit_first(core);
+                }
                 operations = requests.copy_rest(dialect, batch);
             }
             has_more = !operations.is_empty();
-            if has_more {
-                core.submit(batch, &mut operations);
+            match (has_more, is_next) {
+                (true, true) => core.submit(batch, &mut operations),
+                (true, false) => self.inbox.push(Arc::clone(batch), operations),
+                (false, _) => {}
             }
         });
         if effects.is_lost {
@@ -94,7 +98,9 @@ impl Node {
             }
             // The thread that has the lock will handle the inbox next.
             let Some(core) = self.try_lock() else { return };
-            let effects = Self::step(core, |core| self.inbox.deliver_to(core));
+            let effects = Self::step(core, |core| {
+                self.inbox.deliver_some_to(core);
+            });
             self.carry_out(effects);
         }
         self.inbox.wake_helper();

@@ -6,14 +6,13 @@
 //! ```
 //!
 //! So a single client's write does not wake another thread, and under load one sync serves all writes that came during the sync
-//! before it. These writes wait in the [inbox](super::inbox). A thread that reads another server's lines may sync too. If the disk
-//! hangs, that thread reads nothing more. This is safe: a server whose disk hangs sends no heartbeats and accuses no other server
-//! (R16: a beacon proves that the server works).
+//! before it. These writes wait in the [inbox](super::inbox). A thread that reads another server's lines may sync too. While the
+//! disk is slow, only the helper thread syncs, so that the others go on reading. The ticker never syncs, because leases depend on it.
 //!
 //! After a failed sync the storage takes no more writes (R3: the kernel may have dropped the data, and would report success next time).
 
 use std::sync::{Arc, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bitcask::Error;
 use cluster::{Event, SlotId};
@@ -25,12 +24,15 @@ use super::host::Node;
 use super::machine::Core;
 use super::unsynced_replies::Waiting;
 
+/// After a sync that took this long, waking the helper thread costs nothing in comparison.
+const LONG_SYNC: Duration = Duration::from_millis(20);
+
 /// Pause before a sync is repeated that failed because the disk was full.
 const ROOM_WAIT: Duration = Duration::from_millis(100);
 
 impl Node {
-    /// Ensures that everything up to `upto` gets synced. The calling thread syncs if no other thread does.
-    pub(super) fn sync(self: &Arc<Self>, upto: u64) {
+    /// Ensures that everything up to `upto` gets synced. The calling thread syncs if no other thread does, and if it `may_wait`.
+    pub(super) fn sync(self: &Arc<Self>, upto: u64, may_wait: bool) {
         {
             let mut state = self.syncer.lock();
             state.wanted = state.wanted.max(upto);
@@ -38,6 +40,10 @@ impl Node {
                 return;
             }
             state.is_led = true;
+            if !may_wait || state.was_long {
+                state.is_passed = true;
+                return self.syncer.passed.notify_one();
+            }
         }
         self.lead();
     }
@@ -48,7 +54,9 @@ impl Node {
         if self.unsynced_replies.is_none() {
             self.inbox.pause();
         }
+        let begun_at = Instant::now();
         let outcome = self.store.sync();
+        let was_long = begun_at.elapsed() >= LONG_SYNC;
         self.inbox.resume();
         let lacks_room = outcome.as_ref().is_err_and(Error::is_passing);
         match outcome {
@@ -56,7 +64,7 @@ impl Node {
                 Some(unsynced_replies) => unsynced_replies.release(upto),
                 None => self.run_bulk_work(|core| {
                     core.mark_durable(upto);
-                    self.inbox.deliver_to(core);
+                    self.inbox.deliver_some_to(core);
                 }),
             },
             Err(error) if lacks_room => log::warn!("no room for a sync: {error}"),
@@ -76,6 +84,7 @@ impl Node {
             // This also holds after a failure: the machine gets the error, and nothing waits for another sync.
             state.done = state.done.max(upto);
         }
+        state.was_long = was_long;
         state.is_led = state.wanted > state.done;
         (state.is_passed, state.is_late) = (state.is_led, lacks_room);
         let is_passed = state.is_passed;

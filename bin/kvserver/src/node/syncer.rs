@@ -20,6 +20,8 @@ pub(super) struct State {
     pub(super) is_passed: bool,
     /// Whether the helper must pause first, because the disk is full.
     pub(super) is_late: bool,
+    /// Whether the last sync took long.
+    pub(super) was_long: bool,
     pub(super) has_ended: bool,
 }
 

@@ -3,6 +3,7 @@
 //! | thread | what it does |
 //! |---|---|
 //! | `tick` | tells the machine the time every [`TICK`], and keeps the connection to the ECS |
+//! | `heartbeats` | sends heartbeats, and ends the process if the machine is stuck |
 //! | `keep` | stores maps durably, with one sync for all that wait |
 //! | `gossip` | gossips with other servers |
 //! | `pages` | reads the records that learners lack, so that no connection waits for them |
@@ -13,7 +14,7 @@
 //! as soon as other servers grant leases, with or without the ECS (P4: reads and writes do not need it).
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -26,14 +27,17 @@ use net::Counters;
 use protocol::Limits;
 
 use super::accept_watch::AcceptWatch;
+use super::clock;
 use super::ecs_connection::ask_welcome;
 use super::ecs_connector::EcsConnector;
 use super::ecs_outage::EcsOutage;
 use super::gossip_state::GossipState;
+use super::heartbeat_state::HeartbeatState;
 use super::host::{End, Node, Ranges};
 use super::inbox::Inbox;
 use super::machine::Core;
 use super::metadata::{Metadata, MetadataError, lock_metadata, with_freed_space};
+use super::patience::Progress;
 use super::standalone;
 use super::storage::{NodeStorage, page};
 use super::syncer::Syncer;
@@ -143,22 +147,21 @@ impl Start {
             unsynced_replies.clone(),
         );
         let config = if is_standalone { standalone::config(self.config) } else { self.config };
+        let beacon_every = config.beacon_every;
         let machine = Server::new(config, identity, map, &storage);
+        let (heartbeats, beacons) = HeartbeatState::new(machine.terms(), beacon_every);
+        let (heartbeats, permits) = (Arc::new(heartbeats), machine.permits());
         let (keeper, deltas) = unbounded();
         let (pages, tickets) = bounded(PAGE_COUNT_MAX);
         let (inbox, calls) = Inbox::new();
+        let (unsynced, shared) = (unsynced_replies.clone(), Arc::clone(&heartbeats));
+        let core = Core::new(machine, storage, sync, keeper, is_standalone, unsynced, shared);
         let node = Arc::new(Node {
             inbox,
             has_sole_copies: AtomicBool::new(false),
-            permits: machine.permits(),
-            core: Mutex::new(Core::new(
-                machine,
-                storage,
-                sync,
-                keeper,
-                is_standalone,
-                unsynced_replies.clone(),
-            )),
+            permits,
+            turns: Arc::clone(&core.turns),
+            core: Mutex::new(core),
             unsynced_replies,
             store: self.store,
             syncer: Syncer::default(),
@@ -180,11 +183,13 @@ impl Start {
             ends,
             ranges: Mutex::new(Ranges::default()),
             is_ending: AtomicBool::new(false),
-            backlog_len: AtomicUsize::new(0),
+            is_throttled: AtomicBool::new(false),
+            heartbeats,
+            progress: Progress::default(),
             redis: Default::default(),
         });
         let accept_watch = AcceptWatch::new(self.connections);
-        Threads::start(&node, metadata, accept_watch, deltas, tickets, calls)
+        Threads::start(&node, metadata, accept_watch, deltas, tickets, (calls, beacons))
             .map(|threads| (node, threads))
     }
 
@@ -222,7 +227,7 @@ impl Threads {
         accept_watch: AcceptWatch,
         deltas: Receiver<Delta>,
         tickets: Receiver<PageTicket>,
-        calls: Receiver<()>,
+        (calls, beacons): (Receiver<()>, Receiver<()>),
     ) -> Result<Self, MetadataError> {
         let (stop, stopped) = bounded(0);
         let mut threads = Vec::new();
@@ -236,8 +241,12 @@ impl Threads {
         let tick_metadata = metadata.clone();
         spawn(
             "tick",
-            Box::new(move || tick(&of_tick.0, tick_metadata.as_deref(), accept_watch, &of_tick.1)),
+            Box::new(move || {
+                tick(&of_tick.0, tick_metadata.as_deref(), accept_watch, (&beacons, &of_tick.1))
+            }),
         )?;
+        let of_heartbeats = (Arc::clone(node), stopped.clone());
+        spawn("heartbeats", Box::new(move || of_heartbeats.0.send_heartbeats(&of_heartbeats.1)))?;
         if let Some(metadata) = metadata.clone() {
             let of_keep = (Arc::clone(node), stopped.clone());
             spawn(
@@ -289,12 +298,12 @@ impl StoppedNode {
     }
 }
 
-/// Tells the machine the time.
+/// Tells the machine the time, and what has arrived on heartbeat connections.
 fn tick(
     node: &Arc<Node>,
     metadata: Option<&Mutex<Metadata>>,
     mut accept_watch: AcceptWatch,
-    stopped: &Receiver<()>,
+    (beacons, stopped): (&Receiver<()>, &Receiver<()>),
 ) {
     let mut ecs_at = Instant::now();
     let mut unreported_loss =
@@ -302,9 +311,13 @@ fn tick(
     let mut was_failed = false;
     let ticks = crossbeam_channel::tick(TICK);
     loop {
-        crossbeam_channel::select! {
+        crossbeam_channel::select_biased! {
             recv(stopped) -> _ => return,
             recv(ticks) -> _ => {}
+            recv(beacons) -> _ => {
+                node.run_without_sync(Core::hear);
+                continue;
+            }
         }
         let (mut is_away, mut is_registered) = (false, false);
         let has_failed = node.store.poison_cause().is_some();
@@ -315,7 +328,7 @@ fn tick(
         let accepting = accept_watch.tick();
         // During a slow sync, clients' writes must still reach the machine, because it may have to refuse them.
         node.inbox.resume();
-        node.run(|core| {
+        node.run_without_sync(|core| {
             if let Some(accepting) = accepting {
                 core.step(Event::Accepting(accepting));
             }
@@ -323,7 +336,12 @@ fn tick(
                 core.storage.fail();
                 core.step(Event::StorageFailed);
             }
-            core.step(Event::Tick);
+            core.hear();
+            core.step_all([Event::Vitals(node.vitals()), Event::Tick]);
+            node.is_throttled.store(core.machine.throttled_count() > 0, Ordering::Relaxed);
+            if core.machine.is_all_well(clock::now()) {
+                node.progress.note(clock::now());
+            }
             is_away = core.ecs.is_none();
             is_registered = core.machine.incarnation().0 > 0;
         });

@@ -41,8 +41,11 @@ mod sim {
     pub mod gather;
     pub mod gossip;
     pub mod hang;
+    pub mod heartbeats;
     pub mod history;
     pub mod invariants;
+    pub mod links;
+    pub mod load;
     pub mod measure;
     pub mod network;
     pub mod node;
@@ -53,6 +56,7 @@ mod sim {
     pub mod reads;
     pub mod report;
     pub mod run;
+    pub mod strain;
     pub mod trace;
     pub mod watch;
     pub mod wishes;

@@ -63,8 +63,8 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
         Storage::Model => Under::Model,
         Storage::Bitcask => Under::Engine,
     };
-    let plan = if args.is_elastic { Plan::elastic(seed) } else { Plan::new(seed) };
-    Plan { storage, has_pairs: args.has_pairs, ..plan }
+    let plan = if args.is_elastic { Plan::elastic(seed) } else { Plan::any(seed) };
+    Plan { storage, has_pairs: args.has_pairs && !plan.strain.is_load_alone, ..plan }
 }
 
 /// Returns the name as the crate knows it.

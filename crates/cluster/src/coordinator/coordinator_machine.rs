@@ -47,6 +47,8 @@ pub(super) struct LearnerBackoff {
     pub(super) count: u32,
     /// No other learner is named before this time.
     pub(super) until: Time,
+    /// How many of them took too long.
+    pub(super) overdue_count: u32,
 }
 
 /// The state of growing and shrinking.

@@ -36,7 +36,7 @@ pub struct Settings {
     pub rejoin_grace: Duration,
     /// How many slots of one primary may have a learner at the same time.
     pub learner_count_max: usize,
-    /// How long a learner may take before it is given up.
+    /// How long a slot's first learner may take before it is given up. The time doubles for each further one.
     pub learner_max: Duration,
     /// How many other servers are sent a change of the map. The rest learn of it by gossip. `None`: all connected servers.
     pub push_count_max: Option<usize>,

@@ -25,7 +25,7 @@
 
 use std::time::Duration;
 
-use super::coordinator_machine::{Coordinator, LearnerBackoff};
+use super::coordinator_machine::Coordinator;
 use super::copy_quota::CopyQuota;
 use super::draft::Draft;
 use super::event::{Action, Entry};
@@ -39,6 +39,9 @@ const WAIT_DIVISOR: u32 = 16;
 
 /// How often the wait doubles: up to one `learner_max`.
 const WAIT_DOUBLING_COUNT_MAX: u32 = 4;
+
+/// How often a learner's time doubles. It does after each learner that took too long, or a large slot would never be copied.
+const TIME_DOUBLING_COUNT_MAX: u32 = 7;
 
 /// Why a learner is given up.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -166,7 +169,10 @@ impl Coordinator {
             return Some(End::Lost);
         }
         let named_at = self.named_at.get(&slot).copied().or(self.started_at).unwrap_or(now);
-        (now.since(named_at) > self.settings.learner_max).then_some(End::Overdue)
+        let overdue_count = self.learner_backoff.get(&slot).map_or(0, |it| it.overdue_count);
+        let time_max =
+            self.settings.learner_max * (1 << overdue_count.min(TIME_DOUBLING_COUNT_MAX));
+        (now.since(named_at) > time_max).then_some(End::Overdue)
     }
 
     /// Ends the learner roles of a server that has restarted.
@@ -187,9 +193,10 @@ impl Coordinator {
                 continue;
             }
             let learner_backoff = self.learner_backoff.entry(*slot).or_default();
-            let until = now + wait(learner_backoff.count, self.settings.learner_max);
-            *learner_backoff =
-                LearnerBackoff { count: learner_backoff.count.saturating_add(1), until };
+            learner_backoff.until = now + wait(learner_backoff.count, self.settings.learner_max);
+            learner_backoff.count = learner_backoff.count.saturating_add(1);
+            learner_backoff.overdue_count =
+                learner_backoff.overdue_count.saturating_add(u32::from(*end == End::Overdue));
             if *end == End::Overdue && !overdue.contains(learner) {
                 overdue.push(*learner);
             }

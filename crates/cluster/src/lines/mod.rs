@@ -13,12 +13,14 @@
 //!
 //! | first line | |
 //! |---|---|
-//! | `peer 1 <server> <to> [<secret>]`, `gossip 1 <server> <to> [<secret>]`, `server 1 <server> [<secret>]` | [`Opening`] |
+//! | `peer 1 <server> <to> [<secret>]`, `gossip 1 …`, `heartbeats 1 …`, `redis 1 …`, `server 1 <server> [<secret>]` | [`Opening`] |
 //!
 //! | between servers | marks | [`Message`](crate::Message) |
 //! |---|---|---|
 //! | `hello <incarnation> <session> <version>` | | `Hello` |
 //! | `beacon <sent_at> <echo> <marks> <version> <leases>` | `lease`, `reads`, `full` | `Beacon` |
+//! | `terms <life> <lease> <read_lease>` | | `Terms` |
+//! | `heartbeat <sent_at> <echo> <wall_ms> <running> <slowest> <progress>` | | `Heartbeat` |
 //! | `pull <version>` | | `Pull` |
 //! | `push <json>` | | `Push` |
 //! | `open <slot> <epoch> <commit> <above> <marks>` | `learner` | `Open` |
@@ -37,6 +39,7 @@
 //! | record | meaning |
 //! |---|---|
 //! | `<lsn> <expires_ms> <request> put <key> <value>` | a value, which is the rest of the line and may be empty |
+//! | `<lsn> <expires_ms> <request> put_value <key>` | a large value, which came before this line: `value <len>`, LF, its bytes unescaped, LF |
 //! | `<lsn> <expires_ms> <request> delete <key>` | a tombstone |
 //! | `<lsn> - <request> request` | only a request id |
 //!
@@ -81,6 +84,7 @@ mod delta;
 mod ecs_lines;
 mod error;
 pub(crate) mod gossip_lines;
+mod heartbeat;
 mod limits;
 mod opening;
 mod peer_lines;
@@ -99,6 +103,6 @@ pub use limits::{
     RECORDS_LEN_MAX, SECRET_LEN_MAX, TO_ECS_LEN_MAX, TOLD_LEN_MAX, message_len_max,
 };
 pub use opening::{Opening, PROTOCOL_VERSION, Secret, read_opening, write_opening, write_refusal};
-pub use peer_lines::write_message;
-pub use reader::Reader;
+pub use peer_lines::{write_message, write_message_unescaped};
+pub use reader::{Consumed, Reader};
 pub use welcome::{REPLICA_COUNT_MAX, Welcome, read_welcome, write_welcome};

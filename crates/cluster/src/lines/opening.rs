@@ -3,11 +3,12 @@
 //! ```text
 //! peer 1 <server> <to> [<secret>]      from a server to another: messages follow, beginning with Hello
 //! gossip 1 <server> <to> [<secret>]    from a server to another, for gossip: both sides send, without sessions
+//! heartbeats 1 <server> <to> [<secret>]  from a server to another: both state their terms, then send heartbeats
 //! redis 1 <server> <to> [<secret>]     from a server to another, to pass on commands of Redis clients, in Redis's protocol
 //! server 1 <server> [<secret>]         from a server to the coordinator: registrations and requests follow
 //! ```
 //!
-//! `1` is the version of the protocol. No client request begins with `peer`, `gossip`, `redis` or `server`, so clients and servers can use
+//! `1` is the version of the protocol. No client request begins with `peer`, `gossip`, `heartbeats`, `redis` or `server`, so clients and servers can use
 //! the same port: [`read_opening`] returns `None` for a client's line. `<to>` is the id of the server that the sender wants to
 //! reach. A listener with another id must refuse, because its acknowledgements would count as copies that do not exist.
 //!
@@ -42,6 +43,15 @@ pub enum Opening {
     },
     /// From a server to another server, for gossip.
     Gossip {
+        /// The sender.
+        from: ServerId,
+        /// The receiver.
+        to: ServerId,
+        /// The shared secret, if any.
+        secret: Option<Secret>,
+    },
+    /// From a server to another server, for heartbeats and beacons.
+    Heartbeats {
         /// The sender.
         from: ServerId,
         /// The receiver.
@@ -106,6 +116,7 @@ pub fn write_opening(out: &mut Vec<u8>, opening: &Opening) {
     let (verb, from, to, secret): (&[u8], _, _, _) = match opening {
         Opening::Peer { from, to, secret } => (b"peer", from, Some(to), secret),
         Opening::Gossip { from, to, secret } => (b"gossip", from, Some(to), secret),
+        Opening::Heartbeats { from, to, secret } => (b"heartbeats", from, Some(to), secret),
         Opening::Redis { from, to, secret } => (b"redis", from, Some(to), secret),
         Opening::Server { from, secret } => (b"server", from, None, secret),
     };
@@ -129,7 +140,8 @@ pub fn write_opening(out: &mut Vec<u8>, opening: &Opening) {
 pub fn read_opening(line: &[u8]) -> Option<Result<Opening, LineError>> {
     let mut words = Words::new(line);
     let verb = words.word("opening").ok()?;
-    matches!(verb, b"peer" | b"gossip" | b"redis" | b"server").then(|| read_rest(verb, words))
+    matches!(verb, b"peer" | b"gossip" | b"heartbeats" | b"redis" | b"server")
+        .then(|| read_rest(verb, words))
 }
 
 fn read_rest(verb: &[u8], mut words: Words<'_>) -> Result<Opening, LineError> {
@@ -142,6 +154,7 @@ fn read_rest(verb: &[u8], mut words: Words<'_>) -> Result<Opening, LineError> {
     let secret = read_secret(words)?;
     match verb {
         b"peer" => Ok(Opening::Peer { from, to, secret }),
+        b"heartbeats" => Ok(Opening::Heartbeats { from, to, secret }),
         b"redis" => Ok(Opening::Redis { from, to, secret }),
         _ => Ok(Opening::Gossip { from, to, secret }),
     }

@@ -7,14 +7,36 @@ use protocol::Limits;
 use super::error::{Fault, LineError};
 use super::limits::{COMMIT_COUNT_MAX, RECORD_COUNT_MAX, TOLD_LEN_MAX};
 use super::words::Words;
-use super::{beacon, delta, record, text};
+use super::{beacon, delta, heartbeat, record, text};
 use crate::message::{CommitPoint, Message, SlotMessage, State};
-use crate::types::{Epoch, Incarnation, Lsn, Record, Session, SlotId};
+use crate::types::{Bytes, Epoch, Incarnation, Lsn, Record, Session, SlotId};
+
+/// The shortest value that is sent unescaped. Escaping a shorter one takes a fifth of a millisecond at most.
+const UNESCAPED_LEN_MIN: usize = 16 << 10;
 
 /// Appends a message: one line, and one more for each record of a chunk or a report, each with its end (LF).
 pub fn write_message(out: &mut Vec<u8>, message: &Message) {
+    write(out, message, usize::MAX);
+}
+
+/// Appends a message with its large values unescaped. Only servers that [state terms](crate::Server::has_terms) can read that.
+pub fn write_message_unescaped(out: &mut Vec<u8>, message: &Message) {
+    write(out, message, UNESCAPED_LEN_MIN);
+}
+
+fn write(out: &mut Vec<u8>, message: &Message, unescaped_len_min: usize) {
     match message {
-        Message::Slot { slot, epoch, body } => return write_slot(out, *slot, *epoch, body),
+        Message::Slot { slot, epoch, body } => {
+            return write_slot(out, (*slot, *epoch), body, unescaped_len_min);
+        }
+        Message::Terms(terms) => {
+            out.extend_from_slice(b"terms");
+            heartbeat::write_terms(out, terms);
+        }
+        Message::Heartbeat(beat) => {
+            out.extend_from_slice(b"heartbeat");
+            heartbeat::write(out, beat);
+        }
         Message::Ack { upto } => {
             out.extend_from_slice(b"ack");
             text::number(out, *upto);
@@ -53,7 +75,16 @@ pub fn write_message(out: &mut Vec<u8>, message: &Message) {
     out.push(b'\n');
 }
 
-fn write_slot(out: &mut Vec<u8>, slot: SlotId, epoch: Epoch, body: &SlotMessage) {
+fn write_slot(
+    out: &mut Vec<u8>,
+    (slot, epoch): (SlotId, Epoch),
+    body: &SlotMessage,
+    unescaped_len_min: usize,
+) {
+    let was_written = match body {
+        SlotMessage::Prepare { record, .. } => record::write_value(out, record, unescaped_len_min),
+        _ => false,
+    };
     out.extend_from_slice(verb(body));
     text::number(out, slot.index());
     text::number(out, epoch.0);
@@ -61,7 +92,7 @@ fn write_slot(out: &mut Vec<u8>, slot: SlotId, epoch: Epoch, body: &SlotMessage)
     match body {
         SlotMessage::Prepare { commit, record } => {
             write_commit_point(out, *commit);
-            record::write(out, record);
+            record::write(out, record, was_written);
         }
         SlotMessage::Group { commit, records: all } => {
             write_commit_point(out, *commit);
@@ -96,8 +127,9 @@ fn write_slot(out: &mut Vec<u8>, slot: SlotId, epoch: Epoch, body: &SlotMessage)
     }
     out.push(b'\n');
     for record in records {
+        let was_written = record::write_value(out, record, unescaped_len_min);
         out.extend_from_slice(b"record");
-        record::write(out, record);
+        record::write(out, record, was_written);
         out.push(b'\n');
     }
 }
@@ -134,14 +166,18 @@ pub(super) enum Begun {
 
 /// Parses the first line of a message.
 #[inline]
-pub(super) fn read_first(line: &[u8], limits: &Limits) -> Result<Begun, LineError> {
+pub(super) fn read_first(
+    line: &[u8],
+    limits: &Limits,
+    value: &mut Option<Bytes>,
+) -> Result<Begun, LineError> {
     let mut words = Words::new(line);
     let before = words;
     let message = match words.word("message")? {
         b"prepare" => {
             let (slot, epoch) = slot(&mut words)?;
             let commit = words.option("commit point", |words| words.lsn("commit point"))?;
-            let record = record::read(&mut words, limits)?;
+            let record = record::read(&mut words, limits, value)?;
             Message::Slot { slot, epoch, body: SlotMessage::Prepare { commit, record } }
         }
         b"ack" => Message::Ack { upto: words.number("position")? },
@@ -149,6 +185,8 @@ pub(super) fn read_first(line: &[u8], limits: &Limits) -> Result<Begun, LineErro
             Message::Commits(words.list("commit points", COMMIT_COUNT_MAX, read_commit_point)?)
         }
         b"beacon" => Message::Beacon(beacon::read(&mut words)?),
+        b"heartbeat" => Message::Heartbeat(heartbeat::read(&mut words)?),
+        b"terms" => return Ok(Begun::Whole(Message::Terms(heartbeat::read_terms(&mut words)?))),
         b"hello" => {
             let incarnation = Incarnation(words.number("incarnation")?);
             let session = Session { incarnation, number: words.number("session")? };

@@ -9,6 +9,8 @@
 //! Each record has its own line. So no line is longer than one record, the connection's buffer needs to hold only one, and people
 //! can read a trace. The records kept between lines are limited by [`RECORD_COUNT_MAX`], and by [`RECORDS_LEN_MAX`] plus one
 //! record. No memory is allocated for records before they arrive.
+//!
+//! A large value comes unescaped before its record's line. [`Reader::read_bytes`] takes it piece by piece, as it arrives.
 
 use protocol::Limits;
 
@@ -18,13 +20,28 @@ use super::peer_lines::{Begun, read_first, refusal};
 use super::record;
 use super::words::Words;
 use crate::message::{Message, SlotMessage, State};
-use crate::types::Record;
+use crate::types::{Bytes, Record};
 
 /// Assembles the messages of one connection from its lines.
 #[derive(Debug)]
 pub struct Reader {
     limits: Limits,
     partial: Option<Partial>,
+    /// The unescaped value that is arriving, and its whole length.
+    arriving: Option<(Vec<u8>, usize)>,
+    /// The unescaped value for the next line.
+    value: Option<Bytes>,
+    /// Bytes of a begun line that are known to have no line end.
+    searched_len: usize,
+}
+
+/// How much of its input [`Reader::read_bytes`] has used.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Consumed {
+    /// The bytes used. The others begin a line, and must be passed again with what follows them.
+    pub len: usize,
+    /// How many of the used bytes belong to unescaped values.
+    pub value_len: usize,
 }
 
 /// A message that is still missing records.
@@ -41,7 +58,35 @@ impl Reader {
     /// Returns a reader with these limits for keys and values.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
-        Self { limits, partial: None }
+        Self { limits, partial: None, arriving: None, value: None, searched_len: 0 }
+    }
+
+    /// Parses bytes as they have arrived, and appends the messages that they complete.
+    ///
+    /// # Errors
+    /// As [`read`](Self::read). The messages before the error are appended.
+    pub fn read_bytes(
+        &mut self,
+        input: &[u8],
+        messages: &mut Vec<Message>,
+    ) -> Result<Consumed, LineError> {
+        let (mut rest, mut value_len) = (input, 0);
+        loop {
+            if let Some((value, len)) = self.arriving.as_mut().filter(|it| it.0.len() < it.1) {
+                let (taken, after) = rest.split_at(rest.len().min(*len - value.len()));
+                value.extend_from_slice(taken);
+                (rest, value_len) = (after, value_len + taken.len());
+            }
+            let searched_len = std::mem::take(&mut self.searched_len).min(rest.len());
+            let found = memchr::memchr(b'\n', rest.get(searched_len..).unwrap_or_default());
+            let Some(index) = found else {
+                self.searched_len = rest.len();
+                return Ok(Consumed { len: input.len() - rest.len(), value_len });
+            };
+            let (line, after) = rest.split_at(searched_len + index);
+            messages.extend(self.read(line)?);
+            rest = after.get(1..).unwrap_or_default();
+        }
     }
 
     /// Parses a line without its end. Returns a message if this line completes one.
@@ -50,8 +95,42 @@ impl Reader {
     /// [`LineError`] if the line is invalid here. The unfinished message is dropped, and the caller must close the connection.
     #[inline]
     pub fn read(&mut self, line: &[u8]) -> Result<Option<Message>, LineError> {
+        if self.arriving.is_some() || line.starts_with(b"value ") {
+            return self.read_value_line(line).map(|()| None);
+        }
+        let read = self.read_message_line(line);
+        match self.value.take() {
+            Some(_) if read.is_ok() => Err(Words::new(line).error(Fault::Missing, "record")),
+            _ => read,
+        }
+    }
+
+    /// Parses the line that announces an unescaped value, or the empty rest of the line that ends it.
+    fn read_value_line(&mut self, line: &[u8]) -> Result<(), LineError> {
+        const PART: &str = "value";
+        let mut words = Words::new(line);
+        match self.arriving.take() {
+            Some((value, len)) if value.len() == len && line.is_empty() => {
+                self.value = Some(value.into());
+            }
+            Some(_) => return Err(words.error(Fault::Unexpected, PART)),
+            None if self.value.take().is_some() => {
+                return Err(words.error(Fault::Missing, "record"));
+            }
+            None => {
+                words.word(PART)?;
+                let len = words.count(PART, self.limits.value_len_max)?;
+                words.end(PART)?;
+                self.arriving = Some((Vec::new(), len));
+            }
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn read_message_line(&mut self, line: &[u8]) -> Result<Option<Message>, LineError> {
         match self.partial.take() {
-            None => match read_first(line, &self.limits)? {
+            None => match read_first(line, &self.limits, &mut self.value)? {
                 Begun::Whole(message) => Ok(Some(message)),
                 Begun::Owing(message, owed_count) => {
                     let records = Vec::new();
@@ -66,7 +145,7 @@ impl Reader {
     /// Returns whether no message is unfinished, so that the connection may end without losing one.
     #[must_use]
     pub fn is_between(&self) -> bool {
-        self.partial.is_none()
+        self.partial.is_none() && self.arriving.is_none() && self.value.is_none()
     }
 
     fn go_on(&mut self, mut partial: Partial, line: &[u8]) -> Result<Option<Message>, LineError> {
@@ -81,7 +160,7 @@ impl Reader {
             let fault = Fault::TooLong { len: partial.len, len_max: RECORDS_LEN_MAX };
             return Err(before.error(fault, "records"));
         }
-        let record = record::read(&mut words, &self.limits)?;
+        let record = record::read(&mut words, &self.limits, &mut self.value)?;
         partial.len += record.byte_len();
         partial.records.push(record);
         partial.owed_count -= 1;

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! <lsn> <expires> <request> put <key> <value>        a value, which is the rest of the line
+//! <lsn> <expires> <request> put_value <key>          a large value, which came unescaped before this line
 //! <lsn> <expires> <request> delete <key>             a tombstone
 //! <lsn> - <request> request                          only a request id
 //!
@@ -16,9 +17,24 @@ use super::text;
 use super::words::Words;
 use crate::types::{Bytes, Record, Request};
 
-/// Appends a record, with a space before it.
+/// Appends a record's value as `value <len>`, a line end, its bytes and a line end, if it has at least `len_min` bytes. Returns whether
+/// it has. The line with the record must follow.
 #[inline]
-pub(super) fn write(out: &mut Vec<u8>, record: &Record) {
+pub(super) fn write_value(out: &mut Vec<u8>, record: &Record, len_min: usize) -> bool {
+    let Some(value) = record.value.as_ref().filter(|value| value.len() >= len_min) else {
+        return false;
+    };
+    out.extend_from_slice(b"value");
+    text::count(out, value.len());
+    out.push(b'\n');
+    out.extend_from_slice(value);
+    out.push(b'\n');
+    true
+}
+
+/// Appends a record, with a space before it, and without its value if that `was_written`.
+#[inline]
+pub(super) fn write(out: &mut Vec<u8>, record: &Record, was_written: bool) {
     text::lsn(out, record.lsn);
     match record.expires_at_ms {
         Some(at) => text::number(out, at),
@@ -29,6 +45,10 @@ pub(super) fn write(out: &mut Vec<u8>, record: &Record) {
         None => text::none(out),
     }
     match &record.value {
+        Some(_) if was_written => {
+            out.extend_from_slice(b" put_value");
+            text::token(out, &record.key);
+        }
         Some(value) if !record.is_request_only() => {
             out.extend_from_slice(b" put");
             text::token(out, &record.key);
@@ -54,9 +74,13 @@ fn write_request(out: &mut Vec<u8>, request: Request) {
     text::digits(out, u64::from(request.outcome));
 }
 
-/// Parses a record, which is the rest of the line.
+/// Parses a record, which is the rest of the line. It takes the `value` that came before the line, if it has that kind.
 #[inline]
-pub(super) fn read(words: &mut Words<'_>, limits: &Limits) -> Result<Record, LineError> {
+pub(super) fn read(
+    words: &mut Words<'_>,
+    limits: &Limits,
+    value: &mut Option<Bytes>,
+) -> Result<Record, LineError> {
     let lsn = words.lsn("lsn")?;
     let before_expiry = *words;
     let expires_at_ms = words.option("expiry", |words| words.number("expiry"))?;
@@ -69,6 +93,8 @@ pub(super) fn read(words: &mut Words<'_>, limits: &Limits) -> Result<Record, Lin
             let key = Bytes::from(&*words.token("key", limits.key_len_max)?);
             (key, Some(Bytes::from(&*words.value("value", limits.value_len_max)?)))
         }
+        b"put_value" if value.is_none() => return Err(before_kind.error(Fault::Missing, "value")),
+        b"put_value" => (Bytes::from(&*words.token("key", limits.key_len_max)?), value.take()),
         b"delete" => (Bytes::from(&*words.token("key", limits.key_len_max)?), None),
         b"request" if expires_at_ms.is_some() => {
             return Err(before_expiry.error(Fault::Unexpected, "lsn"));

@@ -37,6 +37,31 @@ pub(crate) fn grace(config: &Config) -> Duration {
     if mutant!("grace shorter than the leases") { config.lease / 2 } else { config.grace }
 }
 
+/// Returns whether a peer that refuses connections has been silent for long enough: for its `lease` and a margin. The refusal alone
+/// proves nothing, because a firewall may refuse for a server that works (R27).
+pub(crate) fn is_gone(silence: Duration, lease: Duration, patience: Duration) -> bool {
+    silence >= Config::with_margin(lease).saturating_add(patience)
+        || mutant!("a refused connection taken for proof")
+}
+
+/// Returns the lease whose end an accuser waits for: as long as the peer says that it relies on it (R27).
+pub(crate) fn awaited_lease(peers: Duration, own: Duration) -> Duration {
+    if mutant!("the accuser's own lease awaited") { own } else { peers }
+}
+
+/// Returns whether a primary that was heard within the grace may be accused. Its leases from this server must have ended (R27).
+pub(crate) fn are_grants_over(is_lease_over: bool) -> bool {
+    is_lease_over
+        || mutant!("a stalled primary accused while its lease lasts")
+        || mutant!("a refused connection taken for proof")
+}
+
+/// Returns whether a backup must wait a full grace before it accuses its primary. After its start it does not know which leases its
+/// previous life has granted (R27).
+pub(crate) fn is_new_member(listed_for: Duration, grace: Duration) -> bool {
+    listed_for < grace && !mutant!("grants of the life before forgotten")
+}
+
 /// Returns whether a server assumes that the fault is its own. If it hears none of the others, or none hears it, it waits longer
 /// before it accuses another (R15).
 pub(crate) fn is_own_fault(is_cut_off: bool) -> bool {
@@ -51,8 +76,7 @@ pub(crate) fn is_believed(is_accuser_suspected: bool, is_accused_suspected: bool
         || mutant!("an accuser believed whom everybody doubts")
 }
 
-/// Returns whether a server must stop its beacons. A beacon proves that the server works, so none is sent while a sync or the
-/// storing of a map takes too long (R16).
+/// Returns whether a server must fall silent because records or a map have not become durable for too long (R16).
 pub(crate) fn must_fall_silent(is_stuck: bool) -> bool {
     is_stuck && !mutant!("beacon sent although the data path stands still")
 }

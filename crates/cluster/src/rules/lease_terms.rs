@@ -36,6 +36,18 @@ pub(crate) fn primary_needs(backups: &[ServerId]) -> &[ServerId] {
     if mutant!("read lease granted without own lease") { &[] } else { backups }
 }
 
+/// Returns whether grants to a peer stop because it is stalled. Otherwise its leases would never end, and it could not be replaced
+/// (R27).
+pub(crate) fn is_withheld(is_stalled: bool) -> bool {
+    is_stalled && !mutant!("grants to a stalled server")
+}
+
+/// Returns by how much this server's clock must fall behind to count as stopped: half the margin, so that no pause that goes unnoticed
+/// outlasts it (R27).
+pub(crate) fn standstill_min() -> Duration {
+    Config::MARGIN_MIN * if mutant!("a pause as long as the margin unnoticed") { 4 } else { 1 } / 2
+}
+
 /// Returns whether a peer may be granted leases. After this server has requested its removal, it may not until the outcome is known
 /// (R15).
 pub(crate) fn may_grant(is_accused: bool) -> bool {

@@ -11,7 +11,10 @@
 //! | `withdrawals` | before which events a read permit is withdrawn | R9, R14, R21 to R23 |
 //! | `commits` | when a write is committed and acknowledged | R3, R10 |
 //! | `old_messages` | which messages are too old to have an effect | R9, R12, R24 |
-//! | `accusations` | when a server may accuse another, and when it is believed | R15, R16 |
+//! | `accusations` | when a server may accuse another, and when it is believed | R15, R16, R27 |
+//! | `progress` | when a server is stalled, and when it is only slow | R16, R28 |
+//! | `flow_control` | when a write may begin | R26 |
+//! | `agreed_time` | by which clock values expire | R29 |
 //! | `reconciliation` | what a new primary does before it serves | R12, R18, R19 |
 //! | `leftovers` | how uncommitted records of a returning server are overwritten | R20 |
 //! | `complete_copies` | when a learner's copy is complete | R4, R5, R17, R20, R22, R24 |
@@ -22,13 +25,16 @@
 //! | `scaling` | when the cluster grows, shrinks and moves data | |
 
 pub(crate) mod accusations;
+pub(crate) mod agreed_time;
 pub(crate) mod commits;
 pub(crate) mod complete_copies;
+pub(crate) mod flow_control;
 pub(crate) mod hand_over;
 pub(crate) mod lease_terms;
 pub(crate) mod leftovers;
 pub(crate) mod membership;
 pub(crate) mod old_messages;
+pub(crate) mod progress;
 pub(crate) mod reconciliation;
 pub(crate) mod safe_reads;
 pub(crate) mod scaling;

@@ -1,13 +1,15 @@
-//! Beacons: signs of life between servers that share slots. They carry leases (R13 to R16).
+//! Beacons: the messages that carry leases between servers that share slots (R13 to R15, R27).
 
 use std::collections::BTreeMap;
 
+use crate::config::Config;
+use crate::event::Action;
 use crate::lease::Grant;
 use crate::message::{Beacon, Message};
 use crate::peer::Peer;
-use crate::rules::lease_terms;
+use crate::rules::{accusations, lease_terms};
 use crate::server::server_machine::{Context, Server};
-use crate::types::{Incarnation, ServerId, Session, Time, Version};
+use crate::types::{Incarnation, ServerId, Time, Version};
 
 /// After a change of the map, the next beacon waits only this part of the usual interval. Changes in a row share one.
 const URGENT_PART: u32 = 4;
@@ -15,15 +17,15 @@ const URGENT_PART: u32 = 4;
 impl Server {
     pub(super) fn handle_beacon(
         &mut self,
-        id: ServerId,
-        session: Session,
+        (id, incarnation): (ServerId, Incarnation),
         beacon: Beacon,
+        arrived_at: Time,
         cx: &mut Context<'_>,
     ) {
         let (own, at) = (self.incarnation(), self.version());
-        self.watch_clock((id, session.incarnation), beacon.sent_at, cx.now);
+        self.watch_clock((id, incarnation), beacon.sent_at, arrived_at);
         let Some(peer) = self.peers.get_mut(&id) else { return };
-        peer.lease.note_beacon(cx.now, session.incarnation, beacon.sent_at);
+        peer.lease.note_beacon(arrived_at, incarnation, beacon.sent_at);
         peer.version = peer.version.max(beacon.version);
         peer.is_full = beacon.is_full;
         let version = beacon.version;
@@ -77,7 +79,7 @@ impl Server {
     }
 
     pub(super) fn send_beacon(&mut self, id: ServerId, cx: &mut Context<'_>) {
-        if !self.can_work(cx.now) {
+        if !self.can_work_for(id, cx.now) {
             return;
         }
         let (is_grant, is_read_grant) = self.grants(id, cx.now);
@@ -86,25 +88,37 @@ impl Server {
         let leases: BTreeMap<ServerId, Version> =
             self.peers.iter().filter_map(|(id, peer)| Some((*id, held(peer)?))).collect();
         let is_full = cx.storage.is_full();
+        let listed = self.map.servers().get(&id).map(|server| server.incarnation);
         let Some(peer) = self.peers.get_mut(&id) else { return };
-        if peer.outward.as_ref().is_none_or(|outward| !outward.is_connected) {
+        let link = peer.health.link.filter(|it| it.is_connected).map(|it| it.link);
+        if link.is_none() && peer.outward.as_ref().is_none_or(|outward| !outward.is_connected) {
             return;
         }
         peer.beacon_at = Some(cx.now);
         peer.is_beacon_urgent = false;
         let echo = peer.lease.echo();
-        if is_read_grant && echo.is_some() {
-            peer.lease.note_read_grant();
+        // The terms are those of the life in the map. Another one relies on the grace.
+        let terms = peer.health.terms.filter(|_| echo.map(|(life, _)| life) == listed);
+        if is_grant {
+            let awaited = terms.map(|terms| accusations::awaited_lease(terms.lease, lease));
+            peer.lease.note_grant(awaited.map_or(self.config.grace, Config::with_margin));
+        }
+        if is_read_grant {
+            peer.lease.note_read_grant(terms.map_or(self.config.read_lease, |it| it.read_lease));
         }
         let sent_at = cx.now;
         let beacon = Beacon { sent_at, echo, is_grant, is_read_grant, version, leases, is_full };
+        if let Some(link) = link {
+            return cx.actions.push(Action::SendBeacon(link, beacon));
+        }
         self.send(id, Message::Beacon(beacon), cx);
     }
 
     /// Returns whether a peer is granted a primary lease, and a read lease.
     fn grants(&self, id: ServerId, now: Time) -> (bool, bool) {
         let Some(peer) = self.peers.get(&id) else { return (false, false) };
-        if !lease_terms::may_grant(peer.accused.is_some()) {
+        let is_withheld = lease_terms::is_withheld(peer.health.stall.is_some());
+        if is_withheld || !lease_terms::may_grant(peer.accused.is_some()) {
             return (false, false);
         }
         (true, !peer.is_suspect && !self.lacks_joiners_lease(id, now))
@@ -112,9 +126,7 @@ impl Server {
 
     /// Compares the clocks when a beacon arrives. Forgets all leases if this machine was paused.
     pub(super) fn watch_clock(&mut self, from: (ServerId, Incarnation), sent_at: Time, now: Time) {
-        // A server that was silent for less than this was not removed while its leases lasted.
-        let limit = self.config.silence_max.saturating_sub(self.config.read_lease) / 2;
-        if !self.standstill.note(from, sent_at, now, limit) {
+        if !self.standstill.note(from, sent_at, now, lease_terms::standstill_min()) {
             return;
         }
         self.permits.withdraw_all();

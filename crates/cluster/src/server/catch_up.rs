@@ -193,6 +193,10 @@ impl Server {
     /// durable everywhere, serving begins.
     pub(super) fn reconcile(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         let durable = self.durable;
+        if self.primary(slot).is_some_and(|it| it.followers.keys().any(|id| self.awaits_clock(*id)))
+        {
+            return;
+        }
         let Some(replica) = self.replica_mut(slot) else { return };
         let Some(primary) = replica.primary_mut() else { return };
         let members = || primary.followers.iter().filter(|(_, follower)| !follower.is_learner);

@@ -38,7 +38,7 @@ impl Server {
         let line = if is_read { &mut self.deferred_reads } else { &mut self.deferred };
         let refused = if must_wait { line.push(slot, asked, cx.now).err() } else { Some(asked) };
         if let Some(asked) = refused {
-            self.start_operation(slot, asked, cx);
+            self.admit(slot, asked, false, cx);
         }
     }
 
@@ -71,11 +71,11 @@ impl Server {
 
     /// Resumes the slot's waiting operations if they no longer need to wait.
     pub(super) fn resume(&mut self, slot: SlotId, cx: &mut Context<'_>) {
-        while self.deferred.slots.contains_key(&slot)
-            && !self.is_write_waiting(slot, cx.now)
-            && let Some(asked) = self.deferred.pop(slot, cx.now)
-        {
-            self.start_operation(slot, asked, cx);
+        while self.deferred.slots.contains_key(&slot) && !self.is_write_waiting(slot, cx.now) {
+            // One that waited for leases has had its turn, and later ones may be waiting for credit.
+            let was_admitted = self.deferred.unleased.contains(&slot);
+            let Some(asked) = self.deferred.pop(slot, cx.now) else { break };
+            self.admit(slot, asked, was_admitted, cx);
         }
         while let Some(key) = self.deferred_reads.first(slot).cloned()
             && !self.is_read_soon(slot, &key, cx.now)
@@ -110,6 +110,9 @@ impl Server {
             for (_, asked) in std::mem::take(line).slots.into_values().flatten() {
                 Self::reply(asked.op, Reply::Refused(Refusal::Stopped), cx);
             }
+        }
+        while let Some(write) = self.credit_queue.remove(0) {
+            Self::reply(write.asked.op, Reply::Refused(Refusal::Stopped), cx);
         }
     }
 }

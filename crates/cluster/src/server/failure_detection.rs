@@ -1,19 +1,22 @@
-//! Finds servers that are silent, do not hear this one, or do not acknowledge (R15, R16, R21).
+//! Accuses servers that are silent, do not hear this one, or are stalled (R15, R16, R21, R27).
 //!
-//! A backup accuses a silent primary, and a primary accuses a silent backup. This is checked many times a second. To keep that
-//! cheap, only some slots are checked:
+//! A backup accuses its primary, and a primary its backups. This is checked many times a second. To
+//! keep that cheap, only some slots are checked:
 //!
 //! | slots | checked |
 //! |---|---|
 //! | this server is primary, and a member is missing, surplus or not connected | always |
 //! | this server is primary, and a follower has not sent an acknowledgement or an answer yet | always |
-//! | all | while a peer has been silent, or has not heard this server, for two beacons |
+//! | all | while a peer is stalled, has been silent, or has not heard this server, for two beacons |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::config::Config;
+use crate::event::{Action, Cause};
 use crate::followers::{Follower, Stage};
 use crate::message::Change;
+use crate::peer::Peer;
 use crate::replica::{Phase, Primary};
 use crate::rules::{accusations, membership};
 use crate::server::server_machine::{Context, Server};
@@ -25,22 +28,35 @@ const JUDGE_EVERY: Duration = Duration::from_millis(40);
 impl Server {
     /// Checks the peers and the slots that need changes.
     pub(super) fn detect_failures(&mut self, cx: &mut Context<'_>) {
-        if cx.now.since(self.judged_at) < JUDGE_EVERY {
+        if cx.now.since(self.judged_at) < JUDGE_EVERY && !self.has_gone_since_judged(cx.now) {
             return;
         }
         self.judged_at = cx.now;
+        self.judge_progress(cx.now);
         self.begin_moving(cx.now);
         self.touch_unsettled(cx);
         let slots = self.judged_slots(cx.now);
         self.mark_suspects(&slots, cx.now);
-        if !self.ecs.is_ready() || !self.can_work(cx.now) {
+        if !self.ecs.is_ready() || !self.can_work(cx.now) || self.is_disk_hung() {
             return;
         }
         if let Some(patience) = self.patience(cx.now) {
-            self.accuse_primaries(&slots, patience, cx.now);
-            self.accuse_backups(&slots, patience, cx.now);
+            let mut accused = self.accuse_primaries(&slots, patience, cx.now);
+            accused.append(&mut self.accuse_backups(&slots, patience, cx.now));
+            accused.into_iter().for_each(|(id, cause)| self.note_accusation(id, cause, cx));
         }
         self.resign(cx.now);
+    }
+
+    /// Returns whether a peer that refuses connections may be accused now, and could not at the last
+    /// check. Clients wait for that.
+    fn has_gone_since_judged(&self, now: Time) -> bool {
+        let mut refusing = self.peers.iter().filter(|(_, peer)| peer.health.is_refusing);
+        refusing.any(|(id, peer)| {
+            let lease = peer.health.terms.map(|terms| terms.lease).unwrap_or_default();
+            let is_gone = |at| self.silence(*id, Time(0), at).0 >= Config::with_margin(lease);
+            is_gone(now) && !is_gone(self.judged_at)
+        })
     }
 
     /// Checks the slots that may need changes by this primary.
@@ -68,9 +84,14 @@ impl Server {
         self.primary(slot).is_none_or(|primary| is_at_rest(primary) && self.map.is_ideal(slot))
     }
 
-    /// Returns the slots to check: all while a peer is missed, otherwise those with missing answers.
+    /// Returns the slots to check: all while a peer is not well, otherwise those with missing answers.
     fn judged_slots(&mut self, now: Time) -> Vec<SlotId> {
-        if self.wanted.iter().any(|id| self.is_missed(*id, now)) {
+        let is_broken = |at: Time| now.since(at) >= self.config.stall;
+        let is_well =
+            |peer: &Peer| peer.health.is_well && !peer.health.broken_at.is_some_and(is_broken);
+        let is_calm =
+            |id: &ServerId| self.peers.get(id).is_some_and(is_well) && !self.is_missed(*id, now);
+        if !self.wanted.iter().all(is_calm) {
             return self.replicas.iter().map(|replica| replica.slot).collect();
         }
         let (owed, done): (Vec<SlotId>, Vec<SlotId>) =
@@ -86,45 +107,51 @@ impl Server {
         self.primary(slot).is_some_and(is_owed)
     }
 
-    /// Returns whether a peer was silent, or did not hear this server, for two beacons. No server is accused after a shorter
-    /// silence (see [`Config::check`](crate::Config::check)).
-    fn is_missed(&self, id: ServerId, now: Time) -> bool {
+    /// Returns whether a peer was silent, or did not hear this server, for two beacons. No server is
+    /// accused after a shorter silence (see [`Config::check`]).
+    pub(super) fn is_missed(&self, id: ServerId, now: Time) -> bool {
         let missed_after = self.config.beacon_every * 2;
         let (silence, was_heard) = self.silence(id, Time(0), now);
         !was_heard || silence >= missed_after || self.deafness(id, Time(0), now) >= missed_after
     }
 
-    /// Finds the peers whose acknowledgements are overdue, or that do not hear this server. They get no read leases (R16, R21).
+    /// Finds the backups that do not answer or do not hear this server. They get no read leases (R21).
     fn mark_suspects(&mut self, slots: &[SlotId], now: Time) {
         let primaries = slots.iter().filter_map(|slot| self.replica(*slot)?.primary());
-        let owing =
+        let useless =
             primaries.flat_map(|primary| primary.followers.iter()).filter(|(id, follower)| {
-                let is_deaf = || self.deafness(**id, follower.listed_at, now) >= self.deaf_max();
                 !follower.is_learner
-                    && (self.owes_too_long(follower, Duration::ZERO, now) || is_deaf())
+                    && self.why_useless(**id, follower, Duration::ZERO, now).is_some()
             });
-        let owing: BTreeSet<ServerId> = owing.map(|(id, _)| *id).collect();
+        let useless: BTreeSet<ServerId> = useless.map(|(id, _)| *id).collect();
         for (id, peer) in &mut self.peers {
-            peer.is_suspect = owing.contains(id);
+            peer.is_suspect = useless.contains(id);
         }
     }
 
-    /// Returns whether a follower's acknowledgement is overdue, not counting this server's own pauses.
-    fn owes_too_long(&self, follower: &Follower, patience: Duration, now: Time) -> bool {
-        let max = self.config.prepare_max + patience;
-        follower.owes_since.is_some_and(|at| self.pauses.awake(at, now) >= max)
+    /// Returns why a backup is of no use to this primary even if it is heard.
+    fn why_useless(
+        &self,
+        id: ServerId,
+        follower: &Follower,
+        patience: Duration,
+        now: Time,
+    ) -> Option<Cause> {
+        let deafness = self.deafness(id, follower.listed_at, now);
+        let deaf = (deafness >= self.deaf_max() + patience).then_some(Cause::Deaf(deafness));
+        deaf.or_else(|| self.unanswered_for((id, follower), patience, now).map(Cause::Unanswered))
     }
 
     /// Returns how long a peer has been silent since `listed_at`, and whether it was heard since then.
     pub(super) fn silence(&self, id: ServerId, listed_at: Time, now: Time) -> (Duration, bool) {
-        let heard_at = self.peers.get(&id).and_then(|peer| peer.lease.heard_at());
+        let heard_at = self.peers.get(&id).and_then(Peer::heard_at);
         let was_heard = heard_at.is_some_and(|at| at >= listed_at);
         (accusations::silence(heard_at, listed_at, (&self.pauses, now)), was_heard)
     }
 
     /// Returns how long a peer has not heard this server, as its echoes show.
     fn deafness(&self, id: ServerId, listed_at: Time, now: Time) -> Duration {
-        let echoed_at = self.peers.get(&id).and_then(|peer| peer.lease.echoed_at());
+        let echoed_at = self.peers.get(&id).and_then(Peer::echoed_at);
         accusations::deafness(echoed_at, listed_at, (&self.pauses, now))
     }
 
@@ -135,34 +162,59 @@ impl Server {
         before.max(self.config.silence_max)
     }
 
-    /// As a backup, requests that silent primaries are replaced (R15).
-    fn accuse_primaries(&mut self, slots: &[SlotId], patience: Duration, now: Time) {
-        let grace = accusations::grace(&self.config);
-        let mut deposes: BTreeMap<ServerId, Vec<Change>> = BTreeMap::new();
+    /// As a backup, requests that failed primaries are replaced. Returns which, and why (R15).
+    fn accuse_primaries(
+        &mut self,
+        slots: &[SlotId],
+        patience: Duration,
+        now: Time,
+    ) -> BTreeMap<ServerId, Cause> {
+        let (mut accused, mut changes) = (BTreeMap::new(), Vec::new());
         for replica in slots.iter().filter_map(|slot| self.replica(*slot)) {
-            let Some(role) = replica.as_follower().filter(|role| !role.is_learner) else {
-                continue;
-            };
-            let (silence, _) = self.silence(role.primary, replica.listed_at, now);
-            if silence >= grace + patience {
-                let change = Change::Depose { slot: replica.slot, epoch: replica.epoch };
-                deposes.entry(role.primary).or_default().push(change);
+            let role = replica.as_follower().filter(|role| !role.is_learner);
+            let Some(id) = role.map(|role| role.primary) else { continue };
+            if let Some(cause) = self.why_replace(id, replica.listed_at, patience, now) {
+                accused.insert(id, cause);
+                changes.push(Change::Depose { slot: replica.slot, epoch: replica.epoch });
             }
         }
-        let number = self.ecs.next_number();
-        for (id, changes) in deposes {
-            let peer = self.peers.entry(id).or_default();
-            if peer.accused.is_none() {
-                peer.accused = Some(number);
-                self.loose.extend(changes);
-                self.accused_at = Some(now);
-            }
-        }
+        self.loose.append(&mut changes);
+        accused
     }
 
-    /// As a primary, requests the removal of backups that are silent or do not acknowledge, once their read leases have ended
-    /// (R15, R16, R21).
-    fn accuse_backups(&mut self, slots: &[SlotId], patience: Duration, now: Time) {
+    /// Returns why a primary must be replaced, once its leases from this server have ended (R27).
+    fn why_replace(
+        &self,
+        id: ServerId,
+        listed_at: Time,
+        patience: Duration,
+        now: Time,
+    ) -> Option<Cause> {
+        let peer = self.peers.get(&id);
+        if peer.is_some_and(|peer| peer.accused.is_some()) || !self.can_work_for(id, now) {
+            return None;
+        }
+        let is_lease_over = peer.is_none_or(|peer| peer.lease.is_primary_over(now));
+        let (silence, _) = self.silence(id, listed_at, now);
+        if silence >= accusations::grace(&self.config) + patience {
+            let is_over = is_lease_over || !self.has_terms(id);
+            return is_over.then_some(Cause::Silent(silence));
+        }
+        let health = &peer?.health;
+        let lease = accusations::awaited_lease(health.terms?.lease, self.config.lease);
+        let is_gone = health.is_refusing && accusations::is_gone(silence, lease, patience);
+        let cause = if is_gone { Cause::Gone(silence) } else { health.stall? };
+        let is_new = accusations::is_new_member(now.since(listed_at), self.config.grace);
+        (accusations::are_grants_over(is_lease_over) && !is_new).then_some(cause)
+    }
+
+    /// As a primary, requests the removal of failed backups. Returns which, and why (R15).
+    fn accuse_backups(
+        &mut self,
+        slots: &[SlotId],
+        patience: Duration,
+        now: Time,
+    ) -> BTreeMap<ServerId, Cause> {
         let mut removals = Vec::new();
         for replica in slots.iter().filter_map(|slot| self.replica(*slot)) {
             let Some(primary) =
@@ -170,19 +222,76 @@ impl Server {
             else {
                 continue;
             };
-            let members = primary.followers.iter().filter(|(_, follower)| !follower.is_learner);
-            let due =
-                members.filter(|(id, follower)| self.is_removal_due(**id, follower, patience, now));
-            removals.extend(due.map(|(id, _)| (replica.slot, replica.epoch, *id)).next());
+            let mut members = primary.followers.iter().filter(|(_, follower)| !follower.is_learner);
+            let due = members.find_map(|(id, follower)| {
+                Some((*id, self.why_remove(*id, follower, patience, now)?))
+            });
+            removals.extend(due.map(|due| (replica.slot, replica.epoch, due)));
         }
-        let number = self.ecs.next_number();
-        for (slot, epoch, member) in removals {
-            if let Some(peer) = self.peers.get_mut(&member) {
-                peer.accused = Some(number);
-            }
-            self.accused_at = Some(now);
+        for (slot, epoch, (member, _)) in removals.iter().copied() {
             self.request_change(slot, Change::Remove { slot, epoch, member });
         }
+        removals.into_iter().map(|(_, _, due)| due).collect()
+    }
+
+    /// Returns why a backup must be removed, once its read leases have ended (R21, R27).
+    fn why_remove(
+        &self,
+        id: ServerId,
+        follower: &Follower,
+        patience: Duration,
+        now: Time,
+    ) -> Option<Cause> {
+        let cause = self.why_failed(id, follower, patience, now)?;
+        let peer = self.peers.get(&id);
+        let margin = match (cause, peer.and_then(|peer| peer.health.terms)) {
+            (Cause::Gone(_), Some(terms)) => {
+                Config::with_margin(terms.read_lease) - terms.read_lease
+            }
+            _ => self.config.silence_max.saturating_sub(self.config.read_lease),
+        };
+        let is_over = |peer: &Peer| peer.lease.is_read_over(now, margin);
+        let is_read_over = membership::are_reads_over(peer.is_none_or(is_over));
+        // A backup may still have a read lease from the previous primary. This server does not know that lease, but it has ended
+        // after a full grace (R21).
+        let listed_for = now.since(follower.listed_at);
+        let is_old_grant_over = membership::are_old_reads_over(listed_for, self.config.grace);
+        (is_read_over && is_old_grant_over && self.can_work_for(id, now)).then_some(cause)
+    }
+
+    /// Returns why a backup counts as failed, whatever its leases.
+    fn why_failed(
+        &self,
+        id: ServerId,
+        follower: &Follower,
+        patience: Duration,
+        now: Time,
+    ) -> Option<Cause> {
+        let (silence, was_heard) = self.silence(id, follower.listed_at, now);
+        let peer = self.peers.get(&id);
+        let refusing = peer.map(|peer| &peer.health).filter(|health| health.is_refusing);
+        let terms = refusing.and_then(|health| health.terms);
+        if terms.is_some_and(|terms| accusations::is_gone(silence, terms.read_lease, patience)) {
+            return Some(Cause::Gone(silence));
+        }
+        let is_soon = was_heard && patience.is_zero();
+        let silence_max = if is_soon { self.config.silence_max } else { self.config.grace };
+        if silence >= silence_max + patience {
+            return Some(Cause::Silent(silence));
+        }
+        let useless = || self.why_useless(id, follower, patience, now);
+        peer?.health.stall.or_else(|| peer?.is_suspect.then(useless)?)
+    }
+
+    /// Records that a peer is accused in the next request. It gets no more leases (R15).
+    fn note_accusation(&mut self, id: ServerId, cause: Cause, cx: &mut Context<'_>) {
+        let peer = self.peers.entry(id).or_default();
+        peer.accused = Some(self.ecs.next_number());
+        if cause.is_stall() && peer.health.terms.is_some() {
+            peer.health.begin_quarantine(cx.now);
+        }
+        self.accused_at = Some(cx.now);
+        cx.actions.push(Action::Accused { peer: id, cause });
     }
 
     /// Returns how much longer than usual this server waits before it accuses others, or `None` if it must not accuse now.
@@ -203,31 +312,5 @@ impl Server {
         }
         let is_soon = self.accused_at.is_some_and(|at| now.since(at) < self.config.grace);
         (!is_soon).then_some(self.config.silence_max)
-    }
-
-    fn is_removal_due(
-        &self,
-        id: ServerId,
-        follower: &Follower,
-        patience: Duration,
-        now: Time,
-    ) -> bool {
-        let (silence, was_heard) = self.silence(id, follower.listed_at, now);
-        let is_soon = was_heard && patience.is_zero();
-        let silence_max = if is_soon { self.config.silence_max } else { self.config.grace };
-        let silence_max = silence_max + patience;
-        let peer = self.peers.get(&id);
-        let is_of_no_use = self.owes_too_long(follower, patience, now)
-            || self.deafness(id, follower.listed_at, now) >= self.deaf_max() + patience;
-        let is_suspect = peer.is_some_and(|peer| peer.is_suspect) && is_of_no_use;
-        let margin = self.config.silence_max.saturating_sub(self.config.read_lease);
-        let is_over =
-            |peer: &crate::peer::Peer| peer.lease.is_read_over(now, self.config.read_lease, margin);
-        let is_read_over = membership::are_reads_over(peer.is_none_or(is_over));
-        // A backup may still have a read lease from the previous primary. This server does not know that lease, but it has ended
-        // after a full grace (R21).
-        let listed_for = now.since(follower.listed_at);
-        let is_old_grant_over = membership::are_old_reads_over(listed_for, self.config.grace);
-        (silence >= silence_max || is_suspect) && is_read_over && is_old_grant_over
     }
 }

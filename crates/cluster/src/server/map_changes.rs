@@ -119,13 +119,17 @@ impl Server {
     fn connect_by_map(&mut self, cx: &mut Context<'_>) {
         let me = self.me();
         // The same few servers appear again and again. Collecting all of them first would mean sorting thousands.
-        self.wanted.clear();
+        let before = std::mem::take(&mut self.wanted);
         for (_, slot) in self.map.slots().filter(|(_, slot)| slot.is_holder(me)) {
             self.wanted.extend(slot.holders().filter(|id| *id != me));
+        }
+        for id in self.wanted.difference(&before) {
+            self.peers.entry(*id).or_default().health.wanted_at = cx.now;
         }
         // An accused server may have been removed by now, so that others can be accused.
         self.accused_at = None;
         self.leave_old_lives(cx);
+        self.forget_old_heartbeats(cx);
         self.connect_peers(cx);
         // Leases for the new epochs need beacons of the new version, so these are sent as soon as possible.
         let peers: Vec<ServerId> = self.peers.keys().copied().collect();

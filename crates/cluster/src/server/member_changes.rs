@@ -14,7 +14,7 @@ use std::time::Duration;
 use crate::followers::Follower;
 use crate::message::{Change, SlotMessage};
 use crate::replica::{Phase, Primary, Replica};
-use crate::rules::{membership, withdrawals};
+use crate::rules::{membership, progress, withdrawals};
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Number, ServerId, SlotId, Time};
 
@@ -23,7 +23,7 @@ const MOVE_EVERY: Duration = Duration::from_millis(100);
 /// How long a slot waits after a move was refused or given up.
 const QUIET: Duration = Duration::from_millis(200);
 /// How long a hand-over may wait for the last writes, and a joining learner for its last records, before it is given up. Clients'
-/// writes wait during this time.
+/// writes wait during this time. Slow disks get longer (R28).
 const DRAIN_MAX: Duration = Duration::from_millis(500);
 /// The most slots that a server hands over at the same time. The limit keeps each hand-over short.
 const HAND_OVER_COUNT_MAX: usize = 64;
@@ -64,6 +64,11 @@ impl Server {
         else {
             return;
         };
+        let Some(health) = self.peers.get(&id).map(|peer| &peer.health) else { return };
+        let is_barred = progress::is_barred(health.is_quarantined(cx.now), self.lacks_copies(slot));
+        if is_barred || health.stall.is_some() {
+            return;
+        }
         let has_lease = self.has_lease(slot, id, cx.now);
         let Some(replica) = self.replica_mut(slot) else { return };
         let (epoch, commit) = (replica.epoch, replica.commit);
@@ -113,19 +118,22 @@ impl Server {
 
     /// Gives up a move that takes too long to prepare.
     pub(super) fn give_up(&mut self, slot: SlotId, now: Time) {
+        let followers = self.primary(slot).into_iter().flat_map(|it| it.followers.keys());
+        let slowest = followers.filter_map(|id| Some(self.peers.get(id)?.health.syncs().slowest));
+        let drain_max = progress::move_max(DRAIN_MAX, slowest.fold(self.syncs.slowest, Ord::max));
         let Some(primary) = self.primary_mut(slot) else { return };
         if primary.requested_change.is_some() {
             return;
         }
         if let Phase::HandingOver { since, .. } = primary.phase
-            && now.since(since) >= DRAIN_MAX
+            && now.since(since) >= drain_max
         {
             primary.phase = Phase::Serving;
             primary.quiet_until = now + QUIET;
         }
         // Commits wait for this learner. If it is too slow, it must not hold them up.
         for follower in primary.followers.values_mut() {
-            if follower.counted_at.is_some_and(|at| now.since(at) >= DRAIN_MAX) {
+            if follower.counted_at.is_some_and(|at| now.since(at) >= drain_max) {
                 follower.counted_at = None;
                 primary.quiet_until = now + QUIET;
             }

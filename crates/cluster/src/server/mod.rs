@@ -8,14 +8,17 @@
 //! | `clients` | reads and writes of clients |
 //! | `unreplicated` | writes to slots that no other server holds |
 //! | `defer`, `lease_waits` | operations that wait until their slot is served again |
+//! | `credit`, `credit_queue` | writes that wait until their followers have room |
 //! | `primary` | as a slot's primary: new records, commits |
 //! | `catch_up` | as a primary: brings followers up to date at the start of a session or an epoch |
 //! | `transfer` | as a primary: copies committed records to a learner, at a limited rate |
 //! | `member_changes` | as a primary: requests promotions, hand-overs and removals |
 //! | `follower` | as a slot's backup or learner |
 //! | `sessions` | connections between servers, and the order of their messages |
-//! | `beacons`, `standstill` | signs of life, the leases that they carry, and detection of paused clocks |
-//! | `failure_detection` | servers that are silent or do not acknowledge |
+//! | `heartbeat_links` | connections for heartbeats, and the clocks that these show |
+//! | `beacons`, `standstill` | the messages that carry leases, and detection of paused clocks |
+//! | `stalls` | servers that are heard and make no progress |
+//! | `failure_detection` | accuses servers that are silent or stalled |
 //! | `map_changes` | new maps: stored first, then applied |
 //! | `ecs_requests` | registration and requests to the ECS |
 //! | `loads`, `load_report` | reports each slot's stored bytes and operations to the ECS |
@@ -26,6 +29,8 @@
 mod beacons;
 mod catch_up;
 mod clients;
+mod credit;
+mod credit_queue;
 mod damage;
 mod defer;
 mod ecs_requests;
@@ -33,6 +38,7 @@ mod failure_detection;
 mod floors;
 mod follower;
 mod groups;
+mod heartbeat_links;
 mod lease_waits;
 mod load_report;
 mod loads;
@@ -42,6 +48,7 @@ mod primary;
 mod server_machine;
 mod sessions;
 mod slot_status;
+mod stalls;
 mod standstill;
 mod transfer;
 mod unreplicated;

@@ -127,6 +127,8 @@ impl Server {
             return self.close(link, cx);
         }
         outward.acknowledge(upto);
+        outward.window.acknowledge(cx.now, upto);
+        self.has_new_credit = true;
         let next = |server: &mut Self| server.peers.get_mut(&from)?.outward.as_mut()?.pop_mark();
         while let Some(mark) = next(self) {
             self.mark_reached(from, mark, cx);

@@ -5,15 +5,16 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use crate::clocks::Clocks;
 use crate::config::Config;
 use crate::event::{Action, Event, Refusal, Reply, StopReason};
 use crate::map::{Delta, Map};
-use crate::message::Change;
+use crate::message::{Change, SyncTimes};
 use crate::pauses::Pauses;
 use crate::peer::Peer;
 use crate::permit::{Permits, UsedPermits};
 use crate::replica::{Primary, Replica};
-use crate::rules::accusations;
+use crate::server::credit_queue::CreditQueue;
 use crate::server::load_report::Loads;
 use crate::server::standstill::Standstill;
 use crate::server::wait_queue::{Operation, UnservedSlots, WaitQueue};
@@ -107,6 +108,14 @@ pub struct Server {
     pub(super) deferred: WaitQueue,
     /// Reads that wait until their slot is served again.
     pub(super) deferred_reads: WaitQueue,
+    /// Writes that wait for credit (R26).
+    pub(super) credit_queue: CreditQueue,
+    /// Whether they are checked when this step ends.
+    pub(super) has_new_credit: bool,
+    /// Whether this step may still run a script or a transaction.
+    pub(super) has_turn: bool,
+    /// Whether the host was asked for a turn, and has not given it yet.
+    pub(super) wants_turn: bool,
     /// Slots that could not be read when a client asked.
     pub(super) unserved: UnservedSlots,
     /// Whether a new lease has arrived that a waiting operation may need.
@@ -124,6 +133,11 @@ pub struct Server {
     pub(super) request_floors_at: Time,
     pub(super) pauses: Pauses,
     pub(super) standstill: Standstill,
+    pub(super) clocks: Clocks,
+    /// How long this server's syncs take.
+    pub(super) syncs: SyncTimes,
+    /// Whether the host was told to send no heartbeats.
+    pub(super) is_muted: bool,
     pub(super) durable: Position,
     /// The position up to which the oldest missing sync must reach, and since when it is missing (R16).
     pub(super) syncing: Option<(Position, Time)>,
@@ -163,6 +177,8 @@ pub(super) struct Throttle {
     pub(super) queue: VecDeque<(SlotId, ServerId)>,
     /// The bytes that may be sent now. It falls below zero if the last chunk was longer than the budget.
     pub(super) budget: i64,
+    /// The bytes of the last page. One large value makes a page far longer than a chunk.
+    pub(super) page_len: u64,
     pub(super) filled_at: Option<Time>,
 }
 
@@ -258,6 +274,10 @@ impl Server {
             unsynced: VecDeque::new(),
             deferred: WaitQueue::default(),
             deferred_reads: WaitQueue::default(),
+            credit_queue: CreditQueue::default(),
+            has_new_credit: false,
+            has_turn: false,
+            wants_turn: false,
             unserved: UnservedSlots::default(),
             has_new_lease: false,
             judged_at: Time(0),
@@ -267,6 +287,9 @@ impl Server {
             request_floors_at: Time(0),
             pauses: Pauses::default(),
             standstill: Standstill::default(),
+            clocks: Clocks::default(),
+            syncs: SyncTimes::default(),
+            is_muted: false,
             durable: Position(0),
             syncing: None,
             has_failed: false,
@@ -304,7 +327,12 @@ impl Server {
         actions: &mut Vec<Action>,
     ) {
         let cx = &mut Context { now, storage, actions };
+        self.has_turn = false;
+        let mut has_client = false;
         for event in events {
+            // Only steps for clients run scripts, so that leases never wait for one in their own step.
+            let is_for_client = matches!(event, Event::Client { .. } | Event::Turn);
+            self.has_turn |= is_for_client && !std::mem::replace(&mut has_client, true);
             if self.has_stopped { Self::refuse(&event, cx) } else { self.handle_event(event, cx) }
         }
         if !self.has_stopped {
@@ -327,6 +355,11 @@ impl Server {
             Event::Tick => self.tick(cx),
             Event::Connected(link) => self.handle_connected(link, cx),
             Event::Closed(link) => self.handle_closed(link, cx.now),
+            Event::Refused(link) => self.handle_refused_connection(link, cx.now),
+            Event::Heard { link, terms, arrived_at, message } => {
+                self.handle_heard((link, terms), arrived_at, message, cx);
+            }
+            Event::Vitals(vitals) => self.handle_vitals(vitals, cx),
             Event::Received(link, message) => self.handle_message(link, message, cx),
             Event::EcsConnected => self.handle_ecs_connected(cx),
             Event::EcsClosed => self.ecs.closed(),
@@ -340,6 +373,7 @@ impl Server {
             Event::Client { op, slot, key, ask } => {
                 self.take_operation(slot, Operation { op, key, ask }, cx)
             }
+            Event::Turn => (self.wants_turn, self.has_new_credit) = (false, true),
             Event::ReadDone { ticket, value } => self.finish_read(ticket, value, cx),
             Event::ReadFailed(ticket) => self.handle_read_failure(ticket, cx),
             Event::PermitWanted(slot) => self.permit_and_renew(slot, cx.now),
@@ -351,17 +385,25 @@ impl Server {
 
     /// Carries out what follows from the events of this step.
     pub(super) fn finish_step(&mut self, cx: &mut Context<'_>) {
-        // A slot may be touched again here, for instance when a reconciliation has finished and a learner can begin.
-        while let Some(slot) = self.touched.pop_first() {
-            self.progress(slot, cx);
-        }
+        self.progress_touched(cx);
         if std::mem::take(&mut self.has_new_lease) {
             self.end_waits(cx);
+        }
+        if std::mem::take(&mut self.has_new_credit) {
+            self.admit_waiting(cx);
+            self.progress_touched(cx);
         }
         self.is_moving = false;
         self.send_requested_changes(cx);
         self.send_acks(cx);
         self.watch_syncs(cx);
+    }
+
+    fn progress_touched(&mut self, cx: &mut Context<'_>) {
+        // A slot may be touched again here, for instance when a reconciliation has finished and a learner can begin.
+        while let Some(slot) = self.touched.pop_first() {
+            self.progress(slot, cx);
+        }
     }
 
     pub(super) fn tick(&mut self, cx: &mut Context<'_>) {
@@ -374,6 +416,7 @@ impl Server {
             self.register_again(cx);
             return;
         }
+        self.has_new_credit = true;
         self.connect_peers(cx);
         self.renew_permits(cx.now);
         self.send_beacons(cx);
@@ -416,16 +459,6 @@ impl Server {
         if self.syncing.is_none() && appended > self.durable {
             self.syncing = Some((appended, cx.now));
         }
-    }
-
-    /// Returns whether the server can do its work, so that it may send beacons: its disk works, its syncs return in time, and
-    /// it accepts connections (R16).
-    pub(super) fn can_work(&self, now: Time) -> bool {
-        // A map that cannot be stored blocks slots in the same way as a record.
-        let map = self.persisting.as_ref().map(|_| self.persisting_since);
-        let mut awaited = self.syncing.map(|(_, since)| since).into_iter().chain(map);
-        let is_stuck = awaited.any(|since| now.since(since) >= self.config.sync_max);
-        !self.has_failed && !accusations::must_fall_silent(is_stuck) && self.is_accepting
     }
 
     pub(super) fn fail(&mut self, cx: &mut Context<'_>) {

@@ -28,6 +28,8 @@ fn is_known(replicas: &[Replica], message: &Message) -> bool {
         Message::Commits(points) => points.iter().all(|point| is_known(point.slot, point.epoch)),
         Message::Hello { .. }
         | Message::Beacon(_)
+        | Message::Terms(_)
+        | Message::Heartbeat(_)
         | Message::Pull { .. }
         | Message::Push(_)
         | Message::Ack { .. } => true,
@@ -56,6 +58,7 @@ impl Server {
             peer.outward = Some(Outward::new(session, to));
             cx.actions.push(Action::Connect { link: Link::Out(id, session), address });
         }
+        self.connect_heartbeats(cx);
     }
 
     /// Closes the sessions to servers that have restarted or moved, according to the map. Such a connection could otherwise look
@@ -81,6 +84,12 @@ impl Server {
     pub(super) fn handle_connected(&mut self, link: Link, cx: &mut Context<'_>) {
         let Link::Out(id, session) = link else { return };
         let version = self.version();
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.health.is_refusing = false;
+        }
+        if self.note_heartbeats_connected(link) {
+            return self.send_beacon(id, cx);
+        }
         match self.peers.get_mut(&id).and_then(|peer| peer.outward.as_mut()) {
             Some(outward) if outward.session == session => outward.is_connected = true,
             _ => return cx.actions.push(Action::Close(link)),
@@ -90,12 +99,24 @@ impl Server {
         self.open_followers(id, cx);
     }
 
+    /// Handles a connection that was refused: probably the peer's process has ended (R27).
+    pub(super) fn handle_refused_connection(&mut self, link: Link, now: Time) {
+        if let Some(peer) = self.peers.get_mut(&link.peer()) {
+            let session = peer.outward.as_ref().map(|outward| outward.session);
+            peer.health.is_refusing |= session.is_some_and(|it| link == Link::Out(link.peer(), it));
+        }
+        self.handle_closed(link, now);
+    }
+
     pub(super) fn handle_closed(&mut self, link: Link, now: Time) {
+        self.note_heartbeats_closed(link, now);
         match link {
             Link::Out(id, session) => {
                 let Some(peer) = self.peers.get_mut(&id) else { return };
                 if peer.outward.as_ref().is_some_and(|o| o.session == session) {
                     peer.outward = None;
+                    peer.health.broken_at.get_or_insert(now);
+                    self.has_new_credit = true;
                     peer.connect_at = now + self.config.retry_every / 4;
                     self.reset_followers(id);
                 }
@@ -116,6 +137,8 @@ impl Server {
         outward.sent += 1;
         if matches!(message, Message::Slot { .. }) {
             outward.slot_sent = outward.sent;
+            let len = message.byte_len();
+            outward.window.charge(cx.now, outward.sent, len, self.config.window_len_min);
         }
         cx.actions.push(Action::Send(Link::Out(id, outward.session), message));
         true
@@ -157,6 +180,11 @@ impl Server {
         if !old_messages::is_of_newest(outward.map(|outward| outward.session), session) {
             return;
         }
+        // A peer that is blocked by a missing map asks for it again and again, so a pull is no answer.
+        let is_answer = !matches!(message, Message::Pull { version } if version != KNOWS_GROUPS);
+        if let Some(peer) = self.peers.get_mut(&id).filter(|_| is_answer) {
+            (peer.health.answered_at, peer.health.broken_at) = (cx.now, None);
+        }
         match message {
             Message::Ack { upto } => self.handle_acknowledgement(id, upto, cx),
             Message::Pull { version: KNOWS_GROUPS } => {
@@ -169,6 +197,8 @@ impl Server {
             Message::Slot { slot, epoch, body } => self.handle_answer(id, (slot, epoch), body, cx),
             // Only the opener of a connection sends these.
             Message::Hello { .. } | Message::Beacon(_) | Message::Commits(_) => {}
+            // These belong on heartbeat connections.
+            Message::Terms(_) | Message::Heartbeat(_) => {}
         }
     }
 
@@ -191,8 +221,10 @@ impl Server {
         inward.received += 1;
         let position = inward.received;
         match message {
-            Message::Hello { .. } => {}
-            Message::Beacon(beacon) => self.handle_beacon(id, session, beacon, cx),
+            Message::Hello { .. } | Message::Terms(_) | Message::Heartbeat(_) => {}
+            Message::Beacon(beacon) => {
+                self.handle_beacon((id, session.incarnation), beacon, cx.now, cx);
+            }
             Message::Push(delta) => self.take_delta(delta, cx),
             Message::Slot { .. } | Message::Commits(_) => {
                 if !inward.is_blocked() && is_known(&self.replicas, &message) {

@@ -13,6 +13,7 @@ use crate::rules::complete_copies;
 use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Page;
 use crate::types::{Record, ServerId, SlotId};
+use crate::window::Credit;
 
 /// All transfers together may have under way what `move_rate` sends in this part of a second, and at least two chunks.
 const ON_WAY_PART: u64 = 50;
@@ -38,7 +39,8 @@ impl Server {
             .retain(|(slot, id)| matches!(self.transfer_of(*slot, *id), Some(Transfer::At { .. })));
         let chunk_len = u64::try_from(self.config.chunk_len).unwrap_or(u64::MAX);
         let on_way_max = (self.config.move_rate / ON_WAY_PART).max(2 * chunk_len);
-        let page_len = |slot: SlotId| cx.storage.slot_len(slot).min(chunk_len);
+        let expected_len = chunk_len.max(self.throttle.page_len);
+        let page_len = |slot: SlotId| cx.storage.slot_len(slot).min(expected_len);
         let is_on_way = |(slot, id): &&(SlotId, ServerId)| {
             matches!(self.transfer_of(*slot, *id), Some(Transfer::At { is_reading: true, .. }))
         };
@@ -53,6 +55,9 @@ impl Server {
             if self.throttle.budget <= 0 || on_way_len >= on_way_max {
                 break;
             }
+            if !self.has_credit_for_pages(*id) {
+                continue;
+            }
             on_way_len += page_len(*slot);
             let transfer = Transfer::At { number, above, is_reading: true };
             self.set_stage(*slot, *id, Stage::Live { transfer });
@@ -61,6 +66,10 @@ impl Server {
             cx.actions.push(Action::ReadPage(ticket));
         }
         self.throttle.queue = queue;
+    }
+
+    fn has_credit_for_pages(&self, id: ServerId) -> bool {
+        self.peers.get(&id).is_none_or(|peer| peer.credit(&self.config) == Credit::Any)
     }
 
     pub(super) fn handle_page(&mut self, ticket: PageTicket, page: Page, cx: &mut Context<'_>) {
@@ -78,6 +87,12 @@ impl Server {
         let Some(replica) = self.replica(slot) else { return };
         let (at, commit) = ((slot, replica.epoch), replica.commit);
         let len: usize = page.records.iter().map(Record::byte_len).sum();
+        self.throttle.page_len = len as u64;
+        if len > self.config.window_len_min && !self.has_credit_for_pages(id) {
+            // Many pages were requested before their length was known. This one is read again later (R26).
+            let transfer = Transfer::At { number, above, is_reading: false };
+            return self.set_stage(slot, id, Stage::Live { transfer });
+        }
         self.throttle.budget -= i64::try_from(len).unwrap_or(i64::MAX);
         // Records that were committed since the transfer began have been sent as new records.
         let upto = page.next.unwrap_or(commit).min(commit);

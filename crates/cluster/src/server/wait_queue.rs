@@ -91,7 +91,8 @@ impl Operation {
         }
     }
 
-    fn byte_len(&self) -> usize {
+    /// Returns the bytes of its key and its value.
+    pub(super) fn byte_len(&self) -> usize {
         let value_len = match &self.ask {
             Ask::Put { value, .. } => value.len(),
             Ask::Update { update, .. } => update.0.byte_len(),

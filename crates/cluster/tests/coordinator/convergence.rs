@@ -78,6 +78,26 @@ fn a_learner_that_takes_too_long_is_given_up_and_others_get_their_turn() {
 }
 
 #[test]
+fn a_slot_that_takes_long_to_copy_gets_more_time_with_each_try() {
+    let mut play = Play::with_servers(&[1]);
+    play.start(id(2));
+    // Copying a slot takes three times `learner_max`.
+    let (step, needed_step_count) = (play.settings.learner_max / 2, 6);
+    let (mut named, mut step_count) = (Vec::new(), 0);
+    for _ in 0..1_000 {
+        let with_learner = play.map().slots().filter(|(_, slot)| slot.learner.is_some());
+        let now: Vec<_> = with_learner.map(|(id, slot)| (id, slot.epoch)).collect();
+        step_count = if now == named && !now.is_empty() { step_count + 1 } else { 0 };
+        if step_count == needed_step_count {
+            return;
+        }
+        named = now;
+        play.wait(step);
+    }
+    panic!("no learner was given the time");
+}
+
+#[test]
 fn a_learner_that_the_ring_wants_no_longer_is_given_up_at_once() {
     let mut play = Play::with_servers(&[1]);
     play.start(id(2));

@@ -11,6 +11,7 @@ mod limits;
 mod random;
 mod roundtrips;
 mod samples;
+mod unescaped;
 
 use cluster::lines::{LineError, Reader, write_message};
 use cluster::{Message, ServerId};

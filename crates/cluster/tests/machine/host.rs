@@ -77,6 +77,16 @@ pub struct Host {
 impl Host {
     /// Starts a machine that is registered, with these slots in its first map.
     pub fn with(config: Config, standing: Standing, slots: Vec<(SlotId, Slot)>) -> Self {
+        Self::with_replicas(3, config, standing, slots)
+    }
+
+    /// The same in a cluster that keeps so many copies.
+    pub fn with_replicas(
+        count: usize,
+        config: Config,
+        standing: Standing,
+        slots: Vec<(SlotId, Slot)>,
+    ) -> Self {
         let storage = Fake::new();
         let identity = Identity {
             server: ME,
@@ -86,7 +96,7 @@ impl Host {
             is_standby: false,
             brings: cluster::Epoch(0),
         };
-        let machine = Server::new(config, identity, Map::new(4, 3), &storage);
+        let machine = Server::new(config, identity, Map::new(4, count), &storage);
         let now = Time(1_000_000_000_000);
         let actions = Vec::new();
         let (version, epochs, op, counts) = (0, 0, 0, BTreeMap::new());

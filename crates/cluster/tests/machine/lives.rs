@@ -84,7 +84,7 @@ fn a_session_is_opened_anew_when_the_peer_s_life_or_address_is_another() {
     host.change(vec![(C, info(C, Standing::Serving, 2))], vec![]);
     assert_eq!(connections(&mut host), (vec![], 0), "nothing of this peer changed");
     host.change(vec![(B, info(B, Standing::Serving, 2))], vec![]);
-    assert_eq!(connections(&mut host), (vec!["a:2".to_owned()], 1));
+    assert_eq!(connections(&mut host), (vec!["a:2".to_owned()], 2), "data and heartbeats");
     let moved = cluster::ServerInfo { address: "b:9".to_owned(), ..info(B, Standing::Serving, 2) };
     host.change(vec![(B, moved)], vec![]);
     assert_eq!(connections(&mut host), (vec!["b:9".to_owned()], 1));

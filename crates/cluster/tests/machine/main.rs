@@ -12,17 +12,21 @@
 
 mod accusing;
 mod bounds;
+mod clocks;
 mod commits;
+mod credit;
 mod damage;
 mod deferred;
 #[path = "../sim/disk.rs"]
 mod disk;
 mod fake;
 mod groups;
+mod heard;
 mod host;
 mod lives;
 mod moves;
 mod reads;
+mod stalls;
 mod standstill;
 mod updates;
 mod walks;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cluster::{Link, Reply};
 
+use crate::heard::assert_caught;
 use crate::host::{Host, slot};
 use crate::reads::{get, ms, read, unleased};
 
@@ -44,6 +45,18 @@ fn a_server_that_stood_still_unnoticed_trusts_no_lease_from_before_r13() {
     host.echo(link);
     read(&mut host);
     assert_eq!(host.last_reply(), FOUND);
+}
+
+#[test]
+fn a_standstill_of_half_the_margin_is_noticed_r27() {
+    assert_caught(&["a pause as long as the margin unnoticed"], || {
+        [(24, 0), (25, 1)].into_iter().all(|(time, count)| {
+            let (mut host, link) = leased();
+            stand_still(&mut host, ms(time));
+            host.beacon(link);
+            host.machine.standstill_count() == count
+        })
+    });
 }
 
 #[test]

@@ -21,6 +21,8 @@ pub enum Owner {
     Probe,
     /// Who counts pairs up.
     Pair,
+    /// A writer of the load.
+    Bulk(usize),
 }
 
 /// One attempt.
@@ -120,7 +122,9 @@ impl World {
     fn client_node(&self, owner: Owner) -> usize {
         match owner {
             Owner::Client(client) => self.servers.len() + 1 + client,
-            Owner::Probe | Owner::Pair => self.servers.len() + 1 + self.clients.len(),
+            Owner::Probe | Owner::Pair | Owner::Bulk(_) => {
+                self.servers.len() + 1 + self.clients.len()
+            }
         }
     }
 
@@ -189,6 +193,7 @@ impl World {
             words::reply(&reply)
         );
         self.check_reply(node, attempt, &reply);
+        self.check_outcome(attempt, &reply);
         self.attempts[attempt].reply = Some(reply);
         let at = self.now + self.net.delay();
         self.queue.push(at, What::Answer { attempt });
@@ -223,6 +228,7 @@ impl World {
                 }
                 self.step_client(client, ClientEvent::Reply { attempt: number, reply });
             }
+            Owner::Bulk(writer) => self.bulk_answered(writer, attempt, &reply),
             Owner::Probe => self.probed(attempt, &reply),
             Owner::Pair => self.pair_counted(self.attempts[attempt].slot, number, &reply),
         }

@@ -11,6 +11,8 @@ use crate::world::World;
 
 /// When the cluster has formed.
 const DEAF_FROM: Nanos = 5 * SECOND;
+/// When nobody may wait for it any more: before it would count as stalled.
+const REMOVED_AFTER: Nanos = 2 * SECOND;
 /// How long it goes on.
 const DEAF_FOR: Nanos = 10 * SECOND;
 /// Seeds that are lived through.
@@ -63,17 +65,21 @@ fn live_with(seed: u64, ill: Ill) -> Found {
             world.net.block(deaf, other);
         }
     }
+    world.live_until(DEAF_FROM + REMOVED_AFTER);
+    let id = world.servers[deaf].id;
+    let is_held = |slot: &cluster::Slot| slot.primary_id() != Some(id) && slot.is_member(id);
+    let held_late = world.ecs.map.slots().filter(|(_, slot)| is_held(slot)).count();
     world.live_until(DEAF_FROM + DEAF_FOR);
     assert_eq!(world.violation.map(|violation| violation.to_string()), None, "seed {seed}");
     let (deaf, map) = (world.servers[deaf].id, &world.ecs.map);
-    let mut found = Found::default();
+    let mut found = Found { held: held_late, ..Found::default() };
     for (id, slot) in map.slots() {
         let others = || map.ideal(id).iter().filter(|id| **id != deaf);
         if map.ideal(id).contains(&deaf) {
             found.all += others().count();
             found.lost += others().filter(|id| !slot.is_member(**id)).count();
         }
-        found.held += usize::from(slot.primary_id() != Some(deaf) && slot.is_member(deaf));
+        found.held += usize::from(is_held(slot));
     }
     found
 }

@@ -30,6 +30,12 @@ pub enum Active {
     FullDisk(usize),
     /// A server's disk stands still.
     Hung(usize),
+    /// A server's machine makes no step.
+    Stuck,
+    /// Nothing passes on a server's data connections.
+    Choked(usize),
+    /// A server's time of day is wrong.
+    WrongClock(usize),
 }
 
 /// The faults of a run.
@@ -143,7 +149,8 @@ impl World {
                 self.command(Command::Rebalance(By::Bytes));
             }
             Kind::Lose => self.lose(node),
-            Kind::Hang => self.hang(node),
+            Kind::Hang | Kind::Stuck | Kind::Choke => self.stall(kind, node),
+            Kind::WrongClock => self.set_clock_wrong(),
             Kind::Damage => self.damage(node),
         }
     }
@@ -171,6 +178,9 @@ impl World {
             Active::SlowNet => self.net.slow -= 1,
             Active::SlowDisk(node) => self.servers[node].slow_disk -= 1,
             Active::Hung(node) => self.unhang(node),
+            Active::Stuck => {}
+            Active::Choked(node) => self.net.unchoke(node, self.now, &mut self.queue),
+            Active::WrongClock(node) => self.servers[node].beats.wrong_by_ms = 0,
             Active::FullDisk(node) => {
                 let host = &mut self.servers[node];
                 host.full -= 1;
@@ -281,7 +291,7 @@ impl World {
 
     /// Returns whether nothing is wrong now.
     pub fn is_calm(&self) -> bool {
-        self.faults.active.iter().all(Option::is_none)
+        self.faults.active.iter().flatten().all(|active| matches!(active, Active::WrongClock(_)))
             && self.faults.paused_until.iter().all(|until| *until <= self.now)
             && self.ecs.machine.is_some()
             && !self.ecs.is_dying

@@ -14,13 +14,7 @@ impl World {
     pub fn step(&mut self, node: usize, event: Event) {
         let (now, host) = (self.now, &mut self.servers[node]);
         if !can_be_gathered(&event) {
-            let boot = host.boot;
-            self.give_gathered(node, boot);
-            if self.is_alive(node, boot) {
-                self.give(node, [event]);
-                self.check_permits(node);
-            }
-            return;
+            return self.step_together(node, vec![event]);
         }
         host.gathered.push(event);
         let boot = host.boot;
@@ -29,6 +23,16 @@ impl World {
             self.queue.push(at, What::Gathered { node, boot });
         } else {
             self.give_gathered(node, boot);
+        }
+    }
+
+    /// Gives a server's machine these events in one step, after what was gathered.
+    pub fn step_together(&mut self, node: usize, events: Vec<Event>) {
+        let boot = self.servers[node].boot;
+        self.give_gathered(node, boot);
+        if self.is_alive(node, boot) && !events.is_empty() {
+            self.give(node, events);
+            self.check_permits(node);
         }
     }
 

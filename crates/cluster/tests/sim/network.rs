@@ -12,7 +12,7 @@
 
 use std::collections::VecDeque;
 
-use cluster::{FromEcs, Message, Session, ToEcs};
+use cluster::{FromEcs, Message, Record, Session, SlotMessage, ToEcs};
 use fastrand::Rng;
 
 use crate::queue::{MS, Nanos, Queue, SECOND, What};
@@ -22,7 +22,7 @@ use crate::queue::{MS, Nanos, Queue, SECOND, What};
 pub enum Parcel {
     /// Between servers.
     Peer(Message),
-    /// The coordinator's host learns of the connection.
+    /// The other host learns of the connection.
     Open,
     /// To the coordinator.
     ToEcs(ToEcs),
@@ -30,11 +30,39 @@ pub enum Parcel {
     FromEcs(FromEcs),
 }
 
+/// What a connection is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// Records, or the coordinator.
+    Data,
+    /// Heartbeats and beacons.
+    Heartbeats,
+}
+
+impl Parcel {
+    /// Returns the bytes of its records.
+    fn len(&self) -> u64 {
+        let Self::Peer(Message::Slot { body, .. }) = self else { return 0 };
+        let records = match body {
+            SlotMessage::Prepare { record, .. } => std::slice::from_ref(record),
+            SlotMessage::Group { records, .. } | SlotMessage::Chunk { records, .. } => records,
+            SlotMessage::State(state) => &state.records,
+            _ => &[],
+        };
+        records.iter().map(Record::byte_len).sum::<usize>() as u64
+    }
+}
+
+/// How long a heartbeat waits in the buffers of a link that records fill.
+const FULL_LINK_DELAY_MAX: Nanos = 60 * MS;
+
 /// One direction of a connection.
 #[derive(Debug, Default)]
 pub struct Pipe {
     queue: VecDeque<Parcel>,
     last_at: Nanos,
+    /// When the last record has left the sender.
+    sent_at: Nanos,
     held: usize,
     turn: u32,
     is_buffered: bool,
@@ -49,6 +77,8 @@ pub struct Conn {
     pub boots: [u32; 2],
     /// The session, between servers; none to the coordinator.
     pub session: Option<Session>,
+    /// What it is for.
+    pub purpose: Purpose,
     /// Which ends were told, or closed it themselves.
     pub is_closed: [bool; 2],
     /// Whether the far end has seen it.
@@ -68,6 +98,10 @@ pub struct Network {
     blocked: Vec<u8>,
     /// Phases of slowness that go on.
     pub slow: u32,
+    /// Bytes a second from one server to another, if that is limited.
+    pub bandwidth: Option<u64>,
+    /// For each node, the phases in which nothing passes on its data connections with other servers.
+    pub choked: Vec<u8>,
     rng: Rng,
 }
 
@@ -85,7 +119,8 @@ impl Network {
     /// Returns a network of so many nodes.
     pub fn new(node_count: usize, rng: Rng) -> Self {
         let blocked = vec![0; node_count * node_count];
-        Self { conns: Vec::new(), live: Vec::new(), node_count, blocked, slow: 0, rng }
+        let (conns, live, choked) = (Vec::new(), Vec::new(), vec![0; node_count]);
+        Self { conns, live, node_count, blocked, slow: 0, bandwidth: None, choked, rng }
     }
 
     /// Draws how long a message takes.
@@ -110,6 +145,7 @@ impl Network {
             nodes,
             boots,
             session,
+            purpose: Purpose::Data,
             is_closed: [false; 2],
             is_met: false,
             is_dead: false,
@@ -121,21 +157,59 @@ impl Network {
 
     /// Sends a message to an end.
     pub fn send(&mut self, conn: usize, end: usize, parcel: Parcel, now: Nanos, queue: &mut Queue) {
-        let delay = self.delay();
-        let c = &mut self.conns[conn];
+        let mut delay = self.delay();
+        let c = &self.conns[conn];
         if c.is_dead {
             return;
         }
-        let pipe = &mut c.pipes[end];
+        if c.purpose == Purpose::Heartbeats && self.bandwidth.is_some() {
+            delay += self.backlog(c.nodes[1 - end], c.nodes[end], now).min(FULL_LINK_DELAY_MAX);
+        }
+        let pipe = &mut self.conns[conn].pipes[end];
+        if let Some(bandwidth) = self.bandwidth {
+            pipe.sent_at = pipe.sent_at.max(now) + parcel.len() * SECOND / bandwidth;
+            delay += pipe.sent_at - now;
+        }
         pipe.queue.push_back(parcel);
         pipe.last_at = pipe.last_at.max(now + delay);
         queue.push(pipe.last_at, What::Deliver { conn, end, turn: pipe.turn });
     }
 
+    /// Returns how long it takes until all records from one node to another have left.
+    pub fn backlog(&self, from: usize, to: usize, now: Nanos) -> Nanos {
+        let of = |conn: &usize| {
+            let c = &self.conns[*conn];
+            let end = (0..2).find(|end| c.nodes[*end] == to && c.nodes[1 - end] == from)?;
+            Some(c.pipes[end].sent_at.saturating_sub(now))
+        };
+        self.live.iter().filter_map(of).max().unwrap_or(0)
+    }
+
+    /// Returns whether records are arriving at an end now, piece by piece.
+    pub fn is_arriving(&self, conn: usize, end: usize, now: Nanos) -> bool {
+        let pipe = &self.conns[conn].pipes[end];
+        let is_first_long = pipe.queue.front().is_some_and(|first| first.len() > 0);
+        is_first_long && pipe.sent_at > now && !self.is_held(conn, end)
+    }
+
+    fn is_held(&self, conn: usize, end: usize) -> bool {
+        let c = &self.conns[conn];
+        let is_of_records = c.purpose == Purpose::Data && c.session.is_some();
+        self.is_blocked(c.nodes[1 - end], c.nodes[end])
+            || is_of_records && c.nodes.iter().any(|node| self.choked[*node] > 0)
+    }
+
+    /// Ends a phase in which a node's data connections were dead; what was held goes on.
+    pub fn unchoke(&mut self, node: usize, now: Nanos, queue: &mut Queue) {
+        self.choked[node] -= 1;
+        for conn in self.of(node) {
+            (0..2).for_each(|end| self.release(conn, end, now, queue));
+        }
+    }
+
     /// Returns the message that arrives now, if it is not held.
     pub fn arrive(&mut self, conn: usize, end: usize, turn: u32) -> Option<Parcel> {
-        let c = &self.conns[conn];
-        let is_blocked = self.is_blocked(c.nodes[1 - end], c.nodes[end]);
+        let is_blocked = self.is_held(conn, end);
         let pipe = &mut self.conns[conn].pipes[end];
         if pipe.turn != turn {
             return None;

@@ -3,15 +3,16 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use cluster::{
-    Action, Change, Config, Delta, Event, Identity, Link, Map, Message, PageTicket, Position,
-    Server, ServerId, StopReason, Time, ToEcs, Version,
+    Action, Change, Config, Delta, Event, Identity, Link, Map, PageTicket, Position, Server,
+    ServerId, StopReason, Time, ToEcs, Version,
 };
 use fastrand::Rng;
 
 use crate::disk::{Crash, Disk, SimStorage};
 use crate::engine::EngineStorage;
 use crate::gossip::Talk;
-use crate::network::Parcel;
+use crate::heartbeats::Beats;
+use crate::network::{Parcel, Purpose};
 use crate::plan::{Policy, Under};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::reads::Reads;
@@ -32,15 +33,6 @@ pub enum State {
     Out,
 }
 
-/// A connection asked for.
-#[derive(Debug)]
-pub struct Asked {
-    node: usize,
-    boot: u32,
-    link: Link,
-    address: String,
-}
-
 /// A server's host.
 #[derive(Debug)]
 pub struct Host {
@@ -54,14 +46,22 @@ pub struct Host {
     pub machine: Option<Server>,
     /// Its gossip.
     pub talk: Talk,
+    /// Its heartbeats, and what they report.
+    pub beats: Beats,
+    /// Until when its machine is busy with a step.
+    pub locked_until: Nanos,
+    /// Whether its machine went down with the process, and so refuses no connections.
+    pub is_powered_off: bool,
     /// The disk.
     pub disk: Box<dyn Disk>,
     /// The map on the disk.
     pub map: Map,
     persists: VecDeque<Delta>,
     persisted_at: Nanos,
-    links: Vec<(Link, usize)>,
-    ecs_conn: Option<usize>,
+    /// Its connections with other servers.
+    pub links: Vec<(Link, usize)>,
+    /// Its connection to the coordinator.
+    pub ecs_conn: Option<usize>,
     /// Where it listens in this life.
     pub address: String,
     /// Whether the next life waits in standby.
@@ -115,6 +115,9 @@ impl Host {
             boot: 0,
             machine: None,
             talk: Talk::default(),
+            beats: Beats::default(),
+            locked_until: 0,
+            is_powered_off: false,
             disk,
             map,
             persists: VecDeque::new(),
@@ -157,19 +160,23 @@ impl Host {
         crate::ecs::local(now, self.rate_ppm, self.offset)
     }
 
-    fn link(&self, conn: usize) -> Option<Link> {
+    /// Returns the link of a connection.
+    pub fn link(&self, conn: usize) -> Option<Link> {
         self.links.iter().find(|(_, c)| *c == conn).map(|(link, _)| *link)
     }
 
-    fn conn(&self, link: Link) -> Option<usize> {
+    /// Returns the connection of a link.
+    pub fn conn(&self, link: Link) -> Option<usize> {
         self.links.iter().find(|(l, _)| *l == link).map(|(_, conn)| *conn)
     }
 
-    fn sync_takes(&mut self) -> Nanos {
-        match self.slow_disk > 0 {
-            true => self.rng.u64(5 * MS..=800 * MS),
-            false => self.rng.u64(100_000..=MS),
-        }
+    /// Draws how long a sync takes, which is never less than `least`.
+    fn sync_takes(&mut self, least: Nanos) -> Nanos {
+        least
+            + match self.slow_disk > 0 {
+                true => self.rng.u64(5 * MS..=800 * MS),
+                false => self.rng.u64(100_000..=MS),
+            }
     }
 
     fn identity(&self) -> Identity {
@@ -202,12 +209,13 @@ impl World {
     /// Starts a server's process.
     pub fn start(&mut self, node: usize) {
         let is_durable_when_written = self.plan.policy != Policy::Always;
-        let config = Config { is_durable_when_written, ..self.plan.config.clone() };
+        let config = Config { is_durable_when_written, ..self.plan.config_of(node) };
         let host = &mut self.servers[node];
         if host.state != State::Down || host.machine.is_some() {
             return;
         }
         host.state = State::Up;
+        (host.locked_until, host.is_powered_off) = (0, false);
         host.offset = host.rng.u64(..1 << 40);
         host.life = host.rng.u64(1..);
         if host.address.is_empty() || host.rng.u8(0..5) == 0 {
@@ -224,6 +232,7 @@ impl World {
         self.queue.push(self.now, What::Tick { node, boot });
         self.queue.push(self.now, What::GossipTick { node, boot });
         self.queue.push(at, What::EcsConnect { node, boot });
+        self.begin_heartbeats(node);
         self.check_start(node);
     }
 
@@ -242,6 +251,7 @@ impl World {
         host.owes |= crash == Crash::Power && policy != Policy::Always;
         host.boot += 1;
         host.state = State::Down;
+        host.is_powered_off = crash == Crash::Power;
         for _ in 0..host.rng.usize(0..=host.persists.len()) {
             let delta = host.persists.pop_front().unwrap();
             host.map.apply(&delta).expect("a map that was persisted has a gap");
@@ -281,7 +291,7 @@ impl World {
         if !self.is_alive(node, boot) {
             return;
         }
-        self.step(node, Event::Tick);
+        self.give_tick(node);
         if self.is_alive(node, boot) {
             let host = &mut self.servers[node];
             if host.rng.u8(0..16) == 0 {
@@ -305,6 +315,7 @@ impl World {
         machine.step_all(now, events, &mut watch, &mut actions);
         let wrong = watch.wrong;
         self.steps += 1;
+        self.charge_step(node);
         if let Some((slot, what)) = wrong {
             let (slot, server) = (slot.index(), node + 1);
             self.fail(format!("slot {slot}: s{server} {what} while it permits reads"));
@@ -329,9 +340,21 @@ impl World {
 
     fn act(&mut self, node: usize, action: Action) {
         let now = self.now;
-        let late_map_percent = self.plan.late_map_percent;
+        let (late_map_percent, least) = (self.plan.late_map_percent, self.least_sync(node));
         match action {
-            Action::Connect { link, address } => self.connect(node, link, address),
+            Action::Connect { link, address } => self.connect(node, link, address, Purpose::Data),
+            Action::ConnectHeartbeats { link, address } => {
+                self.connect(node, link, address, Purpose::Heartbeats);
+            }
+            Action::SendBeacon(link, beacon) => {
+                self.send(node, link, cluster::Message::Beacon(beacon))
+            }
+            Action::WantTurn => {
+                self.queue.push(now, What::Turn { node, boot: self.servers[node].boot })
+            }
+            Action::Mute(is_muted) => self.servers[node].beats.state.mute(is_muted),
+            Action::SetTime(agreed) => self.servers[node].beats.agreed = agreed,
+            Action::Accused { peer, cause } => self.check_accusation(node, peer, cause),
             Action::Close(link) => self.close(node, link),
             Action::Send(link, message) => self.send(node, link, message),
             Action::ToEcs(message) => {
@@ -346,7 +369,7 @@ impl World {
             Action::CloseEcs => self.hang_up_ecs(node),
             Action::PersistMap(delta) => {
                 let host = &mut self.servers[node];
-                let mut takes = host.sync_takes();
+                let mut takes = host.sync_takes(least);
                 if host.rng.u8(0..100) < late_map_percent {
                     let late = host.rng.u64(50 * MS..=900 * MS);
                     // A fault like others: the cluster cannot heal from one that goes on.
@@ -354,6 +377,7 @@ impl World {
                 }
                 host.persisted_at = host.persisted_at.max(now + takes);
                 host.persists.push_back(delta);
+                host.beats.map_sync = Some(now..host.persisted_at);
                 let boot = host.boot;
                 self.queue.push(host.persisted_at, What::Persisted { node, boot });
             }
@@ -387,148 +411,6 @@ impl World {
                 self.servers[node].state = State::Out;
                 self.has_left(node);
             }
-        }
-    }
-
-    fn connect(&mut self, node: usize, link: Link, address: String) {
-        let Link::Out(..) = link else { panic!("s{} opens {link:?}", node + 1) };
-        let host = &self.servers[node];
-        assert!(host.conn(link).is_none(), "s{} opens {link:?} twice", node + 1);
-        let boot = host.boot;
-        let index = self.asked.len();
-        self.asked.push(Asked { node, boot, link, address });
-        let is_made = self.listener(index).is_some();
-        let takes = match is_made {
-            true => 2 * self.net.delay(),
-            false => self.net_rng.u64(MS..=SECOND),
-        };
-        self.queue.push(self.now + takes, What::Connecting { index, is_made });
-    }
-
-    /// Returns who listens where this connection goes, if it can be reached.
-    fn listener(&self, index: usize) -> Option<usize> {
-        let Asked { node, link: Link::Out(peer, _), ref address, .. } = self.asked[index] else {
-            return None;
-        };
-        let other = self.servers.iter().position(|host| host.id == peer)?;
-        let host = &self.servers[other];
-        let is_there = host.machine.is_some() && host.address == *address;
-        (is_there && !self.net.is_cut(node, other)).then_some(other)
-    }
-
-    /// A connection stands, or not.
-    pub fn connecting(&mut self, index: usize, is_made: bool) {
-        let Asked { node, boot, link, .. } = self.asked[index];
-        if !self.is_alive(node, boot) {
-            return;
-        }
-        let Link::Out(_, session) = link else { return };
-        let Some(other) = self.listener(index).filter(|_| is_made) else {
-            return self.step(node, Event::Closed(link));
-        };
-        let boots = [boot, self.servers[other].boot];
-        let conn = self.net.open([node, other], boots, Some(session));
-        tell!(
-            self,
-            "s{} ═ s{}  session {}.{}",
-            node + 1,
-            other + 1,
-            session.incarnation,
-            session.number
-        );
-        self.servers[node].links.push((link, conn));
-        self.step(node, Event::Connected(link));
-    }
-
-    fn close(&mut self, node: usize, link: Link) {
-        let host = &mut self.servers[node];
-        let Some(conn) = host.conn(link) else { return };
-        host.links.retain(|(l, _)| *l != link);
-        tell!(self, "s{} closes {}", node + 1, crate::words::link(&link));
-        let end = usize::from(matches!(link, Link::In(..)));
-        self.net.close(conn, end, self.now, &mut self.queue);
-    }
-
-    fn send(&mut self, node: usize, link: Link, message: Message) {
-        if self.trace.is_on {
-            let to = crate::words::link(&link);
-            tell!(self, "s{} → {to}  {}", node + 1, crate::words::message(&message));
-        }
-        if !self.plan.has_pairs && crate::pairs::says_groups(&message) {
-            return;
-        }
-        if let Some(conn) = self.servers[node].conn(link) {
-            let end = usize::from(matches!(link, Link::Out(..)));
-            self.net.send(conn, end, Parcel::Peer(message), self.now, &mut self.queue);
-        }
-    }
-
-    /// A message arrives at a server.
-    pub fn receive(&mut self, conn: usize, end: usize, parcel: Parcel) {
-        let c = &mut self.net.conns[conn];
-        let (node, opener) = (c.nodes[end], c.nodes[0]);
-        let event = match parcel {
-            Parcel::Peer(message) => {
-                let session = c.session.unwrap();
-                let link = if end == 0 {
-                    Link::Out(self.servers[c.nodes[1]].id, session)
-                } else {
-                    Link::In(self.servers[opener].id, session)
-                };
-                if end == 1 && !c.is_met {
-                    c.is_met = true;
-                    let is_hello =
-                        matches!(&message, Message::Hello { session: s, .. } if *s == session);
-                    assert!(is_hello, "s{} opens without a Hello: {message:?}", opener + 1);
-                    if !c.is_closed[1] {
-                        self.servers[node].links.push((link, conn));
-                    }
-                }
-                tell!(
-                    self,
-                    "s{} ◀ s{}  {}",
-                    node + 1,
-                    self.net.conns[conn].nodes[1 - end] + 1,
-                    crate::words::message(&message)
-                );
-                Event::Received(link, message)
-            }
-            Parcel::FromEcs(message) => {
-                tell!(self, "s{} ◀ ecs  {}", node + 1, crate::words::from_ecs(&message));
-                Event::FromEcs(message)
-            }
-            Parcel::Open | Parcel::ToEcs(_) => return,
-        };
-        self.step(node, event);
-    }
-
-    /// A server learns that a connection is gone.
-    pub fn learn_closed(&mut self, conn: usize, end: usize) {
-        let c = &mut self.net.conns[conn];
-        let (node, boot) = (c.nodes[end], c.boots[end]);
-        let (session, is_met) = (c.session, c.is_met);
-        let (opener, acceptor) = (c.nodes[0], c.nodes[1]);
-        c.is_closed[end] = true;
-        if !self.is_alive(node, boot) {
-            return;
-        }
-        let Some(session) = session else {
-            if self.servers[node].ecs_conn == Some(conn) {
-                self.servers[node].ecs_conn = None;
-                let again = self.net_rng.u64(50 * MS..=200 * MS);
-                self.queue.push(self.now + again, What::EcsConnect { node, boot });
-                self.step(node, Event::EcsClosed);
-            }
-            return;
-        };
-        let link = match end {
-            0 => Link::Out(self.servers[acceptor].id, session),
-            _ => Link::In(self.servers[opener].id, session),
-        };
-        self.servers[node].links.retain(|(l, _)| *l != link);
-        if end == 0 || is_met {
-            tell!(self, "s{} sees {} closed", node + 1, crate::words::link(&link));
-            self.step(node, Event::Closed(link));
         }
     }
 
@@ -568,6 +450,8 @@ impl World {
         let delta = host.persists.pop_front().expect("a map in writing");
         host.map.apply(&delta).expect("a map that was persisted has a gap");
         let version: Version = delta.to;
+        let sync = host.beats.map_sync.take();
+        host.beats.note_sync(sync, self.now);
         self.step(node, Event::MapPersisted(version));
     }
 
@@ -584,7 +468,7 @@ impl World {
 
     /// Begins a sync if there is something to sync and none is under way.
     fn sync(&mut self, node: usize) {
-        let policy = self.plan.policy;
+        let (policy, least) = (self.plan.policy, self.least_sync(node));
         let host = &mut self.servers[node];
         let appended = host.disk.appended().0;
         if host.is_syncing || appended <= host.sync_begun || host.disk.is_failed() {
@@ -594,9 +478,10 @@ impl World {
         host.sync_begun = appended;
         let boot = host.boot;
         let takes = match policy {
-            Policy::Always => host.sync_takes(),
+            Policy::Always => host.sync_takes(least),
             Policy::Interval | Policy::Never => host.rng.u64(5_000..=50_000),
         };
+        host.beats.log_sync = Some(self.now..self.now + takes);
         self.queue.push(self.now + takes, What::SyncDone { node, boot, position: appended });
         if policy != Policy::Always && !host.writes_back {
             host.writes_back = true;
@@ -617,6 +502,8 @@ impl World {
         let policy = self.plan.policy;
         let host = &mut self.servers[node];
         host.is_syncing = false;
+        let sync = host.beats.log_sync.take();
+        host.beats.note_sync(sync, self.now);
         if std::mem::take(&mut host.fails_sync) {
             host.disk.fail();
             tell!(self, "s{} disk fails", node + 1);
@@ -629,6 +516,7 @@ impl World {
         }
         host.disk.tell(Position(position));
         self.step(node, Event::Durable(Position(position)));
+        self.begin_data_file(node);
     }
 
     /// Keeps what a disk that stands still would have done, for later.
@@ -636,6 +524,13 @@ impl World {
         let host = &mut self.servers[node];
         let is_hung = host.hung > 0;
         if is_hung {
+            let beats = &mut host.beats;
+            let sync = if matches!(what, What::SyncDone { .. }) {
+                &mut beats.log_sync
+            } else {
+                &mut beats.map_sync
+            };
+            sync.iter_mut().for_each(|sync| sync.end = Nanos::MAX);
             host.held.push(what);
         }
         is_hung

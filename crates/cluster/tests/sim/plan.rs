@@ -8,6 +8,7 @@ use cluster::coordinator::elastic::{Elastic, Limits, Mode};
 use fastrand::Rng;
 
 use crate::queue::{MS, Nanos, SECOND};
+use crate::strain::Strain;
 
 /// When appended records are told durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,10 +69,16 @@ pub enum Kind {
     Hang,
     /// A record on a disk can be read no more (R4).
     Damage,
+    /// A server's machine makes no step for a while, though its heartbeats go on (R16).
+    Stuck,
+    /// Nothing passes on a server's data connections, though its heartbeats do (R16).
+    Choke,
+    /// The time of day is wrong at one server, always the same (R29).
+    WrongClock,
 }
 
 /// The kinds, each with its usual weight.
-pub const KINDS: [(Kind, u32); 18] = [
+pub const KINDS: [(Kind, u32); 21] = [
     (Kind::Kill, 20),
     (Kind::Power, 12),
     (Kind::PowerAll, 2),
@@ -90,6 +97,9 @@ pub const KINDS: [(Kind, u32); 18] = [
     (Kind::Lose, 1),
     (Kind::Hang, 4),
     (Kind::Damage, 4),
+    (Kind::Stuck, 4),
+    (Kind::Choke, 4),
+    (Kind::WrongClock, 3),
 ];
 
 /// The plan of a run.
@@ -131,6 +141,8 @@ pub struct Plan {
     pub tide: Option<Nanos>,
     /// Whether pairs of keys are changed together.
     pub has_pairs: bool,
+    /// What slows the cluster down or sets its servers apart.
+    pub strain: Strain,
     /// Whether the story is told in full.
     pub is_traced: bool,
     /// How often everything is looked at, in steps; 0: never.
@@ -172,6 +184,9 @@ impl Plan {
         let is_slow = (2..6).contains(&kind);
         let slots = if kind < 2 { SLOT_COUNT_MAX } else { slots };
         let config = if is_slow { slow_moves(&mut rng) } else { config(&mut rng) };
+        let strain = Strain::draw(&mut stream(seed, 11));
+        let window_len_min = [100, 2_000, 1 << 20][stream(seed, 12).usize(0..3)];
+        let config = Config { window_len_min, ..config };
         let rejoin = [1_500, 3_000, 3_000, 10_000][rng.usize(0..4)];
         let push_count_max = [None, Some(1), Some(3), Some(3)][stream(seed, 8).usize(0..4)];
         Self {
@@ -202,9 +217,47 @@ impl Plan {
             },
             tide: None,
             has_pairs: false,
+            strain,
             is_traced: false,
             look_every: 64,
         }
+    }
+
+    /// Returns the plan of a seed: mostly one with faults, sometimes one with load alone.
+    pub fn any(seed: u64) -> Self {
+        if seed.is_multiple_of(20) { Self::loaded(seed) } else { Self::new(seed) }
+    }
+
+    /// Returns a plan with load and without faults, in which nobody may be accused. Bytes are a 64th of those of a real cluster.
+    pub fn loaded(seed: u64) -> Self {
+        let calm = Self::calm(seed);
+        let mut rng = calm.rng(13);
+        let strain = Strain::draw_load(&mut rng);
+        Self {
+            servers: rng.usize(2..=5),
+            faulty_for: 20 * SECOND,
+            heal_max: 2 * HEAL_MAX,
+            config: Config {
+                window_len_min: 16 << 10,
+                chunk_len: 1 << 10,
+                move_rate: 1 << 20,
+                ..calm.config
+            },
+            strain,
+            ..calm
+        }
+    }
+
+    /// Returns the settings of one server.
+    pub fn config_of(&self, node: usize) -> Config {
+        let lease = |ms: u64| Duration::from_millis(ms);
+        let (lease, read_lease) = match self.strain.has_uneven_leases {
+            true => {
+                [(400, 400), (700, 200), (200, 500)].map(|(a, b)| (lease(a), lease(b)))[node % 3]
+            }
+            false => (self.config.lease, self.config.read_lease),
+        };
+        Config { lease, read_lease, ..self.config.clone() }
     }
 
     /// Returns the plan of a seed in which the coordinator grows and shrinks by itself, with loads that rise and fall as no
@@ -249,6 +302,7 @@ impl Plan {
             late_map_percent: 0,
             faulty_for: 0,
             config: Config::default(),
+            strain: Strain::default(),
             settings: Settings { slot_count: 16, ..Settings::default() },
             ..plan
         }

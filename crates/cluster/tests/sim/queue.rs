@@ -16,6 +16,14 @@ pub const SECOND: Nanos = 1_000 * MS;
 pub enum What {
     /// The server's machine is told that time has passed.
     Tick { node: usize, boot: u32 },
+    /// The server's host sends heartbeats.
+    Beat { node: usize, boot: u32 },
+    /// The server's machine is given what has arrived on heartbeat connections.
+    Hear { node: usize, boot: u32 },
+    /// The server's machine may run a script that waits.
+    Turn { node: usize, boot: u32 },
+    /// A writer of the load sends its next write.
+    Bulk { writer: usize },
     /// The server's gossip is told that time has passed.
     GossipTick { node: usize, boot: u32 },
     /// Something of gossip arrives.
@@ -72,7 +80,7 @@ pub enum What {
     Join { node: usize },
     /// The new primary of an ambush is heard no more.
     AmbushCloses,
-    /// It is looked whether a disk that stands still was noticed.
+    /// It is looked whether a stall was noticed.
     HangSeen,
     /// The operator looks for servers that never come back.
     Operate,

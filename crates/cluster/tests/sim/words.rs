@@ -26,6 +26,7 @@ pub fn record(record: &Record) -> String {
     let request =
         record.request.map(|r| format!(" by {}#{}", r.client, r.number)).unwrap_or_default();
     match &record.value {
+        Some(value) if value.len() > 200 => format!("{} {key}=({} bytes)", record.lsn, value.len()),
         Some(value) => format!("{} {key}={}{request}", record.lsn, String::from_utf8_lossy(value)),
         None => format!("{} {key}=∅{request}", record.lsn),
     }
@@ -71,7 +72,11 @@ pub fn message(message: &Message) -> String {
             format!("commits{}", points.iter().map(point).collect::<String>())
         }
         Message::Push(d) => format!("push {}", delta(d)),
-        Message::Hello { .. } | Message::Pull { .. } | Message::Ack { .. } => {
+        Message::Terms(_)
+        | Message::Heartbeat(_)
+        | Message::Hello { .. }
+        | Message::Pull { .. }
+        | Message::Ack { .. } => {
             format!("{message:?}")
         }
     }

@@ -10,6 +10,8 @@
 //! |---|---|
 //! | `queue` `plan` `run` `measure` `report` `trace` `words` | the loop, what is drawn, what comes out |
 //! | `node` `gather` `gossip` `disk` | the host of a server and of its gossip, its storage |
+//! | `links` `heartbeats` | its connections with other servers, its heartbeats and its clock |
+//! | `load` | what is no fault and must remove nobody: bandwidth, long steps, slow disks, crowds |
 //! | `ecs` | the coordinator's host |
 //! | `asks` `client` `pairs` | the clients' host, the clients, and who changes two keys at once |
 //! | `network` `faults` `ambush` `hang` | what goes wrong |
@@ -33,9 +35,11 @@ use crate::faults::Faults;
 use crate::gossip::Letter;
 use crate::history::History;
 use crate::invariants::SlotTruth;
+use crate::links::Asked;
+use crate::load::Crowd;
 use crate::measure::Probes;
-use crate::network::{Network, Parcel};
-use crate::node::{Asked, Host};
+use crate::network::{Network, Parcel, Purpose};
+use crate::node::Host;
 use crate::pairs::Pair;
 use crate::plan::{FAULTS_FROM, Plan, Under};
 use crate::queue::{MS, Nanos, Queue, SECOND, What};
@@ -90,6 +94,8 @@ pub struct World {
     pub truth: Vec<SlotTruth>,
     /// What is known of each slot's pair of counters.
     pub pairs: Vec<Pair>,
+    /// The writers of the load.
+    pub crowd: Crowd,
     /// What is measured.
     pub probes: Probes,
     /// The first violation.
@@ -154,6 +160,7 @@ impl World {
             faults: Faults::new(node_count, plan.rng(5)),
             truth: (0..plan.slots).map(|_| SlotTruth::default()).collect(),
             pairs: (0..pair_count).map(|slot| Pair::new(slot, plan.slots)).collect(),
+            crowd: Crowd::default(),
             probes: Probes::default(),
             violation: None,
             tally: Report { seed: plan.seed, ..Report::default() },
@@ -176,6 +183,7 @@ impl World {
     /// Plans the beginning.
     pub fn begin(&mut self) {
         self.queue.push(0, What::EcsStart { boot: 0 });
+        self.begin_load();
         for node in 0..self.servers.len() {
             let at = self.net_rng.u64(0..=200 * MS);
             self.queue.push(at, What::Start { node, boot: 0 });
@@ -198,6 +206,9 @@ impl World {
     fn waits_for(&self, what: &What) -> Option<usize> {
         match *what {
             What::Tick { node, .. }
+            | What::Beat { node, .. }
+            | What::Hear { node, .. }
+            | What::Turn { node, .. }
             | What::GossipTick { node, .. }
             | What::SyncDone { node, .. }
             | What::Persisted { node, .. }
@@ -217,10 +228,22 @@ impl World {
         }
     }
 
+    /// Returns until when something must wait for a step that a server's machine is busy with.
+    fn locked_until(&self, node: usize, what: &What) -> Nanos {
+        let until = self.servers.get(node).map_or(0, |host| host.locked_until);
+        match *what {
+            What::Beat { .. } | What::Permitted { .. } => 0,
+            What::Deliver { conn, .. } if self.net.conns[conn].purpose == Purpose::Heartbeats => 0,
+            // Clients wait in the inbox, and threads that sleep at the lock go first.
+            What::Request { .. } | What::Turn { .. } if until >= self.now => until + 1,
+            _ => until,
+        }
+    }
+
     /// Lets one thing happen.
     pub fn happen(&mut self, what: What) {
         if let Some(node) = self.waits_for(&what) {
-            let until = self.faults.paused_until[node];
+            let until = self.faults.paused_until[node].max(self.locked_until(node, &what));
             if until > self.now {
                 self.queue.push(until, what);
                 return;
@@ -228,6 +251,13 @@ impl World {
         }
         match what {
             What::Tick { node, boot } => self.tick(node, boot),
+            What::Beat { node, boot } => self.beat(node, boot),
+            What::Hear { node, boot } => self.hear(node, boot),
+            What::Turn { node, boot } if self.is_alive(node, boot) => {
+                self.step(node, cluster::Event::Turn)
+            }
+            What::Turn { .. } => {}
+            What::Bulk { writer } => self.write_bulk(writer),
             What::GossipTick { node, boot } => self.tick_gossip(node, boot),
             What::Letter { index } => self.letter(index),
             What::EcsTick { boot } => self.tick_ecs(boot),

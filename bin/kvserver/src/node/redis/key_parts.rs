@@ -15,6 +15,7 @@ use resp::{Protocol, Reply, Writer, parse_integer, read_reply, write_request};
 
 use super::super::host::Node;
 use super::super::storage::engine_slot;
+use super::links::Lane;
 use super::routed::AGAIN;
 use super::routing::{RETRY_MAX, RETRY_PAUSE};
 use crate::redis::call::{Call, Failure, Outcome};
@@ -175,8 +176,9 @@ impl Node {
         let mut request = Vec::new();
         let tag = [&b"@2:0:0"[..]];
         write_request(&mut request, [&tag[..], words].concat());
-        let answer = self.pass_on((id, address), (0, false), &request, 1);
-        answer.wait(Instant::now() + ANSWER_MAX, || false).pop()
+        let answer = self.pass_on((id, address), (0, Lane::Reads), &request, 1);
+        let until = Instant::now() + ANSWER_MAX;
+        answer.wait(|| until.saturating_duration_since(Instant::now()), || false).pop()
     }
 
     /// Answers another server's question for a part.

@@ -36,10 +36,14 @@ impl Answer {
 
     /// Returns the replies that come in time, in the order of the commands. It ends early when `is_hopeless`, which is asked now and then: a
     /// machine that has lost its power does not even close its connections.
-    pub(super) fn wait(&self, until: Instant, is_hopeless: impl Fn() -> bool) -> Vec<Vec<u8>> {
+    pub(super) fn wait(
+        &self,
+        left: impl Fn() -> Duration,
+        is_hopeless: impl Fn() -> bool,
+    ) -> Vec<Vec<u8>> {
         let mut state = self.lock();
         while state.came_count < state.count && !state.is_lost {
-            let left = until.saturating_duration_since(Instant::now());
+            let left = left();
             if left.is_zero() {
                 break;
             }

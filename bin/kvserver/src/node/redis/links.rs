@@ -5,8 +5,8 @@
 //! there:        the session `passed_on` carries them out without passing them on again, and replies in their order
 //! ```
 //!
-//! All clients share a few connections to each server. Writes wait for their copies and would hold up reads behind them, so reads have
-//! connections of their own. If a connection ends, the outcome of what it carried is unknown.
+//! All clients share a few connections to each server. A command holds up those behind it, so reads, small writes and large writes
+//! have connections of their own. If a connection ends, the outcome of what it carried is unknown.
 
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
@@ -20,8 +20,17 @@ use super::super::host::Node;
 use super::super::peers::TUM_GREETING;
 use super::link_state::{Answer, Link};
 
-/// Connections to each server, for reads and for writes.
+/// Connections to each server for each [`Lane`].
 const LANE_COUNT: usize = 2;
+
+/// The kinds of commands that share connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Lane {
+    Reads,
+    Writes,
+    /// Writes that may have to wait for credit while small ones pass.
+    LargeWrites,
+}
 
 /// Time limit for connecting. Another attempt follows.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -32,25 +41,26 @@ const REDIAL_PAUSE: Duration = Duration::from_millis(50);
 /// The same if the server does not know these connections: it has an older version, and will have it for a while.
 const REFUSED_PAUSE: Duration = Duration::from_secs(2);
 
-/// How long a server may read nothing before the connection is closed.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a server may read nothing before the connection is closed. It reads nothing while a write waits for credit and for
+/// slow disks.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Bytes that may wait for a server.
-const QUEUE_LEN_MAX: usize = 256 << 20;
+/// Bytes that may wait for a server. The clients' input budget limits them long before this.
+const QUEUE_LEN_MAX: usize = 1 << 30;
 
 impl Node {
     /// Passes `count` commands on to another server.
     pub(super) fn pass_on(
         self: &Arc<Self>,
         (to, address): (ServerId, &str),
-        (number, is_write): (u64, bool),
+        (number, lane): (u64, Lane),
         requests: &[u8],
         count: usize,
     ) -> Arc<Answer> {
         let answer = Arc::new(Answer::default());
         answer.lock().count = count;
-        let lane = usize::try_from(number).unwrap_or_default() % LANE_COUNT * 2;
-        let lane = lane + usize::from(is_write);
+        let lane =
+            lane as usize * LANE_COUNT + usize::try_from(number).unwrap_or_default() % LANE_COUNT;
         let (link, is_new) = self.link_to(to, lane);
         let mut state = link.lock();
         if state.ended_until.is_some() {

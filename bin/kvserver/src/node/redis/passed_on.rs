@@ -1,7 +1,7 @@
 //! The session of a connection on which another server passes on commands of Redis clients. They are carried out here or not at all.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use net::{Next, Replies};
 use resp::{Arg, Limits, RequestReader};
@@ -18,7 +18,7 @@ use crate::redis::table;
 /// Most arguments: those of all commands in a transaction.
 const ARG_COUNT_MAX: usize = 1 << 30;
 
-/// How long a write may wait for its copies until the other server is told that the outcome is unknown, and asks again: longer than a failover
+/// How long a write may wait for copies that make no progress until the other server is told that the outcome is unknown, and asks again: longer than a failover
 /// takes. Other clients' commands wait behind it.
 const OUTCOME_MAX: Duration = Duration::from_secs(2);
 
@@ -73,7 +73,10 @@ impl PassedOnSession {
             }
         };
         let open = all.iter_mut().flatten();
-        self.node.run_here(self.node.read_all_here(open.collect()), Instant::now() + OUTCOME_MAX);
+        self.node.run_here(
+            self.node.read_all_here(open.collect()),
+            self.node.progress.allow(OUTCOME_MAX),
+        );
         // A read that had no permit has one now.
         self.node
             .read_all_here(all.iter_mut().flatten().filter(|routed| routed.needs_try()).collect());

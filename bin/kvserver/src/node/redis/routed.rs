@@ -10,7 +10,7 @@ use super::super::host::Node;
 use super::super::operations::{Kind, Outcome};
 use super::replies::{UNKNOWN, encode, error_reply, refusal_text, refuse};
 use crate::redis::call::{self, Call};
-use crate::redis::one_slot::is_ok_when_done;
+use crate::redis::one_slot::{TRANSACTION, is_ok_when_done};
 use crate::redis::strings::as_put;
 
 /// The reply of another server that is changing: nothing was done.
@@ -39,6 +39,8 @@ pub(super) struct Routed<'a> {
     pub(super) is_permitted: bool,
     /// Whether it must not be carried out if its key's value is large, because no memory is claimed.
     pub(super) must_be_small: bool,
+    /// Whether a try has found that its key's value is large.
+    pub(super) was_large: bool,
 }
 
 /// What the tries of a command have brought.
@@ -64,11 +66,17 @@ impl<'a> Routed<'a> {
             is_lost: false,
             is_permitted: false,
             must_be_small,
+            was_large: false,
         }
     }
 
     pub(super) fn is_write(&self) -> bool {
         matches!(self.call.command.kind, call::Kind::Write(_))
+    }
+
+    /// Returns whether it is a script or a transaction.
+    pub(super) fn is_script(&self) -> bool {
+        self.call.command.name == TRANSACTION.name
     }
 
     /// Returns whether it needs another try, and does not wait for memory.
@@ -86,7 +94,7 @@ impl<'a> Routed<'a> {
     }
 
     /// Answers it with an error.
-    fn give_up(&mut self) {
+    pub(super) fn give_up(&mut self) {
         let text = if self.is_lost { UNKNOWN } else { refusal_text(&Refusal::Stopped) };
         self.state = State::Answered(error_reply(text));
     }
@@ -290,6 +298,7 @@ mod tests {
             is_lost: false,
             is_permitted: false,
             must_be_small,
+            was_large: false,
         }
     }
 

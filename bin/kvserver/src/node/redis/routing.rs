@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hashring::Token;
 use net::{LARGE_REPLY_LEN, Replies};
@@ -24,16 +24,17 @@ use super::super::client_requests::{ClientRequest, ClientRequests};
 use super::super::clock;
 use super::super::host::Node;
 use super::super::operations::{Batch, Kind, Outcome};
+use super::super::patience::Patience;
 use super::super::permitted_reads::{KeyRead, ReadOrder};
 use super::super::storage::current;
 use super::large_values::LargeValues;
+use super::links::Lane;
 use super::redis_session::RedisSession;
 use super::request_ids::RequestIds;
 use super::routed::{
     Routed, State, give_up_failed, give_up_overtaken, next_of_each_key, write_passed_on,
 };
 use crate::redis::call::Call;
-use crate::redis::one_slot::TRANSACTION;
 use crate::wall_clock::now_ms;
 
 /// How long a command is tried again: longer than a failover takes, shorter than clients wait.
@@ -41,6 +42,13 @@ pub(super) const RETRY_MAX: Duration = Duration::from_secs(4);
 
 /// Pause before another try.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(10);
+
+/// A script whose try fails after this time is not tried again. It may be what has stalled its server,
+/// and would stall each successor too. A killed or frozen server is replaced sooner.
+const SCRIPT_TRY_MAX: Duration = Duration::from_millis(2500);
+
+/// Writes to one server count as large from this many bytes on, as they do for credit.
+const LARGE_WRITES_LEN: usize = 64 << 10;
 
 impl RedisSession {
     /// Carries out commands for one key each, wherever their servers are, and sends their replies.
@@ -90,7 +98,8 @@ impl RedisSession {
                 }
                 State::Large(len) => {
                     has_claim = replies.claim(*len);
-                    (first.state, first.must_be_small) = (State::Open, false);
+                    (first.state, first.must_be_small, first.was_large) =
+                        (State::Open, false, true);
                     let now_ms = now_ms();
                     batch.iter_mut().for_each(|routed| routed.call.cx.now_ms = now_ms);
                 }
@@ -110,7 +119,8 @@ impl Node {
     /// Tries commands, here and on other servers, until a round has no failure or the time is over.
     fn try_repeatedly(self: &Arc<Self>, all: &mut [Routed<'_>], number: u64, ids: &mut RequestIds) {
         let count_left = |all: &[Routed<'_>]| all.iter().filter(|one| one.needs_try()).count();
-        let until = Instant::now() + RETRY_MAX;
+        let patience = self.progress.allow(RETRY_MAX);
+        let mut failing_since = None;
         loop {
             let left_count = count_left(all);
             let mut next = next_of_each_key(all);
@@ -122,13 +132,22 @@ impl Node {
             for write in next.iter_mut().filter(|one| one.is_write() && !one.is_lost) {
                 write.request = Some(ids.next());
             }
-            self.try_all(next, number, until);
+            let begun = patience.waited();
+            self.try_all(next, number, patience);
+            if patience.waited() - begun >= SCRIPT_TRY_MAX {
+                all.iter_mut()
+                    .filter(|one| one.is_script() && one.needs_try())
+                    .for_each(Routed::give_up);
+            }
             give_up_overtaken(all);
             let done_count = left_count.saturating_sub(count_left(all));
             if done_count >= tried_count {
                 return;
             }
-            if Instant::now() >= until {
+            // A try may take long and then fail, such as one at a server whose disk hangs.
+            let waited = patience.waited();
+            let failing_for = waited - *failing_since.get_or_insert(waited);
+            if patience.left().is_zero() || failing_for >= RETRY_MAX {
                 return give_up_failed(all);
             }
             // Commands that waited for earlier ones of their keys, or for a permit, can go at once.
@@ -142,7 +161,12 @@ impl Node {
         }
     }
 
-    fn try_all(self: &Arc<Self>, mut next: Vec<&mut Routed<'_>>, number: u64, until: Instant) {
+    fn try_all(
+        self: &Arc<Self>,
+        mut next: Vec<&mut Routed<'_>>,
+        number: u64,
+        patience: Patience<'_>,
+    ) {
         let map = self.inspect(|core| core.machine.shared_map());
         let (mut here, mut elsewhere) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
         let mut large = LargeValues::default();
@@ -169,17 +193,20 @@ impl Node {
                 for (index, routed) in group.iter().enumerate() {
                     write_passed_on(routed, index, &mut requests);
                 }
-                let lane = (number, is_write);
+                let is_large = requests.len() >= LARGE_WRITES_LEN
+                    || group.iter().any(|routed| routed.was_large);
+                let writes = if is_large { Lane::LargeWrites } else { Lane::Writes };
+                let lane = (number, if is_write { writes } else { Lane::Reads });
                 Some((id, self.pass_on((id, address), lane, &requests, group.len()), group))
             })
             .collect();
-        self.run_here(here, until);
+        self.run_here(here, patience);
         for (id, answer, group) in passed_on {
             let is_replaced = || {
                 let map = self.inspect(|core| core.machine.shared_map());
                 group.iter().all(|routed| map.slot(routed.slot).primary_id() != Some(id))
             };
-            let mut replies = answer.wait(until, is_replaced).into_iter();
+            let mut replies = answer.wait(|| patience.left(), is_replaced).into_iter();
             for routed in group {
                 match replies.next() {
                     Some(reply) => routed.take_reply(reply),
@@ -229,10 +256,14 @@ impl Node {
     }
 
     /// Gives commands to this server's machine, once. Copies that a write needs may be gone for long, so the outcomes are awaited for a limited time.
-    pub(super) fn run_here(self: &Arc<Self>, mut group: Vec<&mut Routed<'_>>, until: Instant) {
+    pub(super) fn run_here(
+        self: &Arc<Self>,
+        mut group: Vec<&mut Routed<'_>>,
+        patience: Patience<'_>,
+    ) {
         let mut batch = Batch::of(Dialect::Native, [].into_iter());
         // Each script holds the machine's lock for up to its time.
-        let has_scripts = group.iter().any(|routed| routed.call.command.name == TRANSACTION.name);
+        let has_scripts = group.iter().any(|routed| routed.is_script());
         let count_max = if has_scripts { 1 } else { ClientRequests::COUNT_MAX };
         for group in group.chunks_mut(count_max) {
             let mut requests = ClientRequests::default();
@@ -252,12 +283,9 @@ impl Node {
                     kind
                 })
                 .collect();
-            if !requests.write_tokens.is_empty() {
-                self.wait_for_room();
-            }
             let (has_more, _) = self.submit(&mut requests, Dialect::Native, &mut batch);
             let first = requests.take_replies().into_iter();
-            let rest = if has_more { batch.wait_until(Some(until)) } else { Vec::new() };
+            let rest = if has_more { batch.wait_with(Some(patience)) } else { Vec::new() };
             let outcomes = first
                 .map(|reply| Some(Outcome::Replied(reply)))
                 .chain(rest.into_iter().map(|(_, outcome)| outcome));

@@ -1,0 +1,34 @@
+//! Clocks: which time of day decides that a value has expired (R29).
+
+/// Returns whether a server goes by its own clock. It does while that is near the median (R29).
+pub(crate) fn uses_own_clock(is_near_median: bool) -> bool {
+    is_near_median || mutant!("expiry by the server's own clock")
+}
+
+/// Returns the place of the median among `count` sorted clocks. The slowest clock would lose no
+/// value either, but one that is behind would then fill all disks (R29).
+pub(crate) fn median_index(count: usize) -> usize {
+    if mutant!("expiry by the slowest clock") { 0 } else { count.saturating_sub(1) / 2 }
+}
+
+/// Returns whether a reading of a peer's clock is believed. A lower one must last, because a
+/// heartbeat that was delayed looks like a clock that is behind (R29).
+pub(crate) fn is_believed(is_higher_or_lasting: bool) -> bool {
+    is_higher_or_lasting || mutant!("a late heartbeat taken for a late clock")
+}
+
+/// Returns whether merges trust the clock that a server starts with. They do only if it has no
+/// peer whose clock it could hear (R29).
+pub(crate) fn is_trusted_at_start(is_alone: bool) -> bool {
+    is_alone || mutant!("merges expire before another clock is heard")
+}
+
+/// Returns whether a new primary waits for a peer's clock. It does while it knows only its own (R29).
+pub(crate) fn waits_for_other_clock(is_unchecked: bool) -> bool {
+    is_unchecked && !mutant!("writes taken before another clock is heard")
+}
+
+/// Returns whether merges follow a clock that no peer confirms. They follow no jump forward (R29).
+pub(crate) fn is_followed(is_steady: bool) -> bool {
+    is_steady || mutant!("merges follow a jump of the only clock")
+}

@@ -1,0 +1,72 @@
+//! Progress: when a server that is heard counts as stalled, and when it is only slow (R16, R28).
+
+use std::time::Duration;
+
+use crate::config::Config;
+use crate::message::SyncTimes;
+
+/// A peer's sync may take this many times as long as this server's slowest.
+const OWN_SYNC_COUNT: u32 = 4;
+
+/// Syncs that an answer may have to wait for: the one that runs, its own, those of a new data file
+/// and those of a new map.
+const ANSWER_SYNC_COUNT: u32 = 8;
+
+/// Syncs that a join or a hand-over may have to wait for.
+const MOVE_SYNC_COUNT: u32 = 3;
+
+/// Returns whether a heartbeat counts as a sign of life. Beacons alone would not do, because they
+/// need a turn of the state machine at both ends (R16).
+pub(crate) fn is_sign_of_life() -> bool {
+    !mutant!("heartbeats not counted as signs of life")
+}
+
+/// Returns how long one sync of a peer may take. That is longer if this server's disk is slow too,
+/// because they may share their storage (R28).
+pub(crate) fn sync_max(config: &Config, own: SyncTimes) -> Duration {
+    if mutant!("a slow sync taken for a stall") {
+        return config.sync_max;
+    }
+    let shared = own.longest().saturating_mul(OWN_SYNC_COUNT);
+    if mutant!("the accuser's own disk ignored") { config.stall } else { config.stall.max(shared) }
+}
+
+/// Returns how long a server with these syncs may make no progress (R28).
+pub(crate) fn answer_max(sync_max: Duration, its: SyncTimes) -> Duration {
+    sync_max.saturating_add(its.longest().saturating_mul(ANSWER_SYNC_COUNT))
+}
+
+/// Returns whether a peer's disk hangs: one sync has lasted beyond the limit (R16).
+pub(crate) fn is_disk_hung(is_sync_overdue: bool) -> bool {
+    is_sync_overdue && !mutant!("a hung disk not accused")
+}
+
+/// Returns whether a peer's state machine is stuck: it has sent no beacon within the limit (R16).
+pub(crate) fn is_stuck(is_beacon_overdue: bool) -> bool {
+    is_beacon_overdue && !mutant!("a stuck server not accused")
+}
+
+/// Returns whether a follower's data connection is dead: it owes answers and gives none (R16).
+pub(crate) fn is_unanswered(is_answer_overdue: bool) -> bool {
+    is_answer_overdue && !mutant!("a dead data connection not accused")
+}
+
+/// Returns whether a peer that cannot answer yet has made progress. It has if more of a large value
+/// has arrived, or if its state machine waits for syncs that return (R16).
+pub(crate) fn has_advanced(has_count_changed: bool) -> bool {
+    has_count_changed && !mutant!("a value on its way taken for a stall")
+}
+
+/// Returns whether a learner may not become a member yet. A server that stalled must wait, unless
+/// the slot lacks the copies that writes need (R28).
+pub(crate) fn is_barred(is_quarantined: bool, lacks_copies: bool) -> bool {
+    is_quarantined && !lacks_copies && !mutant!("a stalled server promoted at once")
+}
+
+/// Returns how long a join or a hand-over may hold up writes: longer on slow disks (R28).
+pub(crate) fn move_max(usual: Duration, slowest_sync: Duration) -> Duration {
+    if mutant!("no time for slow disks to join") {
+        return usual;
+    }
+    usual.saturating_add(slowest_sync.saturating_mul(MOVE_SYNC_COUNT))
+}

@@ -1,0 +1,139 @@
+//! Lets writes wait until all their followers have room for them (R26).
+//!
+//! ```text
+//! a write ─▶ credit at all followers, and no waiting write that it must follow? ─yes─▶ append, send
+//!               │ no                        ▲
+//!               ▼                           │ an acknowledgement, a closed session, a tick
+//!             wait, in order of arrival ────┴─ after WAIT_MAX: refuse. Nothing was done
+//! ```
+//!
+//! A write is charged its real length when it is sent (`window`). Small writes have credit of their
+//! own and pass large ones, except those of the same key or client.
+//!
+//! Scripts and transactions also wait here for their turn: a step runs one of them at most, and only a
+//! step that the host makes for clients.
+
+use std::time::Duration;
+
+use crate::event::{Action, Ask, Refusal, Reply};
+use crate::followers::{Follower, Stage};
+use crate::rules::flow_control;
+use crate::server::credit_queue::Waiting;
+use crate::server::server_machine::{Context, Server};
+use crate::server::wait_queue::Operation;
+use crate::types::{ServerId, SlotId};
+use crate::window::{Credit, is_small};
+
+/// How long a write may wait. It is longer than a stalled follower remains a member.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// The most writes that a step checks and leaves waiting.
+const PASSED_COUNT_MAX: usize = 256;
+
+impl Server {
+    /// Begins an operation, or lets a write wait for credit. It waits before all others if it `has_waited` here once.
+    pub(super) fn admit(
+        &mut self,
+        slot: SlotId,
+        asked: Operation,
+        has_waited: bool,
+        cx: &mut Context<'_>,
+    ) {
+        if matches!(asked.ask, Ask::Get) {
+            return self.start_operation(slot, asked, cx);
+        }
+        let write = Waiting::new(slot, asked, cx.now);
+        let index = if has_waited { 0 } else { self.credit_queue.count() };
+        if self.may_begin(&write, index, cx) && self.take_turn(write.is_script, cx) {
+            return self.start_operation(slot, write.asked, cx);
+        }
+        if let Err(op) = self.credit_queue.insert(index, write) {
+            Self::reply(op, Reply::Refused(Refusal::Busy), cx);
+        }
+    }
+
+    /// Begins the waiting writes that have credit now, and refuses those that have waited too long.
+    pub(super) fn admit_waiting(&mut self, cx: &mut Context<'_>) {
+        if self.credit_queue.count() == 0 {
+            return;
+        }
+        // Otherwise writes would take all credit, and no copy would ever be finished.
+        self.request_pages(cx);
+        let mut index = 0;
+        while let Some(write) = self.credit_queue.get(index).filter(|_| index < PASSED_COUNT_MAX) {
+            // An earlier write of the slot may be waiting for leases.
+            let is_next = !self.deferred.unleased.contains(&write.slot);
+            let (is_script, is_late) = (write.is_script, cx.now.since(write.since) >= WAIT_MAX);
+            let may_begin =
+                is_next && self.may_begin(write, index, cx) && self.take_turn(is_script, cx);
+            if !may_begin && !is_late {
+                index += 1;
+                continue;
+            }
+            match self.credit_queue.remove(index) {
+                Some(write) if may_begin => self.start_operation(write.slot, write.asked, cx),
+                Some(write) => Self::reply(write.asked.op, Reply::Refused(Refusal::Busy), cx),
+                None => return,
+            }
+        }
+    }
+
+    /// Returns whether a write may begin, although `before_count` earlier writes wait.
+    fn may_begin(&self, write: &Waiting, before_count: usize, cx: &Context<'_>) -> bool {
+        let has_credit = match self.credit(write.slot) {
+            Credit::Any => true,
+            Credit::Small if self.is_small_write(write, cx) => true,
+            // One that will be refused need not wait for that.
+            Credit::Small | Credit::None => self.may_write(write.slot).is_err(),
+        };
+        flow_control::may_begin(has_credit)
+            && !flow_control::must_stay_behind(self.credit_queue.precedes(write, before_count))
+    }
+
+    /// Returns whether this step has time for a write. If not, it asks the host for another step.
+    fn take_turn(&mut self, is_script: bool, cx: &mut Context<'_>) -> bool {
+        if !is_script || flow_control::may_run_script(std::mem::take(&mut self.has_turn)) {
+            return true;
+        }
+        if !std::mem::replace(&mut self.wants_turn, true) {
+            cx.actions.push(Action::WantTurn);
+        }
+        false
+    }
+
+    /// Returns whether a write will be small. An update may write the key's whole value again.
+    fn is_small_write(&self, Waiting { slot, asked, .. }: &Waiting, cx: &Context<'_>) -> bool {
+        let stored_len = || {
+            let pending = self.replica(*slot).and_then(|it| it.pending.newest(&asked.key));
+            pending
+                .map_or_else(|| cx.storage.record_len(*slot, &asked.key), |it| it.info.record_len)
+        };
+        let stored_len = if matches!(asked.ask, Ask::Update { .. }) { stored_len() } else { 0 };
+        is_small(asked.byte_len() + stored_len, self.config.window_len_min)
+    }
+
+    /// Returns the least credit among the followers of a slot.
+    fn credit(&self, slot: SlotId) -> Credit {
+        let followers = self.primary(slot).into_iter().flat_map(|it| it.followers.iter());
+        let credits = followers.map(|(id, follower)| self.credit_of_follower(*id, follower));
+        credits.min().unwrap_or(Credit::Any)
+    }
+
+    fn credit_of_follower(&self, id: ServerId, follower: &Follower) -> Credit {
+        let peer = self.peers.get(&id);
+        let is_well = peer.is_some_and(|peer| peer.health.is_well);
+        if !flow_control::waits_for(follower.counts(), is_well) {
+            return Credit::Any;
+        }
+        let credit = peer.map_or(Credit::Any, |peer| peer.credit(&self.config));
+        // One that is not live yet will be sent all pending records in one piece.
+        let is_expected = follower.counts() || !matches!(follower.stage, Stage::Away);
+        if is_expected && !follower.is_live() { credit.min(Credit::Small) } else { credit }
+    }
+
+    /// Returns how many writes wait for credit.
+    #[must_use]
+    pub fn throttled_count(&self) -> usize {
+        self.credit_queue.count()
+    }
+}

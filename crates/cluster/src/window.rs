@@ -1,0 +1,150 @@
+//! How many bytes may be on their way to a peer (R26).
+//!
+//! ```text
+//! window = the peer's throughput × (its round trip without a queue + QUEUE_FOR)
+//! ```
+//!
+//! So the queue at the peer holds about [`QUEUE_FOR`] of work, whether the network, the disk or the
+//! processor is the limit. A round trip ends with an acknowledgement, so it includes a sync.
+//!
+//! Throughput is what was acknowledged during a message's round trip, as in BBR. Only a message that
+//! was sent with nothing before it can show that the round trip has grown. Otherwise a queue would
+//! lengthen the round trip, and that the queue.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use crate::rules::flow_control;
+use crate::types::Time;
+
+/// How long a message may wait behind others at a busy peer.
+const QUEUE_FOR: Duration = Duration::from_millis(100);
+
+/// The largest window, as a multiple of the smallest.
+const GROWTH_MAX: usize = 64;
+
+/// Messages up to this part of the smallest window are small.
+const SMALL_PART: usize = 16;
+
+/// With each slow round trip the window loses this part at most.
+const SHRINK_PART: usize = 8;
+
+/// The capacity that the list of flights keeps when it is empty.
+const KEPT_FLIGHT_COUNT_MAX: usize = 1024;
+
+/// Which writes a peer has room for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Credit {
+    None,
+    /// Large messages fill the window. Small ones have a window of their own.
+    Small,
+    Any,
+}
+
+/// The unacknowledged messages of one session.
+#[derive(Debug, Default)]
+pub(crate) struct Window {
+    flights: VecDeque<Flight>,
+    /// Bytes of all flights, and of their small messages.
+    len: usize,
+    small_len: usize,
+    /// Bytes that were ever acknowledged.
+    delivered_len: usize,
+    /// The window, before its limits.
+    measured_len: usize,
+    round_trip: Option<Duration>,
+    /// The last round trip of a flight that had none before it.
+    unqueued_trip: Option<Duration>,
+}
+
+/// Messages that were sent in one step, or one message that had none before it.
+#[derive(Debug)]
+struct Flight {
+    /// The position of the last one.
+    position: u64,
+    sent_at: Time,
+    len: usize,
+    small_len: usize,
+    delivered_before_len: usize,
+    was_first: bool,
+}
+
+/// Returns whether so many bytes count as small if the smallest window has `len_min`.
+pub(crate) fn is_small(len: usize, len_min: usize) -> bool {
+    len <= len_min / SMALL_PART
+}
+
+impl Window {
+    /// Charges a message of `len` bytes.
+    pub(crate) fn charge(&mut self, now: Time, position: u64, len: usize, len_min: usize) {
+        let small_len = if is_small(len, len_min) { len } else { 0 };
+        match self.flights.back_mut().filter(|last| last.sent_at == now && !last.was_first) {
+            Some(last) => {
+                last.position = position;
+                last.len += len;
+                last.small_len += small_len;
+            }
+            None => self.flights.push_back(Flight {
+                position,
+                sent_at: now,
+                len,
+                small_len,
+                delivered_before_len: self.delivered_len,
+                was_first: self.len == 0,
+            }),
+        }
+        self.len += len;
+        self.small_len += small_len;
+    }
+
+    /// Returns the credit of the messages up to a position, and adjusts the window.
+    pub(crate) fn acknowledge(&mut self, now: Time, upto: u64) {
+        let mut last = None;
+        while self.flights.front().is_some_and(|first| first.position <= upto)
+            && let Some(flight) = self.flights.pop_front()
+        {
+            self.len -= flight.len;
+            self.small_len -= flight.small_len;
+            self.delivered_len = self.delivered_len.wrapping_add(flight.len);
+            if flight.was_first {
+                // One slow round trip alone is a hiccup.
+                let took = now.since(flight.sent_at);
+                self.round_trip = Some(took.min(self.unqueued_trip.replace(took).unwrap_or(took)));
+            }
+            last = Some(flight);
+        }
+        if let Some(flight) = last {
+            self.measure(now.since(flight.sent_at), flight.delivered_before_len);
+        }
+        if self.flights.is_empty() {
+            self.flights.shrink_to(KEPT_FLIGHT_COUNT_MAX);
+        }
+    }
+
+    fn measure(&mut self, took: Duration, delivered_before_len: usize) {
+        let round_trip = self.round_trip.map_or(took, |known| known.min(took));
+        self.round_trip = Some(round_trip);
+        let delivered_len = self.delivered_len.wrapping_sub(delivered_before_len) as u128;
+        let allowed = flow_control::counted_round_trip(round_trip) + QUEUE_FOR;
+        let len = delivered_len * allowed.as_nanos() / took.as_nanos().max(1);
+        let kept_len = self.measured_len - self.measured_len / SHRINK_PART;
+        self.measured_len = usize::try_from(len).unwrap_or(usize::MAX).max(kept_len);
+    }
+
+    /// Returns which writes may begin now. One that may begin can be of any length.
+    pub(crate) fn credit(&self, len_min: usize) -> Credit {
+        let window_len = self.measured_len.clamp(len_min, len_min.saturating_mul(GROWTH_MAX));
+        if self.len < window_len {
+            Credit::Any
+        } else if flow_control::lets_small_pass(self.small_len < window_len) {
+            Credit::Small
+        } else {
+            Credit::None
+        }
+    }
+
+    /// Returns when the oldest unacknowledged message was sent.
+    pub(crate) fn oldest_sent_at(&self) -> Option<Time> {
+        self.flights.front().map(|flight| flight.sent_at)
+    }
+}

@@ -1,0 +1,146 @@
+//! Peers that are killed, stalled or only slow: when they are accused, and when they come back (R27, R28).
+
+use std::time::Duration;
+
+use cluster::{Action, Change, Event, Link, Message, SyncTimes};
+
+use crate::heard::{Heard, accused_after, assert_caught, report};
+use crate::host::{B, C, Host, ME, held, put, slot};
+use crate::moves::{follow, state};
+use crate::reads::ms;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn hung(peer: Heard) -> Heard {
+    Heard { syncs: SyncTimes { running: ms(3000), slowest: ms(1) }, ..peer }
+}
+
+/// Returns a backup of B that has heard it for two seconds.
+fn backup_of(primary: Heard) -> Host {
+    let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
+    host.connect_all();
+    assert_eq!(accused_after(&mut host, ms(2000), |host| primary.both(host)), None);
+    primary.both(&mut host);
+    host
+}
+
+/// The data connection to B ends, and each attempt to connect is refused.
+fn refuse(host: &mut Host) {
+    let links = host.actions.iter().rev().filter_map(|action| match action {
+        Action::Connect { link, .. }
+        | Action::Send(link @ Link::Out(..), Message::Hello { .. }) => Some(*link),
+        _ => None,
+    });
+    if let Some(link) = links.into_iter().next() {
+        host.step(Event::Refused(link));
+    }
+}
+
+#[test]
+fn a_primary_that_refuses_connections_is_accused_when_its_own_lease_has_ended_r27() {
+    let defects = ["a refused connection taken for proof", "the accuser's own lease awaited"];
+    assert_caught(&defects, || {
+        [400, 700].into_iter().all(|lease_ms| {
+            let mut host = backup_of(Heard { lease: ms(lease_ms), ..Heard::of(B) });
+            accused_after(&mut host, MINUTE, refuse) == Some(ms(lease_ms + 50))
+        })
+    });
+    let after = accused_after(&mut backup_of(Heard::of(B)), MINUTE, |_| {});
+    assert!(after >= Some(ms(1000)), "without the hint: {after:?}");
+}
+
+#[test]
+fn a_stalled_primary_gets_no_more_leases_and_is_accused_when_the_last_has_ended_r27() {
+    let defects = ["a stalled primary accused while its lease lasts", "grants to a stalled server"];
+    assert_caught(&defects, || {
+        let mut host = backup_of(Heard::of(B));
+        let after = accused_after(&mut host, ms(2000), |host| hung(Heard::of(B)).both(host));
+        after.is_some_and(|after| (ms(450)..ms(600)).contains(&after))
+    });
+}
+
+#[test]
+fn a_server_that_has_just_started_waits_a_grace_before_it_accuses_a_stalled_primary_r27() {
+    assert_caught(&["grants of the life before forgotten"], || {
+        let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
+        let after = accused_after(&mut host, MINUTE, |host| hung(Heard::of(B)).heartbeat(host));
+        after >= Some(ms(1000))
+    });
+}
+
+#[test]
+fn a_peer_s_sync_may_take_four_times_as_long_as_the_accuser_s_own_r28() {
+    assert_caught(&["the accuser's own disk ignored"], || {
+        [(750, true), (751, false)].into_iter().all(|(slowest_ms, is_accused)| {
+            let mut host = backup_of(Heard::of(B));
+            report(&mut host, SyncTimes { running: ms(0), slowest: ms(slowest_ms) }, 0);
+            let after = accused_after(&mut host, ms(2000), |host| hung(Heard::of(B)).both(host));
+            after.is_some() == is_accused
+        })
+    });
+}
+
+/// Makes C the learner of slot 0 and lets it copy, with `meanwhile` every 50 ms. Returns after how long its promotion is requested.
+fn promoted_after(host: &mut Host, mut meanwhile: impl FnMut(&mut Host)) -> Option<Duration> {
+    host.actions.clear();
+    host.change(vec![], vec![(slot(0), held(3, ME, &[], Some(C)))]);
+    let begin = host.now;
+    state(host, C);
+    while host.now.since(begin) < ms(20_000) {
+        for action in
+            host.actions.extract_if(.., |it| matches!(it, Action::ReadPage(_))).collect::<Vec<_>>()
+        {
+            let Action::ReadPage(ticket) = action else { continue };
+            host.step(Event::PageDone(ticket, cluster::Page::default()));
+        }
+        meanwhile(host);
+        host.hear_ecs();
+        host.wait(ms(50));
+        if host.asked().iter().any(|change| matches!(change, Change::Promote { .. })) {
+            return Some(host.now.since(begin));
+        }
+        host.settle();
+    }
+    None
+}
+
+/// Returns a primary whose backup C is in touch, and the connection to C.
+fn primary() -> (Host, Link) {
+    let mut host = Host::new(vec![(slot(0), held(1, ME, &[C], None))]);
+    host.connect_all();
+    let link = host.out(C);
+    follow(&mut host, C);
+    assert_eq!(accused_after(&mut host, ms(2000), |host| Heard::of(C).both(host)), None);
+    (host, link)
+}
+
+#[test]
+fn a_server_that_stalled_is_promoted_only_after_ten_seconds_r28() {
+    assert_caught(&["a stalled server promoted at once"], || {
+        let (mut host, link) = primary();
+        accused_after(&mut host, MINUTE, |host| hung(Heard::of(C)).both(host)).unwrap();
+        host.settle();
+        let after = promoted_after(&mut host, |host| {
+            Heard::of(C).both(host);
+            host.ack(link);
+        });
+        after.is_some_and(|after| (ms(9_900)..ms(10_500)).contains(&after))
+    });
+}
+
+#[test]
+fn a_learner_on_a_slow_disk_joins_a_slot_that_is_written_all_the_time_r28() {
+    assert_caught(&["no time for slow disks to join"], || {
+        let (mut host, link) = primary();
+        let slow = Heard { syncs: SyncTimes { running: ms(1), slowest: ms(800) }, ..Heard::of(C) };
+        let mut counts = Vec::new();
+        let after = promoted_after(&mut host, |host| {
+            slow.both(host);
+            host.ask("k", put(b"v"));
+            // It acknowledges each message 1.2 s after it was sent.
+            counts.push(host.count(link));
+            host.ack_upto(link, counts.len().checked_sub(25).map_or(0, |index| counts[index]));
+        });
+        after.is_some()
+    });
+}
