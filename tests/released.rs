@@ -4,22 +4,27 @@
 //! of a cluster with its ECS, stopped in good order and killed. Beside each stands what the old servers answered to `read`
 //! of every key: value and version. Today's must answer the same.
 
-use crate::harness::binaries::{released, scratch, top};
+use crate::harness::binaries::{binary, released, scratch, top};
 use crate::harness::cluster::SLOT_COUNT;
 use crate::harness::copies::assert_equal;
+use crate::harness::oracle::End;
 use crate::harness::resp::Resp;
-use crate::harness::wait::pass_over;
-use crate::harness::{Launch, Line, Server, Setup, assert_serves_while, eventually, run};
+use crate::harness::wait::{DEADLINE, pass_over};
+use crate::harness::{Cluster, Launch, Line, Server, Setup, assert_serves_while, eventually, run};
 use bitcask::{Config, Lsn, SlotId, Store};
 use std::collections::BTreeSet;
 use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread;
 use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 
 /// The commits that were released.
-const RELEASED: [&str; 1] = ["e85dd80"];
+const RELEASED: [&str; 2] = ["e85dd80", "23c9d8a"];
 /// Numbers of keys that only a value tells of.
 const PLANTED: std::ops::Range<u32> = 0..32;
 /// Milliseconds of eighty years: `session` was put to live for some fifteen more.
@@ -90,6 +95,32 @@ fn a_released_cluster_s_folders_open_with_every_value_version_and_time_to_live()
     }
 }
 
+#[test]
+fn a_released_cluster_s_backup_is_restored_with_every_value() {
+    let released = top().join("tests/released/23c9d8a");
+    let (copy, cluster) = (copy_of(&released.join("backup")), Cluster::of(2));
+    let mut restore = Command::new(binary("kvclient"));
+    run(restore.args(["-s", &cluster.addresses()[0], "restore", "--cluster"]).arg(copy.path()))
+        .succeeded();
+    let replies =
+        fs::read(released.join("stopped/cluster/replies")).expect("the old replies are there");
+    let replies = String::from_utf8_lossy(&replies);
+    // A restored value has a new version.
+    let values = replies.lines().filter_map(|reply| {
+        let (key, rest) = reply.strip_prefix("read_success ")?.split_once(' ')?;
+        Some((key, rest.split_once(' ')?.1))
+    });
+    assert!(values.clone().count() > 50, "{replies}");
+    for (key, value) in values {
+        let expected = format!("get_success {key} {value}");
+        eventually(&expected, || {
+            let mut line = cluster.servers[0].connect();
+            line.send(format!("get {key}\n"));
+            String::from_utf8_lossy(&line.line_bytes()) == expected
+        });
+    }
+}
+
 /// Asserts that the value of `key` in a stopped server's folder ends, and not in this lifetime.
 fn assert_lives_long(folder: &Path, key: &[u8]) {
     let (store, _) = Store::open(folder, Config::default()).expect("the folder opens");
@@ -115,13 +146,64 @@ fn write_lines_as_values(server: &Server) {
     }
 }
 
-/// Upgrades the released cluster server by server while clients write and read, the ECS at `ecs_turn`.
-fn upgrade(commit: &str, ecs_turn: usize) {
-    let Some(binaries) = released(commit) else {
-        return pass_over("this clone has no history to build the released version from");
-    };
-    let mut cluster = Setup::of(3).of_version(&binaries).start();
-    assert_serves_while(&mut cluster, Duration::from_secs(5), |cluster, progress| {
+/// Redis clients that count, one at each server. They connect again when their server is back.
+#[derive(Debug, Default)]
+struct Counting {
+    addresses: Mutex<Vec<SocketAddr>>,
+    done_count: AtomicU64,
+    is_over: AtomicBool,
+}
+
+impl Counting {
+    /// Counts by `INCR` and by script, and now and then writes a large value, until it is over. Each result must follow the last one.
+    fn count(&self, index: usize) {
+        const SCRIPT: &str = "return redis.call('incr', KEYS[1])";
+        let (key, large) = (format!("counter{index}"), "\0\n".repeat(50_000));
+        let (mut last, mut unknown_count) = (0, 0);
+        while !self.is_over.load(Ordering::Relaxed) {
+            let address = self.addresses.lock().unwrap()[index];
+            let Ok(mut client) = Resp::open(address, DEADLINE) else {
+                thread::yield_now();
+                continue;
+            };
+            for round in (0..).take_while(|_| !self.is_over.load(Ordering::Relaxed)) {
+                let request: &[&str] = match round % 20 {
+                    0 => &["SET", "large", &large],
+                    // Version 0.1.1 fails at the 889th script of a connection.
+                    1 if round < 2000 => &["EVAL", SCRIPT, "1", &key],
+                    _ => &["INCR", &key],
+                };
+                let Ok(reply) = client.try_ask(request) else { break };
+                let reply = String::from_utf8_lossy(&reply);
+                if let Some(sum) = reply.strip_prefix(':') {
+                    let sum: u64 = sum.trim_end().parse().unwrap();
+                    assert!(
+                        (last + 1..=last + 1 + unknown_count).contains(&sum),
+                        "{sum} after {last}"
+                    );
+                    (last, unknown_count) = (sum, 0);
+                    self.done_count.fetch_add(1, Ordering::Relaxed);
+                } else if reply.starts_with("-ERR the command ") {
+                    unknown_count += 1;
+                } else {
+                    assert!(reply == "+OK\r\n" || reply.starts_with("-TRYAGAIN"), "{reply}");
+                }
+            }
+            unknown_count += 1;
+        }
+    }
+
+    /// Tells the clients where the servers are, and waits until they have counted on.
+    fn follow(&self, cluster: &Cluster) {
+        *self.addresses.lock().unwrap() = cluster.servers.iter().map(Server::address).collect();
+        let enough = self.done_count.load(Ordering::Relaxed) + 200;
+        eventually("Redis clients count", || self.done_count.load(Ordering::Relaxed) >= enough);
+    }
+}
+
+/// Upgrades the cluster server by server while line clients write and read, the ECS at `ecs_turn`. Calls `after_each` with each turn.
+fn upgrade(cluster: &mut Cluster, ecs_turn: usize, after_each: impl Fn(&Cluster, usize)) {
+    assert_serves_while(cluster, Duration::from_secs(5), |cluster, progress| {
         for turn in 0..=3 {
             if turn == ecs_turn {
                 cluster.ecs.kill();
@@ -133,14 +215,7 @@ fn upgrade(commit: &str, ecs_turn: usize) {
                 server.upgrade();
             }
             cluster.wait_until_level();
-            if turn == 0 {
-                write_lines_as_values(&cluster.servers[0]);
-            }
-        }
-        let mut connection = Resp::connect(cluster.servers[0].address());
-        for n in PLANTED {
-            let found = connection.number(&format!("EXISTS planted{n}"));
-            assert_eq!(found, Some(0), "a value was taken for a request");
+            after_each(cluster, turn);
         }
         cluster.start_server(Launch::new(&[]));
         cluster.wait_until_level();
@@ -148,11 +223,47 @@ fn upgrade(commit: &str, ecs_turn: usize) {
     });
 }
 
+/// Returns a cluster of a released version, unless that cannot be built.
+fn released_cluster(commit: &str) -> Option<Cluster> {
+    let binaries = released(commit);
+    if binaries.is_none() {
+        pass_over("this clone has no history to build the released version from");
+    }
+    Some(Setup::of(3).of_version(&binaries?).start())
+}
+
 #[test]
 #[ignore = "heavy: builds the released version"]
 fn a_released_cluster_is_upgraded_server_by_server_while_it_serves() {
-    for commit in RELEASED {
-        upgrade(commit, 0);
-        upgrade(commit, 3);
+    for ecs_turn in [0, 3] {
+        let Some(mut cluster) = released_cluster(RELEASED[0]) else { return };
+        upgrade(&mut cluster, ecs_turn, |cluster, turn| {
+            if turn == 0 {
+                write_lines_as_values(&cluster.servers[0]);
+            }
+            let mut connection = Resp::connect(cluster.servers[0].address());
+            for n in PLANTED.filter(|_| turn == 3) {
+                let found = connection.number(&format!("EXISTS planted{n}"));
+                assert_eq!(found, Some(0), "a value was taken for a request");
+            }
+        });
+    }
+}
+
+#[test]
+#[ignore = "heavy: builds the released version"]
+fn a_released_cluster_is_upgraded_while_it_serves_redis_and_line_clients() {
+    for ecs_turn in [0, 3] {
+        let Some(mut cluster) = released_cluster(RELEASED[1]) else { return };
+        let counting = &Counting::default();
+        *counting.addresses.lock().unwrap() = cluster.servers.iter().map(Server::address).collect();
+        thread::scope(|scope| {
+            (0..3).for_each(|index| drop(scope.spawn(move || counting.count(index))));
+            let _end = End(&counting.is_over);
+            upgrade(&mut cluster, ecs_turn, |cluster, turn| {
+                counting.follow(cluster);
+                counting.is_over.store(turn == 3, Ordering::Relaxed);
+            });
+        });
     }
 }

@@ -3,11 +3,11 @@
 #
 #   tests/released/make.sh BINARIES FOLDER
 #
-# BINARIES is the folder of that version's `kvserver` and `ecs` (check it out and `cargo build --release`); FOLDER is new, and is
+# BINARIES is the folder of that version's `kvserver`, `ecs` and `kvclient` (check it out and `cargo build --release`); FOLDER is new, and is
 # named after the commit. Each has a server alone (`alone`) and a cluster of three with its ECS (`cluster`), stopped in good order and
-# killed, and beside each a file `replies`: what the old servers answered to `read` for every key just before.
+# killed, and beside each a file `replies`: what the old servers answered to `read` for every key just before. `backup` is a backup of the cluster.
 set -euo pipefail
-[ $# = 2 ] && [ ! -e "$2" ] || { sed -n '2,9s/^# \{0,1\}//p' "$0" >&2; exit 2; }
+[ $# = 2 ] && [ ! -e "$2" ] || { sed -n '2,8s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 binaries=$(cd "$1" && pwd)
 mkdir -p "$2"
 cd "$2"
@@ -33,7 +33,7 @@ puts() {
     local n
     for n in $(seq 1 120); do printf 'put key%d %0999d\n' $((n % 50)) "$n"; done
 }
-keys='city empty a\skey bytes twice gone back session ended once'
+keys='city empty a\skey bytes twice gone back session ended once pair1 pair2'
 reads() {
     local key
     for key in $keys $(seq -f 'key%.0f' 0 49); do printf 'read %s\n' "$key"; done
@@ -44,6 +44,8 @@ for end in TERM KILL; do
     mkdir -p "$name/alone" "$name/cluster"
     start alone kvserver --dir "$name/alone/server" --file-bytes 64KiB
     puts | ask >/dev/null
+    # Several keys at once: an atomic batch.
+    printf '%s\r\n' '*5' "\$4" MSET "\$5" pair1 "\$1" a "\$5" pair2 "\$1" b | ask >/dev/null
     reads | ask >"$name/alone/replies"
     kill -$end $pid
     wait $pid || true
@@ -63,7 +65,9 @@ for end in TERM KILL; do
             ask >/dev/null
     done
     for at in $servers; do reads | ask; done | grep -av ^server_ | sort -u >"$name/cluster/replies"
+    [ $end = KILL ] || { "$binaries/kvclient" -s "$at" backup --cluster "$work/backup" >/dev/null && cp -r "$work/backup" .; }
     kill -$end "${pids[@]}"
     wait "${pids[@]}" || true
 done
-find . -name LOCK -delete
+# These hold no data, and each start makes them anew.
+find . \( -name LOCK -o -name RESERVE \) -delete
