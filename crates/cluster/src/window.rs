@@ -7,9 +7,9 @@
 //! So the queue at the peer holds about [`QUEUE_FOR`] of work, whether the network, the disk or the
 //! processor is the limit. A round trip ends with an acknowledgement, so it includes a sync.
 //!
-//! Throughput is what was acknowledged during a message's round trip, as in BBR. Only a message that
-//! was sent with nothing before it can show that the round trip has grown. Otherwise a queue would
-//! lengthen the round trip, and that the queue.
+//! Throughput is measured as in BBR: what was acknowledged between the last acknowledgement before a
+//! message was sent and its own. Only a message that was sent with nothing before it can show that
+//! the round trip has grown. Otherwise a queue would lengthen the round trip, and that the queue.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -50,6 +50,8 @@ pub(crate) struct Window {
     small_len: usize,
     /// Bytes that were ever acknowledged.
     delivered_len: usize,
+    /// The last acknowledgement, or the first message after a rest.
+    delivered_at: Time,
     /// The window, before its limits.
     measured_len: usize,
     round_trip: Option<Duration>,
@@ -66,6 +68,7 @@ struct Flight {
     len: usize,
     small_len: usize,
     delivered_before_len: usize,
+    delivered_before_at: Time,
     was_first: bool,
 }
 
@@ -78,6 +81,9 @@ impl Window {
     /// Charges a message of `len` bytes.
     pub(crate) fn charge(&mut self, now: Time, position: u64, len: usize, len_min: usize) {
         let small_len = if is_small(len, len_min) { len } else { 0 };
+        if self.len == 0 {
+            self.delivered_at = now;
+        }
         match self.flights.back_mut().filter(|last| last.sent_at == now && !last.was_first) {
             Some(last) => {
                 last.position = position;
@@ -90,6 +96,7 @@ impl Window {
                 len,
                 small_len,
                 delivered_before_len: self.delivered_len,
+                delivered_before_at: self.delivered_at,
                 was_first: self.len == 0,
             }),
         }
@@ -114,19 +121,23 @@ impl Window {
             last = Some(flight);
         }
         if let Some(flight) = last {
-            self.measure(now.since(flight.sent_at), flight.delivered_before_len);
+            self.delivered_at = now;
+            self.measure(now, &flight);
         }
         if self.flights.is_empty() {
             self.flights.shrink_to(KEPT_FLIGHT_COUNT_MAX);
         }
     }
 
-    fn measure(&mut self, took: Duration, delivered_before_len: usize) {
+    fn measure(&mut self, now: Time, flight: &Flight) {
+        let took = now.since(flight.sent_at);
         let round_trip = self.round_trip.map_or(took, |known| known.min(took));
         self.round_trip = Some(round_trip);
-        let delivered_len = self.delivered_len.wrapping_sub(delivered_before_len) as u128;
+        let delivered_len = self.delivered_len.wrapping_sub(flight.delivered_before_len) as u128;
         let allowed = flow_control::counted_round_trip(round_trip) + QUEUE_FOR;
-        let len = delivered_len * allowed.as_nanos() / took.as_nanos().max(1);
+        // Its own round trip is too short a time if it was sent just before a large message arrived.
+        let span = now.since(flight.delivered_before_at);
+        let len = delivered_len * allowed.as_nanos() / span.as_nanos().max(1);
         let kept_len = self.measured_len - self.measured_len / SHRINK_PART;
         self.measured_len = usize::try_from(len).unwrap_or(usize::MAX).max(kept_len);
     }
@@ -146,5 +157,22 @@ impl Window {
     /// Returns when the oldest unacknowledged message was sent.
     pub(crate) fn oldest_sent_at(&self) -> Option<Time> {
         self.flights.front().map(|flight| flight.sent_at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_message_just_behind_a_large_one_does_not_widen_the_window_r26() {
+        let (mut window, len_min) = (Window::default(), 64 << 10);
+        let at = |ms: u64| Time(ms * 1_000_000);
+        window.charge(at(0), 1, len_min, len_min);
+        window.charge(at(995), 2, 10, len_min);
+        window.acknowledge(at(1000), 1);
+        window.acknowledge(at(1001), 2);
+        window.charge(at(1001), 3, len_min, len_min);
+        assert_eq!(window.credit(len_min), Credit::Small);
     }
 }
