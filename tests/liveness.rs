@@ -6,6 +6,7 @@ use crate::harness::resp::Resp;
 use crate::harness::shim::Shim;
 use crate::harness::throttle::Throttle;
 use crate::harness::{Cluster, Launch, Server, Setup, eventually, figure};
+use std::iter::repeat_with;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
@@ -144,7 +145,10 @@ fn fifty_clients_with_long_scripts_and_a_long_transaction_remove_nobody_r16() {
 fn many_scripts_that_run_to_their_time_limit_remove_nobody_r16() {
     let cluster = Cluster::of(3);
     crowd(&cluster, 48, |_, server| {
-        let reply = Resp::connect(server.address()).ask(&["EVAL", "while true do end", "1", "k"]);
+        let mut client = Resp::connect(server.address());
+        let mut replies = repeat_with(|| client.ask(&["EVAL", "while true do end", "1", "k"]));
+        // One that has waited too long for its turn is refused before anything is done.
+        let reply = replies.find(|reply| !reply.starts_with(b"-TRYAGAIN")).unwrap();
         assert!(reply.starts_with(b"-ERR the script took too long"), "{}", reply.escape_ascii());
     });
     assert_nobody_accused(&cluster);

@@ -57,6 +57,11 @@ pub trait Compute: fmt::Debug + Send + Sync {
         Vec::new()
     }
 
+    /// Returns whether it is a script or a transaction, which may take long even for one key.
+    fn is_script(&self) -> bool {
+        !self.keys().is_empty()
+    }
+
     /// Returns the new states of [`keys`](Self::keys) in their order, and the reply. `current` has their values.
     fn compute_several(&self, _current: &[Option<Current<'_>>]) -> (Vec<NewState>, Vec<u8>) {
         (Vec::new(), Vec::new())

@@ -17,7 +17,7 @@ use super::operations::{Batch, Operation};
 const BATCH_LEN: usize = 64;
 
 /// How long a thread gives batches to the machine before it releases the lock: half a tick.
-const TURN_MAX: Duration = Duration::from_millis(5);
+pub(super) const TURN_MAX: Duration = Duration::from_millis(5);
 
 fn batch_len(operations: &[Operation]) -> usize {
     operations.iter().map(Operation::len).sum::<usize>() + BATCH_LEN
@@ -91,19 +91,24 @@ impl Inbox {
 
     /// Gives waiting batches to the machine, in order of arrival, for [`TURN_MAX`] at most. Returns whether all had their turn.
     pub(super) fn deliver_some_to(&self, core: &mut Core) -> bool {
-        if self.wants_turn.load(Ordering::Relaxed) {
+        let wants_turn = self.wants_turn.load(Ordering::Relaxed);
+        if !wants_turn && self.len() == 0 {
+            return true;
+        }
+        let begun_at = Instant::now();
+        if wants_turn {
             self.wants_turn.store(false, Ordering::SeqCst);
             core.step(Event::Turn);
-        }
-        if self.len() == 0 {
-            return true;
+            // Most scripts are quick, and share one append.
+            while begun_at.elapsed() < TURN_MAX && core.take_wish_for_turn() {
+                core.step(Event::Turn);
+            }
         }
         let mut batches = {
             let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
             self.len.store(0, Ordering::Relaxed);
             std::mem::take(&mut *batches).into_iter()
         };
-        let begun_at = Instant::now();
         for (batch, mut operations) in batches.by_ref() {
             core.submit(&batch, &mut operations);
             if begun_at.elapsed() >= TURN_MAX {

@@ -207,6 +207,11 @@ impl Core {
         std::mem::take(&mut self.effects)
     }
 
+    /// Returns whether scripts wait for a turn. The caller must then give it.
+    pub(super) fn take_wish_for_turn(&mut self) -> bool {
+        std::mem::take(&mut self.effects.wants_turn)
+    }
+
     /// Returns the position up to which the next sync reaches.
     pub(super) fn next_sync_position(&self) -> u64 {
         self.storage.flush();

@@ -7,7 +7,8 @@
 //! ```
 //!
 //! So many batches become one append, and a write does not wake its connection's thread a second time. A thread serves the inbox for
-//! at most [`ROUND_COUNT_MAX`] rounds, because its own client may be waiting; then the helper thread continues.
+//! at most [`ROUND_COUNT_MAX`] rounds or [`TURN_MAX`], because its own client or the next sync may be waiting for it. Then the helper
+//! thread continues.
 //!
 //! Writes also wait in the inbox while this server syncs, at most until the next tick. They could not be durable before the next sync,
 //! so they lose no time, and they become one append and one message to each other server.
@@ -15,12 +16,14 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
+use std::time::Instant;
 
 use crossbeam_channel::Receiver;
 use protocol::Dialect;
 
 use super::client_requests::ClientRequests;
 use super::host::Node;
+use super::inbox::TURN_MAX;
 use super::machine::Core;
 use super::operations::Batch;
 
@@ -92,9 +95,13 @@ impl Node {
 
     /// Handles the batches that other threads left in the inbox while this one had the machine.
     pub(super) fn serve_inbox(self: &Arc<Self>) {
+        let mut begun_at = None;
         for _ in 0..ROUND_COUNT_MAX {
             if !self.inbox.has_more() {
                 return;
+            }
+            if begun_at.get_or_insert_with(Instant::now).elapsed() >= TURN_MAX {
+                break;
             }
             // The thread that has the lock will handle the inbox next.
             let Some(core) = self.try_lock() else { return };

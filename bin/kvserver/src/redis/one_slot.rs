@@ -128,6 +128,10 @@ impl Compute for Call<'_> {
         several_keys(self)
     }
 
+    fn is_script(&self) -> bool {
+        self.command.name == TRANSACTION.name
+    }
+
     fn compute_several(&self, current: &[Option<Current<'_>>]) -> (Vec<NewState>, Vec<u8>) {
         let alive: Vec<_> = current.iter().map(|current| self.alive(*current)).collect();
         run_several(self, &alive)
@@ -205,4 +209,17 @@ fn run_steps(
         Some(Some((value, expires_at_ms))) => NewState::Value { value, expires_at_ms },
     };
     Ok(keys.chunks(2).zip(current).map(state_of).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transaction_of_one_key_waits_for_its_turn_like_one_of_several_r26() {
+        let (protocol, find) = (Protocol::Resp2, |_: &[u8]| None);
+        let cx = CallContext { now_ms: 0, protocol, key_len_max: 1, value_len_max: 1, find };
+        let call = for_keys(&[(b"k", None)], [].into_iter(), true, cx).unwrap();
+        assert!(call.keys().is_empty() && call.is_script());
+    }
 }

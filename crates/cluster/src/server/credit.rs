@@ -64,8 +64,11 @@ impl Server {
             // An earlier write of the slot may be waiting for leases.
             let is_next = !self.deferred.unleased.contains(&write.slot);
             let (is_script, is_late) = (write.is_script, cx.now.since(write.since) >= WAIT_MAX);
-            let may_begin =
-                is_next && self.may_begin(write, index, cx) && self.take_turn(is_script, cx);
+            let awaits_turn = is_script && self.wants_turn && !self.has_turn;
+            let may_begin = is_next
+                && !awaits_turn
+                && self.may_begin(write, index, cx)
+                && self.take_turn(is_script, cx);
             if !may_begin && !is_late {
                 index += 1;
                 continue;

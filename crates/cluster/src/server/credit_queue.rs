@@ -32,7 +32,7 @@ pub(super) struct CreditQueue {
 impl Waiting {
     pub(super) fn new(slot: SlotId, asked: Operation, since: Time) -> Self {
         let is_script = match &asked.ask {
-            Ask::Update { update, .. } => !update.0.keys().is_empty(),
+            Ask::Update { update, .. } => update.0.is_script(),
             Ask::Get | Ask::Put { .. } | Ask::Delete { .. } => false,
         };
         Self { slot, asked, since, is_script }

@@ -54,7 +54,7 @@ impl Server {
         request: Option<(u64, u64)>,
         storage: &mut dyn Storage,
     ) -> Option<Reply> {
-        self.replica_alone(slot, request, storage).filter(|_| compute.keys().is_empty())?;
+        self.replica_alone(slot, request, storage).filter(|_| !compute.is_script())?;
         let mut updated = None;
         storage.look_at(slot, key, &mut |current| updated = Some(compute.compute(current)));
         let Updated { state, reply } = updated?;

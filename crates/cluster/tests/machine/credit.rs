@@ -97,9 +97,9 @@ fn a_learner_slows_writes_down_only_while_it_is_heard_r26() {
     });
 }
 
-/// Stores a value for its key, as a script would.
+/// A script that stores a value for its only key.
 #[derive(Debug)]
-struct Script(String);
+struct Script;
 
 impl Compute for Script {
     fn byte_len(&self) -> usize {
@@ -107,15 +107,14 @@ impl Compute for Script {
     }
 
     fn compute(&self, _: Option<Current<'_>>) -> Updated {
-        unreachable!("it names its keys")
+        Updated {
+            state: NewState::Value { value: vec![1], expires_at_ms: None },
+            reply: Vec::new(),
+        }
     }
 
-    fn keys(&self) -> Vec<&[u8]> {
-        vec![self.0.as_bytes()]
-    }
-
-    fn compute_several(&self, _: &[Option<Current<'_>>]) -> (Vec<NewState>, Vec<u8>) {
-        (vec![NewState::Value { value: vec![1], expires_at_ms: None }], Vec::new())
+    fn is_script(&self) -> bool {
+        true
     }
 }
 
@@ -125,7 +124,7 @@ fn a_step_for_clients_runs_one_script_and_a_tick_runs_none_r26() {
         let (mut host, _) = filled();
         host.syncs = false;
         let events = ["a", "b", "c"].into_iter().zip(100..).map(|(key, op)| {
-            let ask = Ask::Update { update: Update(Arc::new(Script(key.into()))), request: None };
+            let ask = Ask::Update { update: Update(Arc::new(Script)), request: None };
             Event::Client { op: OpId(op), slot: slot(0), key: key.as_bytes().into(), ask }
         });
         host.machine.step_all(host.now, events, &mut host.storage, &mut Vec::new());
