@@ -1,10 +1,11 @@
-//! When a primary asks for the removal of a backup (R15, R21).
+//! When a server asks for the removal of another, and what it then no longer takes from it or grants it (R12, R15, R21).
 
 use std::time::Duration;
 
-use cluster::{Change, Config, Planted, SlotMessage, State};
+use cluster::{Action, Change, Config, Message, SlotMessage, State};
 
-use crate::host::{B, C, Host, ME, held, slot};
+use crate::heard::{Heard, accused_after, assert_caught};
+use crate::host::{B, C, Host, ME, held, record, slot};
 
 /// How a backup behaves from the beginning on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,9 +74,69 @@ fn a_backup_that_is_silent_or_does_not_hear_its_primary_is_to_be_removed_r15() {
 #[test]
 fn a_backup_is_not_removed_before_what_the_primary_before_granted_is_over_r21() {
     let grace = Config::default().grace;
-    let (after, _) = removal(Backup::Silent, Backup::Well).unwrap();
-    assert!(after >= grace, "{after:?}");
-    let _planted = Planted::new("grants of the primary before forgotten");
-    let (after, _) = removal(Backup::Silent, Backup::Well).unwrap();
-    assert!(after < grace, "the planted defect is not found: {after:?}");
+    assert_caught(&["grants of the primary before forgotten"], || {
+        removal(Backup::Silent, Backup::Well).unwrap().0 >= grace
+    });
+}
+
+#[test]
+fn a_backup_whose_disk_hangs_is_not_removed_before_its_read_lease_is_over_r21() {
+    assert_caught(&["removal without waiting for readers"], || {
+        let mut host = Host::new(vec![(slot(0), held(1, ME, &[B], None))]);
+        host.wait(Duration::from_millis(10));
+        host.connect_all();
+        let out = host.out(B);
+        host.greet(B);
+        host.tell(out, 1, SlotMessage::State(State { is_last: true, ..State::default() }));
+        let mut backup = Heard::of(B);
+        let mut accused_within = |backup: Heard| {
+            accused_after(&mut host, Duration::from_secs(3), |host| {
+                backup.both(host);
+                host.ack(out);
+            })
+        };
+        assert_eq!(accused_within(backup), None);
+        backup.syncs.running = Duration::from_secs(60);
+        accused_within(backup).unwrap() >= Config::default().read_lease / 2
+    });
+}
+
+/// Returns a backup of `B` that is connected to it.
+fn backup_of_b() -> (Host, cluster::Link) {
+    let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
+    host.wait(Duration::from_millis(20));
+    host.connect_all();
+    let link = host.greet(B);
+    host.echo(link);
+    (host, link)
+}
+
+#[test]
+fn a_primary_whose_removal_is_asked_for_gets_no_lease_when_it_is_heard_again_r15() {
+    assert_caught(&["grants while its removal is asked"], || {
+        let (mut host, link) = backup_of_b();
+        accused_after(&mut host, Duration::from_secs(5), |_| {}).unwrap();
+        host.actions.clear();
+        host.connect_all();
+        for _ in 0..3 {
+            host.echo(link);
+            host.wait(Config::default().beacon_every);
+        }
+        !host.actions.iter().any(|action| match action {
+            Action::Send(_, Message::Beacon(beacon)) | Action::SendBeacon(_, beacon) => {
+                beacon.is_grant
+            }
+            _ => false,
+        })
+    });
+}
+
+#[test]
+fn a_record_of_a_session_that_a_newer_one_has_ended_is_not_taken_r12() {
+    assert_caught(&["two sessions alive"], || {
+        let (mut host, old) = backup_of_b();
+        host.greet(B);
+        host.tell(old, 1, SlotMessage::Prepare { commit: None, record: record(1, 1, "k", 9) });
+        host.machine.slot_status(host.now, slot(0)).pending.is_empty()
+    });
 }

@@ -115,6 +115,9 @@ fn no_beacon_is_sent_while_the_disk_keeps_neither_record_nor_map_r16() {
         assert!(beacons(&mut host) <= 1, "map: {is_map}");
         host.wait(Duration::from_millis(500));
         assert_eq!(beacons(&mut host), 0, "map: {is_map}");
+        let _planted = cluster::Planted::new("beacon sent although the data path stands still");
+        host.wait(Duration::from_millis(500));
+        assert!(beacons(&mut host) > 0, "the planted defect is not found");
     }
 }
 
