@@ -10,8 +10,31 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: >-
-            Start this server or ECS again on its folder. The others go on meanwhile. If its process runs, its log says why it
+            Start this server or ECS again on its folder. If its process runs, its log says why it
             does not answer; an ECS stops answering when its disk is full.
+
+      - alert: RingcaskStoreDown
+        expr: >-
+          (up{job="ringcask"} == 0 and on (instance) last_over_time(ringcask_standalone[7d]) == 1)
+          or (up{job="ringcask"} == 0 and on () max(up{job="ringcask"}) == 0)
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} does not answer, and nobody serves its data"
+          description: >-
+            It is a standalone server, or all processes are down. Start them again on their folders.
+
+      - alert: RingcaskWritesFail
+        expr: ringcask_slots_unavailable > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} slots take no writes, as {{ $labels.instance }} sees it"
+          description: >-
+            A server is gone and is not replaced, usually because the ECS is down too; or this server is cut off; or too few copies
+            are left for --min-copies. Start the ECS and the missing servers. `kvclient cluster status` says more.
 
       - alert: RingcaskSlotsUnserved
         expr: ringcask_cluster_slots_unserved > 0
@@ -42,18 +65,52 @@ groups:
         annotations:
           summary: "the disk of {{ $labels.instance }} fails"
           description: >-
-            Look at the disk, then start the server again on the same folder. Others serve its data meanwhile. Replace one disk at a
-            time.
+            Look at the disk, then start the server again on the same folder. In a cluster others serve its data meanwhile. Replace
+            one disk at a time, and keep the old one until all copies are complete.
 
       - alert: RingcaskDiskFull
-        expr: ringcask_disk_full == 1 or predict_linear(ringcask_disk_free_bytes[6h], 24 * 3600) < 0
+        expr: ringcask_disk_full == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "the disk of {{ $labels.instance }} is full"
+          description: >-
+            Free space or add a server. The cluster refuses puts to every slot of a server with a full disk.
+
+      # A trend counts only if it has been measured for its whole window: a few minutes of loading say nothing about a day.
+      - alert: RingcaskDiskFillsUp
+        expr: >-
+          (predict_linear(ringcask_disk_free_bytes[6h], 24 * 3600) < 0 and ringcask_disk_free_bytes offset 6h)
+          or (predict_linear(ringcask_disk_free_bytes[30m], 2 * 3600) < 0 and ringcask_disk_free_bytes offset 30m)
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "the disk of {{ $labels.instance }} is full, or will be within a day"
+          summary: "the disk of {{ $labels.instance }} will be full within a day"
           description: >-
-            Free space, delete entries, or add a server. The cluster refuses puts to every slot of a server with a full disk.
+            Free space or add a server.
+
+      - alert: RingcaskRequestsFail
+        expr: >-
+          sum by (instance) (rate(ringcask_requests_failed_total[2m]))
+          > 0.01 * sum by (instance) (rate(ringcask_requests_total[2m]))
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} refuses more than one request in a hundred, or does not know its outcome"
+          description: >-
+            If no other alert names the cause, clients write more than the servers can take: see `ringcask_writes_throttled`.
+
+      - alert: RingcaskCertificateExpires
+        expr: ringcask_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: "the certificate of {{ $labels.instance }} expires within 14 days"
+          description: >-
+            Replace the files of --tls-cert and --tls-key. No restart is needed.
 
       - alert: RingcaskDiskSlow
         expr: ringcask_disk_slow == 1

@@ -18,7 +18,7 @@ usage() {
     cat <<TXT
 Usage: scripts/package.sh [OPTIONS] [deb] [tar]
 
-Builds (release) and writes, for this machine's architecture ($machine):
+Builds (with the profile dist) and writes, for this machine's architecture ($machine):
 
   deb    ringcask_VERSION-REVISION_ARCHITECTURE.deb, for Debian and Ubuntu
   tar    ringcask-VERSION-$machine-linux.tar.gz, with static programs; also for containers
@@ -65,10 +65,10 @@ build() {
     binaries=${RINGCASK_BINARIES-}
     [ -z "$binaries" ] || return 0
     command -v cargo >/dev/null || fail "cargo is not installed; see https://rustup.rs"
-    echo "building (release${1:+, $1}) ..." >&2
-    cargo build --release --locked --bins --quiet --manifest-path "$top/Cargo.toml" ${1:+--target "$1"} || fail "the build failed"
+    echo "building (dist${1:+, $1}) ..." >&2
+    cargo build --profile dist --locked --bins --quiet --manifest-path "$top/Cargo.toml" ${1:+--target "$1"} || fail "the build failed"
     binaries=$(cargo metadata --manifest-path "$top/Cargo.toml" --format-version 1 --no-deps |
-        sed -n 's/.*"target_directory":"\([^"]*\)".*/\1/p')/${1:+$1/}release
+        sed -n 's/.*"target_directory":"\([^"]*\)".*/\1/p')/${1:+$1/}dist
 }
 
 check_musl() {
@@ -84,8 +84,7 @@ ask_programs() {
         [ -x "$binaries/$program" ] || fail "there is no program $binaries/$program"
         "$binaries/$program" --generate "$dir/made" || fail "$program cannot write its man page"
     done
-    version=$("$binaries/kvserver" --version)
-    version=${version#* }
+    read -r _ version _ < <("$binaries/kvserver" --version)
 }
 
 # Puts the programs into FOLDER, with the names of their functions, which reports of errors show, and no more.
@@ -101,8 +100,10 @@ install_programs() {
 # Puts the documents into FOLDER, which links between them expect as they are in the sources.
 install_documents() {
     mkdir -p "$1/docs"
-    cp "$top"/{README.md,CHANGELOG.md} "$1"
+    cp "$top"/{README.md,CHANGELOG.md,CONTRIBUTING.md,LICENSE} "$1"
     cp "$top"/docs/* "$1/docs"
+    # The sources are not in a package, so links to them become plain text.
+    sed -Ei 's,\[([^]]*)\]\(\.\./(bin|crates|scripts|tests)/[^)]*\),\1,g' "$1"/docs/*.md
 }
 
 install_man_pages() {
@@ -182,7 +183,6 @@ make_tar() {
     mkdir -p "$root/completions" "$root/volume/data"
     cp "$dir"/made/{*.bash,_*,*.fish} "$root/completions"
     cp "$sources"/container/* "$root"
-    cp "$top/LICENSE" "$root"
     write_licences "$root/LICENSES"
     chmod -R u=rwX,go=rX "$root"
     tar -C "$dir" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -czf "$out/$name.tar.gz" "$name"

@@ -101,7 +101,7 @@ fn row<'a>(said: &'a str, name: &str) -> Vec<&'a str> {
 fn a_folder_with_certificates_has_a_cluster_with_tls_and_the_suggested_commands_work() {
     let cluster = Cluster::new();
     cluster.said(&["certs"]);
-    assert!(cluster.run(&["certs"]).stderr.contains("delete it to make new"));
+    assert!(cluster.run(&["certs"]).stderr.contains("move it away to make new"));
     let said = cluster.said(&["up", "2", "--port", "0"]);
     let put = said.lines().find(|line| line.contains(" put greeting ")).unwrap();
     assert!(put.contains("--tls-ca") && said.contains("https://"), "{said}");

@@ -3,7 +3,7 @@
 use crate::harness::binaries::{binary, scratch};
 use crate::harness::resp::Resp;
 use crate::harness::{Ended, Server, Setup, has_command, run, skip};
-use crate::redis_replies::start_redis;
+use crate::redis_replies::{start_redis, start_redis_with};
 use client::{Client, Config, Outcome, PutOptions};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -14,16 +14,16 @@ use tempfile::TempDir;
 /// Entries that are backed up.
 const COUNT: usize = 2_000;
 
-fn folder() -> TempDir {
+pub(crate) fn folder() -> TempDir {
     TempDir::new_in(scratch()).expect("a folder can be made below the target folder")
 }
 
-fn kvclient(server: &Server, words: &[&str]) -> Ended {
+pub(crate) fn kvclient(server: &Server, words: &[&str]) -> Ended {
     let mut command = Command::new(binary("kvclient"));
     run(command.args(["-s", &server.address().to_string()]).args(words))
 }
 
-fn library(server: &Server) -> Client {
+pub(crate) fn library(server: &Server) -> Client {
     Client::new(vec![server.address().to_string()], Config::default())
 }
 
@@ -32,13 +32,13 @@ fn entries() -> Vec<(String, String)> {
 }
 
 /// Stores the entries, and one that ends in an hour.
-fn load(client: &mut Client) {
+pub(crate) fn load(client: &mut Client) {
     assert!(client.mput(&entries()).iter().all(Outcome::is_done));
     let ttl = Some(Duration::from_secs(3600));
     assert!(client.put_with(b"ends", b"x", PutOptions { ttl, ..PutOptions::default() }).is_done());
 }
 
-fn assert_loaded(server: &Server) {
+pub(crate) fn assert_loaded(server: &Server) {
     let mut client = library(server);
     let (keys, values): (Vec<_>, Vec<_>) = entries().into_iter().unzip();
     let found = client.mget(&keys).into_iter().map(|value| value.expect("it is read"));
@@ -87,7 +87,7 @@ fn the_backup_of_a_cluster_restores_to_one_of_another_size_also_without_one_of_i
 }
 
 /// Returns the names in a folder, in order.
-fn names(folder: &std::path::Path) -> Vec<String> {
+pub(crate) fn names(folder: &std::path::Path) -> Vec<String> {
     let entries = fs::read_dir(folder).expect("the folder is there");
     let name = |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
     let mut names: Vec<_> = entries.map(|entry| name(entry.expect("it can be read"))).collect();
@@ -117,6 +117,67 @@ fn the_strings_of_a_running_redis_come_with_their_ends_and_other_types_are_named
         assert!(ended.stderr.contains(part), "{part}: {ended:?}");
     }
     assert_loaded(&server);
+}
+
+#[test]
+fn other_databases_of_a_redis_are_named_and_its_password_never_is() {
+    if !has_command("redis-server") {
+        return skip("the source is Debian's package redis-server");
+    }
+    let (_redis, address, _folder) = start_redis_with("16");
+    let mut redis = Resp::connect(address);
+    for request in [
+        "SET a 0",
+        "SELECT 2",
+        "SET b 2",
+        "ACL SETUSER ann on >se/cret ~* +@all",
+        "ACL SETUSER default off",
+    ] {
+        assert!(redis.words(request).starts_with("+OK"), "{request}");
+    }
+    let server = Server::start(&["--sync", "never"]);
+    for (url, code, said) in [
+        ("redis://ann:se%2Fcret@ADDRESS", 1, "not imported: 1 key in database 2"),
+        ("redis://ann:se/cret@ADDRESS/2", 0, "note: not imported: 1 key in database 0"),
+        ("redis://bob:se/cret@ADDRESS", 1, "WRONGPASS"),
+        ("redis://ADDRESS", 1, "REDISCLI_AUTH"),
+        ("valkey://ann:se/cret@ADDRESS", 1, "cannot read valkey://***@"),
+    ] {
+        let ended = kvclient(&server, &["import", &url.replace("ADDRESS", &address.to_string())]);
+        assert!(
+            ended.code() == code && ended.stderr.contains(said) && !ended.stderr.contains("cret"),
+            "{url}: {ended:?}"
+        );
+    }
+    assert_eq!(library(&server).entries().count(), 2);
+}
+
+#[test]
+fn the_limits_of_the_server_count_and_not_the_defaults() {
+    let roomy = Server::start(&[
+        "--sync",
+        "never",
+        "--max-key-bytes",
+        "4096",
+        "--max-value-bytes",
+        "17MiB",
+    ]);
+    let (home, key) = (folder(), "k".repeat(2000));
+    let path = home.path().join("long.csv");
+    fs::write(&path, format!("key,value\n{key},{}\n", "v".repeat(17 << 20)))
+        .expect("it is written");
+    let file = path.to_str().expect("the path is UTF-8");
+    for words in [
+        &["import", file, "--dry-run"][..],
+        &["import", file],
+        &["export", file],
+        &["import", file],
+    ] {
+        kvclient(&roomy, words).succeeded();
+    }
+    assert_eq!(kvclient(&roomy, &["get", &key]).succeeded().stdout.len(), 17 << 20);
+    let refused = kvclient(&Server::start(&[]), &["put", &key, "v"]);
+    assert!(refused.code() == 1 && refused.stderr.contains("1024"), "{refused:?}");
 }
 
 #[test]
@@ -163,7 +224,7 @@ fn every_command_of_the_page_about_data_works_as_it_is_typed() {
     for command in commands {
         let typed = command
             .replace("127.0.0.1:6379", &redis.address().to_string())
-            .replace("/var/backups", &home.path().display().to_string());
+            .replace("/var/lib/ringcask/main", &home.path().display().to_string());
         let mut shell = Command::new("sh");
         let ended = run(shell.args(["-c", &typed]).current_dir(&home).env("PATH", &folders));
         assert_eq!(ended.code(), 0, "{command}: {ended:?}");

@@ -6,6 +6,9 @@
 
 #![cfg(test)]
 
+mod alerts;
+mod backups;
+mod certificates;
 mod client_commands;
 mod clocks;
 mod cluster_script;
@@ -16,6 +19,7 @@ mod data_in_and_out;
 mod durability;
 mod elastic;
 mod encryption;
+mod every_command;
 mod failing_copies;
 mod failing_disks;
 mod forming;
@@ -39,6 +43,7 @@ mod redis_replies;
 mod redis_scripts;
 mod released;
 mod replication;
+mod settings;
 #[path = "soak/checks.rs"]
 mod soak;
 mod strangers;

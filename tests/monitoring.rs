@@ -72,8 +72,10 @@ fn metrics_keep_to_the_conventions_of_prometheus() {
 #[test]
 fn dashboard_and_alerts_use_only_metrics_that_exist() {
     let cluster = cluster();
-    let known: BTreeSet<_> =
+    let mut known: BTreeSet<_> =
         names(&metrics(&cluster.ecs)).chain(names(&metrics(&cluster.servers[0]))).collect();
+    // Only a process with TLS has it; `alerts.rs` sees its alert.
+    known.insert("ringcask_certificate_expiry_timestamp_seconds".to_owned());
     let read = |path: &str| fs::read_to_string(top().join(path)).unwrap();
     let dashboard: Value = serde_json::from_str(&read("docs/grafana.json")).unwrap();
     let panels = dashboard["panels"].as_array().unwrap().iter();
@@ -98,10 +100,23 @@ fn each_alert_comes_when_it_should_and_not_before() {
     let slow = r#"ringcask_request_duration_seconds_bucket{instance="a",verb="put""#;
     let cases = [
         ("RingcaskProcessDown", r#"up{job="ringcask",instance="a"}"#, "1x60 0x60"),
+        ("RingcaskStoreDown", r#"up{job="ringcask",instance="a"}"#, "1x60 0x60"),
+        ("RingcaskWritesFail", "ringcask_slots_unavailable", "0x60 7x60"),
         ("RingcaskSlotsUnserved", "ringcask_cluster_slots_unserved", "0x60 7x60"),
         ("RingcaskCopiesMissing", "ringcask_cluster_slots_short_of_copies", "0x60 7x60"),
         ("RingcaskDiskFailed", "ringcask_disk_failed", "0x60 1x60"),
-        ("RingcaskDiskFull", "ringcask_disk_free_bytes", "1000000x60 1000000-10000x60"),
+        ("RingcaskDiskFull", "ringcask_disk_full", "0x60 1x60"),
+        ("RingcaskDiskFillsUp", "ringcask_disk_free_bytes", "1000000-2000x60 880000-10000x60"),
+        (
+            "RingcaskRequestsFail",
+            r#"ringcask_requests_failed_total{instance="a"}"#,
+            "0+5x60 300+7x60",
+        ),
+        (
+            "RingcaskCertificateExpires",
+            "ringcask_certificate_expiry_timestamp_seconds",
+            "1213200x120",
+        ),
         ("RingcaskDiskSlow", "ringcask_disk_slow", "0x60 1x60"),
         ("RingcaskClockWrong", "ringcask_clock_skew_seconds", "0.9x60 -7200x60"),
         ("RingcaskSlow", &format!(r#"{slow},le="1"}}"#), "0x60 0+600x60"),
@@ -112,7 +127,8 @@ fn each_alert_comes_when_it_should_and_not_before() {
         // The first hour is quiet, and the second is not. The quickest bucket stays empty.
         let test = format!(
             "rule_files: [{}]\nevaluation_interval: 1m\ntests:\n  - interval: 1m\n    input_series:\n      - series: '{series}'\n        \
-             values: '{values}'\n      - series: '{slow},le=\"+Inf\"}}'\n        values: '0x60 0+600x60'\n    promql_expr_test:\n      \
+             values: '{values}'\n      - series: '{slow},le=\"+Inf\"}}'\n        values: '0x60 0+600x60'\n      \
+             - series: 'ringcask_requests_total{{instance=\"a\"}}'\n        values: '0+600x120'\n    promql_expr_test:\n      \
              - expr: count(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}}) or vector(0)\n        eval_time: 59m\n        \
              exp_samples: [{{value: 0}}]\n      - expr: count(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}}) or vector(0)\n        \
              eval_time: 110m\n        exp_samples: [{{value: 1}}]\n",

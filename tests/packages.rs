@@ -6,7 +6,8 @@
 //!
 //! `packages/root.sh` makes that folder from this system's files. Changes there are in memory, and processes, network and mounts
 //! are its own. No systemd runs there: `packages/systemctl` does what the units say. No containers run either: programs are started
-//! in a folder with the files that the `Dockerfile` names, by the commands of `compose.yaml`.
+//! in a folder with the files that the `Dockerfile` names, by the commands of `compose.yaml`. The image's own command gets a network
+//! namespace, and is reached from outside it.
 
 use crate::harness::binaries::{binary, scratch, top};
 use crate::harness::tool::Group;
@@ -17,7 +18,8 @@ use std::process::Command;
 use tempfile::TempDir;
 
 /// What the root folder and the packages are made with.
-const NEEDED: [&str; 7] = ["apt-get", "dpkg-deb", "adduser", "ip", "setpriv", "strip", "unshare"];
+const NEEDED: [&str; 8] =
+    ["apt-get", "curl", "dpkg-deb", "adduser", "ip", "setpriv", "strip", "unshare"];
 
 /// Settings of a cluster on one machine, where docs/INSTALL.md has a machine for each.
 const CLUSTER: &str = r#"
@@ -36,6 +38,14 @@ done
 const INSTALLED: &str = r#"
 same 'owner and mode of the data' "$(stat -c '%U %G %a' /var/lib/ringcask/main)" 'ringcask ringcask 750'
 same 'owner and mode of a file' "$(stat -c '%U %G %a' /var/lib/ringcask/main/data/*.data | sort -u)" 'ringcask ringcask 640'
+for page in /usr/share/doc/ringcask/{,docs/}*.md; do
+    for link in $(grep -oP '\]\(\K[^)#:]+(?=[)#])' "$page" || true); do
+        [ -e "$(dirname "$page")/$link" ] || fail "$page has a dead link: $link"
+    done
+done
+for name in $(zcat /usr/share/man/man1/{ecs,kv}*.1.gz | sed 's/\\-/-/g' | grep -oP '^[a-z_-]+(?=\(1\)$)'); do
+    [ -e "/usr/share/man/man1/$name.1.gz" ] || fail "a man page names $name(1)"
+done
 same 'where it listens' "$(ss -Hltn | awk '{ print $4 }')" 127.0.0.1:5153
 run 'man -l /usr/share/man/man1/kvserver.1.gz | cat' '--max-value-bytes'
 run 'man -l /usr/share/man/man1/kvclient-put.1.gz | cat' 'Store a value'
@@ -49,7 +59,7 @@ run 'kvclient cluster health --wait 50' 'all 64 slots have their 3 copies'
 run 'kvclient put greeting Hello, ring!'
 run 'kvclient backup /var/lib/ringcask/main/monday'
 before=$(cat /run/units/*)
-run 'sudo apt install ./ringcask_0.1.0-2_amd64.deb' 'systemctl restart ringcask-server@b.service'
+run 'sudo apt install ./ringcask_VERSION-2_amd64.deb' 'systemctl restart ringcask-server@b.service'
 same 'the processes' "$(cat /run/units/*)" "$before"
 same 'the settings' "$(grep -c bootstrap /etc/ringcask/server-main.conf)" 1
 run 'sudo systemctl restart ringcask-server@main'
@@ -61,11 +71,12 @@ run 'sudo apt remove ringcask'
 const REMOVED: &str = r#"
 same 'what still runs' "$(pgrep -c 'kvserver|ecs' || true)" 0
 [ -e /etc/ringcask/server-main.conf ] || fail 'the settings are gone'
-run 'sudo apt install ./ringcask_0.1.0-2_amd64.deb'
+run 'sudo apt install ./ringcask_VERSION-2_amd64.deb'
 run 'sudo systemctl start ringcask-ecs ringcask-server@main ringcask-server@b ringcask-server@c'
 run 'kvclient get greeting' 'Hello, ring!'
 run 'sudo systemctl disable ringcask-server@main'
-run 'sudo pkill -u ringcask kvserver'
+run 'sudo pkill -u ringcask -f /var/lib/ringcask-ecs/spawned/ || true'
+same 'the services after that' "$(pgrep -cx kvserver)" 3
 run 'sudo apt purge ringcask' 'The data in /var/lib/ringcask is kept.'
 [ ! -e /etc/ringcask/ecs.conf ] || fail 'the settings are still there'
 run 'ls /var/lib/ringcask/main/data /var/lib/ringcask-ecs' log
@@ -126,7 +137,8 @@ fn quoted(text: &str) -> String {
 /// Runs `script` in a root folder of its own, where `home` is `/mnt`. Each of its commands has the usual deadline.
 fn run_in_root(home: &TempDir, script: &str) {
     let (path, said) = (home.path().join("script"), home.path().join("said"));
-    fs::write(&path, script).expect("a file can be made");
+    fs::write(&path, script.replace("_VERSION-", concat!("_", env!("CARGO_PKG_VERSION"), "-")))
+        .expect("a file can be made");
     let output = File::create(&said).expect("a file can be made");
     let mut unshare = Command::new("unshare");
     unshare.args(["--mount", "--net", "--pid", "--ipc", "--fork", "--kill-child"]);
@@ -177,7 +189,7 @@ fn the_debian_package_serves_alone_and_in_a_cluster_and_keeps_data_when_it_is_up
     let table = section("Stop, upgrade, remove");
     let commands = table.split('`').skip(1).step_by(2).filter(|text| text.starts_with("sudo "));
     for command in commands {
-        assert!(script.contains(&format!("run '{command}'")), "{command} is not tried");
+        assert!(script.contains(&format!("run '{command}")), "{command} is not tried");
     }
     run_in_root(&home, &script);
 }
@@ -259,7 +271,9 @@ fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has
     package(home.path(), &["tar"]);
     let file = |name| fs::read_to_string(top().join("scripts/package/container").join(name));
     let (dockerfile, compose) = (file("Dockerfile").unwrap(), file("compose.yaml").unwrap());
-    let user = dockerfile.lines().find_map(|line| line.strip_prefix("USER ")).expect("no root");
+    let setting = |word| dockerfile.lines().filter_map(move |line| line.strip_prefix(word));
+    let user = setting("USER ").next().expect("no root");
+    let variables = setting("ENV ").collect::<Vec<_>>().join(" ");
     let mut script = format!("tar -xzf /mnt/*.tar.gz\ncd ringcask-*\n{}", image(&dockerfile));
     // These binaries are not static; names, /dev and /proc are the engine's business.
     script += "mkdir -p /image/etc /image/proc
@@ -272,8 +286,14 @@ fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has
     for (index, (name, _)) in services.iter().enumerate() {
         script += &format!("echo 127.0.0.{} {name} >>/image/etc/hosts\n", index + 2);
     }
-    let run_as_user = format!("env -i PATH=/usr/bin /usr/sbin/chroot --userspec={user} /image");
-    for (name, mut words) in services {
+    let run_as_user = format!("env -i {variables} /usr/sbin/chroot --userspec={user} /image");
+    let usual = serde_json::from_str(setting("CMD ").next().expect("it has one")).unwrap();
+    script += "ip netns add alone
+        ip link add outer type veth peer name inner netns alone
+        ip address add 10.9.0.1/24 dev outer && ip link set outer up
+        ip -n alone address add 10.9.0.2/24 dev inner && ip -n alone link set inner up\n";
+    for (name, mut words) in services.into_iter().chain([("alone", usual)]) {
+        let network = if name == "alone" { "nsenter --net=/run/netns/alone" } else { "" };
         if words[0] == "ecs" {
             words.extend(["--slots", "64"].map(str::to_owned));
         }
@@ -281,14 +301,28 @@ fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has
         // A volume begins as a copy of the image's folder.
         script += &format!(
             "cp -a /image/data /run/{name}
-            unshare --mount sh -c 'mount --bind /run/{name} /image/data && exec \"$@\"' sh \
+            {network} unshare --mount sh -c 'mount --bind /run/{name} /image/data && exec \"$@\"' sh \
                 {run_as_user} {} >/var/log/ringcask-{name}.log 2>&1 &\n",
             command.join(" "),
         );
     }
-    let asked = documented("Containers");
-    let asked = asked.lines().find(|line| line.contains("compose exec")).expect("it is asked");
-    script += &asked.replace("docker compose exec server1", &run_as_user);
+    // `docker compose exec` runs in the container of server 1, with its volume and variables.
+    let exec = run_as_user.replace("env -i", "env -i RINGCASK_SERVERS=server1:5153");
+    script += "mount --bind /run/server1 /image/data\n";
+    for asked in documented("Containers").lines().filter(|line| line.contains("compose exec")) {
+        script += &(asked.replace("docker compose exec server1", &exec) + "\n");
+    }
+    assert!(
+        compose.contains(r#"test: ["CMD", "kvclient", "ping"]"#)
+            && compose.matches("build:").count() == 1
+    );
+    script += &format!(
+        "for checked in ecs:5152 server2:5153; do run \"{run_as_user} kvclient -s $checked ping\" pong; done
+        run 'curl --fail -H Host:127.0.0.1:8152 127.0.0.2:8152/status.json' replica_count
+        run 'curl --fail 127.0.0.2:9152/metrics 127.0.0.3:9153/metrics' ringcask_keys
+        run '{run_as_user} kvclient -a 10.9.0.2 cluster health --wait 50' standalone
+        run '{run_as_user} kvclient -a 10.9.0.2 put from outside' stored\n"
+    );
     run_in_root(&home, &script);
 }
 

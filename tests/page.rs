@@ -2,7 +2,8 @@
 
 use crate::harness::browser::Browser;
 use crate::harness::http::{get, site_of};
-use crate::harness::{Cluster, Launch, Setup};
+use crate::harness::wait::DEADLINE;
+use crate::harness::{Cluster, Launch, Setup, eventually};
 use serde_json::json;
 
 const PAGE: [&str; 2] = ["--page-port", "0"];
@@ -40,6 +41,31 @@ fn a_killed_server_turns_red_and_a_new_one_gets_its_part_of_the_ring() {
     browser.wait_until(&format!("{ARC_COUNT} >= 4"));
     cluster.ecs.kill();
     browser.wait_until("document.title.startsWith('The ECS does not answer')");
+}
+
+#[test]
+fn the_rate_falls_with_the_load_and_a_dead_server_stays_red() {
+    let mut cluster =
+        Setup::of(3).with_ecs(&[&PAGE[..], &["--rejoin-grace-ms", "500"]].concat()).start();
+    let site = site_of(&cluster.ecs, "browsers");
+    let shown = |name: &str| -> Vec<u64> {
+        let status: serde_json::Value = serde_json::from_str(&get(site, "/status.json").1).unwrap();
+        status[name].as_object().unwrap().values().map(|one| one.as_u64().unwrap()).collect()
+    };
+    let mut client = cluster.client(DEADLINE);
+    eventually("there is a rate", || {
+        (0..50).for_each(|_| drop(client.get(b"k")));
+        shown("requests_a_second").iter().sum::<u64>() > 100
+    });
+    assert_eq!(shown("free_disk_bytes").len(), 3);
+    eventually("there is none", || shown("requests_a_second") == [0; 3]);
+
+    let Some(mut browser) = open(&cluster) else { return };
+    cluster.servers[0].kill();
+    browser.wait_until("document.querySelector('[data-state=away] .state.bad') !== null");
+    browser.wait_until(
+        "document.querySelector('#verdict p').textContent.includes('fewer than 3 copies')",
+    );
 }
 
 #[test]

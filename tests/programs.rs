@@ -43,7 +43,12 @@ fn help_names_every_flag_and_default() {
     }
     for program in PROGRAMS {
         let version = run_with(program, &["--version"]).succeeded().stdout;
-        assert_eq!(version.trim_end(), format!("{program} {}", env!("CARGO_PKG_VERSION")));
+        let commit =
+            version.trim_end().strip_prefix(&format!("{program} {}", env!("CARGO_PKG_VERSION")));
+        assert!(
+            commit.is_some_and(|commit| commit.is_empty() || commit.starts_with(" (")),
+            "{version}"
+        );
     }
 }
 

@@ -132,11 +132,16 @@ fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
 
 /// Starts Redis in a folder of its own.
 pub(crate) fn start_redis() -> (Group, SocketAddr, tempfile::TempDir) {
+    start_redis_with("1")
+}
+
+/// Like [`start_redis`], with so many databases.
+pub(crate) fn start_redis_with(databases: &str) -> (Group, SocketAddr, tempfile::TempDir) {
     let folder = tempfile::TempDir::new_in(scratch()).expect("a folder can be made");
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
     let mut command = Command::new("redis-server");
     command.args(["--port", &address.port().to_string(), "--bind", "127.0.0.1", "--save", ""]);
-    command.args(["--appendonly", "no", "--databases", "1", "--dir"]).arg(folder.path());
+    command.args(["--appendonly", "no", "--databases", databases, "--dir"]).arg(folder.path());
     let group = Group::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()));
     eventually("Redis listens", || TcpStream::connect(address).is_ok());
     (group, address, folder)

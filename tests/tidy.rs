@@ -142,6 +142,8 @@ fn every_line_that_a_server_logs_is_explained_to_its_operator() {
 #[test]
 fn links_between_documents_lead_somewhere() {
     let mut documents = texts(top(), &["docs"], "md");
-    documents.extend(["README.md", "CHANGELOG.md"].map(|path| (path.to_owned(), read(path))));
+    documents.extend(
+        ["README.md", "CHANGELOG.md", "CONTRIBUTING.md"].map(|path| (path.to_owned(), read(path))),
+    );
     assert_none(documents.iter().flat_map(|(path, text)| links::dead(top(), path, text)));
 }

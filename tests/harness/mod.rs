@@ -34,6 +34,7 @@ mod info;
 pub(crate) mod keeper;
 pub(crate) mod line;
 pub(crate) mod oracle;
+pub(crate) mod prometheus;
 #[path = "../faults/records.rs"]
 #[allow(dead_code, reason = "the fault suite uses more of it")]
 pub(crate) mod records;

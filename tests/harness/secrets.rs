@@ -5,6 +5,7 @@ use super::{Server, eventually, run, run_fed};
 use client::{Config, Credentials, Identity, Tls};
 use std::fs;
 use std::process::Command;
+use std::time::{Duration, UNIX_EPOCH};
 use tempfile::TempDir;
 
 /// A folder with `certs/`, `secret` and `users`. The user `root` has all rights, and each password is the user's name with `-word`.
@@ -69,6 +70,30 @@ impl Secrets {
     /// Starts a single server with these [`flags`](Self::flags).
     pub(crate) fn server(&self, words: &str) -> Server {
         super::Launch::new(&["--sync", "never"]).with_flags(self.flags(words)).start()
+    }
+
+    /// Replaces the server's certificate and the authority with a self-signed certificate that is valid between two days from now.
+    pub(crate) fn sign_itself(&self, (from_day, to_day): (i32, i32), is_authority: bool) {
+        let mut params =
+            rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("it is a name");
+        let now = rcgen::date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().expect("it is later");
+        let at = |day: i32| {
+            let span = Duration::from_secs(86_400 * u64::from(day.unsigned_abs()));
+            if day < 0 { now - span } else { now + span }
+        };
+        (params.not_before, params.not_after) = (at(from_day), at(to_day));
+        if is_authority {
+            params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        }
+        let key = rcgen::KeyPair::generate().expect("a key can be made");
+        let certificate = params.self_signed(&key).expect("it can be signed").pem();
+        for (name, text) in [
+            ("server.key", &key.serialize_pem()),
+            ("server.pem", &certificate),
+            ("ca.pem", &certificate),
+        ] {
+            fs::write(self.path(&format!("certs/{name}")), text).expect("a file can be written");
+        }
     }
 
     /// Returns the settings of `root`, with TLS and a client certificate.

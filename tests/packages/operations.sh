@@ -38,6 +38,7 @@ run 'scripts/cluster.sh down'
 run 'kvclient local up --redis-port 6379'
 run 'redis-cli set greeting again' OK
 run 'kvclient cluster health --wait 600'
+run 'kvclient cluster health --settled --wait 600'
 run 'kvclient cluster status'
 run 'kvclient info'
 run 'kvclient export FILE'
@@ -49,6 +50,7 @@ run 'kvclient restore BACKUP FOLDER'
 run 'kvclient verify FOLDER' && rm -r FOLDER
 run 'kvclient backup --cluster /full/path' && mv path FOLDER
 run 'redis-cli flushall' OK
+run 'kvclient verify FOLDER' 'every slot is in a whole copy'
 run 'kvclient restore --cluster FOLDER' 'stored 1 record'
 run 'kvclient local down'
 

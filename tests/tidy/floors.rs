@@ -1,8 +1,7 @@
 //! Who may know whom: the floors of the house, read from the packages' Cargo.toml files.
 //!
 //! A package depends on packages of lower floors only, in its tests too; and there on itself, to have more of its
-//! features. Exceptions are written down in
-//! [`STAIRS`], so that each is a decision. The package `integration` drives the binaries from outside and may
+//! features. The package `integration` drives the binaries from outside and may
 //! use what it likes; nobody may depend on it. Reading is by line: a section in brackets, then names before
 //! `=` or `.`; the workspace writes its manifests no other way.
 
@@ -23,8 +22,6 @@ const FLOORS: [(&str, usize); 14] = [
     ("kvbench", 3),
     ("ecs", 3),
 ];
-/// Pairs of one floor of which the first may use the second.
-const STAIRS: [(&str, &str); 1] = [("client", "net")];
 /// The package that stands outside the house.
 const OUTSIDE: &str = "integration";
 
@@ -49,8 +46,7 @@ fn floor(name: &str) -> Option<usize> {
 }
 
 fn forbidden(name: &str, own: usize, needed: &str) -> Option<String> {
-    let is_stair = STAIRS.contains(&(name, needed)) || name == needed;
-    let is_above = floor(needed).is_some_and(|theirs| theirs >= own) && !is_stair;
+    let is_above = floor(needed).is_some_and(|theirs| theirs >= own) && name != needed;
     (is_above || needed == OUTSIDE)
         .then(|| format!("`{name}` may not use `{needed}`: only lower floors"))
 }
@@ -98,7 +94,7 @@ mod tests {
     #[test]
     fn a_package_uses_lower_floors_only() {
         assert_eq!(complaints("net", "[dependencies]\nprotocol.workspace = true"), 0);
-        assert_eq!(complaints("client", "[dependencies]\nnet.workspace = true"), 0);
+        assert_eq!(complaints("client", "[dependencies]\nnet.workspace = true"), 1);
         assert_eq!(complaints("net", "[dependencies]\nclient.workspace = true"), 1);
         assert_eq!(complaints("net", "[dependencies]\ncluster = { path = \"../cluster\" }"), 1);
         assert_eq!(complaints("bitcask", "[dependencies]\nhashring.workspace = true"), 1);

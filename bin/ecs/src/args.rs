@@ -27,10 +27,11 @@ pub(crate) const REPLICAS: usize = 3;
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "ecs",
-    version,
+    version = process::VERSION,
     args_conflicts_with_subcommands = true,
     args_override_self = true,
-    after_help = "Also: -ll LEVEL for --log-level. Sizes: 4096, 64KiB, 16MiB, 60GiB. Of a flag that is given twice the last one counts."
+    after_help = "Also: -ll LEVEL for --log-level. Sizes: 4096, 64KiB, 16MiB, 60GiB. Of a flag that is given twice the last one counts.\n\
+        Each flag can come from a variable, such as RINGCASK_ECS_LOG_LEVEL=debug or RINGCASK_ECS_INSECURE=true. The command line takes precedence."
 )]
 pub struct Args {
     /// What to do instead of serving

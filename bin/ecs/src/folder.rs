@@ -19,6 +19,7 @@
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use cluster::coordinator::{Coordinator, Entry, Settings};
@@ -59,12 +60,14 @@ struct Fixed {
 }
 
 impl Folder {
-    /// Locks the folder, and creates it if it does not exist.
+    /// Locks the folder, and creates it for its owner alone if it does not exist.
     ///
     /// # Errors
     /// [`Error::Busy`], or [`Error::Io`].
     pub(crate) fn take(dir: &Path) -> Result<Self, Error> {
-        fs::create_dir_all(dir).map_err(failed(dir, "make folder"))?;
+        let made = dir.parent().map_or(Ok(()), fs::create_dir_all);
+        made.and_then(|()| fs::DirBuilder::new().recursive(true).mode(0o700).create(dir))
+            .map_err(failed(dir, "make folder"))?;
         let path = dir.join("ecs.lock");
         let lock = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
         let lock = lock.map_err(failed(&path, "open"))?;

@@ -34,6 +34,7 @@ use crate::error::Error;
 use crate::journal::Journal;
 use crate::open_ports::OpenPorts;
 use crate::refusing_servers::RefusingServers;
+use crate::server_facts::{ServerFacts, certificate_warning};
 use crate::server_queries::ServerQueries;
 
 /// Actions that may wait. Above this, connections are not read. It limits memory when the disk is slow: a reply can
@@ -48,8 +49,7 @@ const DURABLE_CHECK_EVERY: Duration = Duration::from_millis(2);
 pub(crate) struct Host {
     pub(crate) queries: ServerQueries,
     pub(crate) open_ports: OpenPorts,
-    /// Slow disks and wrong clocks, as the servers last reported them.
-    server_warnings: Mutex<Vec<String>>,
+    server_facts: Mutex<BTreeMap<ServerId, ServerFacts>>,
     core: Mutex<Core>,
     refusing_servers: Mutex<RefusingServers>,
     /// Wakes threads that wait for room in the queue.
@@ -109,7 +109,7 @@ impl Host {
         Self {
             queries,
             open_ports,
-            server_warnings: Mutex::default(),
+            server_facts: Mutex::default(),
             core: Mutex::new(core),
             refusing_servers: Mutex::default(),
             room: Condvar::new(),
@@ -207,9 +207,9 @@ impl Host {
         see(self.lock().machine.map())
     }
 
-    /// Replaces the warnings about servers' disks and clocks.
-    pub(crate) fn set_server_warnings(&self, warnings: Vec<String>) {
-        *self.server_warnings.lock().unwrap_or_else(PoisonError::into_inner) = warnings;
+    /// Returns what the connected servers last answered.
+    pub(crate) fn server_facts(&self) -> MutexGuard<'_, BTreeMap<ServerId, ServerFacts>> {
+        self.server_facts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the state of the cluster. It must be sent with [`Host::reply`].
@@ -222,9 +222,15 @@ impl Host {
         status.spawned.clone_from(&core.spawned);
         drop(core);
         self.refusing_servers.lock().unwrap_or_else(PoisonError::into_inner).tell(&mut status);
-        status.hints.extend_from_slice(
-            &self.server_warnings.lock().unwrap_or_else(PoisonError::into_inner),
-        );
+        status.program = Some(process::VERSION.to_owned());
+        let facts = self.server_facts();
+        for server in &mut status.servers {
+            let Some(facts) = facts.get(&server.id) else { continue };
+            server.program.clone_from(&facts.program);
+            status.hints.extend_from_slice(&facts.warnings);
+        }
+        let expiry = self.open_ports.security.certificate().map(|terms| terms.expires_at_s());
+        status.hints.extend(certificate_warning("the ECS", expiry));
         status.hints.extend(self.open_ports.warning());
         status
     }
@@ -264,11 +270,9 @@ impl Host {
         self.lock().machine.witnesses(clock::now())
     }
 
-    /// Returns the servers to ask for their free space, if the machine needs it.
-    pub(crate) fn servers_to_ask_for_space(&self) -> Vec<(ServerId, String)> {
-        let core = self.lock();
-        let now = clock::now();
-        if core.machine.wants_room(now) { core.machine.witnesses(now) } else { Vec::new() }
+    /// Returns whether the machine needs to know the free space of the servers.
+    pub(crate) fn needs_free_space(&self) -> bool {
+        self.lock().machine.wants_room(clock::now())
     }
 
     /// Passes on the free bytes on each server's disk.

@@ -17,8 +17,8 @@
 //! | `page` | what people see in a browser |
 //! | `refusing_servers` | servers that refuse this ECS |
 //! | `spawn` | servers that the ECS starts and ends itself |
-//! | `free_space` | asks servers how full their disks are |
-//! | `open_ports`, `server_survey` | finds processes without authentication, slow disks and wrong clocks |
+//! | `server_survey`, `server_facts` | asks servers for their `info`; what follows from it |
+//! | `open_ports` | processes without authentication |
 //! | `recover` | slots whose members are all lost |
 //! | `rebuild` | makes a new folder from the servers' maps |
 //! | `server_queries` | sends requests to servers |
@@ -30,7 +30,6 @@ mod checksummed_lines;
 mod clock;
 mod error;
 mod folder;
-mod free_space;
 mod host;
 mod journal;
 mod metrics;
@@ -42,6 +41,7 @@ mod recover;
 mod refusing_servers;
 mod reply;
 mod running;
+mod server_facts;
 mod server_queries;
 mod server_survey;
 mod service;

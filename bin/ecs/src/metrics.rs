@@ -2,8 +2,9 @@
 //!
 //! They have the figures of the command `status`. Those of each server are labelled with its id and address.
 
+use access::Security;
 use cluster::Standing;
-use cluster::coordinator::{ServerStatus, SlotsStatus, Status};
+use cluster::coordinator::{ServerStatus, Status};
 use net::MetricsText;
 
 /// A figure of a server.
@@ -43,46 +44,71 @@ const SERVERS: [OfServer; 7] = [
     (
         "ringcask_cluster_server_operations_per_second",
         |server| server.operations_a_second,
-        "Operations a second that the server answers as primary, over the last minutes.",
+        "Operations a second that the server answers as primary, averaged over about a minute.",
     ),
 ];
 
 /// A number of slots.
-type OfSlots = (&'static str, fn(&SlotsStatus) -> usize, &'static str);
+type OfSlots = (&'static str, fn(&Status) -> usize, &'static str);
 
 const SLOTS: [OfSlots; 5] = [
     (
         "ringcask_cluster_slots_unserved",
-        |slots| slots.without_primary,
-        "Slots that can be neither read nor written.",
+        |status| {
+            status.slots.without_primary
+                + if status.is_starting { 0 } else { status.waiting_slot_count() }
+        },
+        "Slots that can be neither read nor written: they have no primary, or the ECS does not hear it.",
     ),
     (
         "ringcask_cluster_slots_refusing_writes",
-        |slots| slots.refusing_writes,
+        |status| status.slots.refusing_writes,
         "Slots that refuse writes, because they have fewer copies than ecs --min-copies.",
     ),
     (
         "ringcask_cluster_slots_short_of_copies",
-        |slots| slots.short_of_copies,
-        "Slots with fewer complete copies than they should have.",
+        |status| status.slots.short_of_copies,
+        "Slots with fewer complete copies than ecs --replicas.",
     ),
     (
         "ringcask_cluster_slots_with_one_copy",
-        |slots| slots.without_backup,
+        |status| status.slots.without_backup,
         "Slots with a single complete copy, though they should have more.",
     ),
     (
         "ringcask_cluster_slots_complete",
-        |slots| slots.complete,
+        |status| {
+            if status.ring_server_count() < status.replica_count {
+                0
+            } else {
+                status.slots.complete
+            }
+        },
         "Slots with all copies on the servers where they belong.",
     ),
 ];
 
-/// Returns the metrics.
-pub(crate) fn metrics(status: &Status) -> String {
+/// Returns the metrics of the ECS's own process.
+fn own_metrics(cluster: &str, security: &Security) -> MetricsText {
     let mut text = MetricsText::default();
     text.metric("ringcask_ecs_info", "What identifies the ECS.");
-    text.sample(&[("version", env!("CARGO_PKG_VERSION")), ("cluster", &status.cluster)], 1);
+    let version = env!("CARGO_PKG_VERSION");
+    text.sample(&[("version", version), ("commit", process::COMMIT), ("cluster", cluster)], 1);
+    text.metric("ringcask_logins_refused_total", "Logins that were refused.");
+    text.sample(&[], security.refused_login_count());
+    if let Some(terms) = security.certificate() {
+        text.metric(
+            "ringcask_certificate_expiry_timestamp_seconds",
+            "When the certificate in use expires.",
+        );
+        text.sample(&[], terms.expires_at_s());
+    }
+    text
+}
+
+/// Returns the metrics.
+pub(crate) fn metrics(status: &Status, security: &Security) -> String {
+    let mut text = own_metrics(&status.cluster, security);
     for (name, value, help) in [
         ("ringcask_cluster_map_version", status.version.0, "Version of the cluster's map."),
         ("ringcask_cluster_slots", status.slot_count.into(), "Slots that the ring is cut into."),
@@ -117,7 +143,7 @@ pub(crate) fn metrics(status: &Status) -> String {
     }
     for (name, count, help) in SLOTS {
         text.metric(name, help);
-        text.sample(&[], count(&status.slots));
+        text.sample(&[], count(status));
     }
     text.metric("ringcask_cluster_servers", "Registered servers, by their state in the cluster.");
     for standing in [Standing::Serving, Standing::Leaving, Standing::Away, Standing::Standby] {

@@ -27,7 +27,7 @@ impl Site for Monitoring {
         match path {
             "/healthz" => Some(HttpReply::text("ok")),
             "/metrics" => Some(reply_with_status(&self.0, |status| {
-                HttpReply::new(METRICS_TYPE, metrics(&status))
+                HttpReply::new(METRICS_TYPE, metrics(&status, &self.0.open_ports.security))
             })),
             "/readyz" => Some(reply_with_status(&self.0, |_| HttpReply::text("ok"))),
             _ => None,

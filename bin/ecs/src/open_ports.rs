@@ -11,16 +11,17 @@ const NAMED_COUNT_MAX: usize = 5;
 /// What is known of the ECS and of its servers.
 #[derive(Debug, Default)]
 pub(crate) struct OpenPorts {
-    /// The ECS itself, if other machines can reach it.
-    own: Option<(SocketAddr, Arc<Security>)>,
+    /// The ECS's own address, if other machines can reach it.
+    own: Option<SocketAddr>,
+    pub(crate) security: Arc<Security>,
     servers: Mutex<Vec<String>>,
 }
 
 impl OpenPorts {
     /// Returns the state of an ECS that listens on `address`.
     pub(crate) fn new(address: SocketAddr, security: &Arc<Security>) -> Self {
-        let own = (!address.ip().is_loopback()).then(|| (address, Arc::clone(security)));
-        Self { own, servers: Mutex::default() }
+        let own = (!address.ip().is_loopback()).then_some(address);
+        Self { own, security: Arc::clone(security), servers: Mutex::default() }
     }
 
     /// Replaces the addresses of the servers that are open.
@@ -30,8 +31,8 @@ impl OpenPorts {
 
     /// Returns the warning, if any process is open.
     pub(crate) fn warning(&self) -> Option<String> {
-        let own = self.own.iter().filter(|(_, security)| !security.authenticates());
-        let mut names: Vec<_> = own.map(|(address, _)| format!("the ECS at {address}")).collect();
+        let own = self.own.iter().filter(|_| !self.security.authenticates());
+        let mut names: Vec<_> = own.map(|address| format!("the ECS at {address}")).collect();
         names.extend_from_slice(&self.servers.lock().unwrap_or_else(PoisonError::into_inner));
         if names.len() > NAMED_COUNT_MAX {
             let more = format!("or {} more", names.split_off(NAMED_COUNT_MAX).len());

@@ -1,7 +1,7 @@
 //! The page that the ECS shows to people (`--page-port`).
 //!
 //! It is one page with its style and script, and loads nothing from elsewhere. The script asks for `/status.json` every two seconds: the
-//! reply to `status`, and the free bytes on each server's disk. Nothing can be changed through this port.
+//! reply to `status`, with each server's free disk and present rate of requests. Nothing can be changed through this port.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,16 +10,12 @@ use cluster::coordinator::Status;
 use net::{HttpReply, Site};
 use serde::Serialize;
 
-use crate::free_space::FreeSpace;
 use crate::host::Host;
 use crate::monitoring::reply_with_status;
 
 /// The site for browsers.
 #[derive(Debug)]
-pub(crate) struct Page {
-    pub(crate) host: Arc<Host>,
-    pub(crate) free_space: Arc<FreeSpace>,
-}
+pub(crate) struct Page(pub(crate) Arc<Host>);
 
 /// What the script shows.
 #[derive(Serialize)]
@@ -28,15 +24,23 @@ struct Shown {
     status: Status,
     /// By the server's id. A server that was not asked yet is missing.
     free_disk_bytes: BTreeMap<String, u64>,
+    requests_a_second: BTreeMap<String, u64>,
 }
 
 impl Page {
     fn status(&self) -> HttpReply {
-        let free = self.free_space.view();
-        let free_disk_bytes = free.into_iter().map(|(id, len)| (id.to_string(), len)).collect();
-        reply_with_status(&self.host, |status| {
+        reply_with_status(&self.0, |status| {
+            let all = self.0.server_facts();
+            let facts = all.iter().map(|(id, facts)| (id.to_string(), facts));
+            let free = facts.clone().filter_map(|(id, facts)| Some((id, facts.free_len?)));
+            let rates = facts.map(|(id, facts)| (id, facts.request_rate));
+            let shown = Shown {
+                status,
+                free_disk_bytes: free.collect(),
+                requests_a_second: rates.collect(),
+            };
             // Our own types can always be written as JSON.
-            let json = serde_json::to_vec(&Shown { status, free_disk_bytes }).unwrap_or_default();
+            let json = serde_json::to_vec(&shown).unwrap_or_default();
             HttpReply::new("application/json", json)
         })
     }

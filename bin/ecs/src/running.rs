@@ -21,7 +21,6 @@ use process::read_secret;
 use crate::args::{REPLICAS, Serve};
 use crate::error::Error;
 use crate::folder::{Folder, StoredCluster};
-use crate::free_space::FreeSpace;
 use crate::host::Host;
 use crate::journal::{Log, is_full};
 use crate::monitoring::Monitoring;
@@ -103,12 +102,11 @@ impl Running {
             }
         });
         let ticks = ticks.map_err(|cause| Error::System { what: "start a thread", cause })?;
-        let free_space = FreeSpace::start(&host)?;
         // Checked with the command line.
         let spawning = args.spawning().unwrap_or_default();
         let start = |how| Spawning::start(how, &args.dir, address, Arc::clone(&host));
         let spawning = spawning.map(start).transpose()?;
-        let sites = start_sites(args, &security, &host, free_space)?;
+        let sites = start_sites(args, &security, &host)?;
         let service = Service { host: Arc::clone(&host), secret, security };
         let server = listener.start(Arc::new(service)).map_err(Error::Net)?;
         log::info!("listening on {address}");
@@ -152,7 +150,6 @@ fn start_sites(
     args: &Serve,
     security: &Security,
     host: &Arc<Host>,
-    free_space: Arc<FreeSpace>,
 ) -> Result<Vec<HttpServer>, Error> {
     let start = |flag, address: &str, port, site: Arc<dyn Site>| {
         HttpServer::start(address, port, security.acceptor(), site)
@@ -166,7 +163,7 @@ fn start_sites(
         sites.push(server);
     }
     if let Some(port) = args.page_port {
-        let site = Arc::new(Page { host: Arc::clone(host), free_space });
+        let site = Arc::new(Page(Arc::clone(host)));
         let server = start("page", &args.page_address, port, site)?;
         log::info!("listening on {} for browsers: {}/", server.address(), server.url());
         sites.push(server);

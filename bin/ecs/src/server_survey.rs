@@ -1,21 +1,21 @@
-//! Asks servers what `status` must warn of: missing authentication, slow disks and wrong clocks.
+//! Asks all connected servers for their `info`, in a thread of its own, so that a slow one delays no decision.
 //!
-//! The answers are in their `info`. Servers do not report this themselves, because an older ECS would refuse the line, and older
+//! Servers do not report these facts themselves, because an older ECS would refuse the line, and older
 //! servers without authentication would stay unnoticed.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cluster::{Incarnation, SKEW_MAX_MS, ServerId};
+use cluster::{Incarnation, ServerId};
 
 use crate::error::Error;
 use crate::host::Host;
+use crate::server_facts::ServerFacts;
 
 /// How often the thread looks for servers that have started.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// How often a server is asked again, at most.
 const ASK_EVERY_MIN: Duration = Duration::from_secs(2);
@@ -23,34 +23,39 @@ const ASK_EVERY_MIN: Duration = Duration::from_secs(2);
 /// In a large cluster, the time between two questions to any servers.
 const ASK_STEP: Duration = Duration::from_millis(50);
 
-/// A server's figures by name.
-type Info = BTreeMap<String, String>;
-
-/// For each run of a server: when it answered, and what.
-type Answers = BTreeMap<(ServerId, Incarnation, String), (Instant, Info)>;
+/// A process of a server, with its address.
+type Run = (ServerId, Incarnation, String);
 
 /// Starts the thread. It ends after the host.
 pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
     let (queries, host) = (host.queries.clone(), Arc::downgrade(host));
-    let mut answers = Answers::new();
+    let mut answers: BTreeMap<Run, ServerFacts> = BTreeMap::new();
+    let mut reported_at = Instant::now();
     let mut look = move || {
         thread::sleep(LOOK_EVERY);
-        let runs = connected_runs(&*host.upgrade()?);
+        let (runs, needs_space) =
+            host.upgrade().map(|host| (connected_runs(&host), host.needs_free_space()))?;
+        // While a disk is full, the state machine needs the present free space of all servers.
+        let is_report_due = needs_space && reported_at.elapsed() >= ASK_EVERY_MIN;
         let every = ASK_EVERY_MIN.max(ASK_STEP * u32::try_from(runs.len()).unwrap_or(u32::MAX));
-        let mut before = std::mem::take(&mut answers);
+        let (mut before, mut free) = (std::mem::take(&mut answers), BTreeMap::new());
         for run in runs {
             let old = before.remove(&run);
-            let is_due = old.as_ref().is_none_or(|(at, _)| at.elapsed() >= every);
-            let new = is_due.then(|| queries.info(&run.2)).flatten();
-            let answer = new.map(|info| (Instant::now(), info)).or(old);
-            answers.extend(answer.map(|answer| (run, answer)));
+            let is_due = old.as_ref().is_none_or(|old| old.answered_at.elapsed() >= every);
+            let info = (is_due || is_report_due).then(|| queries.info(&run.2)).flatten();
+            let new = info.map(|info| ServerFacts::new(&run.2, &info, old.as_ref()));
+            free.extend(new.as_ref().and_then(|new| Some((run.0, new.free_len?))));
+            answers.extend(new.or(old).map(|answer| (run, answer)));
         }
-        let all = answers.iter().map(|((_, _, address), (_, info))| (address, info));
-        let open =
-            all.clone().filter(|(_, info)| is_open(info)).map(|(address, _)| address.clone());
         let host = host.upgrade()?;
-        host.open_ports.set_servers(open.collect());
-        host.set_server_warnings(all.flat_map(|(address, info)| warnings(address, info)).collect());
+        if is_report_due {
+            reported_at = Instant::now();
+            host.report_free_space(free);
+        }
+        let open = answers.iter().filter(|(_, facts)| facts.is_open);
+        host.open_ports.set_servers(open.map(|((_, _, address), _)| address.clone()).collect());
+        *host.server_facts() =
+            answers.iter().map(|((id, ..), facts)| (*id, facts.clone())).collect();
         Some(())
     };
     let started =
@@ -58,31 +63,11 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
     started.map(drop).map_err(|cause| Error::System { what: "start a thread", cause })
 }
 
-fn connected_runs(host: &Host) -> Vec<(ServerId, Incarnation, String)> {
+fn connected_runs(host: &Host) -> Vec<Run> {
     let servers = host.connected_servers().into_iter();
     host.read_map(|map| {
         servers
             .filter_map(|(id, address)| Some((id, map.servers().get(&id)?.incarnation, address)))
             .collect()
     })
-}
-
-fn is_open(info: &Info) -> bool {
-    let address = info.get("address").and_then(|address| address.parse::<SocketAddr>().ok());
-    address.is_some_and(|address| !address.ip().is_loopback())
-        && info.get("authentication").is_none_or(|answer| answer != "yes")
-}
-
-/// Returns the warnings about a server's disk and clock.
-fn warnings(address: &str, info: &Info) -> impl Iterator<Item = String> + use<> {
-    let ms = |name: &str| info.get(name).and_then(|us| us.parse::<i64>().ok()).unwrap_or(0) / 1000;
-    let slow = info.get("disk_slow").filter(|answer| *answer == "yes").map(|_| {
-        let ms = ms("slowest_sync_us");
-        format!("the disk of {address} is slow: a sync takes up to {ms} ms, and writes wait for it")
-    });
-    let skew = Some(ms("clock_skew_us")).filter(|ms| ms.unsigned_abs() > SKEW_MAX_MS).map(|ms| {
-        let (seconds, side) = (ms.unsigned_abs() / 1000, if ms > 0 { "ahead" } else { "behind" });
-        format!("the clock of {address} is {seconds} s {side}: synchronize the clocks (NTP)")
-    });
-    slow.into_iter().chain(skew)
 }

@@ -39,7 +39,7 @@ Exit code: 0 if all went well, 1 if the run failed or a reply was wrong, refused
 
 /// Measures the throughput and latency of a key-value server, and checks every value that it reads.
 #[derive(Debug, Parser)]
-#[command(name = "kvbench", version, after_help = EXAMPLES)]
+#[command(name = "kvbench", version = process::VERSION, after_help = EXAMPLES)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {
     /// Run another measurement

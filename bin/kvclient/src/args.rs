@@ -14,14 +14,17 @@ use crate::server_address::{join, parse_server};
 /// The longest time limit of an operation: a day. A longer one is probably a mistake.
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
+/// The variable with the servers, for a command line that names none.
+const SERVERS: &str = "RINGCASK_SERVERS";
+
 /// A prompt and one-shot commands for Ringcask servers.
 ///
 /// Without a command it shows a prompt. If standard input is not a terminal, it reads one command per line and answers each with
 /// one line.
 #[derive(Debug, Parser)]
-#[command(name = "kvclient", version, after_help = AFTER_HELP)]
+#[command(name = "kvclient", version = process::VERSION, args_override_self = true, after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// Servers of the cluster; one is enough to find all [default: 127.0.0.1:5153].
+    /// Servers of the cluster; one is enough to find all [default: those in RINGCASK_SERVERS, or 127.0.0.1:5153].
     #[arg(
         short = 's',
         long = "servers",
@@ -31,14 +34,13 @@ pub(crate) struct Args {
     #[arg(value_parser = parse_server, conflicts_with_all = ["address", "port"])]
     servers: Vec<String>,
 
-    /// The address of the one server to use.
-    #[arg(short, long, value_name = "ADDRESS", default_value = "127.0.0.1")]
-    address: String,
+    /// The address of the one server to use [default: 127.0.0.1].
+    #[arg(short, long, value_name = "ADDRESS")]
+    address: Option<String>,
 
-    /// The port of the one server to use.
+    /// The port of the one server to use [default: 5153].
     #[arg(short, long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
-    #[arg(default_value = "5153")]
-    port: u16,
+    port: Option<u16>,
 
     /// How long an operation may take, retries included, in seconds.
     #[arg(long, value_name = "SECONDS", value_parser = parse_timeout, default_value = "10")]
@@ -63,6 +65,7 @@ Exit codes: 0 done; 1 refused, failed or not found; 2 wrong usage; 3 a write may
 Examples:
   kvclient                            the prompt, with the server on this machine
   kvclient put greeting hello world   store
+  kvclient put code 4711 --ttl 10m    store for ten minutes
   kvclient get greeting               fetch; byte for byte unless to a terminal
   echo 'get greeting' | kvclient      one command per line
   kvclient export all.txt             every record as a `put` line; --format csv makes a table
@@ -77,6 +80,9 @@ pub(crate) enum OneShot {
         /// Read the value from standard input, byte for byte.
         #[arg(long, conflicts_with = "value")]
         stdin: bool,
+        /// Let the value expire after so many seconds, or a time such as 500ms, 10m, 2h or 7d.
+        #[arg(long, value_name = "TIME", value_parser = crate::ttl::parse)]
+        ttl: Option<Duration>,
         /// The key.
         key: OsString,
         /// The value.
@@ -97,6 +103,18 @@ pub(crate) enum OneShot {
         /// The key.
         key: OsString,
     },
+    /// List the keys, one in each line, in no order. One may appear twice while slots move.
+    Keys {
+        /// Only those that begin with this.
+        prefix: Option<OsString>,
+    },
+    /// Show how many seconds a key's value has left.
+    Ttl {
+        /// The key.
+        key: OsString,
+    },
+    /// Check that a server answers.
+    Ping,
     /// Show which server is responsible for each arc of the ring.
     Keyrange,
     /// Show which servers answer reads for each arc of the ring.
@@ -128,7 +146,9 @@ pub(crate) enum OneShot {
         /// The folder to create: a full path on the server's machine.
         folder: String,
     },
-    /// Check a backup completely, and create a server's folder from it. Needs no server.
+    /// Check a backup, and create a server's folder from it; with --cluster, store its data in a running cluster.
+    ///
+    /// The backup is only read, so it may be on read-only media. Only --cluster needs a server.
     Restore {
         /// The backup is that of a whole cluster: store its data in a new, empty cluster.
         #[arg(long, conflicts_with = "folder")]
@@ -142,7 +162,7 @@ pub(crate) enum OneShot {
         #[arg(required_unless_present = "cluster")]
         folder: Option<PathBuf>,
     },
-    /// Check all checksums of a server's folder or a backup. No server may be using it.
+    /// Check all checksums of a server's folder, its backup, or the backup of a cluster. No server may be using it.
     Verify {
         /// The folder.
         folder: PathBuf,
@@ -170,7 +190,6 @@ impl OneShot {
         match self {
             Self::Local { .. } | Self::Verify { .. } | Self::Passwd { .. } => false,
             Self::Restore { cluster, .. } => *cluster,
-            Self::Import(args) => !args.dry_run,
             _ => true,
         }
     }
@@ -178,11 +197,18 @@ impl OneShot {
 
 impl Args {
     /// Returns the servers to try, in order.
-    pub(crate) fn servers(&self) -> Vec<String> {
+    pub(crate) fn servers(&self) -> Result<Vec<String>, String> {
         if !self.servers.is_empty() {
-            return self.servers.clone();
+            return Ok(self.servers.clone());
         }
-        vec![join(&self.address, self.port)]
+        let listed = std::env::var(SERVERS).unwrap_or_default();
+        if self.address.is_none() && self.port.is_none() && !listed.trim().is_empty() {
+            let parse = |server: &str| {
+                parse_server(server.trim()).map_err(|why| format!("{SERVERS}: {why}"))
+            };
+            return listed.split(',').map(parse).collect();
+        }
+        Ok(vec![join(self.address.as_deref().unwrap_or("127.0.0.1"), self.port.unwrap_or(5153))])
     }
 }
 
@@ -218,7 +244,7 @@ mod tests {
             (&["--address", "::1", "--port", "7"], &["[::1]:7"]),
             (&["-s", "a:1,b:2"], &["a:1", "b:2"]),
         ] {
-            assert_eq!(parse(line).unwrap().servers(), servers);
+            assert_eq!(parse(line).unwrap().servers().unwrap(), servers);
         }
     }
 }

@@ -1,15 +1,14 @@
 //! The requests to servers, with their answers as text.
 
 use std::borrow::Cow;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use client::{Client, Outcome, Range, Stored};
+use client::{Client, Outcome, PutOptions, Range, Stored};
 use indicatif::HumanBytes;
 
 use crate::answer::Answer;
-use crate::progress;
 use crate::session::Session;
-use crate::show;
+use crate::{keys, progress, server_info, show};
 
 /// A request from the prompt, a pipe or the command line.
 #[derive(Debug, PartialEq, Eq)]
@@ -20,11 +19,19 @@ pub(crate) enum Ask<'l> {
         key: Cow<'l, [u8]>,
         /// The value.
         value: Cow<'l, [u8]>,
+        /// Its time to live.
+        ttl: Option<Duration>,
     },
     /// Fetch a key's value.
     Get(Cow<'l, [u8]>),
     /// Delete a key.
     Delete(Cow<'l, [u8]>),
+    /// List the keys with this prefix.
+    Keys(Cow<'l, [u8]>),
+    /// Show how long a key's value has left.
+    Ttl(Cow<'l, [u8]>),
+    /// Check that the server answers.
+    Ping,
     /// Show which server is responsible for each arc.
     Keyrange,
     /// Show which servers answer reads for each arc.
@@ -53,8 +60,16 @@ impl Ask<'_> {
 
     /// Returns the result, or the message of a failure.
     fn send(&self, client: &mut Client) -> Result<Answer, Answer> {
+        match self {
+            Self::Put { key, value, .. } => server_info::fit(client, key, value)?,
+            Self::Get(key) | Self::Delete(key) => server_info::fit(client, key, b"")?,
+            _ => {}
+        }
         Ok(match self {
-            Self::Put { key, value } => match done(client.put(key, value), LOOK)? {
+            Self::Put { key, value, ttl } => match done(
+                client.put_with(key, value, PutOptions { ttl: *ttl, condition: None }),
+                LOOK,
+            )? {
                 Stored::New => Answer::done(format!("stored {}", show::key(key))),
                 Stored::Replaced => Answer::done(format!("replaced {}", show::key(key))),
             },
@@ -66,6 +81,9 @@ impl Ask<'_> {
                 Some(value) => Answer::done(show::value(&value)),
                 None => Answer::not_found(key),
             },
+            Self::Keys(prefix) => keys::answer(client, prefix)?,
+            Self::Ttl(key) => keys::ttl(client, key)?,
+            Self::Ping => ping(client)?,
             Self::Keyrange => ranges(&client.keyrange()?),
             Self::KeyrangeRead => ranges(&client.keyrange_read()?),
             Self::Info => info(&client.info()?),
@@ -81,6 +99,13 @@ fn done<T>(outcome: Outcome<T>, advice: &str) -> Result<T, Answer> {
         Outcome::Refused(error) => Err(error.into()),
         Outcome::Unknown(error) => Err(Answer::unknown(&error, advice)),
     }
+}
+
+fn ping(client: &mut Client) -> Result<Answer, Answer> {
+    let began_at = Instant::now();
+    client.ping()?;
+    let ms = began_at.elapsed().as_secs_f64() * 1e3;
+    Ok(Answer::done(format!("pong from {} in {ms:.1} ms", client.server().unwrap_or_default())))
 }
 
 fn ranges(ranges: &[Range]) -> Answer {

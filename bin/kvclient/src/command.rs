@@ -13,10 +13,11 @@ use log::LevelFilter;
 use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::cluster::{self, ClusterArgs};
+use crate::export::{self, ExportArgs};
 use crate::help::{self, Topic};
 use crate::session::Session;
 use crate::words::{WordError, split_word, value};
-use crate::{bench, foreign_commands};
+use crate::{bench, foreign_commands, ttl};
 
 /// A typed command.
 #[derive(Debug, PartialEq, Eq)]
@@ -29,6 +30,8 @@ pub(crate) enum Command<'l> {
     Ask(Ask<'l>),
     /// Send a command to the cluster's coordinator.
     Cluster(ClusterArgs),
+    /// Write entries to a file.
+    Export(ExportArgs),
     /// Run the load generator with these flags.
     Bench(Vec<OsString>),
     /// Change how much is logged.
@@ -55,6 +58,9 @@ impl Command<'_> {
             }
             Self::Quit => Answer::done("bye"),
             Self::Cluster(args) => cluster::answer(&args, session),
+            Self::Export(args) => session
+                .client()
+                .map_or_else(|answer| answer, |client| export::answer(client, &args)),
             Self::Bench(flags) => bench::answer(&flags, session),
             Self::Ask(ask) => ask.answer(session),
         };
@@ -102,6 +108,11 @@ impl<'l> Words<'l> {
             "put" => return self.put(),
             "get" => Command::Ask(Ask::Get(self.word()?)),
             "delete" => Command::Ask(Ask::Delete(self.word()?)),
+            "keys" if self.is_at_end() => Command::Ask(Ask::Keys(Cow::default())),
+            "keys" => Command::Ask(Ask::Keys(self.word()?)),
+            "ttl" => Command::Ask(Ask::Ttl(self.word()?)),
+            "ping" => Command::Ask(Ask::Ping),
+            "export" => Command::Export(export::parse(&self.texts()?).ok_or_else(|| self.usage())?),
             "backup" => Command::Ask(Ask::Backup(text(&self.word()?))),
             "cluster" => self.cluster()?,
             "bench" => Command::Bench(self.texts()?.into_iter().map(OsString::from).collect()),
@@ -137,14 +148,31 @@ impl<'l> Words<'l> {
     }
 
     fn put(mut self) -> Result<Command<'l>, String> {
+        let mut time = self.take_ttl(ttl::split_first);
         let key = self.word()?;
-        match self.rest {
-            None => Ok(Command::Ask(Ask::Delete(key))),
-            Some(rest) => {
+        let is_quoted = |rest: &[u8]| value(rest).is_ok_and(|value| *value != *rest);
+        if time.is_none() && !self.rest.is_some_and(is_quoted) {
+            time = self.take_ttl(ttl::split);
+        }
+        let parse = |time| ttl::parse(&text(time)).map_err(|why| format!("--ttl: {why}"));
+        match (self.rest, time.map(parse).transpose()?) {
+            (None, None) => Ok(Command::Ask(Ask::Delete(key))),
+            (None, Some(_)) => Err(self.usage()),
+            (Some(rest), ttl) => {
                 let value = value(rest).map_err(|error| self.word_error(error, rest))?;
-                Ok(Command::Ask(Ask::Put { key, value }))
+                Ok(Command::Ask(Ask::Put { key, value, ttl }))
             }
         }
+    }
+
+    /// Removes the option `--ttl` where `split` finds it, and returns its value.
+    fn take_ttl(
+        &mut self,
+        split: impl Fn(&'l [u8]) -> Option<(&'l [u8], Option<&'l [u8]>)>,
+    ) -> Option<&'l [u8]> {
+        let (time, rest) = split(self.rest?)?;
+        self.rest = rest;
+        Some(time)
     }
 
     /// Parses `<address> <port>`, or `<address>:<port>`.
@@ -206,7 +234,30 @@ mod tests {
     use super::*;
 
     fn put<'a>(key: &'a str, value: &'a str) -> Command<'a> {
-        Command::Ask(Ask::Put { key: key.as_bytes().into(), value: value.as_bytes().into() })
+        Command::Ask(Ask::Put {
+            key: key.as_bytes().into(),
+            value: value.as_bytes().into(),
+            ttl: None,
+        })
+    }
+
+    #[test]
+    fn a_time_to_live_stands_at_either_end_of_a_value_and_never_deletes() {
+        let ttl = Some(std::time::Duration::from_secs(60));
+        for line in [
+            "put k a b --ttl 60",
+            "put k 'a b' --ttl=1m ",
+            "put k --ttl 60 a b",
+            "put --ttl 60 k a b",
+        ] {
+            let put = Ask::Put { key: b"k".into(), value: b"a b".into(), ttl };
+            assert_eq!(parse(line.as_bytes()), Ok(Some(Command::Ask(put))), "{line}");
+        }
+        assert_eq!(parse(b"put k 'a --ttl 60'"), Ok(Some(put("k", "a --ttl 60"))));
+        assert_eq!(parse(b"put k a --ttl 60 b"), Ok(Some(put("k", "a --ttl 60 b"))));
+        for line in ["put k --ttl 60", "put --ttl 60 k", "put --ttl 60", "put k v --ttl soon"] {
+            assert!(parse(line.as_bytes()).is_err(), "{line}");
+        }
     }
 
     #[test]

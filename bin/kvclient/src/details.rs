@@ -15,6 +15,7 @@ use client::Client;
 
 use crate::data::entry::{End, Entry};
 use crate::data::entry_writer::Extras;
+use crate::data::redis_connection::RedisConnection;
 use crate::data::redis_strings::{Held, ValueReader};
 
 /// Asks for what a scan does not return.
@@ -28,9 +29,8 @@ impl Details {
     pub(crate) fn open(client: &mut Client, extras: Extras) -> io::Result<Self> {
         let mut ends = None;
         if extras.has_ends {
-            let timeout = client.config().timeout;
-            let server = client.connect().map_err(io::Error::other)?;
-            ends = Some(ValueReader::open(server, timeout, b"PEXPIRETIME", "-1".to_owned())?);
+            let connection = RedisConnection::beside(client)?;
+            ends = Some(ValueReader::new(connection, b"PEXPIRETIME", "-1".to_owned()));
         }
         Ok(Self { has_versions: extras.has_versions, ends })
     }

@@ -1,7 +1,6 @@
 //! `import --dry-run`: reads everything as an import would, shows the first entries, and names every line that cannot be read.
 
 use std::io::{self, Write};
-use std::path::Path;
 
 use protocol::Limits;
 
@@ -22,9 +21,10 @@ const VALUE_LEN_MAX: usize = 60;
 /// Reads `source` to its end, and shows what an import would store.
 pub(crate) fn run(
     source: &mut dyn Source,
-    path: &Path,
+    name: &str,
     from_line: u64,
     limits: Limits,
+    has_limits: bool,
 ) -> io::Result<Status> {
     let mut out = io::stdout().lock();
     let (mut count, mut bad_count, mut read) = (0_u64, 0_u64, Ok(()));
@@ -71,9 +71,14 @@ pub(crate) fn run(
     for left_out in source.left_out() {
         complain(&format!("cannot be imported: {left_out}"));
     }
+    if bad_count > 0 && !has_limits {
+        complain(
+            &"note: no server answered, so the default limits of keys and values were checked",
+        );
+    }
     let is_read = read.is_ok();
     if let Err(error) = read {
-        complain(&format!("cannot continue reading {}: {error}", path.display()));
+        complain(&format!("cannot continue reading {name}: {error}"));
     }
     let bad = if bad_count > 0 {
         format!(", and refuse {}", show::number(bad_count))

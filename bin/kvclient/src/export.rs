@@ -10,29 +10,34 @@
 //!
 //! Entries that cannot be read are left out and listed on standard error, and the exit code reports this.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use clap::Parser;
 use client::{Client, Error, LeftOut};
 
-use crate::answer;
+use crate::answer::{self, Answer};
 use crate::data::entry::Entry;
 use crate::data::entry_writer::{EntryWriter, Extras};
 use crate::data::format::Format;
 use crate::details::Details;
 use crate::exit_status::{Status, complain};
 use crate::part::Part;
-use crate::progress;
-use crate::show;
+use crate::{progress, server_info, show};
 
 /// The arguments of `export`.
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Clone, Debug, PartialEq, Eq, Parser)]
 pub(crate) struct ExportArgs {
+    /// Only entries whose key begins with this. All are read, so it takes as long.
+    #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true)]
+    prefix: OsString,
     /// The format [default: put; with --with-ttl or --with-version by the file's name: .csv, .tsv, .jsonl].
     #[arg(long, value_enum)]
     format: Option<Format>,
-    /// Also write when each value with a time to live ends. Not in the format put.
+    /// Also write when each value with a time to live expires. Not in the format put.
     #[arg(long)]
     with_ttl: bool,
     /// Also write the version of each value. Not in the format put.
@@ -54,62 +59,114 @@ const PAGE_COUNT_MAX: u32 = protocol::SCAN_COUNT_MAX;
 /// How many bytes are collected for one write.
 const WRITE_LEN: usize = 1024 * 1024;
 
-/// Writes every entry to a file, or to standard output.
-pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Status> {
+impl ExportArgs {
+    /// Returns whether it writes a plain file, and not to a pipe or a device.
+    pub(crate) fn is_to_file(&self) -> bool {
+        self.file != Path::new("-") && (self.file.is_file() || !self.file.exists())
+    }
+}
+
+/// The outcome of an export.
+#[derive(Debug, Default)]
+pub(crate) struct Exported {
+    status: Status,
+    /// Errors, and what the user should know.
+    remarks: Vec<String>,
+    /// The last line, if something was written.
+    summary: Option<String>,
+}
+
+impl Exported {
+    /// Reports it on standard error, because standard output may contain the export itself.
+    pub(crate) fn tell(self) -> Status {
+        self.remarks.iter().for_each(|remark| complain(remark));
+        self.summary.iter().for_each(|summary| drop(writeln!(io::stderr(), "{summary}")));
+        self.status
+    }
+
+    fn failed(status: Status, why: String) -> Self {
+        Self { status, remarks: vec![why], summary: None }
+    }
+}
+
+/// Parses the words after `export` at the prompt. Returns `None` if they are wrong.
+pub(crate) fn parse(words: &[String]) -> Option<ExportArgs> {
+    let words = std::iter::once("export").chain(words.iter().map(String::as_str));
+    ExportArgs::try_parse_from(words).ok().filter(|args| args.file != Path::new("-"))
+}
+
+/// Exports, and returns the outcome for the prompt or a pipe.
+pub(crate) fn answer(client: &mut Client, args: &ExportArgs) -> Answer {
+    let exported = run(client, args)
+        .unwrap_or_else(|error| Exported::failed(Status::Refused, error.to_string()));
+    let lines: Vec<String> = exported.summary.into_iter().chain(exported.remarks).collect();
+    let (short, status) = (Some(lines.join("; ")), exported.status);
+    Answer { status, is_error: status != Status::Done, ..Answer::table(lines, short) }
+}
+
+/// Writes every entry to a file, or to standard output. The only error is a closed pipe.
+pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Exported> {
     let path = args.file.as_path();
     let extras = Extras { has_ends: args.with_ttl, has_versions: args.with_version };
     let named = Format::of(path);
     // Version 0.1.0 wrote `put` lines into every file, and scripts rely on that. It had no extras.
     let usual = if extras == Extras::default() { Format::Put } else { named };
-    let form = Form { format: args.format.unwrap_or(usual), extras };
-    if args.format.is_none() && usual != named {
-        let name = path.display();
-        complain(&format!(
-            "{name} gets `put` lines; add --format {} for what its name says",
-            named.word()
-        ));
-    }
+    let form =
+        Form { prefix: args.prefix.as_bytes(), format: args.format.unwrap_or(usual), extras };
     if form.format == Format::Put && form.extras != Extras::default() {
-        complain(
-            &"`put` lines have no place for ends and versions; choose --format csv, tsv or jsonl",
-        );
-        return Ok(Status::Usage);
+        let why = "`put` lines have no place for expiry times and versions; choose --format csv, tsv or jsonl";
+        return Ok(Exported::failed(Status::Usage, why.to_owned()));
     }
     let is_stdout = path == Path::new("-");
-    let result = if is_stdout {
+    let name = if is_stdout { "standard output".into() } else { path.display().to_string() };
+    let written = if is_stdout {
         export(client, io::stdout().lock(), form)
     } else {
         to_file(client, path, form)
     };
-    let name = if is_stdout { "standard output".into() } else { path.display().to_string() };
-    match result {
-        Ok((count, left_out)) => {
-            for part in &left_out {
-                complain(&format!("not exported: {part}"));
-            }
-            // Standard output may contain the export itself.
-            drop(writeln!(io::stderr(), "exported {} to {name}", show::count(count, "record")));
-            Ok(if left_out.is_empty() { Status::Done } else { Status::Refused })
-        }
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(error),
+    let (count, left_out) = match written {
+        Ok(written) => written,
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Err(error),
         Err(error) => {
-            complain(&match error.downcast::<Error>() {
+            let why = match error.downcast::<Error>() {
                 Ok(error) => format!("{}; nothing was exported", answer::explain(&error)),
                 Err(error) => format!("cannot write {name}: {error}"),
-            });
-            Ok(Status::Refused)
+            };
+            return Ok(Exported::failed(Status::Refused, why));
         }
-    }
+    };
+    let is_misnamed = args.format.is_none() && usual != named;
+    let misnamed =
+        format!("{name} gets `put` lines; add --format {} for what its name says", named.word());
+    let mut remarks: Vec<String> = is_misnamed.then_some(misnamed).into_iter().collect();
+    remarks.extend((!args.with_ttl).then(|| note_of_ttls(client)).flatten());
+    remarks.extend(left_out.iter().map(|part| format!("not exported: {part}")));
+    let status = if left_out.is_empty() { Status::Done } else { Status::Refused };
+    let summary = Some(format!("exported {} to {name}", show::count(count, "record")));
+    Ok(Exported { status, remarks, summary })
+}
+
+/// Returns a note if an export without times to live drops any.
+fn note_of_ttls(client: &mut Client) -> Option<String> {
+    let has = match server_info::has_expiring_values(client) {
+        Some(false) => return None,
+        Some(true) => "has",
+        None => "may have",
+    };
+    Some(format!(
+        "note: the store {has} values with a time to live. In this export they never expire; --with-ttl keeps their times, in csv, tsv or jsonl"
+    ))
 }
 
 /// What is written.
 #[derive(Clone, Copy, Debug)]
-struct Form {
+struct Form<'a> {
+    prefix: &'a [u8],
     format: Format,
     extras: Extras,
 }
 
-fn to_file(client: &mut Client, path: &Path, form: Form) -> io::Result<(u64, Vec<LeftOut>)> {
+fn to_file(client: &mut Client, path: &Path, form: Form<'_>) -> io::Result<(u64, Vec<LeftOut>)> {
     // A symbolic link stays, and its target is replaced.
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     if path.is_dir() {
@@ -119,7 +176,7 @@ fn to_file(client: &mut Client, path: &Path, form: Form) -> io::Result<(u64, Vec
     if path.exists() && !path.is_file() {
         return export(client, File::options().write(true).open(&path)?, form);
     }
-    let (part, file) = Part::create(&path, |part| File::create_new(part))?;
+    let (part, file) = Part::create_file(&path, 0o666)?;
     let exported = export(client, &file, form)?;
     file.sync_all()?;
     part.finish()?;
@@ -128,28 +185,35 @@ fn to_file(client: &mut Client, path: &Path, form: Form) -> io::Result<(u64, Vec
 
 /// Writes every record that can be read to `output`. Returns how many, and which were left out. The error is that of the output, or
 /// has the client's [`Error`] inside.
-fn export(client: &mut Client, output: impl Write, form: Form) -> io::Result<(u64, Vec<LeftOut>)> {
+fn export(
+    client: &mut Client,
+    output: impl Write,
+    form: Form<'_>,
+) -> io::Result<(u64, Vec<LeftOut>)> {
     // The server's number of keys is good enough for the length of the progress bar.
     let info = client.info().map_err(io::Error::other)?;
+    // The limits may have been lowered since a key was stored.
+    client.set_limits(server_info::CEILINGS);
     let mut details = Details::open(client, form.extras)?;
     let output = BufWriter::with_capacity(WRITE_LEN, output);
     let mut output = EntryWriter::new(output, form.format, form.extras)?;
-    let keys = info.iter().find(|(name, _)| name == "keys");
-    let key_count = keys.and_then(|(_, count)| count.parse().ok()).unwrap_or_default();
+    let key_count = server_info::figure(&info, "keys").unwrap_or_default();
     let progress = progress::bar(progress::RECORDS, "exporting", Some(key_count));
     let (mut count, mut page_count) = (0_u64, PAGE_COUNT_FIRST);
     let (mut cursor, mut left_out) = (None, Vec::new());
     loop {
         let page = client.salvage(cursor.as_ref(), page_count, &mut left_out);
         let mut page = page.map_err(io::Error::other)?;
-        let (mut page_len, entry_count) = (0_usize, page.entries.len());
+        let page_len = page.entries.iter().map(|(key, value)| key.len() + value.len()).sum();
+        let entry_count = page.entries.len();
+        page.entries.retain(|(key, _)| key.starts_with(form.prefix));
         let mut write = |entry: &Entry| {
-            page_len = page_len.saturating_add(output.write(entry)?);
+            output.write(entry)?;
             count = count.saturating_add(1);
             Ok(())
         };
         details.add(client, std::mem::take(&mut page.entries), &mut write)?;
-        progress.set_position(count);
+        progress.inc(entry_count as u64);
         page_count = next_count(page_count, entry_count, page_len);
         match page.next {
             Some(next) => cursor = Some(next),

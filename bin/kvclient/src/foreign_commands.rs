@@ -22,15 +22,15 @@ const ELSEWHERE: &[(&[&str], &str)] = &[
     (&["read", "fetch", "show", "cat", "select", "find"], "`get <key>` shows a key's value"),
     (&["del", "rm", "remove", "unset", "erase", "drop"], "`delete <key>` deletes a key"),
     (
-        &["ls", "dir", "list", "keys", "scan", "dump", "all"],
-        "`kvclient export -` writes every record, from a shell",
+        &["ls", "dir", "list", "scan", "dump", "all"],
+        "`keys [prefix]` lists keys, `export <file>` writes every entry",
     ),
     (
-        &["export", "import", "restore", "verify", "passwd"],
+        &["import", "restore", "verify", "passwd"],
         "it is a command for the shell: `kvclient --help` lists these",
     ),
     (
-        &["status", "stats", "state", "health", "ping"],
+        &["status", "stats", "state", "health"],
         "`info` shows the server's statistics, `cluster status` the state of the cluster",
     ),
     (

@@ -27,7 +27,8 @@ Text in '' is not changed. In \"\" there are escapes for bytes you cannot type:
 \\n LF, \\r CR, \\0 NUL, \\xHH any byte, \\\\ a backslash, \\\" a quotation mark.
 An apostrophe is text: put note it's fine. To keep the marks: \"'so'\".
 An empty value is \"\". Without a value, `put <key>` deletes the key.
-Keys have 1 to 1,024 bytes, values up to 16 MiB.",
+With --ttl <time> at the end the value expires: 60, 500ms, 10m, 2h, 7d.
+By default keys have 1 to 1,024 bytes, and values up to 16 MiB.",
     },
     Topic {
         name: "get",
@@ -42,6 +43,34 @@ From a shell, `kvclient get <key> > FILE` writes the value byte for byte.",
         usage: "delete <key>",
         summary: "delete a key and its value",
         detail: "If the key has no value, the answer is \"not found\".",
+    },
+    Topic {
+        name: "keys",
+        usage: "keys [prefix]",
+        summary: "list all keys, or those that begin with the prefix",
+        detail: "Up to 10,000 keys. From a shell, `kvclient keys` lists any number.",
+    },
+    Topic {
+        name: "ttl",
+        usage: "ttl <key>",
+        summary: "show how many seconds a key's value has left",
+        detail: "`put <key> <value> --ttl <time>` stores a value that expires.",
+    },
+    Topic {
+        name: "export",
+        usage: "export <file> [options]",
+        summary: "write entries to a file",
+        detail: "\
+    --prefix <prefix>   only keys that begin with it
+    --format <format>   put, csv, tsv or jsonl
+    --with-ttl          keep times to live; not in the format put
+    --with-version      add versions; not in the format put",
+    },
+    Topic {
+        name: "ping",
+        usage: "ping",
+        summary: "check that the server answers",
+        detail: "The answer names the server and the time of the round trip.",
     },
     Topic {
         name: "keyrange",
@@ -78,6 +107,7 @@ There, `kvclient verify <folder>` checks it, and
         summary: "show the state of the cluster; grow or shrink it",
         detail: "\
     status            servers, shares, moves, and whether all copies exist
+    health            in one line, whether all is well
     members           how one server sees the others; needs no ECS
     ring              the arcs of the ring and their owners
     plan [COMMAND]    what would move, now or after join, leave, rebalance
@@ -147,8 +177,7 @@ fn overview() -> String {
         text.push_str(&format!("  {:<26}{}\n", topic.usage, topic.summary));
     }
     text.push_str(
-        "\nA value is the rest of the line, unchanged, or a text in quotation marks:
-put 'two words' \"a\\nb\", with \\n \\r \\0 \\xHH \\\\ \\\" inside the double ones.
+        "\nA value is the rest of the line, or a text in quotation marks: see `help put`.
 Tab completes, arrow keys bring back lines, Ctrl-C drops a line or gives up a
 waiting request, Ctrl-D leaves.
 ",

@@ -13,20 +13,19 @@ use std::fmt::Display;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use client::{Answer, Client, Error, Interrupt, Outcome, Pipeline, PutOptions};
-use encoding_rs::Encoding;
+use client::{Answer, Client, Error, Interrupt, Outcome, Pipeline, PutOptions, Stored};
 use indicatif::ProgressBar;
 use protocol::TOO_MANY_CONNECTIONS;
 
 use crate::answer;
 use crate::data::entry::{Entry, Found, Place};
-use crate::data::format::Format;
+use crate::data::reading::{Form, Reading};
+use crate::data::redis_address::{RedisTls, shown};
 use crate::data::source::Source;
-use crate::data::{self, Amount, Names, Reading};
+use crate::data::{self, Amount};
 use crate::dry_run;
 use crate::exit_status::{Status, complain};
-use crate::progress;
-use crate::show;
+use crate::{progress, server_info, show};
 
 /// The arguments of `import`.
 #[derive(Clone, Debug, clap::Args)]
@@ -34,48 +33,45 @@ pub(crate) struct ImportArgs {
     /// Continue after lines that are invalid or refused; they are reported, and the exit code is 1.
     #[arg(long)]
     keep_going: bool,
-    /// Show what would be stored, and store nothing. Needs no server.
+    /// Show what would be stored, and store nothing. Needs no server, but uses its limits if one answers.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// The format [default: by the file's name: .csv, .tsv, .jsonl; otherwise put].
-    #[arg(long, value_enum)]
-    format: Option<Format>,
-    /// The encoding, if it is neither UTF-8 nor UTF-16, such as windows-1252.
-    #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
-    encoding: Option<&'static Encoding>,
-    /// The column or field with the keys.
-    #[arg(long, value_name = "NAME", default_value = "key")]
-    key: String,
-    /// The column or field with the values.
-    #[arg(long, value_name = "NAME", default_value = "value")]
-    value: String,
+    #[command(flatten)]
+    form: Form,
     /// Begin at this line, where an earlier import ended.
     #[arg(long, value_name = "NUMBER", default_value = "1")]
     from_line: u64,
-    /// The file, - for standard input, or redis://HOST:PORT for the strings of a running Redis.
+    /// The file, - for standard input, or redis[s]://[USER:PASSWORD@]HOST[:PORT][/DATABASE] for the strings of a running Redis.
     #[arg(value_name = "FILE")]
     file: PathBuf,
+    #[command(flatten)]
+    redis_tls: RedisTls,
 }
 
-fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {
-    let found = Encoding::for_label(name.as_bytes());
-    found.ok_or_else(|| {
-        "unknown; examples are windows-1252, iso-8859-15, macintosh, shift_jis".to_owned()
-    })
-}
-
-/// Shows what an import would store.
-pub(crate) fn show(args: &ImportArgs, config: &client::Config) -> io::Result<Status> {
+/// Shows what an import would store. `has_limits` says whether those in `config` are a server's.
+pub(crate) fn show(
+    args: &ImportArgs,
+    config: &client::Config,
+    has_limits: bool,
+) -> io::Result<Status> {
     match open(args, config) {
-        Some((mut source, _)) => {
-            dry_run::run(&mut *source, &args.file, args.from_line, config.limits)
-        }
+        Some((mut source, _)) => dry_run::run(
+            &mut *source,
+            &shown(&args.file),
+            args.from_line,
+            config.limits,
+            has_limits,
+        ),
         None => Ok(Status::Refused),
     }
 }
 
 /// Stores the entries of a file, of standard input or of a Redis.
 pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> {
+    if let Err(error) = server_info::adopt_limits(client) {
+        complain(&answer::explain(&error));
+        return Ok(Status::Refused);
+    }
     let Some((source, amount)) = open(args, client.config()) else { return Ok(Status::Refused) };
     store(client, source, amount, &args.file, args.from_line, args.keep_going)
 }
@@ -123,17 +119,16 @@ pub(crate) fn store(
 /// Opens the source, or reports why it cannot be read.
 fn open(args: &ImportArgs, config: &client::Config) -> Option<(Box<dyn Source>, Amount)> {
     let reading = Reading {
-        format: args.format,
-        encoding: args.encoding,
-        names: Names { key: args.key.clone(), value: args.value.clone() },
+        form: args.form.clone(),
+        redis_tls: args.redis_tls.clone(),
         timeout: config.timeout,
         limits: config.limits,
         interrupt: config.interrupt.clone().unwrap_or_default(),
     };
     match data::open(&args.file, reading) {
         Ok(Ok(opened)) => return Some(opened),
-        Ok(Err(why)) => complain(&format!("{}: {why}; nothing was stored", args.file.display())),
-        Err(error) => complain(&format!("cannot read {}: {error}", args.file.display())),
+        Ok(Err(why)) => complain(&format!("{}: {why}; nothing was stored", shown(&args.file))),
+        Err(error) => complain(&format!("cannot read {}: {error}", shown(&args.file))),
     }
     None
 }
@@ -142,6 +137,7 @@ fn open(args: &ImportArgs, config: &client::Config) -> Option<(Box<dyn Source>, 
 #[derive(Debug, Default)]
 struct Counts {
     stored: u64,
+    replaced: u64,
     refused: u64,
     unknown: u64,
     skipped: u64,
@@ -236,7 +232,10 @@ impl Import<'_> {
     fn take(&mut self) {
         let Some(place) = self.places.pop_front() else { return };
         match self.pipeline.next() {
-            Some(Answer::Put(Outcome::Done(_))) => self.counts.stored += 1,
+            Some(Answer::Put(Outcome::Done(stored))) => {
+                self.counts.stored += 1;
+                self.counts.replaced += u64::from(stored == Stored::Replaced);
+            }
             Some(Answer::Put(Outcome::Refused(error))) => {
                 let is_lost = match &error {
                     Error::Broken { .. } | Error::Interrupted { .. } => true,
@@ -296,12 +295,18 @@ impl Import<'_> {
         for note in source.notes() {
             complain(&format!("note: {note}"));
         }
+        if self.counts.replaced > 0 {
+            let count = show::count(self.counts.replaced, "record");
+            complain(&format!(
+                "note: {count} replaced a value that the key had, from an earlier line or from before the import; the last one counts"
+            ));
+        }
         for left_out in source.left_out() {
             complain(&format!("not imported: {left_out}"));
             status = status.max(Status::Refused);
         }
         if let Err(error) = read {
-            complain(&format!("cannot continue reading {}: {error}", path.display()));
+            complain(&format!("cannot continue reading {}: {error}", shown(path)));
             status = status.max(Status::Refused);
         }
         let summary = self.summary();
@@ -336,7 +341,7 @@ impl Import<'_> {
         }
         if counts.skipped > 0 {
             let count = show::count(counts.skipped, thing);
-            summary += &format!(", skipped {count} (blank or a comment)");
+            summary += &format!(", skipped {count} (blank, a comment or a header)");
         }
         if let Some((number, option)) = self.continue_at {
             summary += &format!("; {option} {number} continues there");

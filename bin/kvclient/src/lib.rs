@@ -31,6 +31,7 @@ mod export;
 mod foreign_commands;
 mod help;
 mod import;
+mod keys;
 mod lines;
 mod local;
 mod offline;
@@ -43,9 +44,11 @@ mod progress;
 mod prompt;
 mod record;
 mod server_address;
+mod server_info;
 mod session;
 mod show;
 mod signals;
+mod ttl;
 mod whole;
 mod words;
 
@@ -89,26 +92,30 @@ pub fn main() -> ExitCode {
 
 fn run(args: Args) -> io::Result<Status> {
     let interrupt = Interrupt::default();
-    let mut config =
-        Config { timeout: args.timeout, interrupt: Some(interrupt.clone()), ..Config::default() };
-    if let Some(OneShot::Restore { .. }) = args.command {
-        // The servers of the backup may have had other limits. Those of the new ones hold.
-        config.limits.key_len_max = bitcask::Config::KEY_LEN_CEILING;
-        config.limits.value_len_max = bitcask::Config::VALUE_LEN_CEILING;
-    }
+    let mut config = Config {
+        timeout: args.timeout,
+        interrupt: Some(interrupt.clone()),
+        reply_len_max: server_info::CEILINGS.line_len_max(),
+        ..Config::default()
+    };
     if args.command.as_ref().is_none_or(OneShot::uses_servers) {
         match args.access.load() {
             Ok(access) => (config.tls, config.credentials) = (access.tls, access.credentials),
+            // It asks a server for its limits only if it can.
+            Err(_) if matches!(&args.command, Some(OneShot::Import(import)) if import.dry_run) => {}
             Err(error) => {
                 complain(&error);
                 return Ok(Status::Refused);
             }
         }
     }
-    let mut session = Session::new(args.servers(), config.clone());
+    let Ok(servers) = args.servers().inspect_err(|why| complain(why)) else {
+        return Ok(Status::Usage);
+    };
+    let mut session = Session::new(servers, config);
     session.flags = args.access;
     if let Some(command) = args.command {
-        return oneshot::run(command, &mut session, &config, interrupt);
+        return oneshot::run(command, &mut session, interrupt);
     }
     if io::stdin().is_terminal() && io::stdout().is_terminal() {
         return prompt::run(session, &Signals::take(interrupt)?);

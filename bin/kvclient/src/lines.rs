@@ -3,13 +3,16 @@
 //! Editors and spreadsheets save text in other forms than ours. A UTF-8 byte-order mark at the beginning of any line is dropped,
 //! because joined files have several. UTF-16, and lines that end in CR alone, are detected here so that the caller can refuse them.
 
+use std::fmt;
 use std::io::{self, BufRead, Read as _};
+
+use crate::show;
 
 /// The longest line in bytes, without its end: the longest key and value, with every byte written as an escape of four.
 pub(crate) const LINE_LEN_MAX: usize = 4 * 16 * 1024 * 1024 + 8 * 1024;
 
 /// The byte-order mark of UTF-8.
-const MARK: &[u8] = b"\xef\xbb\xbf";
+pub(crate) const MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// The error message for text that is [`is_utf_16`].
 pub(crate) const UTF_16: &str =
@@ -24,24 +27,22 @@ pub(crate) const ENDED_BY_CR: &str = "the lines end in carriage returns alone; c
 pub(crate) enum Line {
     /// The buffer has the whole line.
     Whole,
-    /// The line was longer than [`LINE_LEN_MAX`], and was skipped.
+    /// The line was longer than the limit, and was skipped.
     TooLong,
 }
 
 /// Reads the next line into `line`, without its LF, CR LF or last CR, or a byte-order mark. `None` is the end of the input.
-///
-/// Adds the number of bytes read from the input to `taken_len`.
 pub(crate) fn read(
     input: &mut impl BufRead,
     line: &mut Vec<u8>,
-    taken_len: &mut u64,
+    len_max: usize,
 ) -> io::Result<Option<Line>> {
     line.clear();
     // One more for the LF.
-    let limit = u64::try_from(LINE_LEN_MAX).unwrap_or(u64::MAX).saturating_add(1);
+    let limit = u64::try_from(len_max).unwrap_or(u64::MAX).saturating_add(1);
     let mut taken = input.by_ref().take(limit).read_until(b'\n', line)?;
     let mut found = Line::Whole;
-    if line.pop_if(|last| *last == b'\n').is_none() && line.len() > LINE_LEN_MAX {
+    if line.pop_if(|last| *last == b'\n').is_none() && line.len() > len_max {
         taken = taken.saturating_add(input.skip_until(b'\n')?);
         line.clear();
         found = Line::TooLong;
@@ -50,7 +51,6 @@ pub(crate) fn read(
     if line.starts_with(MARK) {
         line.drain(..MARK.len());
     }
-    *taken_len = taken_len.saturating_add(u64::try_from(taken).unwrap_or(u64::MAX));
     Ok((taken > 0).then_some(found))
 }
 
@@ -68,6 +68,36 @@ pub(crate) fn is_ended_by_cr(line: &[u8], is_verb: impl Fn(&[u8]) -> bool) -> bo
     line.contains(&b'\r') && line.split(|&byte| byte == b'\r').skip(1).any(first_word)
 }
 
+/// How many lines of a kind there were.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LineCount {
+    pub(crate) count: u64,
+    first: u64,
+}
+
+impl LineCount {
+    pub(crate) fn add(&mut self, number: u64) {
+        self.first = if self.count == 0 { number } else { self.first };
+        self.count = self.count.saturating_add(1);
+    }
+
+    /// Returns a note that these lines have `what`, if there are any.
+    pub(crate) fn note(&self, what: &str) -> Option<String> {
+        (self.count > 0).then(|| format!("{self} {what}"))
+    }
+}
+
+impl fmt::Display for LineCount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.count {
+            1 => write!(f, "line {} has", self.first),
+            count => {
+                write!(f, "{} (the first is line {}) have", show::count(count, "line"), self.first)
+            }
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -78,12 +108,11 @@ mod tests {
         text.extend_from_slice(b"\n");
         text.extend(std::iter::repeat_n(b'b', LINE_LEN_MAX + 1));
         text.extend_from_slice(b"\nnext\n");
-        let (mut input, mut line, mut taken_len) = (&text[..], Vec::new(), 0);
-        assert_eq!(read(&mut input, &mut line, &mut taken_len).unwrap(), Some(Line::Whole));
+        let (mut input, mut line) = (&text[..], Vec::new());
+        assert_eq!(read(&mut input, &mut line, LINE_LEN_MAX).unwrap(), Some(Line::Whole));
         assert_eq!(line.len(), LINE_LEN_MAX);
-        assert_eq!(read(&mut input, &mut line, &mut taken_len).unwrap(), Some(Line::TooLong));
-        assert_eq!(read(&mut input, &mut line, &mut taken_len).unwrap(), Some(Line::Whole));
+        assert_eq!(read(&mut input, &mut line, LINE_LEN_MAX).unwrap(), Some(Line::TooLong));
+        assert_eq!(read(&mut input, &mut line, LINE_LEN_MAX).unwrap(), Some(Line::Whole));
         assert_eq!(line, b"next");
-        assert_eq!(taken_len, u64::try_from(text.len()).unwrap());
     }
 }

@@ -5,17 +5,21 @@
 //! gets a new id. The folder gets its final name last, so that it is always complete.
 
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use bitcask::VerifyReport;
+use client::Interrupt;
+use cluster::BackupLabel;
 use indicatif::HumanBytes;
 
 use crate::exit_status::{Status, complain};
 use crate::part::Part;
 use crate::progress;
 use crate::show::count;
+use crate::signals::Signals;
 
 /// The file that a process locks while it uses a folder. It is not part of the data.
 const LOCK_NAME: &str = "LOCK";
@@ -31,7 +35,8 @@ pub(crate) fn verify(folder: &Path, out: &mut impl Write) -> io::Result<Status> 
     }
 }
 
-fn check(folder: &Path) -> bitcask::Result<VerifyReport> {
+/// Checks every checksum in `folder`.
+pub(crate) fn check(folder: &Path) -> bitcask::Result<VerifyReport> {
     let progress = progress::bar(progress::BYTES_SO_FAR, "checking", None);
     bitcask::verify(folder, &mut |step| {
         progress.set_position(step.done_len);
@@ -39,7 +44,7 @@ fn check(folder: &Path) -> bitcask::Result<VerifyReport> {
 }
 
 /// Returns what a check has found, as lines.
-fn shown(report: &VerifyReport) -> String {
+pub(crate) fn shown(report: &VerifyReport) -> String {
     let damage = report.damage.iter().map(|damage| {
         let path = damage.path.display();
         format!("damaged: {path} at {}, {} bytes: {}", damage.offset, damage.len, damage.what)
@@ -70,13 +75,17 @@ pub(crate) fn restore(source: &Path, target: &Path, out: &mut impl Write) -> io:
     }
     let report = match check(source) {
         Ok(report) => report,
+        Err(error @ bitcask::Error::Missing { .. }) => {
+            return Ok(refuse(&format!("{error}; the backup of a cluster needs --cluster")));
+        }
         Err(error) => return Ok(refuse(&error)),
     };
     if !report.is_clean() {
         writeln!(out, "{}", shown(&report))?;
         return Ok(refuse(&"the backup is damaged, so nothing was restored"));
     }
-    match copy_folder(source, target) {
+    let interrupt = Interrupt::default();
+    Signals::take_all(interrupt.clone())?.finish(|| match copy_folder(source, target, &interrupt) {
         Ok((file_count, len)) => {
             writeln!(
                 out,
@@ -89,7 +98,7 @@ pub(crate) fn restore(source: &Path, target: &Path, out: &mut impl Write) -> io:
             Ok(Status::Done)
         }
         Err(error) => Ok(refuse(&format!("cannot restore to {}: {error}", target.display()))),
-    }
+    })
 }
 
 /// Checks that `target` does not exist or is an empty folder.
@@ -104,16 +113,21 @@ fn check_target(target: &Path) -> Result<(), String> {
 }
 
 /// Copies the files of `source` into a new folder, which is then renamed to `target`. Returns their count and length.
-fn copy_folder(source: &Path, target: &Path) -> io::Result<(usize, u64)> {
+fn copy_folder(source: &Path, target: &Path, interrupt: &Interrupt) -> io::Result<(usize, u64)> {
     let files = files_of(source)?;
     let all_len = files.iter().map(|(_, len)| len).sum();
     let progress = progress::bar(progress::BYTES, "copying", Some(all_len));
-    let (part, ()) = Part::create(target, |part| fs::create_dir(part))?;
+    let (part, ()) = Part::create(target, |part| DirBuilder::new().mode(0o700).create(part))?;
     let mut done_len = 0_u64;
     for (name, len) in &files {
         let copy = part.path.join(name);
-        fs::copy(source.join(name), &copy)?;
-        File::open(&copy)?.sync_all()?;
+        // Not with the mode of the backup's files, which may be read-only.
+        let mut file = File::create_new(&copy)?;
+        io::copy(&mut File::open(source.join(name))?, &mut file)?;
+        file.sync_all()?;
+        if interrupt.is_raised() {
+            return Err(io::Error::other("interrupted; nothing is left of it, so run it again"));
+        }
         done_len = done_len.saturating_add(*len);
         progress.set_position(done_len);
     }
@@ -129,7 +143,9 @@ fn files_of(folder: &Path) -> io::Result<Vec<(OsString, u64)>> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let metadata = entry.metadata()?;
-        if metadata.is_file() && entry.file_name() != LOCK_NAME {
+        if metadata.is_file()
+            && ![LOCK_NAME, BackupLabel::NAME].iter().any(|name| entry.file_name() == *name)
+        {
             files.push((entry.file_name(), metadata.len()));
         }
     }

@@ -3,14 +3,14 @@
 //! Results go to standard output, and errors to standard error. Keys and values are the arguments, byte for byte. `get` also
 //! returns the value byte for byte, unless it writes to a terminal.
 //!
-//! Ctrl-C gives up a waiting request, or an import. The program reports the outcome, and ends by the signal. `export` and the commands
-//! for folders end at once.
+//! Ctrl-C gives up a waiting request. The program reports the outcome, and ends by the signal. Commands that write files or can be
+//! continued do the same for SIGTERM and SIGHUP.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _, Read as _, Write as _};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 
-use client::{Config, Interrupt};
+use client::{Client, Interrupt};
 
 use crate::answer::Answer;
 use crate::args::OneShot;
@@ -18,96 +18,108 @@ use crate::ask::Ask;
 use crate::cluster::{self, Verb};
 use crate::exit_status::{Status, complain};
 use crate::session::Session;
-use crate::signals::{self, Signals};
-use crate::whole::{copy_cluster, restore_cluster};
-use crate::{bench, export, import, local, offline, passwd};
+use crate::signals::Signals;
+use crate::whole::{copy_cluster, restore_cluster, verify_cluster};
+use crate::{bench, export, import, keys, local, offline, passwd, server_info};
 
 /// Runs one command.
 pub(crate) fn run(
     command: OneShot,
     session: &mut Session,
-    config: &Config,
     interrupt: Interrupt,
 ) -> io::Result<Status> {
     let ask = match command {
-        OneShot::Put { key, value, stdin } => {
-            let value = if stdin { read_value(config)? } else { joined(value) };
-            Ask::Put { key: key.into_vec().into(), value: value.into() }
+        OneShot::Put { key, value, stdin, ttl } => {
+            let value = if stdin { read_value(session)? } else { joined(value) };
+            Ask::Put { key: key.into_vec().into(), value: value.into(), ttl }
         }
         OneShot::Get { key } if io::stdout().is_terminal() => Ask::Get(key.into_vec().into()),
         OneShot::Get { key } => {
-            return run_interruptibly(interrupt, || get(key.as_bytes(), session));
+            return Signals::take(interrupt)?.finish(|| get(key.as_bytes(), session));
         }
         OneShot::Delete { key } => Ask::Delete(key.into_vec().into()),
+        OneShot::Ttl { key } => Ask::Ttl(key.into_vec().into()),
+        OneShot::Ping => Ask::Ping,
         OneShot::Keyrange => Ask::Keyrange,
         OneShot::KeyrangeRead => Ask::KeyrangeRead,
         OneShot::Info => Ask::Info,
         OneShot::Backup { folder, cluster: false } => Ask::Backup(folder),
-        OneShot::Backup { folder, cluster: true } => {
-            let work = || {
-                let copied = session.client().and_then(|client| copy_cluster::run(client, &folder));
-                write(&copied.unwrap_or_else(|answer| answer))
-            };
-            return run_interruptibly(interrupt, work);
+        OneShot::Keys { prefix } => {
+            let (prefix, mut out) =
+                (prefix.unwrap_or_default(), io::BufWriter::new(io::stdout().lock()));
+            return with_client(session, |client| {
+                keys::write(client, prefix.as_bytes(), &mut out)?
+                    .map_or(Ok(Status::Done), |failed| write(&failed))
+            });
         }
         OneShot::Cluster(args) if args.verb == Verb::Watch => {
             return cluster::watch(&args, session);
         }
         OneShot::Cluster(args) => {
-            return run_interruptibly(interrupt, || write(&cluster::answer(&args, session)));
+            return Signals::take(interrupt)?.finish(|| write(&cluster::answer(&args, session)));
         }
         OneShot::Bench { flags } => {
             let work = || bench::run(&flags, session).or_else(|answer| write(&answer));
-            return run_interruptibly(interrupt, work);
+            return Signals::take(interrupt)?.finish(work);
         }
         OneShot::Local { words } => return local::run(words),
         OneShot::Passwd { file, name, rights } => {
             return write(&passwd::run(&file, &name, &rights));
         }
-        OneShot::Verify { folder } => return offline::verify(&folder, &mut io::stdout().lock()),
-        OneShot::Restore { backup, folder: Some(folder), .. } => {
-            return offline::restore(&backup, &folder, &mut io::stdout().lock());
-        }
-        OneShot::Restore { backup, folder: None, from_part, .. } => {
-            let work = || match session.client() {
-                Ok(client) => restore_cluster::run(client, &backup, from_part),
-                Err(answer) => write(&answer),
-            };
-            return run_interruptibly(interrupt, work);
-        }
-        OneShot::Import(args) if args.dry_run => return import::show(&args, config),
-        OneShot::Import(args) => {
-            let work = || match session.client() {
-                Ok(client) => import::run(client, &args),
-                Err(answer) => write(&answer),
-            };
-            return run_interruptibly(interrupt, work);
-        }
-        OneShot::Export(args) => {
-            return match session.client() {
-                Ok(client) => export::run(client, &args),
-                Err(answer) => write(&answer),
-            };
-        }
+        other => return run_with_files(other, session, interrupt),
     };
-    run_interruptibly(interrupt, || write(&ask.answer(session)))
+    Signals::take(interrupt)?.finish(|| write(&ask.answer(session)))
 }
 
-/// Runs work that may wait for a server. If Ctrl-C ends the wait, the outcome is reported before the program ends.
-fn run_interruptibly(
+/// Runs a command that reads or writes files of data.
+fn run_with_files(
+    command: OneShot,
+    session: &mut Session,
     interrupt: Interrupt,
-    work: impl FnOnce() -> io::Result<Status>,
 ) -> io::Result<Status> {
-    let (outcome, was_interrupted) = Signals::take(interrupt)?.during(work);
-    if was_interrupted {
-        signals::end_by_interrupt()?;
+    match command {
+        OneShot::Backup { folder, .. } => Signals::take_all(interrupt)?.finish(|| {
+            let copied = session.client().and_then(|client| copy_cluster::run(client, &folder));
+            write(&copied.unwrap_or_else(|answer| answer))
+        }),
+        OneShot::Verify { folder } if verify_cluster::is_meant(&folder) => {
+            verify_cluster::run(&folder, &mut io::stdout().lock())
+        }
+        OneShot::Verify { folder } => offline::verify(&folder, &mut io::stdout().lock()),
+        OneShot::Restore { backup, folder: Some(folder), .. } => {
+            offline::restore(&backup, &folder, &mut io::stdout().lock())
+        }
+        OneShot::Restore { backup, folder: None, from_part, .. } => {
+            with_client(session, |client| restore_cluster::run(client, &backup, from_part))
+        }
+        OneShot::Import(args) if args.dry_run => {
+            let is_known =
+                session.client().is_ok_and(|client| server_info::adopt_limits(client).is_ok());
+            import::show(&args, session.config(), is_known)
+        }
+        OneShot::Import(args) => Signals::take_all(interrupt)?
+            .finish(|| with_client(session, |client| import::run(client, &args))),
+        OneShot::Export(args) => {
+            let mut work = || with_client(session, |client| Ok(export::run(client, &args)?.tell()));
+            // A pipe may block for ever, and leaves nothing to clean up.
+            if args.is_to_file() { Signals::take_all(interrupt)?.finish(work) } else { work() }
+        }
+        other => unreachable!("{other:?} is run by the caller"),
     }
-    outcome
+}
+
+fn with_client(
+    session: &mut Session,
+    work: impl FnOnce(&mut Client) -> io::Result<Status>,
+) -> io::Result<Status> {
+    session.client().map_or_else(|answer| write(&answer), work)
 }
 
 /// Writes a value byte for byte.
 fn get(key: &[u8], session: &mut Session) -> io::Result<Status> {
-    match session.client().and_then(|client| Ok(client.get(key)?)) {
+    let get =
+        |client: &mut Client| server_info::fit(client, key, b"").and_then(|()| client.get(key));
+    match session.client().and_then(|client| Ok(get(client)?)) {
         Ok(Some(value)) => {
             let mut out = io::stdout().lock();
             out.write_all(&value)?;
@@ -134,10 +146,20 @@ fn write(answer: &Answer) -> io::Result<Status> {
 }
 
 /// Reads a value from standard input. Stops one byte after the allowed length.
-fn read_value(config: &Config) -> io::Result<Vec<u8>> {
-    let len_max = u64::try_from(config.limits.value_len_max).unwrap_or(u64::MAX);
+fn read_value(session: &mut Session) -> io::Result<Vec<u8>> {
     let mut value = Vec::new();
-    io::stdin().lock().take(len_max.saturating_add(1)).read_to_end(&mut value)?;
+    let read = |value: &mut Vec<u8>, len_max: usize| {
+        let left = (len_max + 1).saturating_sub(value.len());
+        io::stdin().lock().take(left as u64).read_to_end(value)
+    };
+    let len_max = session.config().limits.value_len_max;
+    if read(&mut value, len_max)? > len_max {
+        // If the limit stays unknown, all is read: a part of the input must never be stored.
+        let is_known =
+            session.client().is_ok_and(|client| server_info::adopt_limits(client).is_ok());
+        let limits = if is_known { session.config().limits } else { server_info::CEILINGS };
+        read(&mut value, limits.value_len_max)?;
+    }
     Ok(value)
 }
 

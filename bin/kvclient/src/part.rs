@@ -6,6 +6,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 /// The temporary name of a file or folder, which is removed when this is dropped before [`finish`](Self::finish).
@@ -27,6 +28,23 @@ impl Part {
         let path = target.with_file_name(name);
         let created = create(&path)?;
         Ok((Self { path, target: target.to_owned() }, created))
+    }
+
+    /// Makes a file with the mode of the one that it will replace, or else with `mode`. It gets that one's owner and group if it may.
+    pub(crate) fn create_file(target: &Path, mode: u32) -> io::Result<(Self, File)> {
+        let old = fs::metadata(target).ok();
+        let mode = if old.is_some() { 0o600 } else { mode };
+        let create =
+            |part: &Path| File::options().write(true).create_new(true).mode(mode).open(part);
+        let (part, file) = Self::create(target, create)?;
+        if let Some(old) = old {
+            let owned = fchown(&file, Some(old.uid()), Some(old.gid()));
+            let has_group = owned.or_else(|_| fchown(&file, None, Some(old.gid()))).is_ok();
+            // Another group must not get the permissions of the old one.
+            let kept = if has_group { 0o7777 } else { 0o707 };
+            file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(old.mode() & kept))?;
+        }
+        Ok((part, file))
     }
 
     /// Gives it its final name, and syncs the folder that it is in.

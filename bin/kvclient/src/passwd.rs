@@ -4,7 +4,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::Path;
 
 use access::NewPassword;
@@ -32,11 +32,10 @@ pub(crate) fn run(path: &Path, name: &str, rights: &[String]) -> Answer {
 }
 
 fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let create = |part: &Path| File::options().write(true).create_new(true).mode(0o600).open(part);
-    let (part, mut file) = Part::create(path, create)?;
+    let (part, mut file) = Part::create_file(path, 0o600)?;
+    // With another owner, the server might no longer be able to read it.
     if let Ok(old) = fs::metadata(path) {
         fchown(&file, Some(old.uid()), Some(old.gid()))?;
-        file.set_permissions(old.permissions())?;
     }
     file.write_all(text.as_bytes())?;
     file.sync_all()?;

@@ -34,7 +34,7 @@ fn converse(
     worst: &mut Status,
 ) -> io::Result<()> {
     let (mut line, mut is_first) = (Vec::new(), true);
-    while let Some(found) = lines::read(input, &mut line, &mut 0)? {
+    while let Some(found) = lines::read(input, &mut line, LINE_LEN_MAX)? {
         let is_utf_16 = std::mem::take(&mut is_first) && lines::is_utf_16(&line);
         let answer = match command::parse(&line) {
             _ if found == Line::TooLong => {

@@ -41,7 +41,7 @@ const LEVELS: &[&str] = &["off", "error", "warn", "info", "debug", "trace"];
 
 /// The words that `cluster` completes.
 const CLUSTER_VERBS: &[&str] =
-    &["status", "members", "ring", "plan", "join", "leave", "rebalance", "watch"];
+    &["status", "health", "members", "ring", "plan", "join", "leave", "rebalance", "watch"];
 
 /// Runs the prompt until its user leaves.
 pub(crate) fn run(mut session: Session, signals: &Signals) -> io::Result<Status> {
@@ -243,7 +243,7 @@ mod tests {
     fn commands_complete_at_the_first_word_only() {
         for (typed, start, candidates) in [
             ("pu", 0, &["put "][..]),
-            ("K", 0, &["keyrange", "keyrange_read"]),
+            ("K", 0, &["keys ", "keyrange", "keyrange_read"]),
             ("inf", 0, &["info"]),
             ("help g", 5, &["get"]),
             ("loglevel d", 9, &["debug"]),

@@ -11,11 +11,10 @@
 //! an import can say how to write the other meaning.
 
 use std::borrow::Cow;
-use std::fmt;
 
 use protocol::{Dialect, Limits, Request};
 
-use crate::lines;
+use crate::lines::{self, LineCount};
 use crate::show;
 
 /// The escapes, and their meanings.
@@ -39,7 +38,7 @@ pub(crate) struct Record<'l> {
 }
 
 /// Parses a line without its end. Returns `None` if there is nothing to store.
-pub(crate) fn parse(line: &[u8]) -> Result<Option<Record<'_>>, String> {
+pub(crate) fn parse<'l>(line: &'l [u8], limits: &Limits) -> Result<Option<Record<'l>>, String> {
     if line.trim_ascii().is_empty() {
         return Ok(None);
     }
@@ -64,38 +63,13 @@ pub(crate) fn parse(line: &[u8]) -> Result<Option<Record<'_>>, String> {
         let begin = show::value(word.get(..WORD_LEN_MAX).unwrap_or(word));
         return Err(format!("not a put: the line begins with {begin}"));
     }
-    match Request::parse(line, Dialect::Native, &Limits::default()) {
+    match Request::parse(line, Dialect::Native, limits) {
         Ok(Request::Put { key, value }) => Ok(Some(Record { key, value })),
         Ok(Request::Delete { .. }) => {
             Err("not a put with a value; an empty value has a space before it".to_owned())
         }
         Ok(_) => Err("not a put with a value".to_owned()),
         Err(error) => Err(error.to_string()),
-    }
-}
-
-/// How many lines of a kind there were.
-#[derive(Clone, Copy, Debug, Default)]
-struct LineCount {
-    count: u64,
-    first: u64,
-}
-
-impl LineCount {
-    fn add(&mut self, number: u64) {
-        self.first = if self.count == 0 { number } else { self.first };
-        self.count = self.count.saturating_add(1);
-    }
-}
-
-impl fmt::Display for LineCount {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.count {
-            1 => write!(f, "line {} has", self.first),
-            count => {
-                write!(f, "{} (the first is line {}) have", show::count(count, "line"), self.first)
-            }
-        }
     }
 }
 

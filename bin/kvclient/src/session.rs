@@ -62,6 +62,11 @@ impl Session {
         Ok(&mut self.client)
     }
 
+    /// Returns the client if it is connected.
+    pub(crate) fn connected(&mut self) -> Option<&mut Client> {
+        self.client.server().is_some().then_some(&mut self.client)
+    }
+
     /// Connects to another server.
     pub(crate) fn connect(&mut self, server: String) -> Answer {
         self.may_connect = true;

@@ -14,7 +14,7 @@
 
 use indicatif::HumanCount;
 
-use crate::words;
+use crate::{ttl, words};
 
 /// Returns `value` as it is shown.
 pub(crate) fn value(bytes: &[u8]) -> String {
@@ -43,7 +43,10 @@ pub(crate) fn count(count: impl TryInto<u64>, thing: &str) -> String {
 
 fn is_typable(text: &str) -> bool {
     let is_itself = words::value(text.as_bytes()).is_ok_and(|value| *value == *text.as_bytes());
-    !text.is_empty() && is_itself && text.chars().all(is_printable)
+    !text.is_empty()
+        && is_itself
+        && ttl::split(text.as_bytes()).is_none()
+        && text.chars().all(is_printable)
 }
 
 /// Returns whether `letter` is visible on a terminal and has no other effect.

@@ -25,8 +25,10 @@ use crate::ecs_address::EcsAddress;
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "kvserver",
-    version,
-    after_help = "Also: -ll LEVEL for --log-level. Sizes: 4096, 64KiB, 16MiB, 2GiB."
+    version = process::VERSION,
+    args_override_self = true,
+    after_help = "Also: -ll LEVEL for --log-level. Sizes: 4096, 64KiB, 16MiB, 2GiB. Of a flag that is given twice the last one counts.\n\
+        Each flag can come from a variable, such as RINGCASK_SERVER_LOG_LEVEL=debug or RINGCASK_SERVER_STAY=true. The command line takes precedence."
 )]
 pub struct Args {
     /// Address or name to listen on; 0.0.0.0 for all addresses of the machine

@@ -42,7 +42,7 @@ pub enum Error {
     NoEpoch,
     /// The stored metadata of the cluster cannot be used.
     #[error(
-        "{0}; check the folder and its disk, or take another folder: the others then bring this server up to date"
+        "{0}; check the folder and its disk, and keep the folder. On a new one the other servers bring this one up to date, unless `kvclient cluster status` shows slots that wait for it"
     )]
     Metadata(#[source] MetadataError),
     /// The folder belongs to a server of a cluster.
@@ -118,7 +118,9 @@ fn store_advice(cause: &bitcask::Error) -> &'static str {
         E::Exhausted { .. } => {
             "raise the limit of open files (`ulimit -n`) or memory, and start again"
         }
-        E::Corrupt { .. } | E::Missing { .. } => "restore the folder from a backup",
+        E::Corrupt { .. } | E::Missing { .. } => {
+            "keep this folder, and choose a new one with --dir. A cluster fills it from its other copies; for a standalone server, make it with `kvclient restore`"
+        }
         E::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => {
             "give this user the right to write there, or choose another folder with --dir"
         }

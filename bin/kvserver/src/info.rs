@@ -9,7 +9,7 @@ use protocol::InfoPair;
 
 use crate::context::ServerContext;
 use crate::request_counts::Kind;
-use crate::sync_times;
+use crate::{failed_requests, sync_times};
 
 /// Returns all figures. `more` are those that depend on whether the server is standalone.
 pub(crate) fn pairs(
@@ -19,6 +19,8 @@ pub(crate) fn pairs(
     let mut pairs = of_server(common);
     pairs.extend(more);
     pairs.extend(of_store(&common.store.stats()));
+    pairs.push(pair("keys_expiring", common.store.expiring_count().to_string()));
+    pairs.extend(of_care(common));
     let room = common.store.room().map_or("unknown".into(), |len| len.to_string());
     pairs.push(pair("disk_free_bytes", room));
     pairs.push(pair("disk_slow", if sync_times::slow_time().is_some() { "yes" } else { "no" }));
@@ -61,6 +63,23 @@ fn of_server(common: &ServerContext) -> Vec<InfoPair<'static>> {
         pair("deletes", counts.total(Kind::Delete).to_string()),
         pair("others", counts.total(Kind::Other).to_string()),
         pair("memory_bytes", resident_len().map_or("unknown".into(), |len| len.to_string())),
+    ]
+}
+
+/// Returns the limits, and what needs an operator's care. Times are seconds since 1970.
+fn of_care(common: &ServerContext) -> [InfoPair<'static>; 8] {
+    let (refused, unknown) = failed_requests::counts();
+    let time = |at_s: Option<u64>| at_s.map_or("none".to_owned(), |at_s| at_s.to_string());
+    let expiry = common.security.certificate().map(|terms| terms.expires_at_s());
+    [
+        pair("commit", process::COMMIT),
+        pair("max_key_bytes", common.limits.key_len_max.to_string()),
+        pair("max_value_bytes", common.limits.value_len_max.to_string()),
+        pair("requests_refused", refused.to_string()),
+        pair("requests_unknown", unknown.to_string()),
+        pair("logins_refused", common.security.refused_login_count().to_string()),
+        pair("certificate_expires_at_s", time(expiry)),
+        pair("last_backup_at_s", time(common.facts.last_backup_s())),
     ]
 }
 

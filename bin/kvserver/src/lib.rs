@@ -17,13 +17,14 @@
 //! | `read_replies`, `scan`, `info` | replies to reads, `scan` and `info` |
 //! | `redis` | Redis's commands |
 //! | `wall_clock` | the time of day |
-//! | `request_counts`, `latencies`, `timed_service`, `merge_report` | counts for `info`, how long requests take, and reports of merges |
+//! | `request_counts`, `failed_requests`, `latencies`, `timed_service`, `merge_report` | counts for `info`, how long requests take, and reports of merges |
 //! | `monitoring` | metrics and health checks |
 
 mod args;
 mod context;
 mod ecs_address;
 mod error;
+mod failed_requests;
 mod idle_timeouts;
 mod info;
 mod latencies;

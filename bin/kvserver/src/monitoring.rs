@@ -23,13 +23,15 @@ use crate::request_counts::Kind;
 type Metric = (&'static str, &'static str, Option<(&'static str, &'static str)>, &'static str);
 
 /// The figures that are labels of `ringcask_server_info`, with the names of these.
-const IDENTITY: [&str; 6] = ["version", "server", "cluster", "address", "dir", "sync"];
+const IDENTITY: [&str; 7] = ["version", "commit", "server", "cluster", "address", "dir", "sync"];
 
 const fn plain(figure: &'static str, name: &'static str, help: &'static str) -> Metric {
     (figure, name, None, help)
 }
 
 const REQUESTS: &str = "Requests that were read.";
+const FAILED: &str =
+    "Requests that were refused for the state of the store, or whose outcome is unknown.";
 const ROLES: &str = "Slots of this server, by its role in them. A learner is still copying.";
 const CLOSED: &str = "Connections that the server closed, by reason.";
 const STORED: &str =
@@ -70,6 +72,19 @@ const METRICS: &[Metric] = &[
     ("puts", "ringcask_requests_total", Some(("verb", "put")), REQUESTS),
     ("deletes", "ringcask_requests_total", Some(("verb", "delete")), REQUESTS),
     ("others", "ringcask_requests_total", Some(("verb", "other")), REQUESTS),
+    ("requests_refused", "ringcask_requests_failed_total", Some(("outcome", "refused")), FAILED),
+    ("requests_unknown", "ringcask_requests_failed_total", Some(("outcome", "unknown")), FAILED),
+    plain("logins_refused", "ringcask_logins_refused_total", "Logins that were refused."),
+    plain(
+        "certificate_expires_at_s",
+        "ringcask_certificate_expiry_timestamp_seconds",
+        "When the certificate in use expires.",
+    ),
+    plain(
+        "last_backup_at_s",
+        "ringcask_last_backup_timestamp_seconds",
+        "When the last backup of this server was made.",
+    ),
     plain(
         "operations_waiting",
         "ringcask_operations_waiting",
@@ -94,6 +109,7 @@ const METRICS: &[Metric] = &[
         "Bytes of replies to clients that read slowly.",
     ),
     plain("keys", "ringcask_keys", "Keys with a value, copies for other servers included."),
+    plain("keys_expiring", "ringcask_keys_expiring", "Keys whose value has a time to live."),
     plain("tombstones", "ringcask_tombstones", "Deleted keys that are still remembered."),
     ("live_bytes", "ringcask_record_bytes", Some(("state", "live")), STORED),
     ("dead_bytes", "ringcask_record_bytes", Some(("state", "dead")), STORED),
@@ -130,6 +146,11 @@ const METRICS: &[Metric] = &[
         "Slots that this server may read now, because it holds the leases for them.",
     ),
     plain("slots_writable", "ringcask_slots_writable", "Slots that take writes here now."),
+    plain(
+        "slots_unavailable",
+        "ringcask_slots_unavailable",
+        "Slots of the whole cluster that cannot complete a write now, as far as this server knows.",
+    ),
     plain("map_version", "ringcask_map_version", "Version of the cluster's map that is in force."),
     plain("ecs_connected", "ringcask_ecs_connected", "1 while the server is connected to the ECS."),
     plain("links", "ringcask_links", "Connections for replication with other servers."),
@@ -221,6 +242,8 @@ fn metrics(common: &ServerContext, figures: &[InfoPair<'_>]) -> String {
     text.metric("ringcask_server_info", "What identifies the server.");
     let identity = IDENTITY.iter().filter_map(|name| Some((*name, value_of(name, figures)?)));
     text.sample(&identity.collect::<Vec<_>>(), 1);
+    text.metric("ringcask_standalone", "1 for a server without a cluster.");
+    text.sample(&[], u8::from(value_of("cluster", figures).is_none()));
     for (figure, name, label, help) in METRICS {
         // A server alone lacks some.
         if let Some(value) = value_of(figure, figures).and_then(|value| number(figure, value)) {

@@ -8,6 +8,9 @@ use std::time::Instant;
 use bitcask::SyncPolicy;
 use net::Counters;
 
+/// The file in the data folder with the time of the last backup, in seconds since 1970.
+pub(crate) const LAST_BACKUP: &str = "LAST_BACKUP";
+
 /// Facts that do not change while a server runs.
 #[derive(Debug)]
 pub(crate) struct ServerFacts {
@@ -26,6 +29,11 @@ pub(crate) struct ServerFacts {
 }
 
 impl ServerFacts {
+    /// Returns when the last backup of this server was made, in seconds since 1970.
+    pub(crate) fn last_backup_s(&self) -> Option<u64> {
+        std::fs::read_to_string(self.dir.join(LAST_BACKUP)).ok()?.trim().parse().ok()
+    }
+
     /// Checks whether a client may create a backup in `folder`. If only this machine can connect, any folder is
     /// allowed, otherwise only those in `--backup-dir`.
     pub(crate) fn may_hold_backups(&self, folder: &Path) -> Result<(), &'static str> {

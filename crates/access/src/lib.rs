@@ -33,5 +33,6 @@ pub use new_password::NewPassword;
 pub use rights::Need;
 pub use security::Security;
 pub use server_flags::{ServerFlags, TlsFiles, TlsMode};
+pub use tls::Terms as CertificateTerms;
 pub use users::CLUSTER_USER;
 pub use users_file::DEFAULT_USER;

@@ -128,6 +128,7 @@ impl Login {
 
     /// Logs a refusal. Those that cost no hash can be thousands a second, so they share their lines.
     fn refuse(&self, users: &Users, name: &str, verdict: Verdict) -> LoginError {
+        users.count_refusal();
         let (remote, is_unchecked) = (self.remote, verdict == Verdict::Unchecked);
         if verdict == Verdict::Wrong {
             log::warn!("{remote}: refused a login as {name}");

@@ -23,7 +23,8 @@ impl<'a> NewPassword<'a> {
     /// If the name, a right or the password is invalid.
     pub fn ask(name: &'a str, rights: &'a [String]) -> Result<Self, Error> {
         users_file::check_name(name).map_err(Error::Invalid)?;
-        Rights::parse(rights.iter().map(String::as_str)).map_err(Error::Invalid)?;
+        let parsed = Rights::parse(rights.iter().map(String::as_str)).map_err(Error::Invalid)?;
+        parsed.warning().map_or(Ok(()), |why| Err(Error::Invalid(why)))?;
         let hash = Password::hash(read_new_password()?.as_bytes()).map_err(Error::Invalid)?;
         Ok(Self { name, hash, rights })
     }

@@ -33,11 +33,12 @@ impl Watch {
         Self { what, loaded: stamps(&paths), paths }
     }
 
-    /// Starts a thread that calls `reload` after each change, as long as `owner` exists.
+    /// Starts a thread that calls `reload` after each change, and `look` each time, as long as `owner` exists.
     pub(crate) fn start<T: Send + Sync + 'static>(
         mut self,
         owner: Weak<T>,
         reload: fn(&T) -> Result<(), Error>,
+        mut look: impl FnMut(&T) + Send + 'static,
     ) -> Result<(), Error> {
         if self.paths.is_empty() {
             return Ok(());
@@ -52,7 +53,7 @@ impl Watch {
                             log::info!("reloaded the {what}");
                             self.loaded = before;
                         }
-                        // It tries again in silence: the process may have had no free descriptor.
+                        // It tries again in silence: descriptors may have been short, or a certificate not valid yet.
                         Err(_) if seen == failed => {}
                         Err(error) => {
                             log::error!("keeping the old {what}: {error}");
@@ -60,6 +61,7 @@ impl Watch {
                         }
                     }
                 }
+                look(&owner);
                 drop(owner);
                 thread::sleep(LOOK_EVERY);
             }

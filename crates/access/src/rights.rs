@@ -25,6 +25,8 @@ pub(crate) struct Rights {
     read_prefixes: Vec<Vec<u8>>,
     write_prefixes: Vec<Vec<u8>>,
     is_admin: bool,
+    /// The first right whose prefix begins with a quotation mark.
+    quoted: Option<String>,
 }
 
 impl Rights {
@@ -32,6 +34,10 @@ impl Rights {
     pub(crate) fn parse<'a>(words: impl Iterator<Item = &'a str>) -> Result<Self, String> {
         let mut rights = Self::default();
         for word in words {
+            let prefix = word.split_once('=').map_or("", |(_, prefix)| prefix);
+            if prefix.starts_with(['"', '\'', '“', '„', '‘']) {
+                rights.quoted.get_or_insert_with(|| word.to_owned());
+            }
             match (word, word.split_once('=')) {
                 ("admin", _) => rights.is_admin = true,
                 ("read", _) => rights.read_prefixes.push(Vec::new()),
@@ -45,6 +51,14 @@ impl Rights {
             }
         }
         Ok(rights)
+    }
+
+    /// Returns what their author has probably not meant. A file with it stays valid, so that a server still starts after an upgrade.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let word = self.quoted.as_ref()?;
+        Some(format!(
+            "in `{word}` the quotation marks are part of the prefix; leave them out, or write one that is meant as \\x22 or \\x27"
+        ))
     }
 
     /// Returns whether they meet a need.

@@ -2,14 +2,18 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use tls::{Acceptor, Connector};
+use tls::{Acceptor, Connector, Terms};
 
 use crate::error::Error;
 use crate::login::Login;
 use crate::reload::Watch;
 use crate::server_flags::{ServerFlags, TlsFiles, TlsMode};
 use crate::users::Users;
+
+/// How often the warning about a certificate is repeated.
+const WARNING_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Certificates and users, which follow their files. The default has neither, and lets everybody in.
 #[derive(Debug, Default)]
@@ -50,9 +54,11 @@ impl Security {
             mode,
             users: users.transpose()?.map(Arc::new),
         });
-        certificates.start(Arc::downgrade(&security), Self::reload_certificates)?;
+        let mut warned = None;
+        let look = move |security: &Self| security.warn_of_certificate(&mut warned);
+        certificates.start(Arc::downgrade(&security), Self::reload_certificates, look)?;
         if let Some(users) = &security.users {
-            users_file.start(Arc::downgrade(users), Users::reload)?;
+            users_file.start(Arc::downgrade(users), Users::reload, |_| {})?;
         }
         Ok(security)
     }
@@ -61,6 +67,28 @@ impl Security {
         // The connector reads all files, so a wrong one changes neither side.
         self.connector.iter().try_for_each(Connector::reload)?;
         Ok(self.acceptor.iter().try_for_each(Acceptor::reload)?)
+    }
+
+    /// Logs what is wrong with the certificate, once a day. `warned` is the last one that it warned of.
+    fn warn_of_certificate(&self, warned: &mut Option<(Terms, Instant)>) {
+        let Some(terms) = self.certificate() else { return };
+        let is_due = warned.is_none_or(|(old, at)| old != terms || at.elapsed() >= WARNING_EVERY);
+        if let Some(warning) = terms.warning().filter(|_| is_due) {
+            log::warn!("the certificate of --tls-cert {warning}");
+            *warned = Some((terms, Instant::now()));
+        }
+    }
+
+    /// Returns the terms of the certificate in use, if there is one.
+    #[must_use]
+    pub fn certificate(&self) -> Option<Terms> {
+        self.acceptor.as_ref()?.terms()
+    }
+
+    /// Returns how many logins were refused since the start.
+    #[must_use]
+    pub fn refused_login_count(&self) -> u64 {
+        self.users.as_deref().map_or(0, Users::refused_count)
     }
 
     /// Returns what encrypts the connections of a listener.

@@ -24,6 +24,7 @@ pub(crate) struct Users {
     pub(crate) checker: Checker,
     /// Rises with each reload, so that connections notice one without a lock.
     version: AtomicU64,
+    refused_count: AtomicU64,
 }
 
 impl Users {
@@ -37,6 +38,7 @@ impl Users {
             cluster: Arc::new(cluster),
             checker: Checker::new(),
             version: AtomicU64::new(0),
+            refused_count: AtomicU64::new(0),
         };
         users.reload().map(|()| users)
     }
@@ -45,6 +47,9 @@ impl Users {
     pub(crate) fn reload(&self) -> Result<(), Error> {
         let mut by_name = BTreeMap::from([(CLUSTER_USER.to_owned(), Arc::clone(&self.cluster))]);
         for mut user in users_file::parse(&self.path, &text_file::read(&self.path)?)? {
+            if let Some(why) = user.rights.warning() {
+                log::warn!("{}: check the rights of {}: {why}", self.path.display(), user.name);
+            }
             // The old one remembers the right password.
             if let Some(old) = self.find_same(&user) {
                 user.password.clone_from(&old.password);
@@ -54,6 +59,14 @@ impl Users {
         *self.by_name.write().unwrap_or_else(PoisonError::into_inner) = by_name;
         self.version.fetch_add(1, Ordering::Release);
         Ok(())
+    }
+
+    pub(crate) fn count_refusal(&self) {
+        self.refused_count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn refused_count(&self) -> u64 {
+        self.refused_count.load(Ordering::Relaxed)
     }
 
     pub(crate) fn version(&self) -> u64 {

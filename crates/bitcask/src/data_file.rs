@@ -310,6 +310,12 @@ impl DataFile {
         (usize::try_from(ended.count).unwrap_or(0), ended.len.unsigned_abs())
     }
 
+    /// Returns how many live records have an expiry time that may still be ahead of `now_ms`.
+    pub(crate) fn expiring_count(&self, now_ms: u64) -> usize {
+        let counts = self.expiry_counts();
+        usize::try_from(counts.count() - counts.expired(now_ms).count).unwrap_or(0)
+    }
+
     fn expiry_counts(&self) -> MutexGuard<'_, ExpiryCounts> {
         // Its changes are sums that cannot be left half done.
         self.expiry_counts.lock().unwrap_or_else(PoisonError::into_inner)

@@ -67,6 +67,11 @@ impl ExpiryCounts {
         self.current.add(Total { count: -1, len: -len.cast_signed() });
     }
 
+    /// Returns how many records with an expiry time the keydir points to.
+    pub(crate) fn count(&self) -> i64 {
+        self.current.count
+    }
+
     /// Returns the records that have certainly expired by `now_ms` and that the keydir points to.
     pub(crate) fn expired(&self, now_ms: u64) -> Total {
         let mut later = Total::default();

@@ -137,6 +137,8 @@ pub use batch::{Appended, Prepared};
 pub use clock::Clock;
 pub use config::{Config, MergeConfig, SyncPolicy};
 pub use database::{Database, Entries};
+#[doc(hidden)]
+pub use disk::ReadOnlyDisk;
 #[cfg(any(test, feature = "sim"))]
 pub use disk::{CrashMode, Fault, FaultKind, Operation, SimDisk, SimWorld, Traced};
 pub use disk::{Disk, DiskFile, DiskLock, RealDisk};

@@ -127,7 +127,7 @@ fn sort_names(engine: &Engine) -> Result<(Vec<String>, Vec<Edit>)> {
     for id in &state.files {
         if names.binary_search(&id.data_name()).is_err() {
             let path = engine.disk.path().join(id.data_name());
-            let what = "missing, although the manifest names it: restore it from a backup";
+            let what = "missing, although the manifest names it";
             return Err(Error::Missing { path, what });
         }
     }

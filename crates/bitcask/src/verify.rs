@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::data_file::DataFile;
-use crate::disk::{Disk, RealDisk};
+use crate::disk::{Disk, ReadOnlyDisk};
 use crate::error::{Context, Error, Result};
 use crate::file_id::FileId;
 use crate::folder_lock::lock_if_writable;
@@ -55,11 +55,12 @@ impl VerifyReport {
 /// # Errors
 /// `Missing` when there is no store; `Busy` when it is open; `Corrupt` when its manifest is not readable; `Io`.
 pub fn verify(path: &Path, progress: &mut dyn FnMut(&Progress)) -> Result<VerifyReport> {
-    if !path.join(manifest::NAME).is_file() {
+    // Any other error is reported below: the folder may be another user's.
+    if path.join(manifest::NAME).try_exists().is_ok_and(|is_there| !is_there) {
         let what = "no manifest here: this is no store's folder";
         return Err(Error::Missing { path: path.to_owned(), what });
     }
-    let disk = RealDisk::open(path).context("open", || path.to_owned())?;
+    let disk = ReadOnlyDisk::open(path).context("open", || path.to_owned())?;
     verify_on(&(Arc::new(disk) as Arc<dyn Disk>), progress)
 }
 

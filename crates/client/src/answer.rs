@@ -50,6 +50,10 @@ pub(crate) fn put(server: &str, key: &[u8], reply: &Reply<'_>) -> Attempt<Stored
     }
 }
 
+pub(crate) fn pong(server: &str, reply: &Reply<'_>) -> Attempt<()> {
+    if matches!(reply, Reply::Pong) { Ok(()) } else { Err(other(server, reply)) }
+}
+
 /// Reads the reply to a delete of `key`. Returns whether the key had a value.
 pub(crate) fn delete(server: &str, key: &[u8], reply: &Reply<'_>) -> Attempt<bool> {
     match reply {

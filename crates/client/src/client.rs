@@ -94,6 +94,20 @@ impl Client {
         &self.state.config
     }
 
+    /// Changes the longest key and value that the client sends, for example to the limits in a server's [`info`](Self::info).
+    pub fn set_limits(&mut self, limits: protocol::Limits) {
+        self.state.config.limits = limits;
+    }
+
+    /// Checks that a server answers.
+    ///
+    /// # Errors
+    ///
+    /// As [`get`](Self::get).
+    pub fn ping(&mut self) -> Result<(), Error> {
+        self.any(&Request::Ping, |server, reply| answer::pong(server, reply))
+    }
+
     /// Stores `value` under `key`.
     pub fn put(&mut self, key: &[u8], value: &[u8]) -> Outcome<Stored> {
         self.put_with(key, value, PutOptions::default())

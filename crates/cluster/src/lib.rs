@@ -27,6 +27,7 @@
 #[macro_use]
 mod mutants;
 
+mod backup_label;
 mod clocks;
 mod config;
 pub mod coordinator;
@@ -59,6 +60,7 @@ mod update;
 mod window;
 mod write;
 
+pub use backup_label::BackupLabel;
 pub use clocks::{AgreedTime, SKEW_MAX_MS};
 pub use config::{Config, ConfigError};
 pub use event::{

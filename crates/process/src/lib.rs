@@ -15,9 +15,16 @@ mod manual;
 mod readiness;
 mod signals;
 mod start;
+mod variables;
 
 pub use log_file::{LogFile, start_log};
 pub use manual::generate;
 pub use readiness::report_ready;
 pub use signals::{LAST_MOMENT, Signal, Signals};
 pub use start::{Error, announce, main, read_secret, set_up};
+
+/// The commit of this build, or `unknown`.
+pub const COMMIT: &str = env!("BUILD_COMMIT");
+
+/// The version with the commit, as `--version` shows it: `0.1.2 (23c9d8a)`.
+pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), env!("BUILD_SUFFIX"));

@@ -34,12 +34,16 @@ pub fn generate(argv: &[OsString], command: impl FnOnce() -> Command) -> Option<
 fn write(mut command: Command, folder: &Path) -> io::Result<()> {
     std::fs::create_dir_all(folder)?;
     // The command `help` says the same as the pages.
-    clap_mangen::generate_to(command.clone().disable_help_subcommand(true), folder)?;
+    clap_mangen::generate_to(without_help(command.clone()), folder)?;
     let name = command.get_name().to_owned();
     for shell in SHELLS {
         clap_complete::generate_to(shell, &mut command, &name, folder)?;
     }
     Ok(())
+}
+
+fn without_help(command: Command) -> Command {
+    command.disable_help_subcommand(true).mut_subcommands(without_help)
 }
 
 #[cfg(test)]

@@ -2,9 +2,10 @@
 
 use std::ffi::OsString;
 use std::io;
-use std::os::unix::net::UnixDatagram;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-/// The variable with the path of the socket on which systemd waits, if the unit has `Type=notify`.
+/// The variable with the socket on which systemd waits, if the unit has `Type=notify`: a path, or `@` and an abstract name.
 const SOCKET: &str = "NOTIFY_SOCKET";
 
 /// Tells systemd that the program is ready. Does nothing if systemd did not ask for that.
@@ -17,7 +18,11 @@ pub fn report_ready() -> io::Result<()> {
 }
 
 fn send_ready(socket: OsString) -> io::Result<()> {
-    UnixDatagram::unbound()?.send_to(b"READY=1", socket).map(drop)
+    let address = match socket.as_encoded_bytes().strip_prefix(b"@") {
+        Some(name) => SocketAddr::from_abstract_name(name),
+        None => SocketAddr::from_pathname(&socket),
+    };
+    UnixDatagram::unbound()?.send_to_addr(b"READY=1", &address?).map(drop)
 }
 
 #[cfg(test)]
@@ -28,10 +33,16 @@ mod tests {
     fn systemd_hears_that_the_program_is_ready() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("notify");
-        let systemd = UnixDatagram::bind(&path).unwrap();
-        send_ready(path.into()).unwrap();
-        let mut heard = [0; 16];
-        let len = systemd.recv(&mut heard).unwrap();
-        assert_eq!(&heard[..len], b"READY=1");
+        let name = path.to_str().unwrap();
+        for (variable, address) in [
+            (name.to_owned(), SocketAddr::from_pathname(&path)),
+            (format!("@{name}"), SocketAddr::from_abstract_name(name)),
+        ] {
+            let systemd = UnixDatagram::bind_addr(&address.unwrap()).unwrap();
+            send_ready(variable.into()).unwrap();
+            let mut heard = [0; 16];
+            let len = systemd.recv(&mut heard).unwrap();
+            assert_eq!(&heard[..len], b"READY=1");
+        }
     }
 }

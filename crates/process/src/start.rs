@@ -15,6 +15,7 @@ use crate::log_file::start_log;
 use crate::manual::generate;
 use crate::readiness::report_ready;
 use crate::signals::Signals;
+use crate::variables;
 
 /// Exit code for an invalid command line.
 const WRONG_USAGE: u8 = 2;
@@ -42,24 +43,40 @@ pub enum Error {
 }
 
 /// Parses the command line `argv`, which includes the program's name, and runs the program. Prints its error, if it has one.
+///
+/// Flags also come from variables such as `RINGCASK_ECS_PORT` for `ecs` and `RINGCASK_SERVER_PORT` for `kvserver`.
 pub fn main<A: CommandFactory, E: Display>(
     argv: impl IntoIterator<Item = OsString>,
     parse: impl FnOnce(Vec<OsString>) -> Result<A, clap::Error>,
     run: impl FnOnce(&A) -> Result<(), E>,
 ) -> ExitCode {
-    let argv: Vec<_> = argv.into_iter().collect();
+    let (argv, program): (Vec<_>, _) = (argv.into_iter().collect(), A::command());
+    if let Some(done) = generate(&argv, A::command) {
+        return done;
+    }
+    let name = program.get_name();
     // If nothing can be printed, the exit code still shows the outcome.
-    generate(&argv, A::command).unwrap_or_else(|| match parse(argv).map(|args| run(&args)) {
+    let say = |text: &dyn Display| writeln!(io::stderr(), "{name}: {text}").unwrap_or_default();
+    let prefix = format!("RINGCASK_{}_", name.trim_start_matches("kv").to_ascii_uppercase());
+    let expanded = variables::expand(&program, &prefix, std::env::vars_os(), argv);
+    let Ok(expanded) = expanded.inspect_err(|why| say(why)) else { return WRONG_USAGE.into() };
+    for variable in &expanded.unknown {
+        say(&format!("warning: {variable} is ignored, because there is no such flag"));
+    }
+    match parse(expanded.argv).map(|args| run(&args)) {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(error)) => {
-            writeln!(io::stderr(), "{}: {error}", A::command().get_name()).unwrap_or_default();
+            say(&error);
             ExitCode::FAILURE
         }
         Err(usage) => {
             usage.print().unwrap_or_default();
+            if usage.use_stderr() && !expanded.used.is_empty() {
+                say(&format!("flags also came from {}", expanded.used.join(", ")));
+            }
             if usage.use_stderr() { WRONG_USAGE.into() } else { ExitCode::SUCCESS }
         }
-    })
+    }
 }
 
 /// Starts the log and takes over the signals.

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -11,7 +11,9 @@ use rustls::{ServerConfig, ServerConnection};
 use crate::error::Error;
 use crate::files::{Identity, authorities, provider};
 use crate::handshake::{self, HANDSHAKE_BYTE};
+use crate::reloadable::{Loaded, Reloadable};
 use crate::socket::Socket;
+use crate::terms::Terms;
 
 /// How long a client may be silent before it counts as one without TLS, where those are allowed. It may be waiting for a greeting.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
@@ -22,7 +24,7 @@ pub struct Acceptor {
     identity: Identity,
     client_authority: Option<PathBuf>,
     is_optional: bool,
-    config: Arc<RwLock<Arc<ServerConfig>>>,
+    config: Reloadable<ServerConfig>,
 }
 
 /// How a client began its connection.
@@ -45,7 +47,7 @@ impl Acceptor {
     /// # Errors
     /// If a file cannot be used.
     pub fn new(identity: Identity, client_authority: Option<PathBuf>) -> Result<Self, Error> {
-        let config = Arc::new(RwLock::new(load(&identity, client_authority.as_deref())?));
+        let config = Reloadable::new(load(&identity, client_authority.as_deref())?);
         Ok(Self { identity, client_authority, is_optional: false, config })
     }
 
@@ -64,11 +66,16 @@ impl Acceptor {
     /// Reads the files again, for new connections.
     ///
     /// # Errors
-    /// If a file cannot be used. The old certificates stay in use.
+    /// If a file cannot be used, or the certificate is not valid now. The old certificates stay in use.
     pub fn reload(&self) -> Result<(), Error> {
         let config = load(&self.identity, self.client_authority.as_deref())?;
-        *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
-        Ok(())
+        self.config.replace(config, Some(&self.identity))
+    }
+
+    /// Returns the terms of the certificate in use.
+    #[must_use]
+    pub fn terms(&self) -> Option<Terms> {
+        self.config.get().1
     }
 
     /// Does the handshake within `timeout`, if the client begins one. Leaves the socket without a read time-out.
@@ -80,7 +87,7 @@ impl Acceptor {
         let wait = if self.is_optional { timeout.min(SILENCE_MAX) } else { timeout };
         let accepted = match handshake::peek(socket.tcp(), now + wait).as_deref() {
             Ok([HANDSHAKE_BYTE, ..]) => {
-                let config = self.config.read().unwrap_or_else(PoisonError::into_inner).clone();
+                let (config, _) = self.config.get();
                 let connection = ServerConnection::new(config).map_err(io::Error::other)?;
                 handshake::complete(socket, connection.into(), now + timeout)?;
                 Accepted::Ready
@@ -94,7 +101,11 @@ impl Acceptor {
     }
 }
 
-fn load(identity: &Identity, client_authority: Option<&Path>) -> Result<Arc<ServerConfig>, Error> {
+fn load(
+    identity: &Identity,
+    client_authority: Option<&Path>,
+) -> Result<Loaded<ServerConfig>, Error> {
+    let (own, terms) = identity.load()?;
     let verifier = match client_authority {
         None => WebPkiClientVerifier::no_client_auth(),
         Some(path) => {
@@ -107,8 +118,8 @@ fn load(identity: &Identity, client_authority: Option<&Path>) -> Result<Arc<Serv
         .with_safe_default_protocol_versions()
         .map_err(|why| Error::file(&identity.certificate, why))?
         .with_client_cert_verifier(verifier)
-        .with_cert_resolver(identity.load()?);
+        .with_cert_resolver(own);
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
-    Ok(Arc::new(config))
+    Ok((Arc::new(config), Some(terms)))
 }

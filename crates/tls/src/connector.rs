@@ -2,7 +2,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustls::client::Resumption;
@@ -12,6 +12,7 @@ use rustls::{ClientConfig, ClientConnection};
 use crate::error::Error;
 use crate::files::{Identity, authorities, provider};
 use crate::handshake::{self, ALERT_BYTE, HANDSHAKE_BYTE};
+use crate::reloadable::{Loaded, Reloadable};
 use crate::socket::Socket;
 
 /// Encrypts connections to servers, and checks their certificates. Clones share their certificates.
@@ -20,7 +21,7 @@ pub struct Connector {
     authority: PathBuf,
     identity: Option<Identity>,
     name: Option<ServerName<'static>>,
-    config: Arc<RwLock<Arc<ClientConfig>>>,
+    config: Reloadable<ClientConfig>,
 }
 
 impl Connector {
@@ -30,7 +31,7 @@ impl Connector {
     /// If a file cannot be used.
     pub fn new(authority: impl Into<PathBuf>, identity: Option<Identity>) -> Result<Self, Error> {
         let authority = authority.into();
-        let config = Arc::new(RwLock::new(load(&authority, identity.as_ref())?));
+        let config = Reloadable::new(load(&authority, identity.as_ref())?);
         Ok(Self { authority, identity, name: None, config })
     }
 
@@ -45,11 +46,10 @@ impl Connector {
     /// Reads the files again, for new connections.
     ///
     /// # Errors
-    /// If a file cannot be used. The old certificates stay in use.
+    /// If a file cannot be used, or its own certificate is not valid now. The old certificates stay in use.
     pub fn reload(&self) -> Result<(), Error> {
         let config = load(&self.authority, self.identity.as_ref())?;
-        *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
-        Ok(())
+        self.config.replace(config, self.identity.as_ref())
     }
 
     /// Does the handshake with the server at `address` (`host:port`) within `timeout`. Leaves the socket without a read time-out.
@@ -63,7 +63,7 @@ impl Connector {
             Some(name) => name.clone(),
             None => server_name(host.trim_matches(['[', ']'])).map_err(io::Error::other)?,
         };
-        let config = self.config.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let (config, _) = self.config.get();
         let mut connection = ClientConnection::new(config, name).map_err(io::Error::other)?.into();
         handshake::flush(socket.tcp(), &mut connection)?;
         let answer = handshake::peek(socket.tcp(), until)?;
@@ -82,15 +82,16 @@ fn server_name(name: &str) -> Result<ServerName<'static>, Error> {
     ServerName::try_from(name.to_owned()).or(Err(Error::Name(name.to_owned())))
 }
 
-fn load(authority: &Path, identity: Option<&Identity>) -> Result<Arc<ClientConfig>, Error> {
+fn load(authority: &Path, identity: Option<&Identity>) -> Result<Loaded<ClientConfig>, Error> {
     let builder = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .map_err(|why| Error::file(authority, why))?
         .with_root_certificates(authorities(authority)?);
-    let mut config = match identity {
-        Some(identity) => builder.with_client_cert_resolver(identity.load()?),
+    let (own, terms) = identity.map(Identity::load).transpose()?.unzip();
+    let mut config = match own {
+        Some(own) => builder.with_client_cert_resolver(own),
         None => builder.with_no_client_auth(),
     };
     config.resumption = Resumption::disabled();
-    Ok(Arc::new(config))
+    Ok((Arc::new(config), terms))
 }

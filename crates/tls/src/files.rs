@@ -12,6 +12,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use crate::error::Error;
+use crate::session::in_words;
+use crate::terms::Terms;
 
 /// Longest file: twenty times the list of all public authorities.
 const FILE_LEN_MAX: u64 = 4 << 20;
@@ -27,18 +29,21 @@ pub struct Identity {
 
 impl Identity {
     /// Reads both files, and checks that they belong together.
-    pub(crate) fn load(&self) -> Result<Arc<SingleCertAndKey>, Error> {
+    pub(crate) fn load(&self) -> Result<(Arc<SingleCertAndKey>, Terms), Error> {
         let chain = certificates(&self.certificate)?;
+        let terms = Terms::of(&chain);
         let no_key = "it has no private key in PEM format, or one with a passphrase";
         let key = PrivateKeyDer::from_pem_slice(&read(&self.key)?)
             .or(Err(Error::file(&self.key, no_key)))?;
         match CertifiedKey::from_der(chain, key, &provider()) {
-            Ok(pair) => Ok(Arc::new(pair.into())),
+            Ok(pair) => Ok((Arc::new(pair.into()), terms)),
             Err(rustls::Error::InconsistentKeys(_)) => {
                 let why = format!("it is not the key of {}", self.certificate.display());
                 Err(Error::file(&self.key, why))
             }
-            Err(rustls::Error::InvalidCertificate(why)) => Err(Error::file(&self.certificate, why)),
+            Err(rustls::Error::InvalidCertificate(why)) => {
+                Err(Error::file(&self.certificate, format!("the certificate {}", in_words(&why))))
+            }
             Err(why) => Err(Error::file(&self.key, why)),
         }
     }

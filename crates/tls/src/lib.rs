@@ -11,8 +11,10 @@ mod connector;
 mod error;
 mod files;
 mod handshake;
+mod reloadable;
 mod session;
 mod socket;
+mod terms;
 
 pub use acceptor::{Accepted, Acceptor};
 pub use connector::Connector;
@@ -20,3 +22,4 @@ pub use error::Error;
 pub use files::Identity;
 pub use session::RECEIVED_LEN_MAX;
 pub use socket::Socket;
+pub use terms::Terms;

@@ -22,6 +22,8 @@ use rustix::io::{Errno, retry_on_intr};
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 use rustls::{AlertDescription as Alert, CertificateError, Connection};
 
+use crate::terms::{self, Terms};
+
 /// Most bytes of text in a record of TLS.
 const RECORD_LEN_MAX: usize = 16 * 1024;
 
@@ -186,16 +188,47 @@ impl Session {
 pub(crate) fn failure(error: rustls::Error) -> io::Error {
     use rustls::Error::{AlertReceived, InvalidCertificate};
     let why = match error {
-        InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-            "its certificate is not from a trusted authority".to_owned()
+        InvalidCertificate(why) => format!("its certificate {}", in_words(&why)),
+        AlertReceived(Alert::CertificateExpired) => {
+            "our certificate has expired or is not valid yet, by its clock".to_owned()
         }
         AlertReceived(Alert::CertificateRequired) => "it requires a client certificate".to_owned(),
-        AlertReceived(Alert::UnknownCA | Alert::BadCertificate | Alert::DecryptError) => {
-            "it does not accept our certificate".to_owned()
-        }
+        AlertReceived(
+            Alert::UnknownCA
+            | Alert::BadCertificate
+            | Alert::DecryptError
+            | Alert::CertificateUnknown
+            | Alert::UnsupportedCertificate,
+        ) => "it does not accept our certificate".to_owned(),
         other => other.to_string(),
     };
     io::Error::new(ErrorKind::InvalidData, why)
+}
+
+/// Returns why a certificate was refused, to follow the words "the certificate".
+pub(crate) fn in_words(why: &CertificateError) -> String {
+    match why {
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+            "is not from a trusted authority".to_owned()
+        }
+        CertificateError::ExpiredContext { not_after, .. } => {
+            Terms::expiry_warning(not_after.as_secs()).unwrap_or_default()
+        }
+        CertificateError::NotValidYetContext { time, not_before } => {
+            terms::not_valid_yet(not_before.as_secs().saturating_sub(time.as_secs()))
+        }
+        CertificateError::NotValidForNameContext { expected, presented } if presented.is_empty() => {
+            format!("names no host in subjectAltName, which must have {}", expected.to_str())
+        }
+        CertificateError::InvalidPurposeContext { required, .. } => {
+            format!("does not allow {required} in its extendedKeyUsage")
+        }
+        _ if terms::is_about_authority(why) => terms::IS_AUTHORITY.to_owned(),
+        CertificateError::Other(other) if other.to_string().contains("UnsupportedCertVersion") => {
+            "has X.509 version 1, as `openssl x509 -req` makes it without extensions; add a subjectAltName with -extfile".to_owned()
+        }
+        other => format!("is refused: {other}"),
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -6,7 +6,9 @@ COPY bin/ /usr/bin/
 # The empty folder /data, for a volume. It belongs to the user that the programs run as.
 COPY --chown=65532:65532 volume/ /
 ENV PATH=/usr/bin
+# Published ports do not reach a container's loopback. Flags and `docker run -e` take precedence.
+ENV RINGCASK_SERVER_ADDRESS=0.0.0.0 RINGCASK_SERVER_DIR=/data RINGCASK_SERVER_BACKUP_DIR=/data/backups RINGCASK_ECS_DIR=/data
 USER 65532:65532
 EXPOSE 5152 5153
 VOLUME /data
-CMD ["kvserver", "--stay", "--dir", "/data"]
+CMD ["kvserver", "--stay"]

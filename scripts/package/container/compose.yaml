@@ -2,36 +2,54 @@
 #
 #   docker compose up --build --detach
 #
-# Only this machine reaches the servers' ports, and only these containers the ECS. So they need no secret.
+# Only this machine and these containers reach the ports. So they need no secret.
 name: ringcask
 
 x-common: &common
   image: ringcask
-  build: .
-  restart: on-failure
+  # Also after a reboot.
+  restart: unless-stopped
   # A stop takes seconds: open requests end, and the last writes are synced.
   stop_grace_period: 90s
+  healthcheck:
+    test: ["CMD", "kvclient", "ping"]
+    interval: 10s
+    timeout: 15s
+    # Opening a large store takes a while.
+    start_period: 5m
+
+x-server: &server
+  <<: *common
+  # The service `ecs` builds the image for all.
+  pull_policy: never
+  depends_on: [ecs]
 
 services:
   ecs:
     <<: *common
-    command: ["ecs", "--address", "ecs", "--dir", "/data", "--insecure"]
+    build: .
+    command: ["ecs", "--address", "ecs", "--insecure", "--page-port", "8152", "--page-address", "ecs", "--metrics-port", "9152", "--metrics-address", "ecs"]
+    environment: {"RINGCASK_SERVERS": "ecs:5152"}
     volumes: ["ecs:/data"]
+    ports: ["127.0.0.1:8152:8152", "127.0.0.1:9152:9152"]
   server1:
-    <<: *common
-    command: ["kvserver", "--address", "server1", "--bootstrap", "ecs:5152", "--dir", "/data", "--stay", "--insecure"]
+    <<: *server
+    command: ["kvserver", "--address", "server1", "--bootstrap", "ecs:5152", "--stay", "--insecure", "--metrics-port", "9153", "--metrics-address", "server1"]
+    environment: {"RINGCASK_SERVERS": "server1:5153"}
     volumes: ["server1:/data"]
-    ports: ["127.0.0.1:5153:5153"]
+    ports: ["127.0.0.1:5153:5153", "127.0.0.1:9153:9153"]
   server2:
-    <<: *common
-    command: ["kvserver", "--address", "server2", "--bootstrap", "ecs:5152", "--dir", "/data", "--stay", "--insecure"]
+    <<: *server
+    command: ["kvserver", "--address", "server2", "--bootstrap", "ecs:5152", "--stay", "--insecure", "--metrics-port", "9153", "--metrics-address", "server2"]
+    environment: {"RINGCASK_SERVERS": "server2:5153"}
     volumes: ["server2:/data"]
-    ports: ["127.0.0.1:5154:5153"]
+    ports: ["127.0.0.1:5154:5153", "127.0.0.1:9154:9153"]
   server3:
-    <<: *common
-    command: ["kvserver", "--address", "server3", "--bootstrap", "ecs:5152", "--dir", "/data", "--stay", "--insecure"]
+    <<: *server
+    command: ["kvserver", "--address", "server3", "--bootstrap", "ecs:5152", "--stay", "--insecure", "--metrics-port", "9153", "--metrics-address", "server3"]
+    environment: {"RINGCASK_SERVERS": "server3:5153"}
     volumes: ["server3:/data"]
-    ports: ["127.0.0.1:5155:5153"]
+    ports: ["127.0.0.1:5155:5153", "127.0.0.1:9155:9153"]
 
 volumes:
   ecs:

@@ -4,14 +4,14 @@
 
 const REFRESH_MS = 2000;
 const ANSWER_MS = 8000;
-const HEADS = ['Server', 'State', 'Share', 'Data', 'Free disk', 'Operations/s', 'Slots'];
+const HEADS = ['Server', 'State', 'Share', 'Data', 'Free disk', 'Requests/s', 'Slots'];
 // Class and advice of each state of a server.
 const STATES = {
   'serving': ['good', ''],
   'silent': ['bad', 'Start it again: it copies what it missed.'],
   'disk failed': ['bad', 'Look at the disk, then start the server again on the same folder.'],
   'disk full': ['warn', 'Free some space or add a server. Until then it refuses puts.'],
-  'away': ['rest', 'It joins again when it is started.'],
+  'away': ['bad', 'Start it again, or remove it with kvclient cluster leave.'],
   'leaving': ['rest', 'It hands its data over, and ends.'],
   'standby': ['rest', 'It waits until it is wanted.'],
 };
@@ -60,12 +60,12 @@ function verdict({ slots, servers, slot_count: all, replica_count: copies, ...st
   if (slots.refusing_writes > 0) {
     return ['bad', 'Some data cannot be written', `${slotsAre(slots.refusing_writes)} have too few copies to take writes.`];
   }
-  if (slots.short_of_copies > 0) {
-    return ['warn', 'All data is served, copies are missing', `${slotsAre(slots.short_of_copies)} have fewer copies than they should.`];
+  if (servers.some((server) => server.is_full && server.primary + server.backup > 0)) {
+    return ['bad', 'Some data cannot be written', 'A disk is full, so puts to the slots of its server are refused.'];
   }
-  const holders = servers.filter((server) => server.owned > 0).length;
-  if (holders < copies) {
-    return ['warn', 'All data is served, copies are missing', `There should be ${copies} copies on as many servers. Start more servers.`];
+  if (slots.short_of_copies > 0) {
+    const advice = servers.filter((server) => server.owned > 0).length < copies ? ' Start more servers.' : '';
+    return ['warn', 'All data is served, copies are missing', `${slotsAre(slots.short_of_copies)} have fewer than ${copies} copies.${advice}`];
   }
   const served = `All ${count(all, 'slot')} have their ${copies === 1 ? 'copy' : `${copies} copies`}.`;
   const troubled = servers.filter((server) => ['bad', 'warn'].includes(STATES[stateOf(server)][0]));
@@ -110,7 +110,7 @@ function row(server, all, free) {
   if (advice) state.append(make('small', {}, advice));
   const cells = [
     `${server.label}. ${server.name}`, state, percent(server.owned, all), bytes(server.bytes),
-    free === undefined ? 'unknown' : bytes(free), number(server.operations_a_second), number(server.primary + server.backup),
+    free === undefined ? 'unknown' : bytes(free), number(server.rate), number(server.primary + server.backup),
   ];
   const made = cells.map((cell, index) => make('td', { role: 'cell', 'data-head': HEADS[index] }, make('span', {}, cell)));
   return make('tr', { role: 'row', 'data-state': server.state }, ...made);
@@ -136,12 +136,13 @@ function show(status) {
   const hasLeft = (one) => one.standing.toLowerCase() === 'leaving' && !one.is_seen && one.primary + one.backup + one.learner === 0;
   const servers = status.servers.filter((server) => !hasLeft(server))
     .sort((one, other) => one.address.localeCompare(other.address, 'en', { numeric: true }))
-    .map((server, index) => ({ ...server, name: server.address, label: String(index + 1), state: stateOf(server) }));
+    .map((server, index) => ({ ...server, name: server.address, label: String(index + 1), state: stateOf(server) }))
+    .map((server) => ({ ...server, rate: status.requests_a_second[server.id] ?? 0 }));
   const names = new Map(servers.map((server) => [server.id, server.name]));
   say(...verdict({ ...status, servers }));
-  const rate = sum(servers, (server) => server.operations_a_second);
+  const rate = sum(servers, (server) => server.rate);
   find('about').textContent =
-    `Cluster ${status.cluster.slice(0, 8)} · ${count(rate, 'operation')} a second · ${bytes(sum(servers, (server) => server.bytes))} stored`;
+    `Cluster ${status.cluster.slice(0, 8)} · ${count(rate, 'request')} a second · ${bytes(sum(servers, (server) => server.bytes))} stored`;
   drawRing(servers, all);
   const hints = status.hints.map(hintOf);
   find('warnings').replaceChildren(...(hints.length ? hints : [make('li', {}, 'Nothing.')]));

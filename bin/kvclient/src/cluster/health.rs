@@ -3,18 +3,21 @@
 //! | exit code | means |
 //! |---|---|
 //! | 0 | every slot is served and has all its copies |
-//! | 1 | every slot is served, but copies are missing: another failure may do more harm |
+//! | 1 | every slot is served, but copies are missing: another failure may do more harm. With `--settled` also: slots are moving |
 //! | 2 | some slots cannot be read or written, or the state is unknown because the ECS cannot be reached |
+//!
+//! A standalone server has all its copies while it takes writes.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use client::Interrupt;
-use cluster::coordinator;
+use client::{Error, Interrupt};
+use cluster::{Standing, coordinator};
 
 use super::{ClusterArgs, find, request_json, status};
 use crate::answer::Answer;
 use crate::exit_status::Status;
+use crate::server_info::figure;
 use crate::session::Session;
 
 /// The time between two checks.
@@ -24,15 +27,25 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 const START_MAX: Duration = Duration::from_secs(5);
 
 /// Reports the cluster's health, after waiting for up to `wait` for it to be healthy. Its servers may be about to start.
-pub(super) fn answer(args: &ClusterArgs, wait: Duration, session: &mut Session) -> Answer {
+pub(super) fn answer(
+    args: &ClusterArgs,
+    wait: Duration,
+    must_be_settled: bool,
+    session: &mut Session,
+) -> Answer {
     let (start, interrupt) = (Instant::now(), session.config().interrupt.clone());
     loop {
         let found = find(args, session)
             .and_then(|mut ecs| request_json::<coordinator::Status>(&mut ecs, "status"));
         let (answer, patience) = match found {
-            Ok(status) if status.is_starting => (judged(&status), wait.max(START_MAX)),
-            Ok(status) => (judged(&status), wait),
-            Err(answer) => (Answer { status: Status::Unserved, ..answer }, wait),
+            Ok(status) if status.is_starting => {
+                (judged(&status, must_be_settled), wait.max(START_MAX))
+            }
+            Ok(status) => (judged(&status, must_be_settled), wait),
+            Err(answer) => {
+                let standalone = args.ecs.is_none().then(|| of_standalone(session)).flatten();
+                (standalone.unwrap_or(Answer { status: Status::Unserved, ..answer }), wait)
+            }
         };
         let is_interrupted = interrupt.as_ref().is_some_and(Interrupt::is_raised);
         if answer.status == Status::Done || start.elapsed() >= patience || is_interrupted {
@@ -42,17 +55,37 @@ pub(super) fn answer(args: &ClusterArgs, wait: Duration, session: &mut Session) 
     }
 }
 
-fn judged(found: &coordinator::Status) -> Answer {
-    let mut line = status::verdict(found);
-    if on_ring_count(found) < found.replica_count {
-        line +=
-            &format!("; each slot should have {} copies: start more servers", found.replica_count);
-    }
-    Answer { status: of(found), ..Answer::done(line) }
+fn judged(found: &coordinator::Status, must_be_settled: bool) -> Answer {
+    let unsettled =
+        if must_be_settled && !is_settled(found) { Status::Refused } else { Status::Done };
+    Answer { status: of(found).max(unsettled), ..Answer::done(status::verdict(found)) }
 }
 
-fn on_ring_count(found: &coordinator::Status) -> usize {
-    found.servers.iter().filter(|server| server.owned > 0).count()
+/// Returns whether every slot is where it belongs, and no server waits for its share.
+fn is_settled(found: &coordinator::Status) -> bool {
+    let mut serving = found.servers.iter().filter(|server| server.standing == Standing::Serving);
+    found.slots.complete == usize::from(found.slot_count)
+        && found.moves.is_empty()
+        && serving.all(|server| server.owned > 0)
+}
+
+/// Returns the health of the session's server, if it belongs to no cluster.
+fn of_standalone(session: &mut Session) -> Option<Answer> {
+    let client = session.connected()?;
+    if !matches!(client.ecs(), Err(Error::Rejected { .. } | Error::Complaint { .. })) {
+        return None;
+    }
+    let info = client.info().ok().filter(|info| figure::<String>(info, "cluster").is_none())?;
+    let is = |name, text: &str| figure::<String>(&info, name).is_some_and(|found| found == text);
+    let (status, state) = match figure(&info, "damaged_files").unwrap_or(0_u64) {
+        _ if is("writes", "refused") => {
+            (Status::Unserved, "refuses writes, because its disk failed")
+        }
+        _ if is("disk_full", "yes") => (Status::Unserved, "refuses puts, because its disk is full"),
+        0 => (Status::Done, "serves all keys, from its one copy"),
+        _ => (Status::Unserved, "has damaged files, so some keys may not be readable"),
+    };
+    Some(Answer { status, ..Answer::done(format!("the standalone server {state}")) })
 }
 
 fn of(found: &coordinator::Status) -> Status {
@@ -66,7 +99,7 @@ fn of(found: &coordinator::Status) -> Status {
     if is_unserved {
         Status::Unserved
     } else if slots.short_of_copies > 0
-        || on_ring_count(found) < found.replica_count
+        || found.ring_server_count() < found.replica_count
         || servers.any(|server| !server.is_seen && server.backup > 0)
     {
         Status::Refused

@@ -51,6 +51,9 @@ pub(crate) enum Verb {
         /// Wait for up to this many seconds until all is well.
         #[arg(long, value_name = "SECONDS", default_value = "0")]
         wait: u32,
+        /// Also exit with 1 while slots move after a join, a leave or a rebalance.
+        #[arg(long)]
+        settled: bool,
     },
     /// Show how one server sees the others, by gossip. Works without the ECS.
     Members {
@@ -130,8 +133,8 @@ pub(crate) fn answer(args: &ClusterArgs, session: &mut Session) -> Answer {
 fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer> {
     match &args.verb {
         Verb::Members { json } => members(*json, session),
-        Verb::Health { wait } => {
-            Ok(health::answer(args, Duration::from_secs(u64::from(*wait)), session))
+        Verb::Health { wait, settled } => {
+            Ok(health::answer(args, Duration::from_secs(u64::from(*wait)), *settled, session))
         }
         // `watch` has no single answer: see `watch`.
         Verb::Status { json: false } | Verb::Watch => {

@@ -1,5 +1,7 @@
 //! Shows the state of a cluster: a table of servers, progress bars for moves, hints, and a summary line.
 
+use std::collections::BTreeMap;
+
 use cluster::Standing;
 use cluster::coordinator::{Move, ServerStatus, Status};
 
@@ -19,6 +21,7 @@ pub(super) fn lines(status: &Status) -> Vec<String> {
         copies(status.replica_count),
     )];
     add_part(&mut lines, servers(status, &names));
+    add_part(&mut lines, versions(status));
     add_part(&mut lines, status.moves.iter().map(|moved| progress(moved, &names)));
     add_part(&mut lines, status.hints.iter().map(|hint| format!("! {}", printable(hint))));
     let next = status.next.as_ref().filter(|next| next.step != "none");
@@ -52,6 +55,19 @@ fn servers(status: &Status, names: &Names) -> Vec<String> {
         ]
     });
     table(&heads, rows)
+}
+
+/// Returns a line for each version with those who run it, if there are several.
+fn versions(status: &Status) -> Vec<String> {
+    let servers = status.servers.iter().map(|server| (&server.program, server.address.as_str()));
+    let mut by_version: BTreeMap<&String, Vec<&str>> = BTreeMap::new();
+    for (version, who) in std::iter::once((&status.program, "the ECS")).chain(servers) {
+        version.iter().for_each(|version| by_version.entry(version).or_default().push(who));
+    }
+    let lines = by_version
+        .iter()
+        .map(|(version, all)| printable(&format!("version {version}: {}", all.join(", "))));
+    lines.filter(|_| by_version.len() > 1).collect()
 }
 
 /// Returns whether a server was taken off the ring, has handed over all its slots, and has stopped.
@@ -110,8 +126,6 @@ pub(super) fn is_disowned(status: &Status) -> bool {
 pub(super) fn verdict(status: &Status) -> String {
     let all = usize::from(status.slot_count);
     let slots = &status.slots;
-    let serving = status.servers.iter().filter(|server| server.owned > 0).count();
-    let copies = copies(status.replica_count.min(serving));
     if is_disowned(status) {
         return format!(
             "this ECS does not have the folder of its cluster; still running without it: {}",
@@ -125,8 +139,7 @@ pub(super) fn verdict(status: &Status) -> String {
             count(all, "slot")
         );
     }
-    let unseen = status.servers.iter().filter(|server| !server.is_seen);
-    let waiting: usize = unseen.map(|server| server.primary).sum();
+    let waiting = status.waiting_slot_count();
     if waiting > 0 && status.is_starting {
         return "the ECS has just started, and not all servers are connected yet".to_owned();
     }
@@ -134,21 +147,46 @@ pub(super) fn verdict(status: &Status) -> String {
         let all = count(all, "slot");
         return format!("{} of {all} wait for servers that are not seen", number(waiting));
     }
-    if slots.short_of_copies > 0 {
-        let mut line = format!(
-            "all {} are served; {} have fewer than {copies}",
-            count(all, "slot"),
-            number(slots.short_of_copies)
-        );
-        if slots.with_learner > 0 {
-            line += &format!(", {} are being copied", number(slots.with_learner));
+    let mut line = copies_line(status);
+    let holders = status.servers.iter().filter(|server| server.primary + server.backup > 0);
+    for server in holders {
+        let address = printable(&server.address);
+        if !server.is_seen {
+            line += &format!("; but {address}, which has copies, is not seen");
+        } else if server.is_full {
+            line += &format!("; but puts are refused, because the disk of {address} is full");
         }
-        return line;
     }
-    let mut line = format!("all {} have their {copies}", count(all, "slot"));
-    let moving = all.saturating_sub(slots.complete);
-    if moving > 0 {
-        line += &format!("; {} are on their way to other servers", number(moving));
+    if slots.refusing_writes > 0 {
+        line += &format!("; writes to {} are refused", count(slots.refusing_writes, "slot"));
+    }
+    line
+}
+
+/// Returns how many slots have as many copies as `--replicas` asks for.
+fn copies_line(status: &Status) -> String {
+    let (slots, wanted) = (&status.slots, copies(status.replica_count));
+    let (all, server_count) = (count(status.slot_count, "slot"), status.ring_server_count());
+    let is_small = server_count < status.replica_count;
+    // Before version 0.1.2 the ECS compared with what the ring can hold.
+    let short = slots.short_of_copies.max(if is_small { slots.complete } else { 0 });
+    let moving = usize::from(status.slot_count).saturating_sub(slots.complete);
+    let mut line = match short {
+        0 if moving == 0 => format!("all {all} have their {wanted}"),
+        0 => format!(
+            "all {all} have their {wanted}; {} are on their way to other servers",
+            number(moving)
+        ),
+        _ => format!("all {all} are served; {} have fewer than {wanted}", number(short)),
+    };
+    if short > 0 && slots.with_learner > 0 {
+        line += &format!(", {} are being copied", number(slots.with_learner));
+    }
+    if is_small {
+        let servers = count(server_count, "server");
+        line += &format!(
+            "; the ring has {servers}, and each slot should have {wanted}: start more servers"
+        );
     }
     line
 }

@@ -4,12 +4,14 @@
 //! |---|---|---|
 //! | text | the text | |
 //! | text that a spreadsheet may take for a formula | `'` and the text | `key:apostrophe`, `value:apostrophe` |
-//! | anything else | Base64 | `key:base64`, `value:base64` |
+//! | text with such a part behind a separator | `'` before each such part | `key:apostrophes`, `value:apostrophes` |
+//! | anything else | Base64, with `'` before a `+` at its beginning | `key:base64`, `value:base64`, and then the apostrophe |
 //!
 //! Text is UTF-8 without control characters other than line ends and tabs. A spreadsheet computes a cell that begins with `=`, `+`, `-`
 //! or `@`, and such a formula can read files and send them away. Quotation marks do not prevent this. So the cell must begin with
 //! something else, and the column `written_as` says so. An import then removes only what an export has added. Negative numbers stay as
-//! they are: they compute to themselves.
+//! they are: they compute to themselves. A spreadsheet that expects another separator splits the cell and ignores its quotation marks, so each
+//! part counts.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -17,51 +19,79 @@ use base64::engine::general_purpose::STANDARD;
 /// The name of the column.
 pub(crate) const WRITTEN_AS: &str = "written_as";
 
-/// The characters with which a formula begins in some spreadsheet. Some ignore white space before it, and some know the wide forms.
-const FORMULA_STARTS: [char; 10] = ['=', '+', '-', '@', '\t', '\r', '＝', '＋', '－', '＠'];
+/// The characters with which a formula begins in some spreadsheet. Some know the wide forms.
+const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+
+/// The characters at which some spreadsheet begins another cell.
+const SEPARATORS: [char; 5] = [',', ';', '\t', '\r', '\n'];
 
 /// Appends a cell for `bytes` to `cell`, and how it is written to `written_as`. `name` is `key` or `value`.
 pub(crate) fn write(name: &str, bytes: &[u8], cell: &mut Vec<u8>, written_as: &mut String) {
-    let form = match text(bytes) {
+    let mut note = |form: &str| {
+        let space = if written_as.is_empty() { "" } else { " " };
+        written_as.push_str(&format!("{space}{name}:{form}"));
+    };
+    let text: &str = match text(bytes) {
+        Some(text) => text,
         None => {
-            cell.extend_from_slice(STANDARD.encode(bytes).as_bytes());
-            "base64"
-        }
-        Some(text) => {
-            let is_formula = text.starts_with(FORMULA_STARTS) && !is_negative_number(text);
-            if is_formula {
-                cell.push(b'\'');
-            }
-            cell.extend_from_slice(bytes);
-            if !is_formula {
-                return;
-            }
-            "apostrophe"
+            note("base64");
+            &to_base64(bytes)
         }
     };
-    if !written_as.is_empty() {
-        written_as.push(' ');
+    if text.split(SEPARATORS).skip(1).any(is_formula) {
+        note("apostrophes");
+        for part in text.split_inclusive(SEPARATORS) {
+            cell.extend(is_guarded(part).then_some(b'\''));
+            cell.extend_from_slice(part.as_bytes());
+        }
+        return;
     }
-    written_as.push_str(&format!("{name}:{form}"));
+    if text.split(SEPARATORS).next().is_some_and(is_formula) {
+        note("apostrophe");
+        cell.push(b'\'');
+    }
+    cell.extend_from_slice(text.as_bytes());
+}
+
+/// Returns whether a spreadsheet may compute a cell. Some skip white space and quotation marks at its beginning.
+fn is_formula(part: &str) -> bool {
+    let part = part.trim_start_matches(|letter: char| letter.is_whitespace() || letter == '"');
+    // The end of a list in JSON does not make a number dangerous.
+    part.starts_with(FORMULA_STARTS) && !is_negative_number(part.trim_end_matches([']', '}']))
+}
+
+/// Returns whether a part gets an apostrophe in the form `apostrophes`. One that has some already gets another, so that reading is exact.
+fn is_guarded(part: &str) -> bool {
+    let is_skipped = |letter: char| letter.is_whitespace() || matches!(letter, '"' | '\'');
+    is_formula(part.trim_end_matches(SEPARATORS).trim_start_matches(is_skipped))
 }
 
 /// Returns the bytes of a cell.
 pub(crate) fn read(name: &str, cell: &[u8], written_as: &str) -> Result<Vec<u8>, String> {
-    let forms = written_as.split_ascii_whitespace();
+    let forms = written_as.split_ascii_whitespace().rev();
     let mut own = forms.filter_map(|form| form.strip_prefix(name)?.strip_prefix(':'));
-    match own.next() {
-        None => Ok(cell.to_vec()),
-        Some("base64") => from_base64(name, cell),
-        Some(_) => cell.strip_prefix(b"'").map(<[u8]>::to_vec).ok_or_else(|| {
-            format!("the {name} has lost the apostrophe that its column {WRITTEN_AS} tells of")
-        }),
-    }
+    let lost =
+        || format!("the {name} has lost the apostrophe that its column {WRITTEN_AS} tells of");
+    own.try_fold(cell.to_vec(), |cell, form| match form {
+        "base64" => from_base64(name, &cell),
+        "apostrophe" => cell.strip_prefix(b"'").map(<[u8]>::to_vec).ok_or_else(lost),
+        _ => {
+            let text = String::from_utf8_lossy(&cell);
+            let parts = text.split_inclusive(SEPARATORS);
+            let plain = parts
+                .map(|part| if is_guarded(part) { part.strip_prefix('\'') } else { Some(part) });
+            plain.collect::<Option<String>>().map(String::into_bytes).ok_or_else(lost)
+        }
+    })
 }
 
 /// Checks the content of the column `written_as`.
 pub(crate) fn check(written_as: &str) -> Result<(), String> {
     let is_known = |form: &str| {
-        matches!(form, "key:base64" | "key:apostrophe" | "value:base64" | "value:apostrophe")
+        matches!(
+            form.split_once(':'),
+            Some(("key" | "value", "base64" | "apostrophe" | "apostrophes"))
+        )
     };
     match written_as.split_ascii_whitespace().find(|form| !is_known(form)) {
         None => Ok(()),
@@ -113,7 +143,12 @@ mod tests {
             (b"=1+1", "'=1+1", "apostrophe"),
             (b"+41 44 123", "'+41 44 123", "apostrophe"),
             (b"@ann", "'@ann", "apostrophe"),
-            (b"\t=1", "'\t=1", "apostrophe"),
+            (b" =1", "' =1", "apostrophe"),
+            (b"\t=1", "\t'=1", "apostrophes"),
+            (b"a;=1+1", "a;'=1+1", "apostrophes"),
+            (b"=a\n- b, '@c;\"=d", "'=a\n'- b,' '@c;'\"=d", "apostrophes"),
+            (b"[1,-2]", "[1,-2]", ""),
+            (b"\xfb\0", "'+wA=", "base64 value:apostrophe"),
             ("＝1".as_bytes(), "'＝1", "apostrophe"),
             (b"'=1+1", "'=1+1", ""),
             (b"\0", "AA==", "base64"),

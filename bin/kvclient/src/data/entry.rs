@@ -34,18 +34,6 @@ impl End {
             .filter(|ms| *ms > 0)
             .map(Duration::from_millis)
     }
-
-    /// Parses a time with its offset from UTC, such as `2026-12-24T18:00:00Z`.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let time: Result<Timestamp, _> = text.parse();
-        let ms = time.ok().and_then(|time| u64::try_from(time.as_millisecond()).ok());
-        ms.map(Self).ok_or_else(|| {
-            format!(
-                "{} is no time; expected one such as 2026-12-24T18:00:00Z",
-                show::value(text.as_bytes())
-            )
-        })
-    }
 }
 
 impl fmt::Display for End {
@@ -106,26 +94,4 @@ pub(crate) enum Found {
     Hopeless(String),
     /// The end.
     End,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_end_is_written_in_utc_and_read_with_any_offset() {
-        for (text, ms) in [
-            ("1970-01-01T00:00:00Z", 0),
-            ("2026-12-24T18:00:00.123Z", 1_798_135_200_123),
-            ("2026-12-24T19:00:00.123+01:00", 1_798_135_200_123),
-        ] {
-            assert_eq!(End::parse(text), Ok(End(ms)), "{text}");
-            assert_eq!(End::parse(&End(ms).to_string()), Ok(End(ms)), "{text}");
-        }
-        assert_eq!(End(1_798_135_200_123).to_string(), "2026-12-24T18:00:00.123Z");
-        assert!(End(u64::MAX).to_string().starts_with("9999-12-"));
-        for text in ["", "1798135200", "2026-12-24", "2026-12-24 18:00", "24.12.2026", "3600"] {
-            assert!(End::parse(text).is_err(), "{text}");
-        }
-    }
 }

@@ -52,8 +52,8 @@ impl<W: Write> EntryWriter<W> {
         Ok(writer)
     }
 
-    /// Writes an entry. Returns its length.
-    pub(crate) fn write(&mut self, entry: &Entry) -> io::Result<usize> {
+    /// Writes an entry.
+    pub(crate) fn write(&mut self, entry: &Entry) -> io::Result<()> {
         let Extras { has_ends, has_versions } = self.extras;
         let end = entry.end.filter(|_| has_ends).map(|end| end.to_string());
         let version = entry.version.filter(|_| has_versions);
@@ -107,7 +107,7 @@ impl<W: Write> EntryWriter<W> {
                 output.write_all(&self.buffer)?;
             }
         }
-        Ok(entry.key.len().saturating_add(entry.value.len()))
+        Ok(())
     }
 
     /// Writes all that has been collected.

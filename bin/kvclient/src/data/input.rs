@@ -1,4 +1,4 @@
-//! Reads a file or a pipe as text in UTF-8, whatever its encoding.
+//! Reads a file or a pipe as text in UTF-8, whatever its encoding, and unpacks gzip.
 //!
 //! A byte-order mark says what the encoding is. Without one, a zero byte beside the first letter shows UTF-16. Other encodings must be
 //! named. Bytes that are invalid in the encoding are never replaced: reading ends there, and the error names the line. UTF-8 is passed
@@ -7,13 +7,20 @@
 //! The buffer holds what has been read and not consumed, so a reader can look ahead.
 
 use std::fs::File;
-use std::io::{self, BufRead, Read};
+use std::io::{self, BufRead, Read, Seek as _};
 use std::os::fd::AsFd as _;
 use std::path::Path;
 
 use client::Interrupt;
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use flate2::read::MultiGzDecoder;
+use protocol::Limits;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+
+use crate::lines::LINE_LEN_MAX;
+
+/// How a file of gzip begins.
+const GZIP: &[u8] = b"\x1f\x8b";
 
 /// How many bytes are read at once.
 const READ_LEN: usize = 1024 * 1024;
@@ -28,6 +35,10 @@ const WATCH: Timespec = Timespec { tv_sec: 0, tv_nsec: 200_000_000 };
 /// A file or a pipe.
 pub(crate) struct Input {
     file: File,
+    /// Reads the file, if it is compressed.
+    unpacker: Option<Box<dyn Read>>,
+    /// The longest line or row.
+    pub(crate) line_len_max: usize,
     interrupt: Interrupt,
     /// The text. What is before `at` has been consumed.
     buffer: Vec<u8>,
@@ -43,7 +54,11 @@ pub(crate) struct Input {
 
 impl Input {
     /// Opens `path`, or standard input if it is `-`. Also returns its length, if that is known.
-    pub(crate) fn open(path: &Path, interrupt: Interrupt) -> io::Result<(Self, Option<u64>)> {
+    pub(crate) fn open(
+        path: &Path,
+        interrupt: Interrupt,
+        limits: Limits,
+    ) -> io::Result<(Self, Option<u64>)> {
         let file = if path == Path::new("-") {
             io::stdin().as_fd().try_clone_to_owned()?.into()
         } else {
@@ -53,8 +68,10 @@ impl Input {
         if metadata.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
-        let input = Self {
+        let mut input = Self {
             file,
+            unpacker: None,
+            line_len_max: limits.line_len_max().max(LINE_LEN_MAX),
             interrupt,
             buffer: Vec::new(),
             at: 0,
@@ -64,6 +81,13 @@ impl Input {
             has_ended: false,
             taken_len: 0,
         };
+        while input.text().len() < GZIP.len() && input.more()? {}
+        if input.text().starts_with(GZIP) {
+            let begin = io::Cursor::new(std::mem::take(&mut input.buffer));
+            input.unpacker =
+                Some(Box::new(MultiGzDecoder::new(begin.chain(input.file.try_clone()?))));
+            input.more()?;
+        }
         Ok((input, metadata.is_file().then_some(metadata.len())))
     }
 
@@ -111,12 +135,21 @@ impl Input {
             }
             self.wait()?;
             let mut bytes = vec![0; READ_LEN];
-            let len = match self.file.read(&mut bytes) {
+            let read = match &mut self.unpacker {
+                Some(unpacker) => unpacker.read(&mut bytes).map_err(|error| {
+                    io::Error::new(
+                        error.kind(),
+                        format!("the gzip data is cut off or damaged: {error}"),
+                    )
+                }),
+                None => self.file.read(&mut bytes),
+            };
+            let len = match read {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 len => len?,
             };
             bytes.truncate(len);
-            self.taken_len = self.taken_len.saturating_add(u64::try_from(len).unwrap_or(u64::MAX));
+            self.taken_len = self.file.stream_position().unwrap_or(self.taken_len + len as u64);
             self.add(&bytes);
             self.has_ended = len == 0;
         }
@@ -165,8 +198,10 @@ impl Input {
                 return Err(io::Error::other("interrupted"));
             }
             let mut ready = [PollFd::new(&self.file, PollFlags::IN)];
-            // What cannot be polled is read.
-            if !poll(&mut ready, Some(&WATCH)).is_ok_and(|count| count == 0) {
+            // What cannot be polled is read. The unpacker may have bytes although the file has none.
+            if self.unpacker.is_some()
+                || !poll(&mut ready, Some(&WATCH)).is_ok_and(|count| count == 0)
+            {
                 return Ok(());
             }
         }

@@ -1,5 +1,6 @@
 //! Entries as JSON, one object in each line.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 
@@ -7,20 +8,31 @@ use serde::Deserializer as _;
 use serde::de::{MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::lines::{self, LINE_LEN_MAX, Line};
+use crate::lines::{self, Line};
 use crate::show;
 
 use super::cells::from_base64;
 use super::delimited::NOT_UTF_8;
-use super::entry::{End, Entry, Found, Place};
-use super::header::{EXPIRES_AT, Names};
+use super::entry::{Entry, Found, Place};
+use super::expiries::Expiries;
+use super::header::{self, EXPIRES_AT};
 use super::input::Input;
+use super::reading::Form;
 use super::source::Source;
+
+/// The most unused fields that are named, and the most fields that an error names.
+const NAMED_COUNT_MAX: usize = 20;
+
+/// How to convert an object whose names are the keys.
+const TO_ENTRIES: &str = "if its names are the keys, convert it with jq -c 'to_entries[]'";
 
 /// Lines of JSON.
 pub(crate) struct JsonLines {
     input: Input,
-    names: Names,
+    form: Form,
+    expiries: Expiries,
+    /// The names of fields that were not stored.
+    unused: BTreeSet<String>,
     line: Vec<u8>,
     number: u64,
     /// How many values were no strings.
@@ -28,8 +40,9 @@ pub(crate) struct JsonLines {
 }
 
 impl JsonLines {
-    pub(crate) fn new(input: Input, names: Names) -> Self {
-        Self { input, names, line: Vec::new(), number: 0, other_value_count: 0 }
+    pub(crate) fn new(input: Input, form: Form) -> Self {
+        let (expiries, unused) = Default::default();
+        Self { input, form, expiries, unused, line: Vec::new(), number: 0, other_value_count: 0 }
     }
 
     fn entry(&mut self) -> Result<Entry, String> {
@@ -42,30 +55,40 @@ impl JsonLines {
         let fields = fields.map_err(|error| {
             format!("not a JSON object: {} at column {}", plain(&error), error.column())
         })?;
-        let key = fields.bytes(&self.names.key)?;
-        let value = fields.bytes(&self.names.value)?;
+        let key = fields.bytes(&self.form.key)?;
+        let value = fields.bytes(&self.form.value)?;
         if key.is_json && !key.bytes.first().is_some_and(|byte| matches!(byte, b'0'..=b'9' | b'-'))
         {
             return Err("the key is neither a string nor a number".to_owned());
         }
         self.other_value_count = self.other_value_count.saturating_add(u64::from(value.is_json));
-        let end = fields.one(EXPIRES_AT)?.filter(|json| json.get() != "null");
-        let end = end.map(|json| {
-            let text: String =
-                serde_json::from_str(json.get()).unwrap_or_else(|_error| json.get().to_owned());
-            End::parse(&text)
+        let Form { key: key_name, value: value_name, ignore_expiry, .. } = &self.form;
+        let has_expiry = !ignore_expiry && key_name != EXPIRES_AT && value_name != EXPIRES_AT;
+        for (name, _) in &fields.0 {
+            let plain = name.strip_suffix("_base64").unwrap_or(name);
+            let is_used = [key_name, value_name].iter().any(|used| *used == name || *used == plain);
+            let is_new = self.unused.len() < NAMED_COUNT_MAX && !self.unused.contains(name);
+            if is_new && !is_used && !(has_expiry && name == EXPIRES_AT) {
+                self.unused.insert(name.clone());
+            }
+        }
+        let time = fields.one(EXPIRES_AT)?.filter(|json| has_expiry && json.get() != "null");
+        let time = time.map_or(String::new(), |json| {
+            serde_json::from_str(json.get()).unwrap_or_else(|_error| json.get().to_owned())
         });
-        Ok(Entry { key: key.bytes, value: value.bytes, end: end.transpose()?, version: None })
+        let end = self.expiries.read(self.number, &time)?;
+        Ok(Entry { key: key.bytes, value: value.bytes, end, version: None })
     }
 }
 
 impl Source for JsonLines {
     fn next(&mut self) -> io::Result<Found> {
         self.number = self.number.saturating_add(1);
-        match lines::read(&mut self.input, &mut self.line, &mut 0)? {
+        let len_max = self.input.line_len_max;
+        match lines::read(&mut self.input, &mut self.line, len_max)? {
             None => return Ok(Found::End),
             Some(Line::TooLong) => {
-                return Ok(Found::Bad(format!("longer than {LINE_LEN_MAX} bytes")));
+                return Ok(Found::Bad(format!("longer than {len_max} bytes")));
             }
             Some(Line::Whole) => {}
         }
@@ -75,6 +98,9 @@ impl Source for JsonLines {
                 "a JSON array; write each entry in a line of its own, for example with jq -c '.[]'"
                     .to_owned(),
             ),
+            [b'{'] => Found::Hopeless(format!(
+                "an object over several lines; write each entry in a line of its own, for example with jq -c . or, {TO_ENTRIES}"
+            )),
             _ => match self.entry() {
                 Ok(entry) => Found::Entry(entry),
                 // JSON has no raw carriage return inside a text.
@@ -99,7 +125,9 @@ impl Source for JsonLines {
     fn notes(&self) -> Vec<String> {
         let count = show::count(self.other_value_count, "value");
         let note = format!("{count} that are no strings were stored as their JSON text");
-        Some(note).filter(|_| self.other_value_count > 0).into_iter().collect()
+        let note = Some(note).filter(|_| self.other_value_count > 0);
+        let unused = header::notes_of_unused("fields", self.unused.iter());
+        note.into_iter().chain(self.expiries.notes()).chain(unused).collect()
     }
 }
 
@@ -142,10 +170,14 @@ impl<'j> Fields<'j> {
                 Ok(Content { bytes: from_base64(name, text.as_bytes())?, is_json: false })
             }
             (None, None) => {
-                let names: Vec<_> =
-                    self.0.iter().map(|(name, _)| show::key(name.as_bytes())).collect();
+                let names: Vec<_> = self
+                    .0
+                    .iter()
+                    .take(NAMED_COUNT_MAX)
+                    .map(|(name, _)| show::key(name.as_bytes()))
+                    .collect();
                 Err(format!(
-                    "the object has no {shown}, but {}; other names are given with --key and --value",
+                    "the object has no {shown}, but {}; other names are given with --key and --value, or {TO_ENTRIES}",
                     names.join(", ")
                 ))
             }

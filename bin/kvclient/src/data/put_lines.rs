@@ -2,7 +2,9 @@
 
 use std::io;
 
-use crate::lines::{self, LINE_LEN_MAX, Line};
+use protocol::Limits;
+
+use crate::lines::{self, Line};
 use crate::record::{self, Readings};
 
 use super::entry::{Entry, Found, Place};
@@ -12,31 +14,30 @@ use super::source::Source;
 /// Lines of a file.
 pub(crate) struct PutLines {
     input: Input,
+    limits: Limits,
     line: Vec<u8>,
     number: u64,
     readings: Readings,
 }
 
 impl PutLines {
-    pub(crate) fn new(input: Input) -> Self {
-        Self { input, line: Vec::new(), number: 0, readings: Readings::default() }
+    pub(crate) fn new(input: Input, limits: Limits) -> Self {
+        Self { input, limits, line: Vec::new(), number: 0, readings: Readings::default() }
     }
 }
 
 impl Source for PutLines {
     fn next(&mut self) -> io::Result<Found> {
         self.number = self.number.saturating_add(1);
-        match lines::read(&mut self.input, &mut self.line, &mut 0)? {
+        let len_max = self.input.line_len_max;
+        match lines::read(&mut self.input, &mut self.line, len_max)? {
             None => return Ok(Found::End),
             Some(Line::TooLong) => {
-                return Ok(Found::Bad(format!("longer than {LINE_LEN_MAX} bytes")));
+                return Ok(Found::Bad(format!("longer than {len_max} bytes")));
             }
             Some(Line::Whole) => {}
         }
-        if self.number == 1 && lines::is_utf_16(&self.line) {
-            return Ok(Found::Hopeless(lines::UTF_16.to_owned()));
-        }
-        Ok(match record::parse(&self.line) {
+        Ok(match record::parse(&self.line, &self.limits) {
             Ok(Some(record)) => {
                 self.readings.note(self.number, &self.line, &record);
                 let (key, value) = (record.key.into_owned(), record.value.into_owned());

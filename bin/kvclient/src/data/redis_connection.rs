@@ -4,15 +4,23 @@ use std::io::{self, Read as _, Write as _};
 use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
+use client::{Client, Credentials, Tls};
 use resp::{Reply, read_reply, write_request};
+use tls::Socket;
 
 /// How many bytes are read at once.
 const READ_LEN: usize = 256 * 1024;
 
+/// How many keys a `SCAN` should return.
+const SCAN_COUNT: &[u8] = b"1000";
+
+/// The next cursor of a scan, or `None` at its end, and the keys of this step.
+type Scanned = (Option<Vec<u8>>, Vec<Vec<u8>>);
+
 /// A connection.
 #[derive(Debug)]
 pub(crate) struct RedisConnection {
-    stream: TcpStream,
+    stream: Socket,
     requests: Vec<u8>,
     replies: Vec<u8>,
     /// How many bytes of `replies` have been read.
@@ -20,21 +28,72 @@ pub(crate) struct RedisConnection {
 }
 
 impl RedisConnection {
-    /// Connects to `address`. No reply may take longer than `timeout`.
-    pub(crate) fn open(address: &str, timeout: Duration) -> io::Result<Self> {
-        let mut last_error = io::Error::from(io::ErrorKind::AddrNotAvailable);
-        for address in address.to_socket_addrs()? {
-            match TcpStream::connect_timeout(&address, timeout) {
-                Ok(stream) => {
-                    stream.set_nodelay(true)?;
-                    stream.set_read_timeout(Some(timeout))?;
-                    stream.set_write_timeout(Some(timeout))?;
-                    return Ok(Self { stream, requests: Vec::new(), replies: Vec::new(), at: 0 });
-                }
-                Err(error) => last_error = error,
-            }
+    /// Connects to `address`, and logs in. An empty user name is not sent. No reply may take longer than `timeout`.
+    pub(crate) fn open(
+        address: &str,
+        timeout: Duration,
+        tls: Option<&Tls>,
+        credentials: Option<&Credentials>,
+    ) -> io::Result<Self> {
+        let stream = Socket::from(connect(address, timeout)?);
+        tls.map_or(Ok(()), |tls| tls.connect(&stream, address, timeout))?;
+        stream.tcp().set_read_timeout(Some(timeout))?;
+        stream.tcp().set_write_timeout(Some(timeout))?;
+        let mut connection = Self { stream, requests: Vec::new(), replies: Vec::new(), at: 0 };
+        if let Some(Credentials { user, password }) = credentials {
+            let user = Some(user.as_bytes()).filter(|user| !user.is_empty());
+            let words: Vec<&[u8]> =
+                [Some(&b"AUTH"[..]), user, Some(password)].into_iter().flatten().collect();
+            // The error of an unknown command repeats its arguments.
+            connection.call(&words, |_| Some(())).map_err(|error| {
+                io::Error::other(error.to_string().split(", with args").next().unwrap_or_default())
+            })?;
         }
-        Err(last_error)
+        Ok(connection)
+    }
+
+    /// Connects to the server of `client` a second time, with its TLS and user.
+    pub(crate) fn beside(client: &mut Client) -> io::Result<Self> {
+        // The client explains a refusal in its usual words.
+        client.ping().map_err(|error| io::Error::other(crate::answer::explain(&error)))?;
+        let config = client.config();
+        let server = client.server().unwrap_or_default();
+        let mut connection =
+            Self::open(server, config.timeout, config.tls.as_ref(), config.credentials.as_ref())?;
+        connection.call(&[b"PING"], |_| Some(())).map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidData => io::Error::other(format!(
+                "this needs Redis's protocol, which {server} does not speak on this port: it has version 0.1.0 or another --dialect"
+            )),
+            _ => error,
+        })?;
+        Ok(connection)
+    }
+
+    /// Sends one request, and returns what `take` makes of a reply that is no error.
+    pub(crate) fn call<T>(
+        &mut self,
+        words: &[&[u8]],
+        take: impl Fn(&Reply<'_>) -> Option<T>,
+    ) -> io::Result<T> {
+        self.add(words);
+        self.send()?;
+        self.reply(|reply| match error_of(reply) {
+            None => take(reply).ok_or_else(|| refused(None)),
+            why => Err(refused(why)),
+        })?
+    }
+
+    /// Makes one step of a scan for keys that match `pattern`.
+    pub(crate) fn scan(&mut self, cursor: &[u8], pattern: &[u8]) -> io::Result<Scanned> {
+        self.call(&[b"SCAN", cursor, b"MATCH", pattern, b"COUNT", SCAN_COUNT], |reply| {
+            let Reply::Array(parts) = reply else { return None };
+            let [Reply::Bulk(next), Reply::Array(keys)] = parts.as_slice() else { return None };
+            let keys = keys.iter().map(|key| match key {
+                Reply::Bulk(key) => Some(key.to_vec()),
+                _ => None,
+            });
+            Some((Some(next.to_vec()).filter(|next| next != b"0"), keys.collect::<Option<_>>()?))
+        })
     }
 
     /// Adds a request to those that [`send`](Self::send) sends. Returns how many bytes they have.
@@ -76,4 +135,28 @@ impl RedisConnection {
             }
         }
     }
+}
+
+fn connect(address: &str, timeout: Duration) -> io::Result<TcpStream> {
+    let mut last_error = io::Error::from(io::ErrorKind::AddrNotAvailable);
+    for address in address.to_socket_addrs()? {
+        match TcpStream::connect_timeout(&address, timeout) {
+            Ok(stream) => return stream.set_nodelay(true).map(|()| stream),
+            Err(error) => last_error = error,
+        }
+    }
+    Err(last_error)
+}
+
+/// Returns the text of a reply that is an error.
+pub(crate) fn error_of(reply: &Reply<'_>) -> Option<String> {
+    match reply {
+        Reply::Error(why) => Some(String::from_utf8_lossy(why).into_owned()),
+        _ => None,
+    }
+}
+
+/// Returns the error for such a text, or for an unexpected reply.
+pub(crate) fn refused(why: Option<String>) -> io::Error {
+    io::Error::other(why.unwrap_or_else(|| "a reply that does not fit the request".to_owned()))
 }

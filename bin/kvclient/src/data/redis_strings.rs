@@ -14,27 +14,19 @@ use std::time::{Duration, Instant};
 use protocol::Limits;
 use resp::Reply;
 
-use crate::server_address::parse_server;
 use crate::show;
 
 use super::entry::{End, Entry, Found, Place};
-use super::redis_connection::RedisConnection;
+use super::reading::Reading;
+use super::redis_address::RedisAddress;
+use super::redis_connection::{RedisConnection, error_of, refused};
 use super::source::Source;
-
-/// The port of Redis.
-const PORT: u16 = 6379;
 
 /// The bytes of requests that are sent before replies are read: as many as sockets hold.
 const REQUESTS_LEN_MAX: usize = 32 * 1024;
 
 /// About how many bytes of values may wait at the other side.
 const REPLIES_LEN_MAX: usize = 16 * 1024 * 1024;
-
-/// How many keys a `SCAN` should return.
-const SCAN_COUNT: &[u8] = b"1000";
-
-/// The variable with the password, the same as for `redis-cli`.
-const PASSWORD: &str = "REDISCLI_AUTH";
 
 /// What a key has.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,18 +53,16 @@ pub(crate) struct ValueReader {
 }
 
 impl ValueReader {
-    /// Connects to the server at `address`. `PEXPIRETIME` and `PTTL` are the commands that return a value's end.
-    pub(crate) fn open(
-        address: &str,
-        timeout: Duration,
+    /// Returns a reader. `PEXPIRETIME` and `PTTL` are the commands that return a value's expiry.
+    pub(crate) fn new(
+        connection: RedisConnection,
         end_command: &'static [u8],
         last: String,
-    ) -> io::Result<Self> {
-        let connection = RedisConnection::open(address, timeout)?;
+    ) -> Self {
         // The first time, any value may be long.
         let longest_len = REPLIES_LEN_MAX;
         let (asked, asked_at) = (VecDeque::new(), Instant::now());
-        Ok(Self { connection, end_command, last, asked, asked_at, longest_len })
+        Self { connection, end_command, last, asked, asked_at, longest_len }
     }
 
     /// Asks for the first of `keys`, as many as can be sent together, and removes them.
@@ -128,17 +118,6 @@ impl ValueReader {
     }
 }
 
-fn error_of(reply: &Reply<'_>) -> Option<String> {
-    match reply {
-        Reply::Error(why) => Some(String::from_utf8_lossy(why).into_owned()),
-        _ => None,
-    }
-}
-
-fn refused(why: Option<String>) -> io::Error {
-    io::Error::other(why.unwrap_or_else(|| "a reply that does not fit the request".to_owned()))
-}
-
 /// All strings of a Redis.
 #[derive(Debug)]
 pub(crate) struct RedisStrings {
@@ -152,60 +131,71 @@ pub(crate) struct RedisStrings {
     position: u64,
     /// How many keys have values of another type, and the first of them.
     others: BTreeMap<String, (u64, Vec<u8>)>,
+    /// What the Redis has besides the database that is read, and whether the user has chosen that one.
+    elsewhere: Vec<String>,
+    is_chosen: bool,
+    notes: Vec<String>,
 }
 
 impl RedisStrings {
-    /// Connects to the Redis at `url`. Also returns how many keys it has. The inner error says what is wrong with the address.
-    pub(crate) fn open(
-        url: &str,
-        timeout: Duration,
-        limits: Limits,
-    ) -> io::Result<Result<(Self, u64), String>> {
-        let (address, database) = match parse(url) {
-            Ok(parsed) => parsed,
-            Err(why) => return Ok(Err(why)),
-        };
+    /// Connects to a Redis. Also returns how many keys its database has.
+    pub(crate) fn open(address: &RedisAddress, reading: &Reading) -> io::Result<(Self, u64)> {
+        let connect = || address.connect(&reading.redis_tls, reading.timeout);
         // One byte more than is allowed shows that a value is too long.
-        let values =
-            ValueReader::open(&address, timeout, b"PTTL", limits.value_len_max.to_string())?;
-        let scanner = RedisConnection::open(&address, timeout)?;
+        let last = reading.limits.value_len_max.to_string();
         let mut strings = Self {
-            scanner,
+            scanner: connect()?,
             cursor: Some(b"0".to_vec()),
             keys: VecDeque::new(),
-            values,
-            limits,
+            values: ValueReader::new(connect()?, b"PTTL", last),
+            limits: reading.limits,
             place: Vec::new(),
             position: 0,
             others: BTreeMap::new(),
+            elsewhere: Vec::new(),
+            is_chosen: address.database.is_some(),
+            notes: Vec::new(),
         };
-        for connection in [&mut strings.scanner, &mut strings.values.connection] {
-            if let Ok(password) = std::env::var(PASSWORD) {
-                demand(connection, &[b"AUTH", password.as_bytes()])?;
-            }
-            if database != "0" {
-                demand(connection, &[b"SELECT", database.as_bytes()])?;
-            }
+        let count = strings.scanner.call(&[b"DBSIZE"], |reply| match reply {
+            Reply::Integer(count) => u64::try_from(*count).ok(),
+            _ => None,
+        })?;
+        strings.look_around(address.database.unwrap_or(0));
+        Ok((strings, count))
+    }
+
+    /// Finds out what the Redis has that a scan of `database` does not reach.
+    fn look_around(&mut self, database: u32) {
+        let info = self.scanner.call(&[b"INFO"], |reply| match reply {
+            Reply::Bulk(text) => Some(String::from_utf8_lossy(text).into_owned()),
+            _ => None,
+        });
+        let info = info.unwrap_or_else(|error| {
+            self.notes.push(format!("only database {database} was read, and the Redis does not tell whether it has others: {error}"));
+            String::new()
+        });
+        let others = info.lines().filter_map(|line| {
+            let (number, rest) = line.strip_prefix("db")?.split_once(":keys=")?;
+            let number = number.parse::<u32>().ok().filter(|number| *number != database)?;
+            let keys = show::count(rest.split(',').next()?.parse::<u64>().ok()?, "key");
+            Some(format!(
+                "{keys} in database {number}; /{number} at the end of the address reads that one"
+            ))
+        });
+        self.elsewhere = others.collect();
+        if info.contains("cluster_enabled:1") && !info.contains("ringcask_version:") {
+            self.notes.push(
+                "this is one node of a Redis Cluster; import each of its primaries".to_owned(),
+            );
         }
-        strings.scanner.add(&[b"DBSIZE"]);
-        strings.scanner.send()?;
-        let count = strings.scanner.reply(|reply| match reply {
-            Reply::Integer(count) => Ok(u64::try_from(*count).unwrap_or_default()),
-            other => Err(refused(error_of(other))),
-        })??;
-        Ok(Ok((strings, count)))
     }
 
     /// Asks for more keys, or for the values of those that are known.
     fn advance(&mut self) -> io::Result<bool> {
         while self.keys.is_empty() {
             let Some(cursor) = self.cursor.take() else { return Ok(false) };
-            self.scanner.add(&[b"SCAN", &cursor, b"COUNT", SCAN_COUNT]);
-            self.scanner.send()?;
-            let (next, keys) = self
-                .scanner
-                .reply(|reply| scanned(reply).ok_or_else(|| refused(error_of(reply))))??;
-            self.cursor = Some(next).filter(|next| next != b"0");
+            let (next, keys) = self.scanner.scan(&cursor, b"*")?;
+            self.cursor = next;
             self.keys.extend(keys);
         }
         self.values.ask(&mut self.keys)?;
@@ -267,66 +257,11 @@ impl Source for RedisStrings {
                 show::key(first)
             )
         });
-        told.collect()
+        told.chain(self.elsewhere.iter().filter(|_| !self.is_chosen).cloned()).collect()
     }
-}
 
-/// Sends a request that must succeed.
-fn demand(connection: &mut RedisConnection, words: &[&[u8]]) -> io::Result<()> {
-    connection.add(words);
-    connection.send()?;
-    match connection.reply(error_of)? {
-        None => Ok(()),
-        why => Err(refused(why)),
-    }
-}
-
-/// Returns the next cursor and the keys of a reply to `SCAN`.
-fn scanned(reply: &Reply<'_>) -> Option<(Vec<u8>, Vec<Vec<u8>>)> {
-    let Reply::Array(parts) = reply else { return None };
-    let [Reply::Bulk(next), Reply::Array(keys)] = parts.as_slice() else { return None };
-    let keys = keys.iter().map(|key| match key {
-        Reply::Bulk(key) => Some(key.to_vec()),
-        _ => None,
-    });
-    Some((next.to_vec(), keys.collect::<Option<_>>()?))
-}
-
-/// Returns the address and the number of the database in `redis://HOST[:PORT][/DATABASE]`.
-fn parse(url: &str) -> Result<(String, String), String> {
-    let rest = url.strip_prefix("redis://").unwrap_or(url);
-    if rest.contains('@') {
-        return Err(format!(
-            "a password is not given in the address, but in the variable {PASSWORD}"
-        ));
-    }
-    let (server, database) = rest.split_once('/').unwrap_or((rest, ""));
-    let has_port = server.rsplit(']').next().is_some_and(|end| end.contains(':'));
-    let server = if has_port { server.to_owned() } else { format!("{server}:{PORT}") };
-    let database = if database.is_empty() { "0" } else { database };
-    if database.parse::<u32>().is_err() {
-        return Err(format!("{} is no number of a database", show::value(database.as_bytes())));
-    }
-    Ok((parse_server(&server)?, database.to_owned()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_address_may_lack_its_port_and_has_no_password() {
-        for (url, address, database) in [
-            ("redis://a", "a:6379", "0"),
-            ("redis://a/", "a:6379", "0"),
-            ("redis://a:7/2", "a:7", "2"),
-            ("redis://[::1]", "[::1]:6379", "0"),
-            ("redis://[::1]:7", "[::1]:7", "0"),
-        ] {
-            assert_eq!(parse(url), Ok((address.to_owned(), database.to_owned())), "{url}");
-        }
-        for url in ["redis://", "redis://:secret@a", "redis://a:x", "redis://a/b", "redis://a:0"] {
-            assert!(parse(url).is_err(), "{url}");
-        }
+    fn notes(&self) -> Vec<String> {
+        let elsewhere = self.elsewhere.iter().filter(|_| self.is_chosen);
+        elsewhere.map(|other| format!("not imported: {other}")).chain(self.notes.clone()).collect()
     }
 }

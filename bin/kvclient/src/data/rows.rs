@@ -1,14 +1,12 @@
 //! Splits text into rows and cells: comma-separated values and their relatives.
 //!
-//! The crate `csv-core` finds the cells. It accepts text that can be meant in several ways: a quotation mark that is never closed, text
-//! behind a closing one, a mark inside a cell without marks. Such rows are refused here, because a missing mark can join thousands of
-//! rows into one value. A row ends in LF, CR LF or CR.
+//! The crate `csv-core` finds the cells. It accepts text that can be meant in several ways: a quotation mark that is never closed, and text
+//! behind a closing one. Such rows are refused here, because a missing mark can join thousands of rows into one value. A mark inside a
+//! cell that does not begin with one is text. A row ends in LF, CR LF or CR.
 
 use std::io::{self, BufRead as _};
 
 use csv_core::{ReadRecordResult, Reader, ReaderBuilder};
-
-use crate::lines::LINE_LEN_MAX;
 
 use super::input::Input;
 
@@ -20,6 +18,7 @@ const CELL_COUNT: usize = 16;
 pub(crate) struct Rows {
     parser: Reader,
     delimiter: u8,
+    has_quotes: bool,
     /// The last row as it is in the text, with its end and with blank lines before it.
     raw: Vec<u8>,
     /// The content of its cells, and where each ends.
@@ -47,10 +46,11 @@ pub(crate) enum Row {
 }
 
 impl Rows {
-    pub(crate) fn new(delimiter: u8) -> Self {
+    pub(crate) fn new(delimiter: u8, has_quotes: bool) -> Self {
         Self {
-            parser: ReaderBuilder::new().delimiter(delimiter).build(),
+            parser: ReaderBuilder::new().delimiter(delimiter).quoting(has_quotes).build(),
             delimiter,
+            has_quotes,
             raw: Vec::new(),
             cells: vec![0; CELLS_LEN],
             ends: vec![0; CELL_COUNT],
@@ -103,7 +103,7 @@ impl Rows {
                     self.ends.resize(self.ends.len().saturating_mul(2), 0)
                 }
             }
-            if self.raw.len() > LINE_LEN_MAX {
+            if self.raw.len() > input.line_len_max {
                 self.count_lines();
                 return Ok(Row::Endless("the row is too long; is a quotation mark never closed?"));
             }
@@ -111,7 +111,9 @@ impl Rows {
         self.count_lines();
         match self.raw.trim_ascii() {
             [] => Ok(Row::End),
-            _ => Ok(Row::Endless("a quotation mark in this row is never closed")),
+            _ => Ok(Row::Endless(
+                "a quotation mark in this row is never closed; if the marks are text, add --no-quotes",
+            )),
         }
     }
 
@@ -122,7 +124,7 @@ impl Rows {
         }
         Row::Bad(
             "a quotation mark in the middle of a cell; a cell with quotation marks stands between two others, and has each of its own \
-             twice: \"5\"\" nail\"",
+             twice: \"5\"\" nail\". If the marks are text, add --no-quotes",
         )
     }
 
@@ -143,7 +145,7 @@ impl Rows {
 
     /// Returns whether the cells, written again, are the text.
     fn is_unambiguous(&self) -> bool {
-        if !self.raw.contains(&b'"') {
+        if !self.has_quotes || !self.raw.contains(&b'"') {
             return true;
         }
         let is_line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
@@ -159,6 +161,17 @@ impl Rows {
             };
         }
         true
+    }
+
+    /// Returns whether quotation marks were removed from the last row.
+    pub(crate) fn was_quoted(&self) -> bool {
+        let count = |text: &[u8]| text.iter().filter(|byte| **byte == b'"').count();
+        count(&self.raw) > self.cells().map(count).sum()
+    }
+
+    /// Returns whether the last row ends with the text, without a line end.
+    pub(crate) fn is_unfinished(&self) -> bool {
+        self.has_ended
     }
 
     /// Returns the cells of the last row.
@@ -190,7 +203,7 @@ impl Rows {
 /// Returns the text behind `cell`, with which `text` begins, with or without quotation marks.
 fn behind_cell<'t>(text: &'t [u8], cell: &[u8]) -> Option<&'t [u8]> {
     let Some(mut rest) = text.strip_prefix(b"\"") else {
-        return text.strip_prefix(cell).filter(|_| !cell.contains(&b'"'));
+        return text.strip_prefix(cell);
     };
     for part in cell.split_inclusive(|&byte| byte == b'"') {
         rest = rest.strip_prefix(part)?;

@@ -54,7 +54,10 @@ pub(super) fn client_tls(folder: &Folder) -> Option<Tls> {
 pub(super) fn make(local: &Local, hosts: &[String]) -> Result<()> {
     let (_lock, certs) = (lock(local)?, local.folder.root.join("certs"));
     if certs.exists() {
-        return refused(format!("{} exists; delete it to make new certificates", shown(&certs)));
+        return refused(format!(
+            "{} exists; move it away to make new certificates, and keep it while anything uses its keys",
+            shown(&certs)
+        ));
     }
     if local
         .all_servers()

@@ -1,4 +1,4 @@
-//! The file `cluster.json` of a cluster's backup: what is where.
+//! The file `cluster.json` of a cluster's backup: what is where. Without it, the labels that servers put into their copies say the same.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -6,9 +6,11 @@ use std::io;
 use std::path::Path;
 
 use client::Range;
+use cluster::BackupLabel;
 use hashring::{SLOT_COUNT, SlotId};
 use serde::{Deserialize, Serialize};
 
+use crate::data::entry::End;
 use crate::part::Part;
 
 /// The name of the file.
@@ -16,6 +18,9 @@ pub(crate) const NAME: &str = "cluster.json";
 
 /// The version of the file's form.
 const FORM: u32 = 1;
+
+/// Copies of one backup begin within this time, in milliseconds, even if clocks differ a little.
+const SPREAD_MAX_MS: u64 = 10 * 60 * 1000;
 
 /// Numbers of slots.
 pub(crate) type Slots = BTreeSet<u16>;
@@ -71,14 +76,65 @@ impl Manifest {
         part.finish()
     }
 
-    /// Reads that of `folder`.
-    pub(crate) fn read(folder: &Path) -> io::Result<Self> {
+    /// Returns that of `folder`: from its file, or else from the labels of the copies in it.
+    pub(crate) fn find(folder: &Path) -> Result<Self, String> {
+        let file = folder.join(NAME);
+        match Self::read(folder) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Self::of_labels(folder),
+            found => found.map_err(|error| format!("cannot read {}: {error}", file.display())),
+        }
+    }
+
+    fn of_labels(folder: &Path) -> Result<Self, String> {
+        let shown = folder.display();
+        let names = copy_names(folder).map_err(|error| format!("cannot read {shown}: {error}"))?;
+        let labelled = names.into_iter().filter_map(|name| {
+            let text = fs::read(folder.join(&name).join(BackupLabel::NAME)).ok()?;
+            Some((name, serde_json::from_slice::<BackupLabel>(&text).ok()?))
+        });
+        let labelled: Vec<_> = labelled.collect();
+        let times = labelled.iter().map(|(_, label)| label.began_at_ms);
+        let Some((first, last)) = times.clone().min().zip(times.max()) else {
+            return Err(format!(
+                "{shown} has neither {NAME} nor servers' copies with a {}. Backups of version 0.1.1 need the {NAME} from the machine that ran `backup --cluster`",
+                BackupLabel::NAME
+            ));
+        };
+        let clusters: BTreeSet<_> = labelled.iter().map(|(_, label)| &label.cluster).collect();
+        let has_strangers =
+            clusters.len() > 1 || labelled.len() > 1 && clusters.iter().any(|id| id.is_empty());
+        if has_strangers || last - first > SPREAD_MAX_MS {
+            return Err(format!(
+                "the copies in {shown} are of different clusters or times; put only those of one backup there"
+            ));
+        }
+        let copies = labelled.into_iter().map(|(name, BackupLabel { server, keys, slots, .. })| {
+            let (path, slots) =
+                (folder.join(&name).display().to_string(), runs(&slots.into_iter().collect()));
+            ServerCopy { server, path, name, bytes: 0, keys, slots }
+        });
+        Ok(Self::new(End(first).to_string(), End(last).to_string(), copies.collect()))
+    }
+
+    fn read(folder: &Path) -> io::Result<Self> {
         let manifest: Self = serde_json::from_slice(&fs::read(folder.join(NAME))?)?;
         match manifest.form {
             FORM => Ok(manifest),
             _ => Err(io::Error::other("it was written by a later version")),
         }
     }
+}
+
+/// Returns the names of the folders in `folder` that hold a store, in order. Hidden ones are left over from interrupted commands.
+pub(crate) fn copy_names(folder: &Path) -> io::Result<BTreeSet<String>> {
+    let names =
+        fs::read_dir(folder)?.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
+    Ok(names.filter(|name| !name.starts_with('.') && is_store(&folder.join(name))).collect())
+}
+
+/// Returns whether `folder` holds a store, or may hold one that this user cannot read.
+pub(crate) fn is_store(folder: &Path) -> bool {
+    folder.is_dir() && folder.join("MANIFEST").try_exists().unwrap_or(true)
 }
 
 /// Returns the slots that no copy has.

@@ -1,23 +1,18 @@
 //! Reads the entries of a cluster's backup, each slot from one copy.
 //!
-//! A store is opened to read it, and that changes its folder. So it is opened through a folder of its own, with links to the copy's files.
-//! The keys of one copy at a time are in memory.
+//! Nothing is written, in the backup or elsewhere. The keys of one copy at a time are in memory.
 
 use std::collections::VecDeque;
-use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::sync::Arc;
 
-use bitcask::{Config, Lsn, Records, SlotId, Store};
+use bitcask::{Config, Lsn, ReadOnlyDisk, Records, SlotId, Store};
 
 use crate::data::entry::{End, Entry, Found, Place};
 use crate::data::source::Source;
-use crate::part::Part;
 
 use super::backup_manifest::{Slots, slot_of};
-
-/// The file that a process locks while it uses a folder.
-const LOCK_NAME: &str = "LOCK";
 
 /// The copy of a server, and which slots to read from it.
 #[derive(Debug)]
@@ -46,14 +41,19 @@ struct Current {
     /// The store's slots that have not been read.
     left: VecDeque<SlotId>,
     records: Option<Records>,
-    /// The links. They are deleted when this is dropped, after the store.
-    _links: Part,
 }
 
 impl BackupSource {
     /// Returns a source that begins with part `from_part`. A part is a slot of a copy. Their numbers are above `first_part`.
     pub(crate) fn new(copies: Vec<Chosen>, first_part: u64, from_part: u64) -> Self {
-        Self { copies: copies.into(), current: None, first_part, from_part, part: 0, position: 0 }
+        Self {
+            copies: copies.into(),
+            current: None,
+            first_part,
+            from_part,
+            part: from_part.max(first_part + 1),
+            position: 0,
+        }
     }
 
     /// Opens the next copy. Returns `false` after the last.
@@ -61,7 +61,7 @@ impl BackupSource {
         let Some(Chosen { index, folder, slots }) = self.copies.pop_front() else {
             return Ok(false);
         };
-        let (links, ()) = Part::create(&folder, |links| link_files(&folder, links))?;
+        let disk = Arc::new(ReadOnlyDisk::open(&folder)?);
         let config = Config {
             key_len_max: Config::KEY_LEN_CEILING,
             value_len_max: Config::VALUE_LEN_CEILING,
@@ -70,13 +70,12 @@ impl BackupSource {
             has_background: false,
             ..Config::default()
         };
-        let (store, _) = Store::open(&links.path, config).map_err(io::Error::other)?;
+        let (store, _) = Store::open_on(disk, config).map_err(io::Error::other)?;
         let slot_count = u64::from(bitcask::SLOT_COUNT);
         let first_part = u64::try_from(index).unwrap_or(u64::MAX).saturating_mul(slot_count);
         let first_part = first_part.saturating_add(self.first_part);
         let left = SlotId::all().filter(|slot| store.has_slot(*slot)).collect();
-        self.current =
-            Some(Current { store, slots, first_part, left, records: None, _links: links });
+        self.current = Some(Current { store, slots, first_part, left, records: None });
         Ok(true)
     }
 }
@@ -140,17 +139,4 @@ impl Source for BackupSource {
     fn position(&self) -> u64 {
         self.position
     }
-}
-
-/// Creates the folder `links` with links to the files of `folder`, or with copies if it is on another file system.
-fn link_files(folder: &Path, links: &Path) -> io::Result<()> {
-    fs::create_dir(links)?;
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        let (from, to) = (entry.path(), links.join(entry.file_name()));
-        if entry.file_type()?.is_file() && entry.file_name() != LOCK_NAME {
-            fs::hard_link(&from, &to).or_else(|_error| fs::copy(&from, &to).map(drop))?;
-        }
-    }
-    Ok(())
 }

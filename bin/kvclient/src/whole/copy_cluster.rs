@@ -9,11 +9,10 @@ use std::time::{Duration, Instant};
 use client::{Backup, Client, Config, Error, Outcome, Range};
 use indicatif::HumanBytes;
 
-use crate::answer::Answer;
+use crate::answer::{Answer, explain};
 use crate::data::entry::End;
 use crate::exit_status::Status;
-use crate::progress;
-use crate::show;
+use crate::{progress, server_info, show};
 
 use super::backup_manifest::{self, Manifest, NAME, ServerCopy, Slots};
 
@@ -34,7 +33,7 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     let ranges = client.keyrange_read()?;
     let servers: BTreeSet<String> = ranges.iter().map(|range| range.server.to_string()).collect();
     let copiers = servers.into_iter().map(|server| Copier::new(server, folder, client.config()));
-    let mut all = Copying { maps: vec![ranges], problems: Vec::new() };
+    let mut all = Copying { maps: vec![ranges], problems: Vec::new(), made: Vec::new() };
     let mut copiers: Vec<Copier> = copiers.filter_map(|copier| all.reached(copier)).collect();
 
     let (began_at, began) = (End::after(Duration::ZERO), Instant::now());
@@ -50,12 +49,7 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     let slots: Vec<Slots> = copies.iter().map(ServerCopy::slots).collect();
     let missing = backup_manifest::missing(slots.iter());
     if !missing.is_empty() {
-        all.problems.push(format!(
-            "{} are in no complete copy, because a server failed or slots moved meanwhile. This is no backup: delete {folder} on every \
-             machine, and try again when `kvclient cluster status` shows no moves",
-            show::count(missing.len(), "slot")
-        ));
-        return Err(refused(all.problems.join("\n")));
+        return Err(all.failure(missing.len()));
     }
     let lines = copies.iter().map(|copy| {
         let ServerCopy { server, path, bytes, .. } = copy;
@@ -65,7 +59,7 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     let manifest = Manifest::new(began_at.to_string(), ended_at.to_string(), copies);
     manifest.write(Path::new(folder)).map_err(|error| {
         refused(format!(
-            "cannot write {folder}/{NAME}, without which the copies are no backup: {error}"
+            "the servers have made their copies, but {folder}/{NAME} cannot be written on this machine: {error}. Only copies of version 0.1.2 or later can be restored without it"
         ))
     })?;
     let ms = took.as_millis();
@@ -109,15 +103,40 @@ struct Copying {
     /// Every server's map, before and after.
     maps: Vec<Vec<Range>>,
     problems: Vec<String>,
+    /// The folders that this run has made, each with its server.
+    made: Vec<String>,
 }
 
 impl Copying {
+    /// Returns why there is no backup, and what is left of the try. It names no folder that was there before.
+    fn failure(mut self, missing_count: usize) -> Answer {
+        let slots = show::count(missing_count, "slot");
+        let is_steady = self.maps.iter().all(|map| Some(map) == self.maps.first());
+        let cause = match self.problems.is_empty() {
+            false => "because of these errors",
+            true if is_steady => "because no server has them; `kvclient cluster status` says more",
+            true => {
+                "because they moved meanwhile; try again after `kvclient cluster health --settled --wait 600`"
+            }
+        };
+        self.problems
+            .push(format!("there is no backup: no complete copy was made of {slots}, {cause}"));
+        self.problems.push(match self.made.as_slice() {
+            [] => "no server has reported a copy".to_owned(),
+            made => format!(
+                "this run made only these folders, which you can delete: {}",
+                made.join(", ")
+            ),
+        });
+        refused(self.problems.join("\n"))
+    }
+
     /// Asks a server for its map. Returns the server if it answers.
     fn reached(&mut self, mut copier: Copier) -> Option<Copier> {
         match copier.client.keyrange_read() {
             Ok(ranges) => self.maps.push(ranges),
             Err(error) => {
-                self.problems.push(error.to_string());
+                self.problems.push(explain(&error));
                 return None;
             }
         }
@@ -127,6 +146,7 @@ impl Copying {
     /// Asks a server that has copied its data for its map again. Returns the copy if there is one.
     fn copied(&mut self, mut copier: Copier, outcome: Outcome<Backup>) -> Option<ServerCopy> {
         let made = outcome.into_result().map_err(|error| error.to_string()).and_then(|backup| {
+            self.made.push(format!("{} on the machine of {}", copier.path, copier.server));
             self.maps.push(copier.client.keyrange_read().map_err(|error| error.to_string())?);
             copier.copied(&backup).map_err(|error| error.to_string())
         });
@@ -161,8 +181,7 @@ impl Copier {
 
     fn copied(&mut self, backup: &Backup) -> Result<ServerCopy, Error> {
         let info = self.client.info()?;
-        let keys =
-            info.iter().find(|(name, _)| name == "keys").and_then(|(_, count)| count.parse().ok());
+        let keys = server_info::figure(&info, "keys");
         Ok(ServerCopy {
             server: self.server.clone(),
             path: self.path.clone(),

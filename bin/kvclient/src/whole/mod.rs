@@ -18,3 +18,4 @@ pub(crate) mod backup_manifest;
 mod backup_source;
 pub(crate) mod copy_cluster;
 pub(crate) mod restore_cluster;
+pub(crate) mod verify_cluster;

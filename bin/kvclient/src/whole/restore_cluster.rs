@@ -8,25 +8,25 @@ use client::Client;
 use crate::answer;
 use crate::data::Amount;
 use crate::exit_status::{Status, complain};
-use crate::import;
-use crate::progress;
-use crate::show;
+use crate::signals::Signals;
+use crate::{import, offline, server_info, show};
 
-use super::backup_manifest::{self, Manifest, NAME, Slots};
+use super::backup_manifest::{self, Manifest, Slots};
 use super::backup_source::{BackupSource, Chosen};
 
 /// Checks the backup in `folder` and stores its entries, from part `from_part` on.
 pub(crate) fn run(client: &mut Client, folder: &Path, from_part: u64) -> io::Result<Status> {
-    let manifest = match Manifest::read(folder) {
+    let manifest = match Manifest::find(folder) {
         Ok(manifest) => manifest,
-        Err(error) => {
-            return Ok(refuse(&format!("cannot read {}: {error}", folder.join(NAME).display())));
-        }
+        Err(why) => return Ok(refuse(&why)),
     };
+    if let Err(error) = server_info::adopt_limits(client) {
+        return Ok(refuse(&answer::explain(&error)));
+    }
     let (copies, missing) = choose(folder, &manifest);
     if !missing.is_empty() {
         return Ok(refuse(&format!(
-            "nothing was restored: {} are in no copy that is there and whole. Copy the folders that {NAME} names from the servers' machines \
+            "nothing was restored: {} are in no copy that is there and whole. Copy the folders of this backup from the servers' machines \
              to {}",
             show::count(missing.len(), "slot"),
             folder.display()
@@ -51,7 +51,8 @@ pub(crate) fn run(client: &mut Client, folder: &Path, from_part: u64) -> io::Res
     }
     let count = copies.iter().map(|chosen| expected_count(&manifest, chosen)).sum();
     let source = Box::new(BackupSource::new(copies, first_part, from_part));
-    import::store(client, source, Amount::Keys(count), folder, from_part, false)
+    let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
+    signals.finish(|| import::store(client, source, Amount::Keys(count), folder, from_part, false))
 }
 
 /// More than the parts of a backup.
@@ -92,10 +93,7 @@ fn choose(folder: &Path, manifest: &Manifest) -> (Vec<Chosen>, Slots) {
 
 /// Checks every checksum of a copy, and reports damage.
 fn is_whole(folder: &Path) -> bool {
-    let progress = progress::bar(progress::BYTES_SO_FAR, "checking", None);
-    let checked = bitcask::verify(folder, &mut |step| progress.set_position(step.done_len));
-    progress.finish_and_clear();
-    let why = match checked {
+    let why = match offline::check(folder) {
         Ok(report) if report.is_clean() => return true,
         Ok(_) => "it is damaged; `kvclient verify` says where".to_owned(),
         Err(error) => error.to_string(),

@@ -146,7 +146,10 @@ fn ranges_and_figures_are_shown() {
     let line = format!("{}-{} {}\n", "0".repeat(32), "f".repeat(32), server.address);
     assert_eq!(on(&server, &["keyrange"]).stdout, line);
     assert_eq!(on(&server, &["keyrange_read"]).stdout, line);
-    assert_eq!(on(&server, &["info"]).stdout, "version  0\nkeys     0\n");
+    assert_eq!(
+        on(&server, &["info"]).stdout,
+        "version        0\nkeys           0\nkeys_expiring  0\n"
+    );
 }
 
 #[test]
@@ -156,7 +159,7 @@ fn a_pipe_has_one_answer_a_line_and_no_prompt() {
     let ran = piped(&server, input);
     let ring = format!("{},{},{};", "0".repeat(32), "f".repeat(32), server.address);
     let expected = format!(
-        "stored k\n a b \nstored \"x y\"\n\"1\\n2\"\ndeleted k\n{ring}\nversion 0 keys 1\n"
+        "stored k\n a b \nstored \"x y\"\n\"1\\n2\"\ndeleted k\n{ring}\nversion 0 keys 1 keys_expiring 0\n"
     );
     assert_eq!((ran.code, ran.stdout, ran.stderr.as_str()), (0, expected, ""));
 }

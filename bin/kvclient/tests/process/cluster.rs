@@ -20,7 +20,7 @@ fn status(complete: u16) -> String {
     )
 }
 
-const ALL_IS_WELL: &str = "all 4,096 slots have their 1 copy";
+const VERDICT: &str = "all 4,096 slots are served; 4,096 have fewer than 3 copies; the ring has 1 server, and each slot should have 3 copies: start more servers";
 
 /// The status of a cluster of two servers, of which the second is gone and had nothing.
 const TWO: &str = r#"status_success {"cluster":"d2da397110548b55e43d97bcee850f7a","version":14,"slot_count":4096,
@@ -55,7 +55,7 @@ fn the_coordinator_is_found_through_a_server_or_named() {
     ] {
         let ran = run(args);
         assert_eq!((ran.code, ran.stderr.as_str()), (0, ""), "{args:?}");
-        assert!(ran.stdout.ends_with(&format!("\n{ALL_IS_WELL}\n")), "{}", ran.stdout);
+        assert!(ran.stdout.ends_with(&format!("\n{VERDICT}\n")), "{}", ran.stdout);
         assert!(ran.stdout.contains("111d1b1b  10.0.0.1:5153  serving  100.0 %"), "{}", ran.stdout);
     }
 }
@@ -122,6 +122,27 @@ fn health_is_the_worst_that_the_status_tells() {
         let ran = run(&["cluster", "--ecs", &ecs.address, "health"]);
         assert_eq!(ran.code, code, "{changes:?}: {ran:?}");
         assert!((ran.stdout + &ran.stderr).contains(said), "{changes:?}");
+    }
+}
+
+#[test]
+fn moves_count_only_on_request_and_versions_are_shown_if_they_differ() {
+    let ecs = FakeEcs::start(&[(
+        "status",
+        &two_servers(&[(r#""complete":4096"#, r#""complete":4000"#)]),
+    )]);
+    assert_eq!(run(&["cluster", "--ecs", &ecs.address, "health", "--settled"]).code, 1);
+    for (version, is_shown) in [("0.1.2", false), ("0.1.1", true)] {
+        let of_server = format!(r#""program":"{version}","is_full":false"#);
+        ecs.set(
+            "status",
+            &two_servers(&[
+                (r#""later":1"#, r#""program":"0.1.2""#),
+                (r#""is_full":false"#, &of_server),
+            ]),
+        );
+        let ran = run(&["cluster", "--ecs", &ecs.address, "status"]);
+        assert_eq!(ran.stdout.contains(&format!("version {version}: ")), is_shown, "{ran:?}");
     }
 }
 
@@ -254,7 +275,7 @@ fn a_watch_shows_what_changes_until_q_and_gives_the_terminal_back() {
         Terminal::start(&["-s", &server.address, "cluster", "watch"], home.path(), &[]);
     terminal.expect("96 of 4,096 slots can be neither read nor written");
     ecs.set("status", &status(4096));
-    terminal.expect(ALL_IS_WELL);
+    terminal.expect(&VERDICT[..60]);
     ecs.set("status", "status_error why not");
     terminal.expect("why not");
     terminal.press("q");
@@ -270,11 +291,12 @@ fn the_prompt_has_the_same_commands() {
     let mut terminal = Terminal::start(&["-s", &server.address], home.path(), &[("NO_COLOR", "1")]);
     terminal.expect("> ");
     terminal.type_line("cluster status");
-    terminal.expect(ALL_IS_WELL);
+    terminal.expect(VERDICT);
     terminal.type_line("cluster shrink");
     terminal.expect("usage: cluster <command>");
     terminal.type_line("cluster watch");
-    terminal.expect(ALL_IS_WELL);
+    // A watch cuts its lines at the terminal's edge.
+    terminal.expect(&VERDICT[..60]);
     // Ctrl-C, which gives no signal here.
     terminal.press("\x03");
     terminal.expect("\x1b[?1049l");

@@ -94,7 +94,7 @@ fn what_could_be_stored_wrong_is_refused_with_line_and_cause() {
         ("csv", b"key,value,key\na,1,b\n", 0, "several columns are called key"),
         ("csv", b"key,value\na,1\nb,2, 3\n", 3, "the row has 3 cells, and the header 2"),
         ("csv", b"key,value\n\r\na,1\r\nb\r\n", 4, "the row has 1 cell, and the header 2"),
-        ("csv", b"key,value\na,\"1\n2\"\nb,5\" nail\n", 4, "a quotation mark in the middle"),
+        ("csv", b"key,value\na,\"1\n2\"\nb,\"5\" nail\n", 4, "a quotation mark in the middle"),
         ("csv", b"key,value\ra,\"1\"\rb,\"2\" x\r", 3, "a quotation mark in the middle"),
         ("csv", b"key,value\na,1\nb,\"2\nc,3\n", 3, "is never closed"),
         ("csv", b"key,value\na,1\nb,\"2\nc,\"3\"\n", 3, "a quotation mark in the middle"),
@@ -252,8 +252,7 @@ fn a_dry_run_shows_entries_and_every_bad_line_and_needs_no_server() {
         ran.stdout,
         "a = 1\nd = 4\nf = 5\ng =  6\nan import would store 4 records, and refuse 2; nothing was stored\n"
     );
-    for part in
-        ["line 3: ", "line 6: ", "columns that were not stored: color", "line 8) with spaces"]
+    for part in ["line 3: ", "line 6: ", "columns that were not stored: color", "line 8 has spaces"]
     {
         assert!(ran.stderr.contains(part), "{part}: {ran:?}");
     }

@@ -67,10 +67,6 @@ fn text_that_would_be_stored_wrong_is_refused_with_the_cause() {
     for (bytes, line, cause) in [
         (text.replace('\n', "\r").into_bytes(), 1, "carriage returns alone"),
         (text.replace('\n', "\r\r\n").into_bytes(), 1, "a raw carriage return"),
-        (utf_16(&format!("\u{feff}{text}"), u16::to_le_bytes), 1, "UTF-16"),
-        (utf_16(&format!("\u{feff}{text}"), u16::to_be_bytes), 1, "UTF-16"),
-        (utf_16(text, u16::to_le_bytes), 1, "UTF-16"),
-        (utf_16(text, u16::to_be_bytes), 1, "UTF-16"),
         (b"put a 1\nput b 2\rx\n".to_vec(), 2, "column 8 is a raw carriage return"),
         (b"put a 1\nput b 2\0\n".to_vec(), 2, "column 8 is a raw zero byte"),
         (b"# one\rput b 2\n".to_vec(), 1, "carriage returns alone"),

@@ -12,6 +12,7 @@ mod cli;
 mod cluster;
 mod formats;
 mod import;
+mod misread;
 mod offline;
 mod prompt;
 mod support;

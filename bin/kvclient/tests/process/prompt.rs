@@ -37,7 +37,7 @@ fn a_person_can_put_get_and_delete() {
         ("set k v", "error: there is no command \"set\"; `put <key> <value>` stores a value"),
         ("frobnicate", "error: there is no command \"frobnicate\""),
         ("get", "error: usage: get <key>"),
-        ("info", "keys     1\r\n"),
+        ("info", "keys           1\r\n"),
         ("keyrange", &format!("ffff {}\r\n", server.address)),
         ("backup /tmp/b", "copied to /tmp/b"),
         ("logLevel debug", "log level debug\r\n"),

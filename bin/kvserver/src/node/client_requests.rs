@@ -14,6 +14,7 @@ use protocol::Dialect;
 use super::machine::Core;
 use super::operations::{BATCH_COUNT_MAX, Batch, Kind, Operation, ReplyContext, encode};
 use super::storage::engine_slot;
+use crate::failed_requests;
 use crate::redis::call::Call;
 use crate::redis::strings::as_put;
 
@@ -194,6 +195,18 @@ impl<'a> ClientRequests<'a> {
 
     /// Appends the replies to the requests that were carried out at once.
     pub(super) fn encode(&self, dialect: Dialect, out: &mut Vec<u8>) {
+        self.replies.iter().for_each(failed_requests::note);
+        self.encode_uncounted(dialect, out);
+    }
+
+    /// Gives up the requests and appends these replies, for the case that their sync fails. Returns how many are then unknown.
+    pub(super) fn encode_given_up(&mut self, dialect: Dialect, out: &mut Vec<u8>) -> usize {
+        self.give_up();
+        self.encode_uncounted(dialect, out);
+        self.replies.iter().filter(|reply| matches!(reply, MachineReply::Unknown)).count()
+    }
+
+    fn encode_uncounted(&self, dialect: Dialect, out: &mut Vec<u8>) {
         for (request, reply) in self.requests.iter().zip(&self.replies) {
             encode(request.kind, &request.key, request.echo(dialect), reply, dialect, out);
         }

@@ -236,6 +236,14 @@ impl Node {
         }
     }
 
+    /// Returns the servers that gossip takes for dead.
+    pub(super) fn dead_servers(&self) -> std::collections::BTreeSet<ServerId> {
+        let views = self.gossip.lock().machine.as_ref().map(|machine| machine.views(clock::now()));
+        let dead =
+            views.into_iter().flatten().filter(|view| matches!(view.seen, Seen::Dead | Seen::Left));
+        dead.map(|view| view.server).collect()
+    }
+
     /// Appends this server's view of all servers, as one line.
     pub(crate) fn write_members(&self, out: &mut Vec<u8>) {
         let state = self.gossip.lock();

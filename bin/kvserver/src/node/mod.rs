@@ -38,6 +38,7 @@
 //! | `threads` | starts and stops the server and its threads |
 
 mod accept_watch;
+mod backups;
 mod client_requests;
 pub(crate) mod clock;
 mod ecs_connection;

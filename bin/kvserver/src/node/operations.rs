@@ -19,6 +19,7 @@ use protocol::{Dialect, Reply};
 
 use super::patience::Patience;
 use super::redis;
+use crate::failed_requests;
 
 /// Most operations in a batch. Each has a bit.
 pub(super) const BATCH_COUNT_MAX: usize = u128::BITS as usize;
@@ -206,9 +207,13 @@ impl State {
                     Reply::NotResponsible { ranges: ranges.into() }.encode_into(dialect, out);
                 }
                 Some(Outcome::Replied(machine_reply)) => {
+                    failed_requests::note(&machine_reply);
                     encode(kind, &key, echo.as_deref(), &machine_reply, dialect, out);
                 }
-                Some(Outcome::Failed(reason)) => refuse(kind, &key, &reason, dialect, out),
+                Some(Outcome::Failed(reason)) => {
+                    failed_requests::note_refused();
+                    refuse(kind, &key, &reason, dialect, out);
+                }
                 None => unreachable!("every outcome is there"),
             }
         }

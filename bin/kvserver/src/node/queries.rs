@@ -78,8 +78,32 @@ impl Node {
                 info::pair("epoch", self.own_epoch().to_string()),
                 info::pair("queued_bytes", self.queued_len().to_string()),
             ],
-            false => self.info(),
+            false => {
+                let mut figures = self.info();
+                figures.push(info::pair("slots_unavailable", self.unavailable_count().to_string()));
+                figures
+            }
         }
+    }
+
+    /// Returns how many slots of the ring cannot complete a write. For its own slots this server knows; for others it trusts gossip.
+    fn unavailable_count(&self) -> usize {
+        let dead = self.dead_servers();
+        self.inspect(|core| {
+            let now = clock::now();
+            let slots = core.machine.map().slots().filter(|(id, slot)| {
+                let status = core.machine.slot_status(now, *id);
+                match status.role {
+                    // Without the leases of all its backups it cannot read, and their acknowledgements will not come.
+                    Role::Primary => !status.can_write || !status.can_read,
+                    Role::Backup => !status.can_read,
+                    Role::None | Role::Learner => {
+                        slot.primary.is_none() || slot.members().any(|id| dead.contains(&id))
+                    }
+                }
+            });
+            slots.count()
+        })
     }
 
     /// Returns the figures for `info` about the cluster.

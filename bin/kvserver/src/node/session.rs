@@ -448,7 +448,7 @@ impl Client {
             }
             Ok(Request::Backup { path }) => {
                 replies.wait_completed();
-                common.backup(&path).encode_into(common.dialect, replies.buffer());
+                self.node.back_up(&common, &path).encode_into(common.dialect, replies.buffer());
                 return Next::Continue;
             }
             Ok(Request::Forget { client }) => {

@@ -132,10 +132,9 @@ impl Node {
         };
         let (mut done, mut given_up) = (Vec::new(), Vec::new());
         requests.encode(dialect, &mut done);
-        requests.give_up();
-        requests.encode(dialect, &mut given_up);
-        unsynced
-            .send_after_sync(upto, Waiting::Encoded { ticket: replies.reserve(), done, given_up });
+        let unknown_count = requests.encode_given_up(dialect, &mut given_up);
+        let ticket = replies.reserve();
+        unsynced.send_after_sync(upto, Waiting::Encoded { ticket, done, given_up, unknown_count });
         false
     }
 

@@ -19,6 +19,7 @@ use cluster::SlotId;
 use net::Ticket;
 
 use super::operations::Answers;
+use crate::failed_requests;
 
 /// How long a read waits for a sync: longer than a working disk takes.
 const READ_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -39,7 +40,7 @@ pub(super) struct UnsyncedReplies {
 #[derive(Debug)]
 pub(super) enum Waiting {
     /// For one connection, encoded for both outcomes.
-    Encoded { ticket: Ticket, done: Vec<u8>, given_up: Vec<u8> },
+    Encoded { ticket: Ticket, done: Vec<u8>, given_up: Vec<u8>, unknown_count: usize },
     /// In the machine's form.
     Answers(Answers),
 }
@@ -47,7 +48,10 @@ pub(super) enum Waiting {
 impl Waiting {
     fn settle(self, is_done: bool) {
         match self {
-            Self::Encoded { ticket, done, given_up } => {
+            Self::Encoded { ticket, done, given_up, unknown_count } => {
+                if !is_done {
+                    failed_requests::note_unknown(unknown_count);
+                }
                 ticket.complete(if is_done { done } else { given_up });
             }
             Self::Answers(mut answers) => {

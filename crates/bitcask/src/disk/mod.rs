@@ -16,6 +16,7 @@
 //! byte written since the last good one, and repeating it proves nothing (Rebello et al., *Can
 //! Applications Recover from fsync Failures?*, ATC 2020).
 
+mod read_only;
 mod real;
 mod reserve_file;
 #[cfg(any(test, feature = "sim"))]
@@ -27,6 +28,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+pub use read_only::ReadOnlyDisk;
 pub use real::RealDisk;
 #[cfg(any(test, feature = "sim"))]
 pub use sim::{CrashMode, Fault, FaultKind, Operation, SimDisk, SimWorld, Traced};

@@ -8,7 +8,7 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::num::NonZeroU64;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt as _, FileExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -30,17 +30,22 @@ pub struct RealDisk {
 }
 
 impl RealDisk {
-    /// Opens the folder `path`, creating it and its parents if need be.
+    /// Opens the folder `path`, creating it and its parents if need be. Only its owner can read a new folder.
     ///
     /// # Errors
     /// What the operating system says.
     pub fn open(path: &Path) -> io::Result<Self> {
         if !path.is_dir() {
-            fs::create_dir_all(path)?;
+            path.parent().map_or(Ok(()), fs::create_dir_all)?;
+            fs::DirBuilder::new().recursive(true).mode(0o700).create(path)?;
             sync_parent(path)?;
         }
         let open_folder = File::open(path)?;
         Ok(Self { folder: path.to_owned(), open_folder, reserve: Arc::new(ReserveFile::of(path)) })
+    }
+
+    pub(super) fn open_to_read(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(self.file(File::open(self.at(name))?))
     }
 
     fn file(&self, file: File) -> Arc<dyn DiskFile> {
@@ -194,6 +199,14 @@ impl DiskFile for RealFile {
 
 /// Holds the lock by holding the file open.
 #[derive(Debug)]
-struct RealLock(#[expect(dead_code, reason = "the lock ends when the file is closed")] File);
+struct RealLock(File);
+
+impl Drop for RealLock {
+    fn drop(&mut self) {
+        // Closing is not enough: a child that another thread is starting shares the descriptor for a moment.
+        // If this fails, the lock ends with the last descriptor.
+        self.0.unlock().unwrap_or_default();
+    }
+}
 
 impl DiskLock for RealLock {}

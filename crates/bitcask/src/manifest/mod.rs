@@ -80,7 +80,7 @@ impl Manifest {
         let parsed = if is_there {
             load(folder)?
         } else if names.iter().any(|name| FileId::from_name(name, ".data").is_some()) {
-            let what = "missing, although there are data files: restore it from a backup";
+            let what = "missing, although there are data files";
             return Err(Error::Missing { path: path(folder), what });
         } else {
             Parsed { store_id: new_store_id, state: State::default(), tail_len: 0 }

@@ -138,6 +138,13 @@ impl Store {
         Stats::of(&self.engine)
     }
 
+    /// Returns how many values have a time to live. An expired one counts for up to two minutes more.
+    #[must_use]
+    pub fn expiring_count(&self) -> usize {
+        let now_ms = self.engine.config.clock.now_ms();
+        self.engine.files.all().iter().map(|file| file.expiring_count(now_ms)).sum()
+    }
+
     /// Returns statistics of a slot, or `None` if the store does not have it.
     #[must_use]
     pub fn slot_stats(&self, slot: SlotId) -> Option<SlotStats> {

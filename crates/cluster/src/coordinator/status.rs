@@ -63,6 +63,23 @@ pub struct Status {
     /// Processes that the ECS started. The host fills this in.
     #[serde(default)]
     pub spawned: Option<Spawned>,
+    /// The version of the ECS's program. The host fills this in.
+    #[serde(default)]
+    pub program: Option<String>,
+}
+
+impl Status {
+    /// Returns how many servers are on the ring.
+    #[must_use]
+    pub fn ring_server_count(&self) -> usize {
+        self.servers.iter().filter(|server| server.owned > 0).count()
+    }
+
+    /// Returns how many slots have a primary that the ECS does not hear.
+    #[must_use]
+    pub fn waiting_slot_count(&self) -> usize {
+        self.servers.iter().filter(|server| !server.is_seen).map(|server| server.primary).sum()
+    }
 }
 
 /// The state of a server.
@@ -99,6 +116,9 @@ pub struct ServerStatus {
     /// Operations a second that it answers as primary.
     #[serde(default)]
     pub operations_a_second: u64,
+    /// The version of its program, if it answers. The host fills this in.
+    #[serde(default)]
+    pub program: Option<String>,
 }
 
 /// How many slots are in which state. Each slot counts in one of the first five fields.
@@ -116,7 +136,7 @@ pub struct SlotsStatus {
     pub moving: usize,
     /// Only a primary. If it is lost too, the slot is refused.
     pub without_backup: usize,
-    /// Slots with fewer members than they should have, with or without a learner.
+    /// Slots with fewer members than `--replicas`, also if the ring has too few servers for that.
     pub short_of_copies: usize,
     /// Slots that can be read but not written, because they have fewer members than `--min-copies`.
     #[serde(default)]
@@ -254,6 +274,7 @@ impl Coordinator {
             next: self.next(now),
             decided: self.decided(now),
             spawned: None,
+            program: None,
         }
     }
 
@@ -342,6 +363,7 @@ impl Coordinator {
                 learner: held.learner,
                 bytes: held.bytes,
                 operations_a_second: held.rate / 60,
+                program: None,
             }
         });
         servers.collect()
@@ -388,7 +410,7 @@ impl Coordinator {
             };
             *list += 1;
             counts.without_backup += usize::from(member_count == 1 && self.map.replica_count() > 1);
-            counts.short_of_copies += usize::from(member_count < ideal_count);
+            counts.short_of_copies += usize::from(member_count < self.map.replica_count());
             let is_refusing = (1..self.settings.min_copies).contains(&member_count);
             counts.refusing_writes += usize::from(is_refusing);
         }
@@ -505,7 +527,7 @@ impl Coordinator {
         }
         match server.standing {
             Standing::Serving if !server.is_seen && is_stopped => Some(format!(
-                "{id} ({address}) is not seen: start it, or run `leave {address}` if it will never come back"
+                "{id} ({address}) is not seen: start it, or run `kvclient cluster leave {address}` if it will never come back"
             )),
             Standing::Serving if !server.is_seen => {
                 let after_ms = millis(self.settings.rejoin_grace);
@@ -517,9 +539,9 @@ impl Coordinator {
                 "{id} ({address}) is away and holds the only complete copy of {} slots, which wait for it: start it",
                 server.primary
             )),
-            Standing::Away if !server.is_seen => {
-                Some(format!("{id} ({address}) is away; it joins again when it is started"))
-            }
+            Standing::Away if !server.is_seen => Some(format!(
+                "{id} ({address}) is away; it joins again when it is started. If it will never come back, run `kvclient cluster leave {address}`"
+            )),
             Standing::Standby if server.is_seen && !self.grows_by_itself() => {
                 Some(format!("{id} ({address}) waits on standby for `join`"))
             }

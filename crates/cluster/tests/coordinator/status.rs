@@ -135,7 +135,10 @@ fn one_who_is_not_seen_is_told_of_and_planned_without() {
     let stopped = status(&play);
     assert!(stopped.is_stopped && stopped.hints.iter().any(|hint| hint.contains("only 1 of 3")));
     let of_second = stopped.hints.iter().find(|hint| hint.contains(&id(2).to_string())).unwrap();
-    assert!(of_second.contains("or run `leave ") && !of_second.contains("after"), "{of_second}");
+    assert!(
+        of_second.contains("or run `kvclient cluster leave ") && !of_second.contains("after"),
+        "{of_second}"
+    );
     assert_eq!(plan(&play, PlannedCommand::Nothing).shares.len(), 3, "they keep their shares");
 }
 

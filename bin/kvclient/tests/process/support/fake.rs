@@ -184,9 +184,8 @@ fn reply(
         Request::KeyrangeRead => Reply::KeyrangeRead { ranges: format!("{RING},{own};").into() },
         Request::Info => {
             let keys = records.len().to_string();
-            Reply::Info {
-                pairs: vec![("version".into(), "0".into()), ("keys".into(), keys.into())],
-            }
+            let pairs = [("version", "0".into()), ("keys", keys), ("keys_expiring", "0".into())];
+            Reply::Info { pairs: pairs.map(|(name, value)| (name.into(), value.into())).into() }
         }
         Request::Scan { cursor, count } => {
             scan(records, *cursor, usize::try_from(*count).unwrap(), out);

@@ -16,6 +16,7 @@ use super::super::storage::current;
 use super::collected::Collected;
 use super::redis_session::RedisSession;
 use super::replies;
+use crate::failed_requests;
 use crate::redis::call::{Call, Kind as CommandKind};
 use crate::request_counts;
 use crate::wall_clock::now_ms;
@@ -124,9 +125,13 @@ impl RedisSession {
             for (kind, outcome) in self.batch.wait() {
                 match outcome {
                     Outcome::Replied(reply) => {
+                        failed_requests::note(&reply);
                         replies::encode(kind == Kind::RedisSet, &reply, replies.buffer());
                     }
-                    Outcome::Failed(reason) => replies::refuse(&reason, replies.buffer()),
+                    Outcome::Failed(reason) => {
+                        failed_requests::note_refused();
+                        replies::refuse(&reason, replies.buffer());
+                    }
                 }
             }
         }
@@ -144,6 +149,7 @@ impl RedisSession {
                     return index;
                 }
                 if let Err(error) = self.renew_permit(read) {
+                    failed_requests::note_refused();
                     self.writer(replies).error(error);
                     break;
                 }

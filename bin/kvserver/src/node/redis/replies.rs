@@ -6,6 +6,8 @@
 use cluster::{Refusal, Reply};
 use resp::{Protocol, Writer};
 
+use crate::failed_requests;
+
 /// The reply to a write whose outcome is unknown.
 pub(in crate::node) const UNKNOWN: &str =
     "ERR the command may or may not have been carried out, because servers or the disk failed";
@@ -25,6 +27,18 @@ pub(in crate::node) fn encode(is_set: bool, reply: &Reply, out: &mut Vec<u8>) {
         Reply::Value(_) | Reply::Missing | Reply::ConditionFailed(_) => {
             unreachable!("Redis's reads and conditions are no requests of their own: {reply:?}")
         }
+    }
+}
+
+/// Counts a reply that goes to a client, if it is one of the failures above.
+pub(super) fn count(reply: &[u8]) {
+    use Refusal::{Broken, Busy, FewCopies, Full, Stopped};
+    let Some(text) = reply.strip_prefix(b"-") else { return };
+    let is = |known: &str| text.starts_with(known.as_bytes());
+    if is(UNKNOWN) {
+        failed_requests::note_unknown(1);
+    } else if [Stopped, Busy, Broken, FewCopies, Full].iter().map(refusal_text).any(is) {
+        failed_requests::note_refused();
     }
 }
 

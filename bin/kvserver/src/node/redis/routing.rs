@@ -104,6 +104,7 @@ impl RedisSession {
                     batch.iter_mut().for_each(|routed| routed.call.cx.now_ms = now_ms);
                 }
                 State::Answered(reply) => {
+                    super::replies::count(reply);
                     take(std::mem::take(reply), replies);
                     batch.pop_front();
                     if std::mem::take(&mut has_claim) {

@@ -85,7 +85,12 @@ impl RedisSession {
             text.push_str(&format!("{gap}# Keyspace\r\n"));
             let key_count = self.node.own_key_count();
             if key_count > 0 {
-                text.push_str(&format!("db0:keys={key_count},expires=0,avg_ttl=0\r\n"));
+                // The store does not count them by slot, so in a cluster this is an estimate.
+                let store = &self.common.store;
+                let (expiring, all) =
+                    (store.expiring_count() as u64, store.stats().key_count as u64);
+                let expires = expiring.min(all).saturating_mul(key_count as u64) / all.max(1);
+                text.push_str(&format!("db0:keys={key_count},expires={expires},avg_ttl=0\r\n"));
             }
         }
         text

@@ -111,6 +111,7 @@ impl RedisSession {
             return;
         }
         let (reply, position) = self.node.run_alone((watched, self.protocol), work);
+        super::replies::count(&reply);
         let unsynced = self.node.unsynced_replies.as_ref().zip(position);
         let must_wait = |(unsynced, position): &(&Arc<UnsyncedReplies>, u64)| {
             !self.is_silent() && !unsynced.is_synced(*position)
@@ -119,8 +120,12 @@ impl RedisSession {
             None => replies.buffer().extend_from_slice(&reply),
             Some((unsynced, position)) => {
                 let ticket = replies.reserve();
-                let waiting =
-                    Waiting::Encoded { ticket, done: reply, given_up: error_reply(UNKNOWN) };
+                let waiting = Waiting::Encoded {
+                    ticket,
+                    done: reply,
+                    given_up: error_reply(UNKNOWN),
+                    unknown_count: 1,
+                };
                 unsynced.send_after_sync(position, waiting);
             }
         }

@@ -1,0 +1,89 @@
+//! What a server's `info` tells the ECS: its version, free space and load, and what `status` must warn of.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::str::FromStr;
+use std::time::Instant;
+
+use access::CertificateTerms;
+use cluster::SKEW_MAX_MS;
+
+/// A server's figures by name.
+type Info = BTreeMap<String, String>;
+
+/// The last answer of a server.
+#[derive(Clone, Debug)]
+pub(crate) struct ServerFacts {
+    pub(crate) answered_at: Instant,
+    /// Its version, in the form of `--version`.
+    pub(crate) program: Option<String>,
+    pub(crate) free_len: Option<u64>,
+    /// Gets, puts and deletes that clients sent it each second since the answer before.
+    pub(crate) request_rate: u64,
+    request_count: u64,
+    /// Whether other machines can use it without authentication.
+    pub(crate) is_open: bool,
+    pub(crate) warnings: Vec<String>,
+}
+
+impl ServerFacts {
+    /// Reads the answer of the server at `address`. `before` is the last one of the same process.
+    pub(crate) fn new(address: &str, info: &Info, before: Option<&Self>) -> Self {
+        let counts = ["gets", "puts", "deletes"].map(|name| number(info, name).unwrap_or(0));
+        let request_count = counts.into_iter().fold(0, u64::saturating_add);
+        let request_rate = before.map_or(0, |before| {
+            let ms = u64::try_from(before.answered_at.elapsed().as_millis()).unwrap_or(u64::MAX);
+            request_count.saturating_sub(before.request_count).saturating_mul(1000) / ms.max(1)
+        });
+        let is_exposed =
+            number(info, "address").is_some_and(|own: SocketAddr| !own.ip().is_loopback());
+        Self {
+            answered_at: Instant::now(),
+            program: program(info),
+            free_len: number(info, "disk_free_bytes"),
+            request_rate,
+            request_count,
+            is_open: is_exposed && !is_yes(info, "authentication"),
+            warnings: warnings(address, info),
+        }
+    }
+}
+
+/// Returns a warning if the certificate of `whom`, with this expiry, has expired or soon will.
+pub(crate) fn certificate_warning(whom: &str, expires_at_s: Option<u64>) -> Option<String> {
+    let warning = CertificateTerms::expiry_warning(expires_at_s?)?;
+    Some(format!("the certificate of {whom} {warning}: replace its files"))
+}
+
+fn number<T: FromStr>(info: &Info, name: &str) -> Option<T> {
+    info.get(name)?.parse().ok()
+}
+
+fn is_yes(info: &Info, name: &str) -> bool {
+    info.get(name).is_some_and(|answer| answer == "yes")
+}
+
+fn program(info: &Info) -> Option<String> {
+    let commit = info.get("commit").filter(|commit| *commit != "unknown");
+    Some(match (info.get("version")?.as_str(), commit) {
+        // Version 0.1.1 calls itself 0.1.0, and was the first with users.
+        ("0.1.0", _) if info.contains_key("authentication") => "0.1.1".to_owned(),
+        (version, Some(commit)) => format!("{version} ({commit})"),
+        (version, None) => version.to_owned(),
+    })
+}
+
+/// Returns the warnings about a server's disk, clock and certificate.
+fn warnings(address: &str, info: &Info) -> Vec<String> {
+    let ms = |name: &str| number(info, name).unwrap_or(0_i64) / 1000;
+    let slow = is_yes(info, "disk_slow").then(|| {
+        let ms = ms("slowest_sync_us");
+        format!("the disk of {address} is slow: a sync takes up to {ms} ms, and writes wait for it")
+    });
+    let skew = Some(ms("clock_skew_us")).filter(|ms| ms.unsigned_abs() > SKEW_MAX_MS).map(|ms| {
+        let (seconds, side) = (ms.unsigned_abs() / 1000, if ms > 0 { "ahead" } else { "behind" });
+        format!("the clock of {address} is {seconds} s {side}: synchronize the clocks (NTP)")
+    });
+    let certificate = certificate_warning(address, number(info, "certificate_expires_at_s"));
+    [slow, skew, certificate].into_iter().flatten().collect()
+}

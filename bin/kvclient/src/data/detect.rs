@@ -1,0 +1,75 @@
+//! Finds out what a file is by its beginning. The name decides only where the content does not.
+
+use std::io;
+
+use crate::lines::MARK;
+
+use super::format::Format;
+use super::header;
+use super::input::Input;
+use super::reading::Form;
+
+/// How many lines are looked at.
+const LINE_COUNT: usize = 20;
+
+/// What to do with the files of Redis.
+const OF_REDIS: &str = "start a redis-server on it, and run `kvclient import redis://HOST:PORT`";
+
+/// Files that cannot be read: how they begin, what they are, and what to do.
+const FOREIGN: [(&[u8], &str, &str); 9] = [
+    (b"REDIS00", "a Redis dump (RDB)", OF_REDIS),
+    (b"*2\r\n$6\r\nSELECT", "a Redis log (AOF)", OF_REDIS),
+    (b"PK\x03\x04", "a ZIP archive or a spreadsheet", "unpack it, or save it as CSV"),
+    (b"\xd0\xcf\x11\xe0", "an Excel workbook", "save it as CSV"),
+    (b"\x28\xb5\x2f\xfd", "compressed with zstd", "unpack it, or compress it with gzip"),
+    (b"\xfd7zXZ", "compressed with xz", "unpack it, or compress it with gzip"),
+    (b"BZh91AY", "compressed with bzip2", "unpack it, or compress it with gzip"),
+    (b"SQLite format 3\0", "an SQLite database", "export a table with sqlite3 -csv -header"),
+    (b"RCDATA", "a data file of Ringcask", "use `kvclient restore` with its folder"),
+];
+
+/// Returns why a file that begins like this cannot be read, if it is of a known kind.
+pub(crate) fn foreign(begin: &[u8]) -> Option<String> {
+    let (_, what, advice) = FOREIGN.iter().find(|(mark, ..)| begin.starts_with(mark))?;
+    Some(format!("this is {what}, which cannot be imported; {advice}"))
+}
+
+/// Returns the format of a text whose name stands for `named`. It waits only for the first line, which may come from a slow program.
+pub(crate) fn format(input: &mut Input, named: Format, form: &Form) -> io::Result<Format> {
+    let has_line = |text: &[u8]| {
+        let end = text.iter().rposition(is_line_end).unwrap_or(0);
+        lines(text.get(..end).unwrap_or_default()).next().is_some()
+    };
+    while !has_line(input.text()) && input.text().len() < header::LEN_MAX && input.more()? {}
+    let text = input.text();
+    let is_put = |line: &[u8]| line.get(..4).is_some_and(|verb| verb.eq_ignore_ascii_case(b"put "));
+    // Exports have `put` lines whatever their name, and those may look like a header.
+    if lines(text).all(is_put) {
+        return Ok(Format::Put);
+    }
+    let first = lines(text).next().unwrap_or_default();
+    let is_json = matches!(first.trim_ascii_start(), [b'{' | b'[', ..]);
+    let is_named_table = matches!(named, Format::Csv | Format::Tsv);
+    let may_be_table = is_named_table || !is_json && !lines(text).any(is_put);
+    let is_table =
+        may_be_table && !matches!(header::find(text, true, header::DELIMITERS, form), Ok(None));
+    Ok(match named {
+        _ if is_table && is_named_table => named,
+        _ if is_table || may_be_table && form.numbered_columns().is_some() && !is_named_table => {
+            Format::Csv
+        }
+        _ if is_json => Format::Jsonl,
+        _ if is_put(first) => Format::Put,
+        _ => named,
+    })
+}
+
+fn is_line_end(byte: &u8) -> bool {
+    matches!(byte, b'\r' | b'\n')
+}
+
+/// Returns the first lines that are neither blank nor comments.
+fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let all = text.split(is_line_end).map(|line| line.strip_prefix(MARK).unwrap_or(line));
+    all.filter(|line| !line.trim_ascii().is_empty() && !line.starts_with(b"#")).take(LINE_COUNT)
+}

@@ -1,0 +1,86 @@
+//! `keys` and `ttl`. They use Redis's protocol, which the same port speaks: it sends no values along.
+
+use std::io::{self, Write};
+
+use client::Client;
+use resp::Reply;
+
+use crate::answer::Answer;
+use crate::data::redis_connection::RedisConnection;
+use crate::exit_status::Status;
+use crate::show;
+
+/// The most keys that the prompt and a pipe show.
+const SHOWN_COUNT_MAX: usize = 10_000;
+
+/// Writes the keys that begin with `prefix`, one in each line, as they arrive.
+pub(crate) fn write(
+    client: &mut Client,
+    prefix: &[u8],
+    out: &mut impl Write,
+) -> io::Result<Option<Answer>> {
+    let mut written = Ok(());
+    let scanned = scan(client, prefix, &mut |key| {
+        written = writeln!(out, "{}", show::key(&key));
+        written.is_ok()
+    });
+    written.and_then(|()| out.flush())?;
+    Ok(scanned.err().map(|error| failed(&error)))
+}
+
+/// Returns the keys that begin with `prefix`, in order.
+pub(crate) fn answer(client: &mut Client, prefix: &[u8]) -> Result<Answer, Answer> {
+    let mut keys = std::collections::BTreeSet::new();
+    let mut add = |key| {
+        keys.insert(key);
+        keys.len() <= SHOWN_COUNT_MAX
+    };
+    scan(client, prefix, &mut add).map_err(|error| failed(&error))?;
+    if keys.len() > SHOWN_COUNT_MAX {
+        let count = show::number(SHOWN_COUNT_MAX);
+        let message = format!(
+            "there are more than {count} such keys; give a longer prefix, or run `kvclient keys` from a shell"
+        );
+        return Err(Answer::failed(Status::Refused, message));
+    }
+    let lines: Vec<String> = keys.iter().map(|key| show::key(key)).collect();
+    let short = Some(lines.join(" "));
+    Ok(Answer::table(if lines.is_empty() { vec!["no such keys".to_owned()] } else { lines }, short))
+}
+
+/// Returns the seconds that a key's value has left, rounded up.
+pub(crate) fn ttl(client: &mut Client, key: &[u8]) -> Result<Answer, Answer> {
+    let number = |reply: &Reply<'_>| if let Reply::Integer(ms) = reply { Some(*ms) } else { None };
+    let asked =
+        RedisConnection::beside(client).and_then(|mut own| own.call(&[b"PTTL", key], number));
+    Ok(match asked.map_err(|error| failed(&error))? {
+        -1 => Answer::done("never expires"),
+        ..0 => Answer::not_found(key),
+        ms => Answer::done(ms.unsigned_abs().div_ceil(1000).to_string()),
+    })
+}
+
+/// Calls `take` for each key that begins with `prefix`, until it returns `false`.
+fn scan(
+    client: &mut Client,
+    prefix: &[u8],
+    take: &mut dyn FnMut(Vec<u8>) -> bool,
+) -> io::Result<()> {
+    let mut pattern: Vec<u8> = prefix.iter().flat_map(|byte| [b'\\', *byte]).collect();
+    pattern.push(b'*');
+    let interrupt = client.config().interrupt.clone().unwrap_or_default();
+    let (mut connection, mut cursor) = (RedisConnection::beside(client)?, Some(b"0".to_vec()));
+    while let Some(at) = cursor {
+        if interrupt.is_raised() {
+            return Err(io::Error::other("interrupted"));
+        }
+        let (next, keys) = connection.scan(&at, &pattern)?;
+        let wants_more = keys.into_iter().all(&mut *take);
+        cursor = next.filter(|_| wants_more);
+    }
+    Ok(())
+}
+
+fn failed(error: &io::Error) -> Answer {
+    Answer::failed(Status::Refused, error.to_string())
+}

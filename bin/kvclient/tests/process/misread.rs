@@ -1,0 +1,144 @@
+//! Files that are easy to misread. Each is stored as it is meant, with a note on what was assumed, or refused with a way out.
+
+use std::io::Write as _;
+
+use crate::import::utf_16;
+use crate::support::fake::FakeServer;
+use crate::support::{Ran, run};
+
+/// Imports a file. `words` are its name and the options. Returns also the stored entries as `key=value`, without times to live.
+fn import(words: &str, bytes: &[u8]) -> (Ran, String) {
+    let (server, folder) = (FakeServer::start(), tempfile::tempdir().unwrap());
+    let mut words = words.split(' ');
+    let path = folder.path().join(words.next().unwrap());
+    std::fs::write(&path, bytes).unwrap();
+    let fixed = ["-s", &server.address, "import", path.to_str().unwrap()];
+    let ran = run(&fixed.into_iter().chain(words).collect::<Vec<_>>());
+    let entries = server.records().into_iter().filter(|(key, _)| !key.starts_with(b"ttl of"));
+    let entries = entries.map(|(key, value)| String::from_utf8([key, value].join(&b'=')).unwrap());
+    (ran, entries.collect::<Vec<_>>().join(" "))
+}
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut packer = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    packer.write_all(bytes).unwrap();
+    packer.finish().unwrap()
+}
+
+/// Checks a file as it is, in UTF-16, and compressed.
+fn check(words: &str, text: &str, code: i32, stored: &str, said: &str) {
+    let (name, options) = words.split_at(words.find(' ').unwrap_or(words.len()));
+    for (words, bytes) in [
+        (words.to_owned(), text.as_bytes().to_vec()),
+        (words.to_owned(), utf_16(&format!("\u{feff}{text}"), u16::to_le_bytes)),
+        (format!("{name}.gz{options}"), gzip(text.as_bytes())),
+    ] {
+        let (ran, found) = import(&words, &bytes);
+        assert_eq!((ran.code, found.as_str()), (code, stored), "{words}: {text:?}: {ran:?}");
+        assert!(
+            ran.stderr.contains(said) && ran.stderr.is_empty() == said.is_empty(),
+            "{words}: {text:?}: {ran:?}"
+        );
+    }
+}
+
+#[test]
+fn a_file_with_one_meaning_is_stored_without_a_word() {
+    for (words, text, stored) in [
+        ("x.csv", "put a 1\nput cols id,key,value\nput z 1,2,3\n", "a=1 cols=id,key,value z=1,2,3"),
+        ("x.csv", "put cols id,key,value\nput z 1,2,3\n", "cols=id,key,value z=1,2,3"),
+        ("x.json", "\n# ours\nput a 1\n", "a=1"),
+        ("x.tsv", "key\tvalue\nu1\t{\"name\":\"Ann\"}\n", "u1={\"name\":\"Ann\"}"),
+        ("x.csv", "key,value\nnail,5\" long\n", "nail=5\" long"),
+        ("x.txt", "key\tvalue\na\t1\n", "a=1"),
+        ("x.tsv", "key,value\na,1\n", "a=1"),
+        ("x.txt", "{\"key\":\"a\",\"value\":\"1\"}\n", "a=1"),
+        ("x.csv", "key,value,,\na,1\n", "a=1"),
+        ("x.csv", "key,value,written_as\nkey,value,\n", "key=value"),
+        ("x.tsv --no-quotes", "key\tvalue\na\t\"\nb\tx\nc\t\"\n", "a=\" b=x c=\""),
+        ("x.csv --no-header --delimiter :", "key:value\n", "key=value"),
+    ] {
+        check(words, text, 0, stored, "");
+    }
+}
+
+#[test]
+fn what_was_assumed_is_told_with_the_option_for_the_other_meaning() {
+    let own = "id,name,expires_at\n1,Ann,2020-01-01T00:00:00Z\n2,Bob,2099-01-01\n";
+    for (words, text, stored, said) in [
+        ("x.tsv", "key\tvalue\na\t\"\nb\tx\nc\t\"\n", "a=\nb\tx\nc\t", "--no-quotes"),
+        ("x.csv", "key,value\na,\"\nb,x\nc,\"\n", "a=\nb,x\nc,", "--no-quotes"),
+        ("x.csv", "key,value\n7,Ann\n7,Bob\n", "7=Bob", "1 record replaced"),
+        ("x", "put 7 Ann\nput 7 Bob\n", "7=Bob", "1 record replaced"),
+        ("x.csv", "key,value\na,1\nkey,value\nb,2\n", "a=1 b=2", "line 3 has the header again"),
+        ("x.csv", "key,value\na,1\n\u{feff}\"Value\",Key\n2,b\n", "a=1 b=2", "the header again"),
+        ("x.csv", "key,value,color\na,1\n", "a=1", "line 2 has fewer cells"),
+        (
+            "x.csv --key 1 --value 2",
+            "city,Bern\nname,Ann\n",
+            "city=Bern name=Ann",
+            "all rows were read",
+        ),
+        ("x.txt --no-header", "a;1,5\nb;2,5\n", "a=1,5 b=2,5", "separated by ';'"),
+        ("x.csv --key id --value name", own, "2=Bob", "--ignore-expiry"),
+        ("x.csv --key id --value name", own, "2=Bob", "line 3 has a time without an offset"),
+        (
+            "x.csv --key id --value name --ignore-expiry",
+            own,
+            "1=Ann 2=Bob",
+            "not stored: expires_at",
+        ),
+        (
+            "x.jsonl",
+            r#"{"key":"a","value":"x","ttl":60}"#,
+            "a=x",
+            "fields that were not stored: ttl",
+        ),
+        ("x.jsonl", r#"{"key":"a","value":"x","expires_at":"2020-01-01"}"#, "", "--ignore-expiry"),
+        (
+            "x.jsonl --ignore-expiry",
+            r#"{"key":"a","value":"x","expires_at":7}"#,
+            "a=x",
+            "not stored: expires_at",
+        ),
+    ] {
+        check(words, text, 0, stored, said);
+    }
+}
+
+#[test]
+fn what_cannot_be_read_is_refused_with_a_way_out() {
+    for (words, text, stored, said) in [
+        ("x.csv", "key,color,value,size\na,1,2\n", "", "line 2: the row has 3 cells"),
+        (
+            "x.csv",
+            "key,value,written_as,expires_at\na,1,,\nb,AAECAwQF",
+            "a=1",
+            "line 3: the row has 2 cells",
+        ),
+        (
+            "x.csv",
+            "key,value,written_as\na,1,\nb,AAEC,",
+            "a=1",
+            "line 3: the last row of an export",
+        ),
+        ("x.csv", "city,Bern\nname,Ann\n", "", "--no-header --key 1 --value 2"),
+        ("x.json", "{\n \"a\": \"1\",\n \"b\": \"2\"\n}\n", "", "jq -c 'to_entries[]'"),
+        ("x.json", "{\"a\":\"1\"}", "", "jq -c 'to_entries[]'"),
+    ] {
+        check(words, text, 1, stored, said);
+    }
+    let whole = gzip(b"put a 1\nput b 2");
+    for (bytes, said) in [
+        (
+            &b"REDIS0010\xfa"[..],
+            "a Redis dump (RDB), which cannot be imported; start a redis-server",
+        ),
+        (&gzip(b"REDIS0010\xfa"), "import redis://"),
+        (b"PK\x03\x04", "save it as CSV"),
+        (&whole[..whole.len() - 4], "the gzip data is cut off"),
+    ] {
+        let (ran, stored) = import("dump", bytes);
+        assert!(ran.code == 1 && ran.stderr.contains(said) && !stored.contains('b'), "{ran:?}");
+    }
+}

@@ -1,0 +1,34 @@
+//! Counts the requests that clients were told are refused, or have an unknown outcome.
+//!
+//! Only refusals for the state of the store count: a full disk, too few copies, a failover. Those for
+//! the request itself do not, and neither do redirections to another server.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use cluster::{Refusal, Reply};
+
+static REFUSED: AtomicU64 = AtomicU64::new(0);
+static UNKNOWN: AtomicU64 = AtomicU64::new(0);
+
+/// Counts a reply of the state machine that goes to a client, if it is a failure.
+pub(crate) fn note(reply: &Reply) {
+    match reply {
+        Reply::Unknown => note_unknown(1),
+        Reply::Refused(Refusal::NotResponsible | Refusal::TooLarge | Refusal::OldRequest) => {}
+        Reply::Refused(_) => note_refused(),
+        _ => {}
+    }
+}
+
+pub(crate) fn note_refused() {
+    REFUSED.fetch_add(1, Relaxed);
+}
+
+pub(crate) fn note_unknown(count: usize) {
+    UNKNOWN.fetch_add(count as u64, Relaxed);
+}
+
+/// Returns how many were refused, and how many unknown.
+pub(crate) fn counts() -> (u64, u64) {
+    (REFUSED.load(Relaxed), UNKNOWN.load(Relaxed))
+}

@@ -1,0 +1,25 @@
+//! The file `backup.json` in a server's backup: whose it is, and which slots are complete in it.
+//!
+//! With it a cluster can be restored from the servers' backups alone. Later versions may add fields.
+
+use serde::{Deserialize, Serialize};
+
+/// What a server says about its backup.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupLabel {
+    /// The cluster's number, 32 hexadecimal digits. Empty for a standalone server.
+    pub cluster: String,
+    /// The server's address.
+    pub server: String,
+    /// When the backup began, in milliseconds since 1970.
+    pub began_at_ms: u64,
+    /// How many keys the server had.
+    pub keys: u64,
+    /// The slots, of 4,096, for which it has every write that was acknowledged before it began.
+    pub slots: Vec<u16>,
+}
+
+impl BackupLabel {
+    /// The name of the file.
+    pub const NAME: &str = "backup.json";
+}
