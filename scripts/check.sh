@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Everything a change must pass, in the order of how soon it tells: form, lints, tests, documentation, scripts.
+# Everything a change must pass, in the order of how soon it tells: form, lints, tests, documentation, scripts, licences.
 # From anywhere: scripts/check.sh. Stops at the first failure and says which step it was.
 set -euo pipefail
 case ${1-} in
@@ -34,6 +34,11 @@ if command -v shellcheck >/dev/null; then
     run shellcheck scripts/*.sh scripts/package/debian/p* tests/clients/*.sh tests/packages/* .ci/run
 else
     echo "SKIPPED: shellcheck is not installed"
+fi
+if command -v cargo-deny >/dev/null; then
+    run cargo deny --log-level error check licenses sources
+else
+    echo "SKIPPED: cargo-deny is not installed"
 fi
 step=
 printf '\nAll checks passed.\n'
