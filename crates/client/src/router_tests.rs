@@ -191,7 +191,8 @@ fn a_map_that_took_long_to_come_is_asked_for_less_often() {
 fn questions_for_the_map_that_bring_nothing_new_get_rarer_after_a_second_up_to_the_limit() {
     let (mut router, mut now) = router();
     let same = ranges_of([&[0, 1, 2], &[1, 2, 0]]);
-    let (mut pause, eager_until) = (MAP_QUERY_PAUSE_MIN, now + EAGER_FOR);
+    let learned_at = now.checked_sub(MAP_QUERY_PAUSE_MIN).unwrap();
+    let (mut pause, eager_until) = (MAP_QUERY_PAUSE_MIN, learned_at + EAGER_FOR);
     for _ in 0..50 {
         let mut route = write();
         refused_by_all(&mut router, &mut route, now);

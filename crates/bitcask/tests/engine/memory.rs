@@ -117,13 +117,15 @@ fn a_hot_slot_gets_the_memory_of_slots_that_are_no_longer_read() {
     assert!((4 * MIB - MIB / 16..=4 * MIB).contains(&sessions.cache_len()), "it is full");
     let hot = |range: Range<u64>| range.map(|index| (1_000 + index) * SLOT_COUNT);
     hot(0..4_000).for_each(|key| sessions.put_and_get(key, None));
+    // The best round counts: whenever a full ring is written round, some of its live records are out for a while.
+    let mut count = 0;
     for _ in 0..20 {
         sessions.maintain_after(1_000);
         hot(0..4_000).for_each(|key| sessions.get(key));
         assert!(sessions.cache_len() <= 4 * MIB);
+        count = count.max(sessions.cached_count(hot(0..4_000)));
     }
-    let count = sessions.cached_count(hot(0..4_000));
-    assert!(count > 3_800, "{count} of 4,000 records of the hot slot are cached");
+    assert!(count > 3_900, "{count} of 4,000 records of the hot slot are cached");
     assert!(sessions.cached_count(0..20_000) > 2_000, "the others keep what nobody needs");
 }
 
