@@ -220,6 +220,6 @@ mod tests {
         let (protocol, find) = (Protocol::Resp2, |_: &[u8]| None);
         let cx = CallContext { now_ms: 0, protocol, key_len_max: 1, value_len_max: 1, find };
         let call = for_keys(&[(b"k", None)], [].into_iter(), true, cx).unwrap();
-        assert!(call.keys().is_empty() && call.is_script());
+        assert!(Compute::keys(&call).is_empty() && Compute::is_script(&call));
     }
 }
