@@ -41,7 +41,7 @@ pub(crate) struct ImportArgs {
     /// Begin at this line, where an earlier import ended.
     #[arg(long, value_name = "NUMBER", default_value = "1")]
     from_line: u64,
-    /// The file, - for standard input, or redis[s]://[USER:PASSWORD@]HOST[:PORT][/DATABASE] for the strings of a running Redis.
+    /// The file, - for standard input, or `redis[s]://[USER:PASSWORD@]HOST[:PORT][/DATABASE]` for the strings of a running Redis.
     #[arg(value_name = "FILE")]
     file: PathBuf,
     #[command(flatten)]
