@@ -34,8 +34,8 @@ const OVER: u8 = 3;
 
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
-    /// Keys
-    #[arg(long, default_value_t = 1_000_000)]
+    /// Keys; with too few, not enough bytes die for a merge
+    #[arg(long, default_value_t = 2_500_000)]
     keys: u64,
     /// Rounds for each number of readers
     #[arg(long, default_value_t = 5)]
