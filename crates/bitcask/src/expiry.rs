@@ -1,7 +1,7 @@
 //! Counts the expired values of a data file, so that merges know how many bytes they can win back.
 //!
-//! The keydir knows that a value expires, but not when. So when a value is overwritten, nobody knows which time it was counted for.
-//! The file keeps two sums instead:
+//! A file joins expiry times that are close, so it cannot tell which one an overwritten value was counted for.
+//! It keeps two sums instead:
 //!
 //! * for each expiry time, all records that were ever counted for it;
 //! * all records with an expiry time that the keydir points to now.

@@ -155,7 +155,7 @@ pub use mutants::{MUTANTS, Planted};
 pub use recovery::Recovery;
 pub use slot_id::{SLOT_COUNT, SlotId};
 pub use slot_records::{Page, Record, Records};
-pub use stats::{SlotStats, Stats};
+pub use stats::{KeyCounts, SlotStats, Stats};
 pub use store::{Intent, PendingInfo, Store};
 pub use survey::Damage;
 pub use verify::{Progress, VerifyReport, verify, verify_on};

@@ -79,8 +79,8 @@ impl Engine {
         let mut effect = Effect::default();
         if info.content == Content::Key {
             let hash = self.keydir.hash(info.key);
-            match slot.table.publish(hash, info.key, &info.entry, info.bytes, self.keydir.hasher())
-            {
+            let new = (&info.entry, info.expires_at_ms);
+            match slot.table.publish(hash, info.key, new, info.bytes, self.keydir.hasher()) {
                 Published::Inserted => effect.is_live = true,
                 Published::Outdated => {}
                 Published::Replaced(old) => {

@@ -90,6 +90,16 @@ impl Stats {
     }
 }
 
+/// How many keys have values that have not expired.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct KeyCounts {
+    /// All of them.
+    pub live: usize,
+    /// Those with a time to live.
+    pub expiring: usize,
+}
+
 /// Statistics of a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlotStats {

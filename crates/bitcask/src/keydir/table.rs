@@ -2,11 +2,12 @@
 //!
 //! ```text
 //! arena  | entry | entry | vacant | entry | …          new keys are appended; a newer record changes the entry in place
-//! entry  0 lsn 8 | 8 file 4 | 12 offset 4 | 16 record length and flags 4 | 20 older values 2 | 22 key length 2 | 24 key
+//! entry  0 lsn 8 | 8 file 4 | 12 offset 4 | 16 record length and flags 4 | 20 older values 2 | 22 key length 2 | 24 key | [expiry 8]
 //! index  a raw hash table of 32-bit places in the arena
 //! ```
 //!
 //! A key takes 24 bytes and its length in the arena, and 5.7 to 11.4 bytes in the index (5 bytes a bucket, 7/16 to 7/8 full).
+//! A key whose value has ever had an expiry time takes 8 bytes more; its entry moves to the end to get them.
 //! The arena grows by an eighth. When a quarter of it is vacant, it is copied without the vacant places. Entries stay in the order in which
 //! their keys came, so a walk over the table does not depend on the hash table.
 //!
@@ -34,25 +35,30 @@ use crate::rules::{newest_wins, tombstones};
 
 /// Bytes of an entry before its key.
 pub(crate) const ENTRY_LEN: usize = 24;
+const EXPIRY_LEN: usize = 8;
+const FLAGS_AT: usize = 16;
 const OLDER_COUNT_AT: usize = 20;
 const OLDER_COUNT_MANY: u16 = u16::MAX;
 const TOMBSTONE: u32 = 1 << 31;
 const EXPIRY: u32 = 1 << 30;
 const VACANT: u32 = 1 << 29;
+/// The entry has space for an expiry time.
+const WIDE: u32 = 1 << 28;
 const RECORD_LEN: u32 = (1 << 28) - 1;
 /// An arena of this many bytes takes no more appends: places have 32 bits, and what was appended before the
 /// refusal must still find room.
 const ARENA_FULL_LEN: usize = 3 << 30;
 
-fn encode(entry: &Entry) -> [u8; OLDER_COUNT_AT] {
+fn encode(entry: &Entry, is_wide: bool) -> [u8; OLDER_COUNT_AT] {
     let mut flags = entry.record_len & RECORD_LEN;
+    flags |= if is_wide { WIDE } else { 0 };
     flags |= if entry.is_tombstone { TOMBSTONE } else { 0 };
     flags |= if entry.has_expiry { EXPIRY } else { 0 };
     let mut bytes = [0; OLDER_COUNT_AT];
     put_at(&mut bytes, 0, &entry.lsn.0.to_le_bytes());
     put_at(&mut bytes, 8, &entry.file.0.to_le_bytes());
     put_at(&mut bytes, 12, &entry.offset.to_le_bytes());
-    put_at(&mut bytes, 16, &flags.to_le_bytes());
+    put_at(&mut bytes, FLAGS_AT, &flags.to_le_bytes());
     bytes
 }
 
@@ -63,11 +69,23 @@ struct Placed<'a> {
     older_count: u16,
     is_vacant: bool,
     key: &'a [u8],
+    /// The space for the expiry time, if it has any.
+    expiry: &'a [u8],
 }
 
 impl Placed<'_> {
     fn len(&self) -> usize {
-        ENTRY_LEN + self.key.len()
+        ENTRY_LEN + self.key.len() + self.expiry.len()
+    }
+
+    fn is_wide(&self) -> bool {
+        !self.expiry.is_empty()
+    }
+
+    /// Returns when its value expires, or `u64::MAX` for never; `None` if there is no value.
+    fn lives_until_ms(&self) -> Option<u64> {
+        let expiry = Reader::new(self.expiry).u64().filter(|_| self.entry.has_expiry);
+        (!self.is_vacant && !self.entry.is_tombstone).then(|| expiry.unwrap_or(u64::MAX))
     }
 
     /// Returns whether nobody needs the record: it is a tombstone below `floor`, and no file has an older value of its key.
@@ -87,6 +105,7 @@ fn read_entry(arena: &[u8], at: usize) -> Option<Placed<'_>> {
     let older_count = reader.u16()?;
     let key_len = reader.u16()?;
     let key = reader.bytes(usize::from(key_len))?;
+    let expiry = reader.bytes(if flags & WIDE == 0 { 0 } else { EXPIRY_LEN })?;
     let entry = Entry {
         lsn,
         file,
@@ -95,7 +114,7 @@ fn read_entry(arena: &[u8], at: usize) -> Option<Placed<'_>> {
         is_tombstone: flags & TOMBSTONE != 0,
         has_expiry: flags & EXPIRY != 0,
     };
-    Some(Placed { entry, older_count, is_vacant: flags & VACANT != 0, key })
+    Some(Placed { entry, older_count, is_vacant: flags & VACANT != 0, key, expiry })
 }
 
 fn key_at(arena: &[u8], place: u32) -> &[u8] {
@@ -120,6 +139,9 @@ pub(crate) struct Table {
     tombstone_count: usize,
     /// Tombstones that hide a value.
     hiding_count: usize,
+    /// Values that have an expiry time, and a time before which none of them expires.
+    expiring_count: usize,
+    unexpired_until_ms: u64,
     live_len: u64,
     vacant_len: usize,
     /// Walks in progress: while there are any, entries keep their places.
@@ -227,13 +249,14 @@ impl Table {
         &mut self,
         hash: u64,
         key: &[u8],
-        new: &Entry,
+        (new, expires_at_ms): (&Entry, Option<u64>),
         bytes: Option<&[u8]>,
         hasher: &RandomState,
     ) -> Published {
         self.highest = self.highest.max(new.lsn);
         let Some(at) = self.place(hash, key) else {
-            return self.insert(hash, key, new, hasher);
+            self.insert(hash, key, (new, expires_at_ms), 0, hasher);
+            return Published::Inserted;
         };
         let Some(placed) = read_entry(&self.arena, at) else {
             unreachable!("the index names entries only")
@@ -241,10 +264,17 @@ impl Table {
         let (old, older_count) = (placed.entry, placed.older_count);
         let is_newer = newest_wins::replaces(new.lsn, old.lsn);
         let (winner, loser) = if is_newer { (new, &old) } else { (&old, new) };
-        self.change(at, winner, older_count.saturating_add(u16::from(!loser.is_tombstone)));
+        let older_count = older_count.saturating_add(u16::from(!loser.is_tombstone));
+        if is_newer && expires_at_ms.is_some() && !placed.is_wide() {
+            self.remove(hash, at, hasher);
+            self.insert(hash, key, (new, expires_at_ms), older_count, hasher);
+            return Published::Replaced(old);
+        }
+        self.change(at, winner, older_count);
         if !is_newer {
             return Published::Outdated;
         }
+        self.set_expiry(at + ENTRY_LEN + key.len(), expires_at_ms);
         match bytes.filter(|_| !new.is_tombstone) {
             Some(bytes) => self.cache.overwrite(hash, bytes),
             None => self.cache.forget(hash),
@@ -252,21 +282,39 @@ impl Table {
         Published::Replaced(old)
     }
 
-    fn insert(&mut self, hash: u64, key: &[u8], new: &Entry, hasher: &RandomState) -> Published {
-        let (at, len) = (self.arena.len(), ENTRY_LEN + key.len());
+    fn insert(
+        &mut self,
+        hash: u64,
+        key: &[u8],
+        (new, expires_at_ms): (&Entry, Option<u64>),
+        older_count: u16,
+        hasher: &RandomState,
+    ) {
+        let is_wide = expires_at_ms.is_some();
+        let (at, len) =
+            (self.arena.len(), ENTRY_LEN + key.len() + usize::from(is_wide) * EXPIRY_LEN);
         if self.arena.capacity() < at + len {
             self.arena.reserve_exact(len + at / 8);
         }
-        self.arena.extend_from_slice(&encode(new));
-        self.arena.extend_from_slice(&0_u16.to_le_bytes());
+        self.arena.extend_from_slice(&encode(new, is_wide));
+        self.arena.extend_from_slice(&older_count.to_le_bytes());
         let key_len = u16::try_from(key.len()).unwrap_or(u16::MAX);
         self.arena.extend_from_slice(&key_len.to_le_bytes());
         self.arena.extend_from_slice(key);
+        self.arena.resize(at + len, 0);
+        self.set_expiry(at + ENTRY_LEN + key.len(), expires_at_ms);
         let arena = &self.arena;
         self.index.insert_unique(hash, to_u32(at), |place| hasher.hash_one(key_at(arena, *place)));
-        self.count(new, 0);
+        self.count(new, older_count);
         self.uncache(hash);
-        Published::Inserted
+    }
+
+    /// Writes an expiry time, if there is one, at this offset of the arena.
+    fn set_expiry(&mut self, offset: usize, expires_at_ms: Option<u64>) {
+        if let Some(expires_at_ms) = expires_at_ms {
+            put_at(&mut self.arena, offset, &expires_at_ms.to_le_bytes());
+            self.unexpired_until_ms = self.unexpired_until_ms.min(expires_at_ms);
+        }
     }
 
     fn uncache(&mut self, hash: u64) {
@@ -277,17 +325,17 @@ impl Table {
 
     /// Writes what an entry says now, its key aside.
     fn change(&mut self, at: usize, new: &Entry, older_count: u16) {
-        let old = read_entry(&self.arena, at).map(|placed| (placed.entry, placed.older_count));
-        if let Some((old, old_older_count)) = old {
-            self.uncount(&old, old_older_count);
-        }
-        put_at(&mut self.arena, at, &encode(new));
+        let Some(old) = read_entry(&self.arena, at) else { return };
+        let (is_wide, Placed { entry, older_count: old_count, .. }) = (old.is_wide(), old);
+        self.uncount(&entry, old_count);
+        put_at(&mut self.arena, at, &encode(new, is_wide));
         put_at(&mut self.arena, at + OLDER_COUNT_AT, &older_count.to_le_bytes());
         self.count(new, older_count);
     }
 
     fn count(&mut self, entry: &Entry, older_count: u16) {
         self.live_len += entry.live_len();
+        self.expiring_count += usize::from(entry.has_expiry && !entry.is_tombstone);
         self.tombstone_count += usize::from(entry.is_tombstone);
         self.hiding_count += usize::from(entry.is_tombstone && older_count > 0);
         self.has_unneeded |= entry.is_tombstone && older_count == 0;
@@ -295,6 +343,7 @@ impl Table {
 
     fn uncount(&mut self, entry: &Entry, older_count: u16) {
         self.live_len -= entry.live_len();
+        self.expiring_count -= usize::from(entry.has_expiry && !entry.is_tombstone);
         self.tombstone_count -= usize::from(entry.is_tombstone);
         self.hiding_count -= usize::from(entry.is_tombstone && older_count > 0);
     }
@@ -331,6 +380,7 @@ impl Table {
         let older_count =
             read_entry(&self.arena, at).map_or(OLDER_COUNT_MANY, |placed| placed.older_count);
         self.change(at, entry, older_count);
+        self.unexpired_until_ms = 0;
     }
 
     /// Notes that `count` more values of `key`, which are not its newest record, are in data files.
@@ -381,12 +431,13 @@ impl Table {
     fn remove(&mut self, hash: u64, at: usize, hasher: &RandomState) {
         let Some(placed) = read_entry(&self.arena, at) else { return };
         let (entry, older_count, len) = (placed.entry, placed.older_count, placed.len());
+        let flags = VACANT | if placed.is_wide() { WIDE } else { 0 };
         if let Ok(found) = self.index.find_entry(hash, |place| *place as usize == at) {
             found.remove();
         }
         self.uncount(&entry, older_count);
         self.uncache(hash);
-        put_at(&mut self.arena, at + 16, &VACANT.to_le_bytes());
+        put_at(&mut self.arena, at + FLAGS_AT, &flags.to_le_bytes());
         self.vacant_len += len;
         self.compact_if_worth(hasher);
     }
@@ -442,6 +493,34 @@ impl Table {
             at += placed.len();
         }
         Some(at)
+    }
+
+    /// Returns when the value of `key` expires, or `u64::MAX` for never; `None` if there is none.
+    pub(crate) fn lives_until_ms(&self, hash: u64, key: &[u8]) -> Option<u64> {
+        read_entry(&self.arena, self.place(hash, key)?)?.lives_until_ms()
+    }
+
+    /// Returns the keys that have a value, each as in [`lives_until_ms`](Self::lives_until_ms).
+    pub(crate) fn lives(&self) -> impl Iterator<Item = (&[u8], u64)> {
+        let mut at = 0;
+        let all =
+            std::iter::from_fn(move || read_entry(&self.arena, at).inspect(|it| at += it.len()));
+        all.filter_map(|placed| Some((placed.key, placed.lives_until_ms()?)))
+    }
+
+    /// Returns how many values have an expiry time, and how many of these have expired. It looks at
+    /// all entries, unless it knows that none has.
+    pub(crate) fn count_expiring(&mut self, now_ms: u64) -> (usize, usize) {
+        if self.expiring_count == 0 || now_ms < self.unexpired_until_ms {
+            return (self.expiring_count, 0);
+        }
+        let (mut expired_count, mut earliest_ms) = (0, u64::MAX);
+        for (_, until_ms) in self.lives() {
+            expired_count += usize::from(until_ms <= now_ms);
+            earliest_ms = earliest_ms.min(until_ms);
+        }
+        self.unexpired_until_ms = earliest_ms;
+        (self.expiring_count, expired_count)
     }
 
     /// Returns whether the slot has as many keys as it can hold.

@@ -12,6 +12,7 @@ use crate::record::Head;
 use crate::rules::{damage, tombstones};
 use crate::slot_id::SlotId;
 use crate::slot_records::{self, Page, Record, Records};
+use crate::stats::KeyCounts;
 use crate::store::Store;
 use crate::write::Request;
 
@@ -133,18 +134,36 @@ impl Store {
         })
     }
 
-    /// Returns whether `key` has a value whose time is not over.
+    /// Returns whether `key` has a value that has not expired. It reads no file.
     ///
     /// # Errors
-    /// As [`get`](Self::get), where the record must be read because it has an end in time.
+    /// None: the keydir knows the answer.
     pub fn contains(&self, slot: SlotId, key: &[u8]) -> Result<bool> {
-        match self.entry(slot, key) {
-            None => Ok(false),
-            Some(entry) if entry.has_expiry => {
-                Ok(self.read_newest(slot, key, usize::MAX, &mut Vec::new())?.is_some())
-            }
-            Some(entry) => Ok(!entry.is_tombstone),
+        let hash = self.engine.keydir.hash(key);
+        let until_ms = self.engine.keydir.lock(slot).table.lives_until_ms(hash, key);
+        Ok(until_ms.is_some_and(|ms| ms == u64::MAX || ms > self.engine.config.clock.now_ms()))
+    }
+
+    /// Returns the slot's keys whose values have not expired, in no order. It reads no file.
+    #[must_use]
+    pub fn keys(&self, slot: SlotId) -> Vec<Vec<u8>> {
+        let now_ms = self.engine.config.clock.now_ms();
+        let slot = self.engine.keydir.lock(slot);
+        let alive = slot.table.lives().filter(|(_, until_ms)| *until_ms > now_ms);
+        alive.map(|(key, _)| key.to_vec()).collect()
+    }
+
+    /// Counts the keys of these slots whose values have not expired. It reads no file, but looks at
+    /// all keys of a slot that has expired ones.
+    pub fn key_counts(&self, slots: impl IntoIterator<Item = SlotId>) -> KeyCounts {
+        let (mut counts, now_ms) = (KeyCounts::default(), self.engine.config.clock.now_ms());
+        for slot in slots {
+            let table = &mut self.engine.keydir.lock(slot).table;
+            let (expiring_count, expired_count) = table.count_expiring(now_ms);
+            counts.live += table.key_count() - expired_count;
+            counts.expiring += expiring_count - expired_count;
         }
+        counts
     }
 
     /// Reads the newest published record of `key` as it stands: a tombstone too, and a value whose time is over.

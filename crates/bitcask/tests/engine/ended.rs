@@ -136,3 +136,48 @@ pub(crate) fn values_that_end_later_are_no_reason_to_merge() {
     assert_eq!(store.merge().unwrap(), None, "nothing is dead");
     (1..=7).for_each(|lsn| assert!(get(&store, &format!("future{lsn}")).is_some()));
 }
+
+#[test]
+fn keys_are_listed_and_counted_to_the_millisecond_without_reading_a_file() {
+    let (world, clock) = (SimWorld::new(1), Clock::by_hand(1_000));
+    let open =
+        || Store::open_on(Arc::new(disk(&world)), Config { clock: clock.clone(), ..config() });
+    let (mut store, _) = open().unwrap();
+    store.create_slots(&[slot()]).unwrap();
+    let (mut rng, mut model) = (fastrand::Rng::with_seed(1), std::collections::BTreeMap::new());
+    for lsn in 1..=3_000 {
+        let (key, now_ms) = (format!("k{}", rng.u8(..60)), clock.now_ms() + rng.u64(..4));
+        clock.set(now_ms);
+        match rng.u8(..4) {
+            0 => {
+                store.publish(
+                    store.append(&[Write::delete(slot(), Lsn(lsn), key.as_bytes())]).unwrap(),
+                );
+                model.remove(&key);
+            }
+            1 => {
+                put(&store, lsn, &key, "v");
+                model.insert(key.clone(), None);
+            }
+            _ => {
+                let end_ms = now_ms + rng.u64(..200);
+                put_until(&store, lsn, &key, end_ms);
+                model.insert(key.clone(), Some(end_ms));
+            }
+        }
+        if lsn % 500 == 0 {
+            store.maintain().unwrap();
+            store.close().unwrap();
+            drop(store);
+            store = open().unwrap().0;
+        }
+        model.retain(|_, end_ms| end_ms.is_none_or(|end_ms| end_ms > now_ms));
+        let op_count = world.op_count();
+        let (mut keys, counts) = (store.keys(slot()), store.key_counts([slot()]));
+        keys.sort();
+        assert!(keys.iter().eq(model.keys().map(String::as_bytes)), "at {lsn}");
+        assert_eq!((counts.live, counts.expiring), (model.len(), model.values().flatten().count()));
+        assert_eq!(store.contains(slot(), key.as_bytes()).unwrap(), model.contains_key(&key));
+        assert_eq!(world.op_count(), op_count);
+    }
+}

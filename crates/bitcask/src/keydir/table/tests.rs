@@ -15,7 +15,7 @@ fn entry(lsn: u64, is_tombstone: bool) -> Entry {
 }
 
 fn publish(table: &mut Table, hasher: &RandomState, key: &[u8], new: &Entry) -> Published {
-    table.publish(hasher.hash_one(key), key, new, None, hasher)
+    table.publish(hasher.hash_one(key), key, (new, None), None, hasher)
 }
 
 #[test]
