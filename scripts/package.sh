@@ -155,7 +155,7 @@ write_licences() {
     local name version licence text
     echo "Ringcask is under the Apache License 2.0, which Debian has in /usr/share/common-licenses/Apache-2.0." >"$1"
     echo "Its programs contain the libraries below, whose sources are at https://crates.io." >>"$1"
-    cargo tree --manifest-path "$top/Cargo.toml" --workspace --exclude integration --edges normal,build --prefix none \
+    cargo tree --manifest-path "$top/Cargo.toml" --workspace --exclude integration --exclude sim --edges normal,build --prefix none \
         --format '{p}: {l}' --locked >"$dir/libraries" || fail "cargo does not list the libraries"
     grep -vF "($top/" "$dir/libraries" | sed -e 's/ (\*)$//' -e 's/ (proc-macro)//' | sort -u | while read -r name version licence; do
         printf '\n%s %s %s\n\n' "$name" "$version" "$licence"

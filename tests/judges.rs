@@ -9,7 +9,7 @@
 //! ```
 //!
 //! A program of its own because it is made of the fault suite's files, which find each other from the root, and needs neither root nor
-//! namespaces. That each check finds the smallest of wrong histories is tried beside the checks (`crates/cluster/tests/sim/check`), and
+//! namespaces. That each check finds the smallest of wrong histories is tried beside the checks (`crates/sim/src/check`), and
 //! that they find the mistakes of a machine by the simulator's planted defects; here they stand before what real processes say.
 
 #![cfg(test)]
@@ -18,25 +18,20 @@
     missing_docs,
     dead_code,
     unused_imports,
-    reason = "the whole program is a test, and reads files of the simulator and the fault suite"
+    reason = "the whole program is a test and the fault suite"
 )]
 
 #[path = "faults/asks.rs"]
 mod asks;
-#[path = "../crates/cluster/tests/sim/check/mod.rs"]
-mod check;
 mod harness;
-#[path = "../crates/cluster/tests/sim/history.rs"]
-mod history;
 #[path = "faults/load.rs"]
 mod load;
 #[path = "judges/plants.rs"]
 mod plants;
 #[path = "faults/tallies.rs"]
 mod tallies;
-#[path = "../crates/cluster/tests/sim/wishes.rs"]
-mod wishes;
 
+use sim::{check, history, wishes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;

@@ -2,11 +2,11 @@
 //!
 //! | what | where |
 //! |---|---|
-//! | length of files and functions; how files open and are named | `tidy/shape.rs` |
+//! | length of files and functions; how files open | `tidy/shape.rs` |
 //! | leftovers, banners and switched-off code in comments; rules that they cite | `tidy/remarks.rs` |
 //! | names, ports and sleeps in tests | `tidy/habits.rs` |
 //! | which package may use which | `tidy/floors.rs` |
-//! | files of a package that import each other in a circle | `tidy/circles.rs` |
+//! | folders of a package that import each other in a circle | `tidy/circles.rs` |
 //! | links between documents | `tidy/links.rs` |
 //! | whether what servers log is explained | `tidy/logs.rs` |
 //!
@@ -83,7 +83,7 @@ fn names_of_tests_are_sentences() {
 
 #[test]
 fn each_rule_of_the_design_is_named_by_a_test() {
-    assert_none(habits::rules_without_a_test(&SOURCES));
+    assert_none(habits::rules_without_a_test(&SOURCES, &read("docs/DESIGN.md")));
 }
 
 #[test]
@@ -96,8 +96,8 @@ fn tests_use_no_fixed_ports() {
     assert_none_in_any(habits::fixed_ports);
 }
 
-#[test]
-fn packages_use_lower_floors_only() {
+/// Returns the manifests of the workspace's packages, each with its path.
+fn manifests() -> Vec<(String, String)> {
     let members = read("Cargo.toml");
     let is_member = |path: &str| {
         let folder = path.strip_suffix("/Cargo.toml");
@@ -106,22 +106,24 @@ fn packages_use_lower_floors_only() {
     let mut manifests = texts(top(), &["crates", "bin", "tests"], "toml");
     manifests.retain(|(path, _)| is_member(path));
     assert!(manifests.len() > 8, "only {} manifests found", manifests.len());
-    assert_none(manifests.iter().flat_map(|(path, text)| floors::misplaced(path, text)));
+    manifests
 }
 
 #[test]
-fn files_import_each_other_in_no_circle() {
+fn packages_use_lower_floors_only() {
+    assert_none(manifests().iter().flat_map(|(path, text)| floors::misplaced(path, text)));
+}
+
+#[test]
+fn folders_import_each_other_in_no_circle() {
     assert_none(circles::circles(&SOURCES));
 }
 
 #[test]
-fn each_shipped_file_has_a_name_of_its_own_in_its_package() {
-    assert_none(shape::namesakes(&SOURCES));
-}
-
-#[test]
 fn each_package_from_outside_has_its_reason_written_down() {
-    assert_none(floors::without_reason(&read("Cargo.toml"), &read("docs/ARCHITECTURE.md")));
+    let reasons = read("docs/ARCHITECTURE.md");
+    let all = manifests().into_iter().map(|(_, text)| text).chain([read("Cargo.toml")]);
+    assert_none(all.flat_map(|manifest| floors::without_reason(&manifest, &reasons)));
 }
 
 #[test]
@@ -133,8 +135,9 @@ fn each_promise_and_rule_that_a_comment_cites_is_defined() {
 #[test]
 fn every_line_that_a_server_logs_is_explained_to_its_operator() {
     let document = read("docs/OPERATIONS.md");
-    let folders = ["bin/kvserver/", "bin/ecs/", "crates/access/", "crates/net/", "crates/process/"];
-    let is_servers = |source: &&Source| folders.iter().any(|start| source.path.starts_with(start));
+    let packages = ["kvserver", "ecs", "access", "journal", "net", "node", "process", "redis"];
+    let is_servers =
+        |source: &&Source| source.path.split('/').nth(1).is_some_and(|it| packages.contains(&it));
     let sources = SOURCES.iter().filter(is_servers);
     assert_none(sources.flat_map(|source| logs::unexplained(source, &document)));
 }

@@ -50,15 +50,13 @@
     missing_docs,
     dead_code,
     unused_imports,
-    reason = "the whole program is a test, and reads files of the simulator"
+    reason = "the whole program is a test"
 )]
 
 mod args;
 mod asks;
 #[path = "../harness/binaries.rs"]
 mod binaries;
-#[path = "../../crates/cluster/tests/sim/check/mod.rs"]
-mod check;
 mod cluster;
 #[path = "../harness/resp.rs"]
 mod connection;
@@ -68,8 +66,6 @@ mod elastic;
 mod fault;
 mod figures;
 mod halfway;
-#[path = "../../crates/cluster/tests/sim/history.rs"]
-mod history;
 mod load;
 mod network;
 mod node;
@@ -81,9 +77,8 @@ mod shelter;
 mod tallies;
 #[path = "../harness/wait.rs"]
 mod wait;
-#[path = "../../crates/cluster/tests/sim/wishes.rs"]
-mod wishes;
 
+use sim::{check, history, wishes};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {

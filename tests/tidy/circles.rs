@@ -1,16 +1,19 @@
-//! Files of a package that import each other in a circle, so that none can be read before the others.
+//! Folders of a package that import each other in a circle, so that none can be read before the others.
 //!
 //! ```text
-//! a.rs   use crate::b::B;           a.rs imports b.rs
-//! b.rs   use super::c::{C, D};      b.rs imports c.rs
-//! c.rs   use crate::A;              lib.rs has `pub use a::A`, so c.rs imports a.rs: a circle
+//! a/x.rs   use crate::b::y::B;        a imports b
+//! b/y.rs   use crate::c::C;           b imports c.rs
+//! c.rs     use crate::A;              lib.rs has `pub use a::A`, so c.rs imports a: a circle
 //! ```
+//!
+//! A circle counts if it passes through two folders that lie side by side. Files may import each other:
+//! a type and the code that works on it often need both. Crates are held apart by their floors.
 //!
 //! An import is a `use` of a path that begins with `crate` or `super`, in shipped code. It leads to the file that
 //! defines the name, past the files that only pass it on. What a file declares with `mod`, or passes on from there, is no import.
 
 use crate::source::{Source, Token, past_matching};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The names from the top of the package down to a module or an item.
 type Path = Vec<String>;
@@ -38,16 +41,33 @@ pub(crate) fn circles(sources: &[Source]) -> Vec<String> {
 fn circles_of(sources: &[&Source]) -> Vec<String> {
     let modules: Vec<_> = sources.iter().filter_map(|source| read(source)).collect();
     let by_path = modules.iter().map(|module| (module.at.clone(), module)).collect();
-    let arrows = modules.iter().map(|module| (&*module.file, imports(module, &by_path))).collect();
-    let (mut complaints, mut told) = (Vec::new(), BTreeSet::new());
-    for module in &modules {
-        let circle = shortest_circle(&module.file, &arrows);
-        if let Some(circle) = circle.filter(|_| !told.contains(&*module.file)) {
-            complaints.push(format!("{} import each other in a circle", circle.join(" → ")));
-            told.extend(circle);
+    let arrows: Vec<_> = modules.iter().map(|it| (&*it.file, imports(it, &by_path))).collect();
+    let parents: BTreeSet<_> =
+        modules.iter().filter_map(|it| it.file.rsplit_once('/')).map(|it| it.0).collect();
+    parents.into_iter().flat_map(|parent| circles_in(parent, &arrows)).collect()
+}
+
+/// Complains of the folders in `parent` that import each other, directly or through files beside them.
+fn circles_in(parent: &str, imports: &[(&str, BTreeSet<&str>)]) -> Vec<String> {
+    let unit = |file: &str| {
+        let inside = file.strip_prefix(parent)?.strip_prefix('/')?;
+        Some(inside.split('/').next()?.trim_end_matches(".rs").to_owned())
+    };
+    let (mut arrows, mut folders) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeSet::new());
+    for (file, imported) in imports {
+        let Some(from) = unit(file) else { continue };
+        if file.starts_with(&format!("{parent}/{from}/")) {
+            folders.insert(from.clone());
         }
+        arrows.entry(from).or_default().extend(imported.iter().filter_map(|file| unit(file)));
     }
-    complaints
+    let pairs =
+        folders.iter().flat_map(|a| folders.iter().filter(move |b| a < *b).map(move |b| (a, b)));
+    let circle = |(a, b): (&String, &String)| {
+        let (there, back) = (shortest_way(a, b, &arrows)?, shortest_way(b, a, &arrows)?);
+        Some(format!("{parent}: {} → {} is a circle", there.join(" → "), back[1..].join(" → ")))
+    };
+    pairs.filter_map(circle).collect()
 }
 
 /// Reads the `use` declarations of a file. A package's `main.rs` stands above its `lib.rs` and is left out.
@@ -133,26 +153,20 @@ fn defining_file<'a>(
     Some(further.unwrap_or(&module.file))
 }
 
-/// Returns the shortest way from `file` through imports back to it, both ends included.
-fn shortest_circle<'a>(
-    file: &'a str,
-    arrows: &BTreeMap<&'a str, BTreeSet<&'a str>>,
+/// Returns the shortest way through imports, both ends included.
+fn shortest_way<'a>(
+    from: &'a str,
+    to: &str,
+    arrows: &'a BTreeMap<String, BTreeSet<String>>,
 ) -> Option<Vec<&'a str>> {
-    let (mut ways, mut seen) = (vec![vec![file]], BTreeSet::new());
-    while !ways.is_empty() {
-        let mut longer = Vec::new();
-        for way in ways {
-            for next in arrows.get(way.last()?).into_iter().flatten() {
-                let further = [&way[..], &[*next]].concat();
-                if *next == file {
-                    return Some(further);
-                }
-                if seen.insert(*next) {
-                    longer.push(further);
-                }
-            }
+    let (mut ways, mut seen) = (VecDeque::from([vec![from]]), BTreeSet::new());
+    while let Some(way) = ways.pop_front() {
+        let last = *way.last()?;
+        if last == to {
+            return Some(way);
         }
-        ways = longer;
+        let next = arrows.get(last).into_iter().flatten().filter(|next| seen.insert(*next));
+        ways.extend(next.map(|next| [&way[..], &[next]].concat()));
     }
     None
 }
@@ -168,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn files_that_import_each_other_are_found_however_the_import_is_written() {
+    fn folders_that_import_each_other_are_found_however_the_import_is_written() {
         for import in [
             "use crate::b::B;",
             "use super::b::B as C;",
@@ -179,32 +193,36 @@ mod tests {
         ] {
             let found = complaints(&[
                 ("lib", "mod a; mod b; mod c; pub use b::B;"),
-                ("a", import),
-                ("b", "use crate::c::D;"),
-                ("c", "use crate::a::A;"),
+                ("a/mod", import),
+                ("a/x", "pub struct A;"),
+                ("b/mod", "use crate::c::D;"),
+                ("c", "use crate::a::x::A;"),
                 ("d", "pub struct D;"),
             ]);
-            let told =
-                "crates/x/src/a.rs → crates/x/src/b.rs → crates/x/src/c.rs → crates/x/src/a.rs";
-            assert!(found.len() == 1 && found[0].starts_with(told), "{import}: {found:?}");
+            assert_eq!(found, ["crates/x/src: a → b → c → a is a circle"], "{import}");
         }
     }
 
     #[test]
-    fn each_circle_is_told_once() {
-        let two = [("a", "use crate::b;"), ("b", "use crate::a;"), ("c/mod", "use crate::c::d;")];
-        let found = complaints(&[&two[..], &[("c/d", "use super::C;")]].concat());
-        assert_eq!(found.len(), 2, "{found:?}");
+    fn a_circle_inside_a_folder_is_found_too() {
+        let found = complaints(&[
+            ("o/mod", "mod a; mod b;"),
+            ("o/a/mod", "use super::b::B;"),
+            ("o/b/mod", "use super::a::A;"),
+        ]);
+        assert_eq!(found, ["crates/x/src/o: a → b → a is a circle"]);
     }
 
     #[test]
-    fn what_is_declared_passed_on_or_imported_for_tests_makes_no_circle() {
+    fn files_and_what_is_declared_or_imported_for_tests_make_no_circle() {
         for files in [
-            [("lib", "mod a; pub use a::A;"), ("a", "use crate::L;")],
+            [("a", "use crate::b::B;"), ("b", "use crate::a::A;")],
             [("a/mod", "mod b; pub(crate) use b::B; pub struct A;"), ("a/b", "use super::A;")],
-            [("a", "use crate::b::B;"), ("b", "#[cfg(test)] mod tests { use crate::a::A; }")],
-            [("a", "use crate::b::B;"), ("b", "// use crate::a::A;\nmod inline { use super::*; }")],
-            [("a", "use crate::b::B;"), ("main", "use crate::a;")],
+            [
+                ("a/mod", "use crate::b::B;"),
+                ("b/mod", "#[cfg(test)] mod tests { use crate::a::A; }"),
+            ],
+            [("a/mod", "use crate::b::B;"), ("b/mod", "// use crate::a::A;")],
         ] {
             assert_eq!(complaints(&files), [""; 0]);
         }

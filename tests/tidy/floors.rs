@@ -1,12 +1,12 @@
 //! Who may know whom: the floors of the house, read from the packages' Cargo.toml files.
 //!
 //! A package depends on packages of lower floors only, in its tests too; and there on itself, to have more of its
-//! features. The package `integration` drives the binaries from outside and may
+//! features, and on the simulator. The package `integration` drives the binaries from outside and may
 //! use what it likes; nobody may depend on it. Reading is by line: a section in brackets, then names before
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, usize); 14] = [
+const FLOORS: [(&str, usize); 17] = [
     ("tls", 0),
     ("hashring", 0),
     ("resp", 0),
@@ -17,11 +17,16 @@ const FLOORS: [(&str, usize); 14] = [
     ("process", 2),
     ("client", 2),
     ("cluster", 2),
-    ("kvserver", 3),
-    ("kvclient", 3),
-    ("kvbench", 3),
-    ("ecs", 3),
+    ("node", 3),
+    ("redis", 3),
+    ("sim", 4),
+    ("kvserver", 4),
+    ("kvclient", 4),
+    ("kvbench", 4),
+    ("ecs", 4),
 ];
+/// The package that the tests of all others may use.
+const FOR_TESTS: &str = "sim";
 /// The package that stands outside the house.
 const OUTSIDE: &str = "integration";
 
@@ -65,17 +70,19 @@ fn read(text: &str) -> (String, Vec<String>) {
         let key = key.trim().split('.').next().unwrap_or_default();
         if section == "package" && key == "name" {
             value.trim().trim_matches('"').clone_into(&mut name);
-        } else if section.ends_with("dependencies") {
+        } else if section.ends_with("dependencies")
+            && (key, &*section) != (FOR_TESTS, "dev-dependencies")
+        {
             needed.push(key.to_owned());
         }
     }
     (name, needed)
 }
 
-/// Complains of each package from outside that the workspace's manifest names and the document `reasons` does
+/// Complains of each package from outside that a manifest names and the document `reasons` does
 /// not.
-pub(crate) fn without_reason(workspace: &str, reasons: &str) -> Vec<String> {
-    let (_, needed) = read(workspace);
+pub(crate) fn without_reason(manifest: &str, reasons: &str) -> Vec<String> {
+    let (_, needed) = read(manifest);
     let is_given = |name: &String| reasons.contains(&format!("`{name}`"));
     let outside = needed.into_iter().filter(|name| floor(name).is_none() && !is_given(name));
     outside.map(|name| format!("`{name}` stands without a reason in ARCHITECTURE.md")).collect()
@@ -101,6 +108,8 @@ mod tests {
         assert_eq!(complaints("bitcask", "[dependencies]\ncrc32fast.workspace = true"), 0);
         let with_features = "[dev-dependencies]\nbitcask = { path = \".\", features = [\"sim\"] }";
         assert_eq!(complaints("bitcask", with_features), 0);
+        assert_eq!(complaints("cluster", "[dev-dependencies]\nsim = { path = \"../sim\" }"), 0);
+        assert_eq!(complaints("kvserver", "[dependencies]\nsim = { path = \"../sim\" }"), 1);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Habits of tests that no lint knows.
 //!
 //! * A test's name is a sentence: at least [`NAME_WORD_COUNT_MIN`] words.
-//! * Each of the design's numbered rules that hold today ([`RULES`]) ends the name of some test: `…_r8`.
+//! * Each of the design's numbered rules ends the name of some test: `…_r8`.
 //! * A test waits for a condition, never for a time: `sleep` stands only in functions that poll for something
 //!   until a deadline: these have a loop, and are called `eventually…` or `wait_…`. Benchmarks pace themselves with `wait_out`.
 //! * A test never binds or connects to a fixed port, for another process may have it. Port 1 may be
@@ -12,8 +12,6 @@ use crate::source::{Source, Token, comes, past_matching};
 
 /// Words in a test's name.
 const NAME_WORD_COUNT_MIN: usize = 3;
-/// The numbers of the design's rules that hold today: those of the store, and of one server alone.
-const RULES: [usize; 10] = [1, 2, 3, 4, 5, 6, 7, 8, 11, 19];
 /// What a function that may sleep is called, at its beginning.
 const POLLING_NAMES: [&str; 2] = ["eventually", "wait_"];
 /// The function of benchmarks that waits for a time itself.
@@ -40,11 +38,14 @@ pub(crate) fn names_that_say_nothing(source: &Source) -> Vec<String> {
     names.map(|name| format!("{}: `{name}` is not a sentence", source.path)).collect()
 }
 
-/// Complains of each numbered rule that no test names.
-pub(crate) fn rules_without_a_test(sources: &[Source]) -> Vec<String> {
+/// Complains of each rule that `design` defines and no test names.
+pub(crate) fn rules_without_a_test(sources: &[Source], design: &str) -> Vec<String> {
     let names: Vec<_> = sources.iter().flat_map(test_names).collect();
+    let defined = design.split("**R").skip(1).filter_map(|rest| rest.split_once('.'));
+    let rules: Vec<usize> = defined.filter_map(|(number, _)| number.parse().ok()).collect();
+    assert!(!rules.is_empty(), "the design defines no rule");
     let is_named = |rule: &usize| names.iter().any(|name| name.ends_with(&format!("_r{rule}")));
-    let unnamed = RULES.into_iter().filter(|rule| !is_named(rule));
+    let unnamed = rules.into_iter().filter(|rule| !is_named(rule));
     unnamed.map(|rule| format!("no test's name ends in `_r{rule}`")).collect()
 }
 
@@ -123,8 +124,9 @@ mod tests {
             let test = |rule| format!("#[test] fn what_it_says_r{rule}() {{}}\n");
             vec![test_file(&rules.iter().map(test).collect::<String>())]
         };
-        assert!(rules_without_a_test(&naming(&RULES)).is_empty());
-        assert_eq!(rules_without_a_test(&naming(&RULES[1..])), ["no test's name ends in `_r1`"]);
+        let design = "* **R1. One** rule.\n* **Restart.** None.\n* **R21. Another.**";
+        assert!(rules_without_a_test(&naming(&[1, 21]), design).is_empty());
+        assert_eq!(rules_without_a_test(&naming(&[21]), design), ["no test's name ends in `_r1`"]);
     }
 
     #[test]

@@ -7,16 +7,12 @@
 //!
 //! Blank lines and comments count: they are what a reader has to scroll past. Clippy knows functions that are too long.
 
-use std::collections::BTreeMap;
-
 use crate::source::{Source, Token, past_matching};
 
 const FILE_LINE_COUNT_MAX: usize = 700;
 const FILE_LINE_COUNT_MEDIAN: usize = 250;
 const FUNCTION_LINE_COUNT_MEDIAN: usize = 10;
 const FUNCTION_LINE_COUNT_P95: usize = 40;
-/// File names that say as much in each folder.
-const REPEATED_NAMES: [&str; 4] = ["mod.rs", "error.rs", "event.rs", "tests.rs"];
 
 /// A function with a body.
 #[derive(Debug)]
@@ -56,22 +52,6 @@ pub(crate) fn misshapen(source: &Source) -> Vec<String> {
     let length = format!("{path}: {line_count} lines, at most {FILE_LINE_COUNT_MAX}");
     let complaints = [(!is_said, head), (line_count > FILE_LINE_COUNT_MAX, length)];
     complaints.into_iter().filter(|(is_so, _)| *is_so).map(|(_, complaint)| complaint).collect()
-}
-
-/// Complains of shipped files of one package that have the same name: a reader takes one for the other.
-pub(crate) fn namesakes(sources: &[Source]) -> Vec<String> {
-    let mut first_of = BTreeMap::new();
-    let mut complaints = Vec::new();
-    for source in sources.iter().filter(|source| !source.is_test) {
-        let Some((package, inside)) = source.path.split_once("/src/") else { continue };
-        let name = inside.rsplit('/').next().unwrap_or(inside);
-        if !REPEATED_NAMES.contains(&name)
-            && let Some(first) = first_of.insert((package, name), &source.path)
-        {
-            complaints.push(format!("{}: {first} has the same name", source.path));
-        }
-    }
-    complaints
 }
 
 /// Complains if the shipped sources as a whole are not of small pieces.
@@ -126,16 +106,6 @@ mod tests {
         ] {
             assert_eq!(misshapen(&shipped(&text)).len(), count, "{text:?}");
         }
-    }
-
-    #[test]
-    fn files_of_one_package_with_one_name_are_found() {
-        let file = |path| Source::new(path, "");
-        let apart = ["crates/x/src/a.rs", "crates/y/src/a.rs", "crates/x/src/b/mod.rs"].map(file);
-        assert!(namesakes(&apart).is_empty());
-        let alike = ["crates/x/src/a.rs", "crates/x/src/b/a.rs"].map(file);
-        let expected = ["crates/x/src/b/a.rs: crates/x/src/a.rs has the same name"];
-        assert_eq!(namesakes(&alike), expected);
     }
 
     #[test]

@@ -37,7 +37,10 @@ pub(crate) fn run(engine: &Engine, to: &Path) -> Result<BackupReport> {
     let mut state = engine.lock_manifest().state.clone();
     engine.log.seal(&engine.log_context())?;
     let target = engine.disk.create_folder(to).context("create", || to.to_owned())?;
-    state = merges::state_to_back_up(state, || engine.lock_manifest().state.clone());
+    state = merges::state_to_back_up(state, |before| crate::manifest::State {
+        files: before.files,
+        ..engine.lock_manifest().state.clone()
+    });
     state.growing.clear();
     let mut report = BackupReport::default();
     for file in engine.files.all().iter().filter(|file| state.files.contains(&file.id)) {

@@ -34,6 +34,8 @@ pub mod coordinator;
 mod event;
 mod followers;
 pub mod gossip;
+mod gossip_message;
+mod gossip_settings;
 mod heartbeats;
 mod json_ids;
 mod json_map;

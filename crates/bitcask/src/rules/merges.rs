@@ -1,7 +1,6 @@
 //! Merges and backups: the order in which they do things, so that a crash at any step loses nothing (R7).
 
 use crate::error::Result;
-use crate::manifest::State;
 
 /// Syncs the log before a merge removes its input files. Their dead records were replaced by later ones, which may not be durable yet
 /// (R3, R7).
@@ -14,9 +13,6 @@ pub(crate) fn sync_before_removal<T>(sync_log: impl FnOnce() -> Result<T>) -> Re
 
 /// Returns the state for a backup's manifest: the one from `before` the growing file was sealed. The present one, which `now` returns, could
 /// have commit points of records in later files. The backup lacks those.
-pub(crate) fn state_to_back_up(before: State, now: impl FnOnce() -> State) -> State {
-    if mutant!("backup claims records that it lacks") {
-        return State { files: before.files, ..now() };
-    }
-    before
+pub(crate) fn state_to_back_up<S>(before: S, now: impl FnOnce(S) -> S) -> S {
+    if mutant!("backup claims records that it lacks") { now(before) } else { before }
 }

@@ -27,24 +27,8 @@
     clippy::cast_sign_loss,
     unreachable_pub,
     missing_docs,
-    dead_code,
-    reason = "most of it is the test's own files"
+    reason = "it is test code"
 )]
-
-#[path = "../../tests/gossip/arbiter.rs"]
-mod arbiter;
-#[path = "../../tests/sim/disk.rs"]
-mod disk;
-#[path = "../../tests/machine/fake.rs"]
-mod fake;
-#[path = "../../tests/machine/host.rs"]
-mod host;
-#[path = "../../tests/gossip/measure.rs"]
-mod measure;
-#[path = "../simulate/pool.rs"]
-mod pool;
-#[path = "../../tests/gossip/world.rs"]
-mod world;
 
 mod arbitration;
 mod talk;
@@ -52,6 +36,9 @@ mod talk;
 use std::io::{self, Write};
 
 use clap::{Parser, ValueEnum};
+use sim::one_server::host;
+use sim::pool;
+use sim::swim::{arbiter, measure};
 
 /// Servers in each row of a table.
 pub const COUNTS: [usize; 6] = [3, 10, 30, 100, 300, 1000];

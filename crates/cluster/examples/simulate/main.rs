@@ -11,7 +11,7 @@
 //!
 //! It ends with 0 if nothing went against a promise, 1 if something did, 2 if it could not do what it was asked.
 //!
-//! The simulator itself is in `tests/sim`. Its tests are those of this example, so that `cargo test` compiles it once.
+//! The simulator itself is the package `sim`.
 
 #![allow(
     clippy::unwrap_used,
@@ -24,63 +24,12 @@
     clippy::print_stderr,
     unreachable_pub,
     missing_docs,
-    dead_code,
-    reason = "most of it is the test's own files"
+    reason = "it is test code"
 )]
-
-#[path = "../../tests/sim"]
-mod sim {
-    pub mod ambush;
-    pub mod asks;
-    pub mod check;
-    pub mod client;
-    pub mod disk;
-    pub mod ecs;
-    pub mod engine;
-    pub mod faults;
-    pub mod gather;
-    pub mod gossip;
-    pub mod hang;
-    pub mod heartbeats;
-    pub mod history;
-    pub mod invariants;
-    pub mod links;
-    pub mod load;
-    pub mod measure;
-    pub mod network;
-    pub mod node;
-    pub mod operator;
-    pub mod pairs;
-    pub mod plan;
-    pub mod queue;
-    pub mod reads;
-    pub mod report;
-    pub mod run;
-    pub mod strain;
-    pub mod trace;
-    pub mod watch;
-    pub mod wishes;
-    pub mod words;
-    pub mod world;
-
-    #[cfg(test)]
-    pub mod copies;
-    #[cfg(test)]
-    pub mod deaf;
-    #[cfg(test)]
-    pub mod planted;
-    #[cfg(test)]
-    pub mod promises;
-    #[cfg(test)]
-    pub mod rehearsal;
-    #[cfg(test)]
-    pub mod ruin;
-}
 
 mod args;
 mod figures;
 mod mutants;
-mod pool;
 mod seeds;
 
 use std::io::{self, BufReader, Write};
@@ -89,8 +38,7 @@ use std::process::ExitCode;
 use clap::Parser;
 
 use args::{Args, Command};
-// Its files find each other from the root.
-use sim::*;
+use sim::{check, history, measure, plan, pool, report, run};
 
 /// How it ended; an error could not do what was asked.
 pub type Outcome = Result<bool, String>;
@@ -151,8 +99,8 @@ fn check_file(path: &std::path::Path) -> Outcome {
 #[ignore = "heavy: seeds that nobody has tried, and all that ever failed"]
 fn clusters_keep_their_promises_with_new_seeds() {
     for flags in [
-        "--fresh 1000 --file tests/sim/past.txt",
-        "--fresh 100 --file tests/sim/past.txt --storage bitcask",
+        "--fresh 1000 --file ../sim/past.txt",
+        "--fresh 100 --file ../sim/past.txt --storage bitcask",
         "--fresh 200 --elastic",
         "--fresh 100 --pairs",
     ] {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::event::{Action, Event};
-use super::gossip_message::{Life, Load};
 use super::members::Members;
 use super::queue::Queue;
 use super::random::Random;
-use super::settings::{HEALTH_MAX, Settings};
+use crate::gossip_message::{Life, Load};
+use crate::gossip_settings::{HEALTH_MAX, Settings};
 use crate::rules::swim;
 use crate::types::{Incarnation, ServerId, Time, Version};
 

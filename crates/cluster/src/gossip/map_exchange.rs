@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use super::event::{Action, Seen};
 use super::gossip_machine::Gossip;
-use super::gossip_message::{Kind, Life};
 use super::members::Member;
+use crate::gossip_message::{Kind, Life};
 use crate::listed::{Server, Standing};
 use crate::map::{Map, VERSION_MAX};
 use crate::rules::swim;

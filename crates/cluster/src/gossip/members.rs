@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::event::Seen;
-use super::gossip_message::{Life, Load};
 use super::random::Random;
+use crate::gossip_message::{Life, Load};
 use crate::types::{ServerId, Time, Version};
 
 /// What this server knows of a member.

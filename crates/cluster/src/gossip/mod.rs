@@ -53,7 +53,6 @@
 
 mod event;
 mod gossip_machine;
-pub(crate) mod gossip_message;
 mod mail;
 mod map_exchange;
 mod members;
@@ -61,16 +60,15 @@ mod probe;
 mod queue;
 mod random;
 mod rumors;
-pub(crate) mod settings;
 mod unanimous_suspects;
 mod views;
 
-pub use event::{Action, Event, Seen};
-pub use gossip_machine::{Gossip, Identity};
-pub use gossip_message::{Kind, Life, Load, Message, Report, Rumor, Status};
-pub use settings::{
+pub use crate::gossip_message::{Kind, Life, Load, Message, Report, Rumor, Status};
+pub use crate::gossip_settings::{
     ACCUSER_COUNT_MAX, CONFIRMATION_COUNT_MAX, HEALTH_MAX, MEMBER_COUNT_MAX, MESSAGE_LEN_MAX,
     RELAY_COUNT_MAX, REPORT_COUNT_MAX, RUMOR_COUNT_MAX, Settings, UNANIMOUS_SUSPECT_COUNT_MAX,
     URGENT_COUNT_MAX,
 };
+pub use event::{Action, Event, Seen};
+pub use gossip_machine::{Gossip, Identity};
 pub use views::View;

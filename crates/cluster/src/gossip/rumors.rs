@@ -14,9 +14,9 @@ use std::sync::Arc;
 
 use super::event::{Action, Seen};
 use super::gossip_machine::Gossip;
-use super::gossip_message::{Kind, Life, Rumor, Status};
 use super::members::{Member, Suspicion};
-use super::settings::{
+use crate::gossip_message::{Kind, Life, Rumor, Status};
+use crate::gossip_settings::{
     ACCUSER_COUNT_MAX, CONFIRMATION_COUNT_MAX, MEMBER_COUNT_MAX, URGENT_COUNT_MAX,
 };
 use crate::rules::swim;

@@ -144,7 +144,7 @@ fn nobody_is_removed_while_copies_are_merged() {
 }
 
 #[test]
-fn nothing_is_recovered_while_a_complete_copy_may_come_back() {
+fn nothing_is_recovered_while_a_complete_copy_may_come_back_r17() {
     let (mut play, gone, left) = ruined();
     let told = [(left[0], vec![]), (left[1], vec![])];
     let refusal =

@@ -11,10 +11,9 @@
     reason = "the whole crate is a test, and a test says what it expects by failing"
 )]
 
-mod arbiter;
-mod measure;
 mod planted;
 mod random;
 mod rules;
 mod scale;
-mod world;
+
+use sim::swim::{arbiter, measure, world};

@@ -17,12 +17,8 @@ mod commits;
 mod credit;
 mod damage;
 mod deferred;
-#[path = "../sim/disk.rs"]
-mod disk;
-mod fake;
 mod groups;
 mod heard;
-mod host;
 mod lives;
 mod moves;
 mod reads;
@@ -30,3 +26,5 @@ mod stalls;
 mod standstill;
 mod updates;
 mod walks;
+
+use sim::one_server::host;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use cluster::gossip::{Seen, Settings};
 use fastrand::Rng;
 
-use crate::world::{World, nanos};
+use super::world::{World, nanos};
 
 /// Servers that the coordinator tells of a change.
 pub const TOLD_COUNT: usize = 3;

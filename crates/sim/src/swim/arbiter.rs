@@ -16,7 +16,7 @@ use cluster::{
 };
 use fastrand::Rng;
 
-use crate::world::id;
+use super::world::id;
 
 /// Time between two rounds of the played servers.
 const ROUND: Duration = Duration::from_millis(200);

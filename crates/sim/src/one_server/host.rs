@@ -10,7 +10,7 @@ use cluster::{
     Session, Slot, SlotId, SlotMessage, Standing, Storage as _, Time, ToEcs, Version,
 };
 
-use crate::fake::Fake;
+use super::fake::Fake;
 
 /// The machine under test.
 pub const ME: ServerId = ServerId(1);

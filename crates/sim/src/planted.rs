@@ -124,9 +124,28 @@ fn complaint(name: &'static str, rule: &str) -> Option<String> {
     (!is_found).then(|| format!("{name:?}, against {rule}, passes seed {seed}"))
 }
 
-#[test]
-fn every_planted_defect_is_found_by_its_seed_which_passes_without_it() {
-    let by_seed = MUTANTS.iter().filter(|(name, _)| !FOUND_BY_HAND.contains(name));
+/// The rules that have a test of their own below.
+const TESTED_APART: [&str; 2] = ["R20", "R22"];
+
+fn assert_found(is_wanted: impl Fn(&str) -> bool) {
+    let by_seed =
+        MUTANTS.iter().filter(|(name, rule)| is_wanted(rule) && !FOUND_BY_HAND.contains(name));
+    assert!(by_seed.clone().count() > 0);
     let complaints: Vec<_> = by_seed.filter_map(|(name, rule)| complaint(name, rule)).collect();
     assert!(complaints.is_empty(), "\n  {}\n", complaints.join("\n  "));
+}
+
+#[test]
+fn every_planted_defect_is_found_by_its_seed_which_passes_without_it() {
+    assert_found(|rule| !TESTED_APART.contains(&rule));
+}
+
+#[test]
+fn leftovers_of_a_returning_server_never_come_back_unless_a_defect_is_planted_r20() {
+    assert_found(|rule| rule == TESTED_APART[0]);
+}
+
+#[test]
+fn a_joining_member_counts_early_unless_a_defect_is_planted_r22() {
+    assert_found(|rule| rule == TESTED_APART[1]);
 }
