@@ -18,14 +18,16 @@ servers=ringcask,redis,memcached
 rows=()
 parent=$top/target
 dir=
+before=
 pids=()
+third=()
 declare -A addresses=()
 
 # name : servers : connections : depth : mix : title. The second word says how the servers are started and
 # filled: `memory` without syncing, `large` the same with values of 100 KiB, `sync` with every write synced. Those in 3 are
 # clusters: an ECS and three kvservers beside a Redis with two replicas and WAIT 2 (`always3`, `second3`), or beside a Redis
 # Cluster of three primaries, which keeps one copy of each key (`never3`). The last groups compare two things by redis-benchmark,
-# without syncs, in a table of their own.
+# in a table of their own. Of them `resp_sync` and `resp_three` sync every write, and there Redis does not wait for its replicas.
 readonly grid="
 get-50-1    : memory :  50 :  1 : get : GET, 50 connections
 set-50-1    : memory :  50 :  1 : set : SET, 50 connections
@@ -54,13 +56,20 @@ resp-incr-1   : resp   : 50 :  1 : incr : INCR, depth 1, Ringcask and Redis
 resp-set-16   : resp   : 50 : 16 : set : SET, depth 16, Ringcask and Redis
 resp-get-16   : resp   : 50 : 16 : get : GET, depth 16, Ringcask and Redis
 resp-incr-16  : resp   : 50 : 16 : incr : INCR, depth 16, Ringcask and Redis
+resp-sync-1   : resp_sync : 50 :  1 : set : SET, synced, depth 1, Ringcask and Redis
+resp-sync-16  : resp_sync : 50 : 16 : set : SET, synced, depth 16, Ringcask and Redis
+resp-script   : resp_sync : 50 :  1 : script : a script with one INCR, synced, Ringcask and Redis
+resp3-set-1   : resp_three : 50 :  1 : set : SET on three servers, synced, depth 1, Ringcask and Redis
+resp3-set-16  : resp_three : 50 : 16 : set : SET on three servers, synced, depth 16, Ringcask and Redis
+resp3-get-16  : resp_three : 50 : 16 : get : GET on three servers, depth 16, Ringcask and Redis
+resp3-script  : resp_three : 50 :  1 : script : that script on three servers, synced, Ringcask and Redis
 empty-get-1   : empty  : 50 :  1 : get : GET, depth 1, a server that does no work and Redis
 empty-get-16  : empty  : 50 : 16 : get : GET, depth 16, a server that does no work and Redis
 tls-set-1     : tls    : 50 :  1 : set : SET, depth 1, with and without TLS
 tls-get-1     : tls    : 50 :  1 : get : GET, depth 1, with and without TLS
 tls-set-16    : tls    : 50 : 16 : set : SET, depth 16, with and without TLS
 tls-get-16    : tls    : 50 : 16 : get : GET, depth 16, with and without TLS
-passed-get-1  : passed : 50 :  1 : get : GET, depth 1, an own key and one that is passed on
+passed-get-1  : passed : 50 :  1 : get : GET, depth 1, an own key and one that is forwarded
 "
 
 # Seconds a server may take to listen, and between two looks.
@@ -85,6 +94,7 @@ Options:
   --keys-large N     keys of 100 KiB values [default: $keys_large]
   --servers A,B,C    which servers [default: $servers]
   --dir FOLDER       where the temporary folder is made; a real disk, for the synced rows [default: target]
+  --before FOLDER    in the rows 'resp*', also measure the programs in this folder, such as those of the last release
   --help             show this
 
 RINGCASK_BINARIES names a folder with kvserver and kvbench to use instead of building them.
@@ -114,7 +124,7 @@ parse() {
             usage
             exit 0
             ;;
-        --row | --runs | --seconds | --warmup | --requests | --keys | --keys-large | --servers | --dir)
+        --row | --runs | --seconds | --warmup | --requests | --keys | --keys-large | --servers | --dir | --before)
             [ $# -ge 2 ] || fail "$1 needs a value; see --help" 2
             set_option "$1" "$2"
             shift 2
@@ -138,6 +148,7 @@ set_option() {
     --keys-large) keys_large=$2 ;;
     --servers) servers=$2 ;;
     --dir) parent=$2 ;;
+    --before) before=$2 ;;
     esac
 }
 
@@ -184,7 +195,7 @@ stop() {
     for pid in ${pids[@]+"${pids[@]}"}; do
         wait "$pid" 2>/dev/null || true
     done
-    pids=()
+    pids=() third=()
     addresses=()
     [ -z "$dir" ] || rm -rf "$dir"
     dir=
@@ -409,14 +420,32 @@ head_of_table() {
 }
 
 is_pair() {
-    [[ $1 =~ ^(resp|empty|tls|passed)$ ]]
+    [[ $1 =~ ^(resp|resp_sync|resp_three|empty|tls|passed)$ ]]
 }
 
 # These start the servers of a pair, and set `first` and `second` to the flags of redis-benchmark for each side.
 start_pair_resp() {
-    start_ringcask memory
-    start_redis memory
-    first=(-r 100000 -p "${addresses[ringcask]#*:}") second=(-r 100000 -p "${addresses[redis]#*:}")
+    start_beside_redis "" memory
+}
+
+start_pair_resp_sync() {
+    start_beside_redis "" sync
+}
+
+start_pair_resp_three() {
+    start_beside_redis _cluster always3
+}
+
+# start_beside_redis SUFFIX GROUP: also sets `third` to the flags for the programs of --before. Clients use a cluster's last server.
+start_beside_redis() {
+    if [ -n "$before" ]; then
+        mkdir -p "$dir/before/ringcask"
+        dir=$dir/before binaries=$before "start_ringcask$1" "$2"
+        third=(-r 100000 -d 100 -p "${addresses[ringcask]##*:}")
+    fi
+    "start_ringcask$1" "$2"
+    "start_redis$1" "$2"
+    first=(-r 100000 -d 100 -p "${addresses[ringcask]##*:}") second=(-r 100000 -d 100 -p "${addresses[redis]#*:}")
 }
 
 start_pair_empty() {
@@ -433,7 +462,7 @@ start_pair_tls() {
     first=("${second[@]}" --tls --cacert "$dir/certs/ca.pem")
 }
 
-# A server on standby has no keys, so it passes everything on.
+# A server on standby has no keys, so it forwards everything.
 start_pair_passed() {
     launch ecs ecs --replicas 1
     local ecs=$address
@@ -451,20 +480,25 @@ rate() {
 
 # Prints the median of an expression of awk over the rounds.
 median() {
-    awk "{ first = \$1; second = \$2; print $1 }" "$dir/rounds" | sort -g | sed -n "$(((runs + 1) / 2))p"
+    awk "{ first = \$1; second = \$2; third = \$3; print $1 }" "$dir/rounds" | sort -g | sed -n "$(((runs + 1) / 2))p"
 }
 
 # measure_pair TITLE CONNECTIONS DEPTH COMMAND: fills both sides, measures them in turn, and prints a row.
 measure_pair() {
-    local one other work=(-c "$2" -P "$3" -t "$4" -n $(($3 > 1 ? 5 * requests : requests)))
-    rate "${first[@]}" -t set -P 16 -n 500000 >/dev/null
-    rate "${second[@]}" -t set -P 16 -n 500000 >/dev/null
+    local one other old=0 fill=(-t set -P 64 -n 300000) work=(-c "$2" -P "$3" -n $(($3 > 1 ? 5 * requests : requests)) -t "$4")
+    [ "$4" != script ] || work+=(eval "return redis.call('incr', KEYS[1])" 1 counter:__rand_int__)
+    rate "${first[@]}" "${fill[@]}" >/dev/null
+    rate "${second[@]}" "${fill[@]}" >/dev/null
+    [ ${#third[@]} -eq 0 ] || rate "${third[@]}" "${fill[@]}" >/dev/null
     for _ in $(seq "$runs"); do
         one=$(rate "${first[@]}" "${work[@]}")
         other=$(rate "${second[@]}" "${work[@]}")
-        echo "$one $other"
+        [ ${#third[@]} -eq 0 ] || old=$(rate "${third[@]}" "${work[@]}") || old=0
+        echo "$one $other $old"
     done >"$dir/rounds"
-    LC_ALL=C printf '| %s | %.0f | %.0f | %.2f × |\n' "$1" "$(median first)" "$(median second)" "$(median first/second)"
+    LC_ALL=C printf '| %s | %.0f | %.0f | %.2f × |' "$1" "$(median first)" "$(median second)" "$(median first/second)"
+    [ ${#third[@]} -eq 0 ] || LC_ALL=C printf ' before: %.2f ×' "$(median third/second)"
+    echo
 }
 
 measure() {

@@ -9,7 +9,7 @@
 #   --binaries FOLDER  takes kvserver, ecs and kvclient from there [default: builds them for release]
 #   --debug            takes the unoptimized programs that the tests use
 #
-# Servers run with MALLOC_ARENA_MAX=2, as the package's service does, unless that variable is set.
+# Servers run with MALLOC_ARENA_MAX=2 and MALLOC_MMAP_THRESHOLD_=131072, as the package's service does, unless those are set.
 set -euo pipefail
 
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -48,5 +48,5 @@ done
 cd "$top"
 # Each of glibc's arenas keeps some megabytes once it has had a large value. By default there are eight for each processor, and
 # they fill so slowly that it looks like a leak.
-export MALLOC_ARENA_MAX=${MALLOC_ARENA_MAX:-2}
+export MALLOC_ARENA_MAX=${MALLOC_ARENA_MAX:-2} MALLOC_MMAP_THRESHOLD_=${MALLOC_MMAP_THRESHOLD_:-131072}
 exec cargo test --workspace --quiet --test soak -- --minutes "$minutes" --load "$load" ${binaries:+--binaries "$binaries"}

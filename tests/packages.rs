@@ -342,9 +342,10 @@ fn every_package_of_the_workspace_can_be_packaged() {
     let locks = read(&format!(
         "for one in kv*-{version}.crate; do tar -xOf $one --wildcards '*/Cargo.lock'; done"
     ));
-    for library in fs::read_dir(top().join("crates")).unwrap() {
-        let sum =
-            read(&format!("sha256sum {}-{version}.crate", library.unwrap().file_name().display()));
+    let libraries = fs::read_dir(top().join("crates")).unwrap().map(|it| it.unwrap().file_name());
+    // Only tests use the simulator.
+    for library in libraries.filter(|name| name != "sim") {
+        let sum = read(&format!("sha256sum {}-{version}.crate", library.display()));
         assert!(locks.contains(&sum[..64]), "no program uses {sum}");
     }
 }

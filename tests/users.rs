@@ -138,6 +138,8 @@ fn redis_clients_reach_no_other_keys_by_scripts_transactions_or_lists() {
             RANDOMKEY => $-1
             FLUSHALL => NOPERM
             SCRIPT FLUSH => NOPERM
+            SLOWLOG GET => NOPERM
+            CLIENT KILL ID 1 => NOPERM
             CLIENT INFO => user=shop
             EVAL return(redis.call('incr',KEYS[1])) 1 own:1 => :1
             EVAL return(redis.call('get',KEYS[1])) 1 wo:1 => NOPERM
@@ -156,6 +158,18 @@ fn redis_clients_reach_no_other_keys_by_scripts_transactions_or_lists() {
             EVAL_RO return(redis.call('exists',KEYS[1])) 1 ro:1 => :0";
         converse(|request| redis.words(request), script);
     }
+}
+
+#[test]
+fn a_user_who_may_read_nothing_starts_no_walk_over_the_keys() {
+    let secrets = Secrets::new(&["blind write=wo:"]);
+    let cluster = cluster(&secrets);
+    let mut redis = Resp::connect(cluster.servers[0].address());
+    let script = "AUTH blind blind-word => OK
+        CLUSTER COUNTKEYSINSLOT 1 => NOPERM
+        AUTH root root-word => OK
+        CLUSTER COUNTKEYSINSLOT 1 => :0";
+    converse(|request| redis.words(request), script);
 }
 
 #[test]

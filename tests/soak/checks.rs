@@ -62,10 +62,7 @@ fn the_soak_test_sends_every_redis_command_that_a_server_has() {
 
 /// Returns the verbs that a session answers without the crate `protocol`. Each is a constant whose name ends in `VERB`.
 fn session_verbs() -> Vec<String> {
-    let node = top().join("bin/kvserver/src/node");
-    let parts = fs::read_dir(node.join("session")).unwrap().map(|entry| entry.unwrap().path());
-    let files = parts.chain([node.join("session.rs")]).filter(|path| path.is_file());
-    let text: String = files.map(|path| fs::read_to_string(path).unwrap()).collect();
+    let text = fs::read_to_string(top().join("bin/kvserver/src/lines/session.rs")).unwrap();
     let verbs = text.split("VERB: &[u8] = b\"").skip(1).filter_map(|rest| rest.split('"').next());
     verbs.map(String::from).collect()
 }

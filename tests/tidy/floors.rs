@@ -6,11 +6,12 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, usize); 17] = [
+const FLOORS: [(&str, usize); 18] = [
     ("tls", 0),
     ("hashring", 0),
     ("resp", 0),
     ("bitcask", 0),
+    ("journal", 0),
     ("protocol", 1),
     ("access", 2),
     ("net", 2),

@@ -108,3 +108,14 @@ pub enum Error {
         why: String,
     },
 }
+
+impl From<journal::Error> for Error {
+    fn from(error: journal::Error) -> Self {
+        match error {
+            journal::Error::Io { path, what, cause } => Self::Io { path, what, cause },
+            journal::Error::Damaged { path, line, what } => {
+                Self::Damaged { path, line, what: what.to_owned() }
+            }
+        }
+    }
+}

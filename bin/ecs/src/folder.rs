@@ -8,25 +8,23 @@
 //! ```
 //!
 //! The folder holds a cluster as soon as its first `snapshot` exists. The snapshot includes the fixed settings: the
-//! cluster's number and the numbers of slots and copies. It is written to `snapshot.new`, synced and renamed, and the
-//! folder is synced. Then the log is emptied. After a crash in between, the log still has decisions that the snapshot
-//! includes; they are skipped.
-//!
-//! **Torn tail.** A crash during an append leaves a last line without its end, or zeros where the file grew before
-//! its bytes were written. That decision was not sent to anybody, so it is removed with a warning. Any other damage
-//! is an error with file and line, because a decision that was sent must not be lost: the next decision would get the
-//! same number.
+//! cluster's number and the numbers of slots and copies. Both files are a [`journal`]. Decisions in the log that the
+//! snapshot includes are skipped. Any damage but a torn tail is an error, because a decision that was sent must not be
+//! lost: the next decision would get the same number.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use cluster::coordinator::{Coordinator, Entry, Settings};
 use serde::{Deserialize, Serialize};
 
-use crate::checksummed_lines::{read_line, write_line};
 use crate::error::Error;
+
+/// The journal's settings. A snapshot of 4,096 slots has about 1 MiB.
+pub(crate) const JOURNAL: journal::Options =
+    journal::Options { snapshot: "snapshot", log_len_max: 8 << 20, sync: |sync| sync() };
 
 /// A folder that this process has locked.
 #[derive(Debug)]
@@ -121,52 +119,20 @@ impl Folder {
     /// # Errors
     /// [`Error::Io`]. The old snapshot then remains valid.
     pub(crate) fn write_snapshot(&self, cluster: u128, snapshot: &str) -> Result<(), Error> {
-        let mut lines = Vec::new();
-        write_line(&mut lines, &format!("{{\"cluster\":\"{cluster:032x}\"}}"));
-        snapshot.lines().for_each(|line| write_line(&mut lines, line));
-        let (path, fresh) = (self.path("snapshot"), self.path("snapshot.new"));
-        let written = File::create(&fresh).and_then(|mut file| {
-            file.write_all(&lines)?;
-            file.sync_all()
-        });
-        written.map_err(failed(&fresh, "write"))?;
-        fs::rename(&fresh, &path).map_err(failed(&path, "put in place"))?;
-        self.sync()
+        Ok(journal::write_snapshot(&self.dir, &with_head(cluster, snapshot), JOURNAL)?)
     }
 
-    /// Opens the log for appending, cut to `len` bytes.
+    /// Opens the journal for appending, with its log cut to `len` bytes.
     ///
     /// # Errors
     /// [`Error::Io`].
-    pub(crate) fn open_log(&self, len: u64) -> Result<File, Error> {
-        let path = self.path("log");
-        let file = OpenOptions::new().create(true).append(true).open(&path);
-        let file = file.map_err(failed(&path, "open"))?;
-        let cut = file.set_len(len).and_then(|()| file.sync_all());
-        cut.map_err(failed(&path, "cut"))?;
-        self.sync()?;
-        Ok(file)
-    }
-
-    /// Syncs the folder and its parent, so that its files survive a power loss.
-    fn sync(&self) -> Result<(), Error> {
-        let parent = self.dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-        for dir in [Some(self.dir.as_path()), parent].into_iter().flatten() {
-            let synced = File::open(dir).and_then(|dir| dir.sync_all());
-            synced.map_err(failed(dir, "sync folder"))?;
-        }
-        Ok(())
+    pub(crate) fn open_log(&self, len: u64) -> Result<journal::Journal, Error> {
+        Ok(journal::Journal::open(&self.dir, len, JOURNAL)?)
     }
 
     fn read_snapshot(&self) -> Result<(u128, String, Fixed), Error> {
-        let path = self.path("snapshot");
-        let bytes = fs::read(&path).map_err(failed(&path, "read"))?;
-        let mut texts = Vec::new();
-        for (index, line) in bytes.split_inclusive(|byte| *byte == b'\n').enumerate() {
-            let whole = line.strip_suffix(b"\n").ok_or("it has no end");
-            let text = whole.and_then(read_line);
-            texts.push(text.map_err(|what| damaged(path.clone(), index + 1, &what))?);
-        }
+        let path = self.path(JOURNAL.snapshot);
+        let texts = journal::read_snapshot(&path)?;
         let [head, fixed, map] = texts.as_slice() else {
             return Err(damaged(path, texts.len().max(1), &"it has not three lines"));
         };
@@ -185,31 +151,12 @@ impl Folder {
 
     /// Returns the log's decisions, and the length of its whole lines in bytes.
     fn read_log(&self) -> Result<(Vec<Entry>, u64), Error> {
-        let path = self.path("log");
-        let bytes = match fs::read(&path) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-            Err(error) => return Err(failed(&path, "read")(error)),
-        };
-        let (mut entries, mut whole_len) = (Vec::new(), 0);
-        for (index, line) in bytes.split_inclusive(|byte| *byte == b'\n').enumerate() {
-            let text = match line.strip_suffix(b"\n").ok_or("it has no end").and_then(read_line) {
-                Ok(text) => text,
-                Err(_) if is_torn(bytes.get(whole_len..).unwrap_or_default()) => {
-                    let torn_len = bytes.len() - whole_len;
-                    log::warn!(
-                        "{}: removed {torn_len} bytes of an unfinished write after line {index}",
-                        path.display()
-                    );
-                    break;
-                }
-                Err(what) => return Err(damaged(path, index + 1, &what)),
-            };
-            let entry = Entry::from_line(text);
-            entries.push(entry.map_err(|error| damaged(path.clone(), index + 1, &error))?);
-            whole_len += line.len();
-        }
-        Ok((entries, whole_len as u64))
+        let path = self.path(journal::LOG);
+        let lines = journal::read_log(&path, false)?;
+        let entries = lines.texts.iter().zip(1..).map(|(text, line)| {
+            Entry::from_line(text).map_err(|error| damaged(path.clone(), line, &error))
+        });
+        Ok((entries.collect::<Result<_, _>>()?, lines.len))
     }
 
     fn check_fixed(
@@ -227,13 +174,9 @@ impl Folder {
     }
 }
 
-/// Returns whether the log's rest, which begins with an incomplete line, looks like the result of a crash.
-fn is_torn(rest: &[u8]) -> bool {
-    let is_unwritten = rest.contains(&0);
-    let mut lines = rest.split_inclusive(|byte| *byte == b'\n');
-    let has_end = lines.next().is_some_and(|line| line.ends_with(b"\n"));
-    let is_whole = |line: &[u8]| line.strip_suffix(b"\n").is_some_and(|l| read_line(l).is_ok());
-    (!has_end || is_unwritten) && !lines.any(is_whole)
+/// Returns the text of the file `snapshot`.
+pub(crate) fn with_head(cluster: u128, snapshot: &str) -> String {
+    format!("{{\"cluster\":\"{cluster:032x}\"}}\n{snapshot}")
 }
 
 fn damaged(path: PathBuf, line: usize, what: &dyn ToString) -> Error {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use journal::write_line;
 use tempfile::TempDir;
 
 use super::*;
@@ -16,7 +17,8 @@ fn written() -> (TempDir, Vec<u8>, Coordinator) {
     let folder = Folder::take(dir.path()).unwrap();
     folder.write_snapshot(CLUSTER, &Coordinator::new(small()).snapshot()).unwrap();
     let (machine, entries) = decided(3);
-    let mut log = Log::open(folder, CLUSTER, 0, Arc::default()).unwrap();
+    let empty = folder.read(small(), (None, None)).unwrap();
+    let mut log = Log::open(folder, &empty, Arc::default()).unwrap();
     for entry in &entries {
         log.append(&[entry]).unwrap();
     }
@@ -144,7 +146,7 @@ fn a_snapshot_takes_the_log_s_place_wherever_a_crash_comes() {
     assert_eq!(kept.log_len, bytes.len() as u64);
     // A crash after both.
     let folder = Folder::take(dir.path()).unwrap();
-    let mut log = Log::open(folder, CLUSTER, kept.log_len, Arc::default()).unwrap();
+    let mut log = Log::open(folder, &kept, Arc::default()).unwrap();
     log.cut(&machine.snapshot()).unwrap();
     drop(log);
     let kept = read(&dir).unwrap();

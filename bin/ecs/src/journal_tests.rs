@@ -1,10 +1,13 @@
 //! Tests of the log on a disk that is full or fails.
 
 use std::sync::Mutex;
+use std::{fs, io};
 
+use journal::write_line;
 use tempfile::TempDir;
 
 use super::*;
+use crate::folder::JOURNAL;
 use crate::testing::decided;
 
 /// A file on a simulated disk.
@@ -22,7 +25,7 @@ struct State {
 }
 
 impl LogFile for Disk {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn append(&self, bytes: &[u8]) -> io::Result<()> {
         let mut state = self.0.lock().unwrap();
         if state.is_failing_write {
             return Err(io::Error::other("the disk is gone"));
@@ -36,7 +39,7 @@ impl LogFile for Disk {
         Ok(())
     }
 
-    fn sync(&mut self) -> io::Result<()> {
+    fn sync(&self) -> io::Result<()> {
         let mut state = self.0.lock().unwrap();
         if state.is_failing_sync {
             return Err(io::Error::other("the disk is gone"));
@@ -45,7 +48,7 @@ impl LogFile for Disk {
         Ok(())
     }
 
-    fn set_len(&mut self, len: u64) -> io::Result<()> {
+    fn truncate(&self, len: u64) -> io::Result<()> {
         self.0.lock().unwrap().bytes.truncate(len.try_into().unwrap());
         Ok(())
     }
@@ -55,15 +58,10 @@ fn log() -> (TempDir, Disk, Log<Disk>) {
     let dir = tempfile::tempdir().unwrap();
     let folder = Folder::take(dir.path()).unwrap();
     let disk = Disk::default();
-    let log = Log {
-        path: folder.path("log"),
-        folder,
-        cluster: 1,
-        file: disk.clone(),
-        len: 0,
-        len_max: 1000,
-        is_ending: Arc::default(),
-    };
+    let options =
+        journal::Options { log_len_max: lines(&decided(3).1[..1]).len() as u64, ..JOURNAL };
+    let files = journal::Journal::with_file(dir.path(), disk.clone(), 0, options);
+    let log = Log { folder, cluster: 1, files, is_ending: Arc::default() };
     (dir, disk, log)
 }
 
@@ -118,14 +116,12 @@ fn a_failed_write_or_sync_is_an_error_and_never_tried_again() {
 }
 
 #[test]
-fn the_log_is_long_one_byte_past_its_limit_and_short_after_the_cut() {
+fn the_log_is_long_past_its_limit_and_short_after_the_cut() {
     let (dir, disk, mut log) = log();
     let (machine, entries) = decided(3);
-    let first_len = lines(&entries[..1]).len() as u64;
-    log.len_max = first_len;
     log.append(&[&entries[0]]).unwrap();
     assert!(!log.is_long());
-    log.len_max -= 1;
+    log.append(&[&entries[1]]).unwrap();
     assert!(log.is_long());
     log.cut(&machine.snapshot()).unwrap();
     assert!(!log.is_long());

@@ -9,7 +9,7 @@
 //! |---|---|
 //! | `args` | the command line |
 //! | `running` | start and stop, without the process around them |
-//! | `folder`, `checksummed_lines` | the folder's files and how they are read |
+//! | `folder` | the folder's files and how they are read |
 //! | `journal` | makes decisions durable |
 //! | `host` | runs the machine and carries out its actions |
 //! | `service`, `verbs`, `reply` | connections and operators' commands |
@@ -26,7 +26,6 @@
 //! Only one ECS runs at a time; several would have to agree in the journal. Without users, everyone who can reach the port can give orders.
 
 mod args;
-mod checksummed_lines;
 mod clock;
 mod error;
 mod folder;

@@ -22,7 +22,7 @@ use crate::args::{REPLICAS, Serve};
 use crate::error::Error;
 use crate::folder::{Folder, StoredCluster};
 use crate::host::Host;
-use crate::journal::{Log, is_full};
+use crate::journal::Log;
 use crate::monitoring::Monitoring;
 use crate::open_ports::OpenPorts;
 use crate::page::Page;
@@ -77,9 +77,10 @@ impl Running {
         security.warn_if_open(address);
         let listener = listener.with_tls(security.acceptor());
         let folder = Folder::take(&args.dir)?;
-        let StoredCluster { cluster, machine, log_len } = open_cluster(&folder, args)?;
+        let stored = open_cluster(&folder, args)?;
         let is_ending = Arc::new(AtomicBool::new(false));
-        let journal = Log::open(folder, cluster, log_len, Arc::clone(&is_ending))?;
+        let journal = Log::open(folder, &stored, Arc::clone(&is_ending))?;
+        let StoredCluster { cluster, machine, .. } = stored;
         log::info!(
             "cluster {cluster:032x}: map {}, {} servers, {} slots, {} copies of each, folder {}",
             machine.map().version(),
@@ -198,19 +199,7 @@ fn open_cluster(folder: &Folder, args: &Serve) -> Result<StoredCluster, Error> {
     }
     let cluster_state = folder.read(settings, (args.slots, args.replicas))?;
     check_copies(args.min_copies, cluster_state.machine.map().replica_count())?;
-    if cluster_state.log_len == 0 {
-        return Ok(cluster_state);
-    }
-    // After a failed sync in an earlier run, some lines may be in the page cache only, and another sync would report
-    // success. So write the log's contents again before anything is sent.
-    match folder.write_snapshot(cluster_state.cluster, &cluster_state.machine.snapshot()) {
-        Ok(()) => Ok(StoredCluster { log_len: 0, ..cluster_state }),
-        Err(Error::Io { path, cause, .. }) if is_full(&cause) => {
-            log::warn!("{}: {cause}; keeping the old log", path.display());
-            Ok(cluster_state)
-        }
-        Err(error) => Err(error),
-    }
+    Ok(cluster_state)
 }
 
 /// Refuses a `--min-copies` above the number of copies, because no write would ever be accepted.

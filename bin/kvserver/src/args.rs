@@ -13,10 +13,9 @@ use clap::Parser;
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use clap::error::ErrorKind;
 use log::LevelFilter;
+use node::EcsAddress;
 use process::flags::{long_form, parse_count, parse_level, parse_size};
 use protocol::Dialect;
-
-use crate::ecs_address::EcsAddress;
 
 /// A Ringcask server: keeps keys and values on disk and answers requests, one line each.
 ///
@@ -42,6 +41,10 @@ pub struct Args {
     /// Another TCP port, for clients of Redis only; 0 lets the system choose [default: they use --port, too]
     #[arg(long, value_name = "PORT")]
     pub redis_port: Option<u16>,
+
+    /// In a cluster, execute all commands of a Redis client's pipeline in order [default: a run of equal commands may overlap on different keys]
+    #[arg(long)]
+    pub ordered_pipelines: bool,
 
     /// TCP port for monitors: `/metrics` for Prometheus, `/healthz` and `/readyz` for load balancers; 0 lets the system choose
     #[arg(long, value_name = "PORT")]

@@ -18,6 +18,7 @@ pub(crate) struct ServerContext {
     pub(crate) dialect: Dialect,
     pub(crate) limits: Limits,
     pub(crate) idle_timeouts: IdleTimeouts,
+    pub(crate) redis: Arc<redis::Shared>,
     pub(crate) counts: Counts,
     pub(crate) latencies: Latencies,
     pub(crate) facts: ServerFacts,

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::node::MetadataError;
+use node::MetadataError;
 
 /// Why a server failed.
 #[derive(Debug, thiserror::Error)]

@@ -5,11 +5,12 @@
 use std::borrow::Cow;
 
 use bitcask::{Stats, SyncPolicy};
+use node::sync_times;
 use protocol::InfoPair;
 
 use crate::context::ServerContext;
+use crate::failed_requests;
 use crate::request_counts::Kind;
-use crate::{failed_requests, sync_times};
 
 /// Returns all figures. `more` are those that depend on whether the server is standalone.
 pub(crate) fn pairs(
@@ -105,7 +106,7 @@ fn of_store(stats: &Stats) -> Vec<InfoPair<'static>> {
 }
 
 /// Returns a figure.
-pub(crate) fn pair(name: &'static str, value: impl Into<Cow<'static, str>>) -> InfoPair<'static> {
+fn pair(name: &'static str, value: impl Into<Cow<'static, str>>) -> InfoPair<'static> {
     (name.into(), value.into())
 }
 

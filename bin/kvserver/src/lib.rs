@@ -1,47 +1,38 @@
 //! `kvserver`: a server in a cluster, or a standalone server.
 //!
 //! ```text
-//!   net (sockets, threads) ──lines──▶ node ─┬─ writes ─▶ machine (cluster::Server) ─▶ bitcask ─▶ replies
-//!                                           └─ reads, scan, info ────────────────────▶ bitcask
+//!   net (sockets, threads) ─▶ first_line ─┬─▶ lines ─────────────────┬─▶ the crate `node`
+//!                                         └─▶ resp ─▶ the crate `redis` ┘
 //! ```
 //!
 //! | module | |
 //! |---|---|
 //! | `args` | the command line |
-//! | `ecs_address` | the address of the ECS |
 //! | `running` | start and stop, without the process around them |
 //! | `shutdown` | what stops a server, and whether it leaves the ring first |
-//! | `node` | runs the machine; a standalone server is a cluster of one |
-//! | `unsettled_keys` | lets a connection see its own writes |
+//! | `first_line` | tells the connections of clients and servers apart |
+//! | `lines`, `resp` | the two front ends |
 //! | `context`, `server_facts` | the state that connections share |
-//! | `read_replies`, `scan`, `info` | replies to reads, `scan` and `info` |
-//! | `redis` | Redis's commands |
-//! | `wall_clock` | the time of day |
+//! | `info`, `monitoring` | the reply to `info`; metrics and health checks |
 //! | `request_counts`, `failed_requests`, `latencies`, `timed_service`, `merge_report` | counts for `info`, how long requests take, and reports of merges |
-//! | `monitoring` | metrics and health checks |
 
 mod args;
 mod context;
-mod ecs_address;
 mod error;
 mod failed_requests;
+mod first_line;
 mod idle_timeouts;
 mod info;
 mod latencies;
+mod lines;
 mod merge_report;
 mod monitoring;
-mod node;
-mod read_replies;
-mod redis;
 mod request_counts;
+mod resp;
 mod running;
-mod scan;
 mod server_facts;
 mod shutdown;
-mod sync_times;
 mod timed_service;
-mod unsettled_keys;
-mod wall_clock;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -49,9 +40,8 @@ use std::process::ExitCode;
 use crossbeam_channel::unbounded;
 
 pub use args::Args;
-pub use ecs_address::EcsAddress;
 pub use error::Error;
-pub use node::MetadataError;
+pub use node::{EcsAddress, MetadataError};
 pub use running::Running;
 
 /// Runs the program with the command line `argv`, which includes its name, until a signal ends it.
@@ -73,4 +63,10 @@ fn serve(args: &Args) -> Result<(), Error> {
     let stopped = running.stop();
     drop(ends);
     outcome.and(stopped)
+}
+
+/// Returns an empty list with the memory of `list`. `T` and `U` differ only in their lifetimes.
+fn recycle<T, U>(mut list: Vec<T>) -> Vec<U> {
+    list.clear();
+    list.into_iter().map(|_| unreachable!("there is none")).collect()
 }

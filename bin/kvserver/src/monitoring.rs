@@ -12,11 +12,11 @@
 use std::sync::{Arc, OnceLock};
 
 use net::{HttpReply, METRICS_TYPE, MetricsText, Site};
+use node::Node;
 use protocol::InfoPair;
 
 use crate::context::ServerContext;
 use crate::info;
-use crate::node::Node;
 use crate::request_counts::Kind;
 
 /// A metric: the figure of `info`, the metric's name, its label if it has one, and its help.

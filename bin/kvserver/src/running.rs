@@ -17,23 +17,22 @@ use bitcask::{Lsn, Recovery, SlotId, Store};
 use cluster::lines::Secret;
 use crossbeam_channel::Sender;
 use net::{HttpServer, Listener, Server};
+use node::{End, Metadata, Node, Start, Threads, highest_epoch, sync_times, wall_clock};
 use process::read_secret;
 use protocol::Limits;
 
 use crate::args::Args;
 use crate::context::ServerContext;
 use crate::error::Error;
+use crate::first_line::MainService;
 use crate::idle_timeouts::IdleTimeouts;
 use crate::info::sync_name;
 use crate::latencies::Latencies;
 use crate::monitoring::Monitoring;
-use crate::node::{
-    ClusterService, End, Metadata, Node, RedisService, Start, Threads, highest_epoch,
-};
 use crate::request_counts::Counts;
+use crate::resp::RedisService;
 use crate::server_facts::ServerFacts;
 use crate::timed_service::TimedService;
-use crate::{sync_times, wall_clock};
 use descriptors::{connection_count_max, refusal_count};
 use disk_watch::DiskWatch;
 
@@ -111,6 +110,7 @@ impl Running {
             dialect: args.dialect,
             limits,
             idle_timeouts: IdleTimeouts::new(args.idle_timeout_s),
+            redis: Arc::default(),
             counts: Counts::default(),
             latencies: Latencies::default(),
             facts: ServerFacts {
@@ -231,6 +231,7 @@ fn start_node(
         secret,
         tls: common.security.connector(),
         is_standby: args.standby,
+        has_strict_pipelines: args.ordered_pipelines,
         connections: listener.counters(),
         life: fastrand::u64(1..),
     };
@@ -250,7 +251,7 @@ fn start_node(
     if args.bootstrap.is_none() {
         node.begin_standalone();
     }
-    let service = ClusterService::new(Arc::clone(common), Arc::clone(&node));
+    let service = MainService::new(Arc::clone(common), Arc::clone(&node));
     let service = TimedService::new(service, common);
     let server = listener.start(Arc::new(service)).map_err(Error::Net)?;
     Ok((server, node, threads))

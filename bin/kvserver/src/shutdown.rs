@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 
 use cluster::StopReason;
 use crossbeam_channel::{Receiver, after, select, tick};
+use node::End;
 use process::{Signal, Signals};
 
 use crate::args::Args;
 use crate::error::Error;
-use crate::node::End;
 use crate::running::Running;
 
 /// How long a server that wants to leave waits if no other server can take over: the time that a restart of the ECS takes.

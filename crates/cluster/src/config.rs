@@ -37,6 +37,8 @@ pub struct Config {
     pub window_len_min: usize,
     /// Whether data counts as durable when it is written, before any sync.
     pub is_durable_when_written: bool,
+    /// Whether the server has all slots and never gets a peer, so that an update may use any keys.
+    pub is_standalone: bool,
     /// How long to wait before a connection or a request is tried again.
     pub retry_every: Duration,
     /// Bytes a second that all transfers of this server send together.
@@ -103,6 +105,7 @@ impl Default for Config {
             sync_max: Duration::from_millis(300),
             window_len_min: 1 << 20,
             is_durable_when_written: false,
+            is_standalone: false,
             retry_every: Duration::from_millis(100),
             move_rate: 64 << 20,
             transfer_count_max: 64,

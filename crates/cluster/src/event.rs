@@ -167,6 +167,17 @@ pub enum Refusal {
     OldRequest,
 }
 
+impl Refusal {
+    /// Returns whether another try may succeed soon, here or at another server.
+    #[must_use]
+    pub fn is_transient(self) -> bool {
+        matches!(
+            self,
+            Self::NotResponsible | Self::WriteLock | Self::Stopped | Self::Failed | Self::Busy
+        )
+    }
+}
+
 /// A read whose value is being fetched. When it arrives, the server checks whether the value may still be returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadTicket {

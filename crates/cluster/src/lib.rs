@@ -6,6 +6,7 @@
 //!        ▼                           │
 //!   Server::step(now, event, storage, actions)         one kvserver
 //!   Heartbeats::beat(now, vitals)                      one kvserver: signs of life, beside the Server
+//!   Router::step(now, event, view, actions)            one client connection: order, forwarding, retries
 //!   Coordinator::step(now, event, actions)             the ECS
 //!   Gossip::step(now, event, actions)                  one kvserver: live servers, newer maps, and loads
 //! ```
@@ -28,6 +29,7 @@
 mod mutants;
 
 mod backup_label;
+mod capabilities;
 mod clocks;
 mod config;
 pub mod coordinator;
@@ -50,6 +52,7 @@ mod peer_health;
 mod pending;
 mod permit;
 mod replica;
+pub mod router;
 mod rules;
 pub mod server;
 mod signs_of_life;
@@ -63,6 +66,7 @@ mod window;
 mod write;
 
 pub use backup_label::BackupLabel;
+pub use capabilities::Capabilities;
 pub use clocks::{AgreedTime, SKEW_MAX_MS};
 pub use config::{Config, ConfigError};
 pub use event::{
@@ -87,5 +91,5 @@ pub use types::{
     Bytes, Epoch, Incarnation, Lsn, Number, Record, Request, ServerId, Session, SlotId, SlotLoad,
     Time, Version,
 };
-pub use update::{Compute, Current, NewState, Update, Updated};
+pub use update::{Compute, Current, NewState, Records, Update, Updated};
 pub use write::Write;

@@ -31,15 +31,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::capabilities::Capabilities;
 use crate::map::Delta;
 use crate::types::{
     Epoch, Incarnation, Lsn, Number, Record, Request, ServerId, Session, SlotId, SlotLoad, Time,
     Version,
 };
-
-/// The version that the acceptor of a connection pulls first, to say that it knows [`SlotMessage::Group`]. There is no newer map, so a
-/// server of version 0.1.0, which does not know the meaning, answers nothing.
-pub(crate) const KNOWS_GROUPS: Version = Version(u64::MAX);
 
 /// A message between servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -151,7 +148,7 @@ pub enum SlotMessage {
         /// The record.
         record: Record,
     },
-    /// Records of one lsn, of which the receiver keeps all or none (T12). Only receivers that [say so](KNOWS_GROUPS) know this
+    /// Records of one lsn, of which the receiver keeps all or none (T12). Only receivers that [say so](Capabilities) know this
     /// message.
     Group {
         /// As in `Prepare`.
@@ -256,6 +253,8 @@ pub struct Terms {
     pub lease: Duration,
     /// How long it reads as a backup on a lease that it is granted.
     pub read_lease: Duration,
+    /// What it can do.
+    pub capabilities: Capabilities,
 }
 
 /// A sign of life, with what tells a slow server from a stalled one (R16, R28).

@@ -54,8 +54,8 @@ pub(crate) struct Outward {
     /// The life and address of the peer for which it was opened.
     pub(crate) to: (Incarnation, String),
     pub(crate) is_connected: bool,
-    /// Whether the peer has said that it knows groups of records.
-    pub(crate) knows_groups: bool,
+    /// Whether the peer has said on it, as version 0.1.1 does, that it knows atomic batches.
+    pub(crate) has_legacy_groups: bool,
     /// Messages sent.
     pub(crate) sent: u64,
     /// The position of the last message about a slot. Other messages are not acknowledged.

@@ -89,9 +89,9 @@ pub trait Storage {
     /// Does the same with several writes at once: a crash leaves all of them or none. They are visible when this returns.
     ///
     /// # Errors
-    /// As [`append`](Self::append).
-    fn commit_group(&mut self, writes: &[(SlotId, Lsn, Write<'_>)]) -> Result<(), Refused> {
-        writes.iter().try_for_each(|(slot, lsn, write)| self.commit(*slot, *lsn, write, None))
+    /// As [`append`](Self::append). The default refuses, because only the storage can make them atomic.
+    fn commit_group(&mut self, _writes: &[(SlotId, Lsn, Write<'_>)]) -> Result<(), Refused> {
+        Err(Refused::Full)
     }
     /// Returns the position after everything that has been appended.
     fn appended(&self) -> Position;

@@ -1,12 +1,16 @@
-//! Changes of keys that depend on their present values, such as adding to a counter.
+//! Updates: functions from records to changes and a reply, such as adding to a counter, a
+//! transaction or a script.
 //!
-//! The slot's primary computes them in the same step in which it appends the result, from the key's newest record, even if that is
-//! pending. So nothing can come between reading and writing, and nobody has to try again, however many clients change the key.
+//! The slot's primary runs an update in the same step in which it appends the changes, on the newest
+//! records, even pending ones. So nothing comes between reading and writing, and nobody has to try
+//! again, however many clients change a key.
 
 use std::fmt;
 use std::sync::Arc;
 
-use crate::types::{Bytes, Lsn, Record};
+use crate::event::Refusal;
+use crate::storage_types::Entry;
+use crate::types::{Lsn, Record, SlotId};
 
 /// The present value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +39,7 @@ pub enum NewState {
     Absent,
 }
 
-/// The result of an update.
+/// The result of [`Compute::compute`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Updated {
     /// The key's new state.
@@ -44,17 +48,68 @@ pub struct Updated {
     pub reply: Vec<u8>,
 }
 
-/// Computes the new state of a key, or of several in one slot. It has no side effects, because it may be called more than once for a request.
+/// The records that an update reads and changes. Only a standalone server lets it leave its own slot.
+///
+/// After any error the update is refused as a whole, whatever it replies.
+pub trait Records {
+    /// Returns the slot of a key.
+    fn slot_of(&self, key: &[u8]) -> SlotId;
+
+    /// Gives a key's newest value to `look`. A pending one may have expired.
+    ///
+    /// # Errors
+    /// Why the update is refused.
+    fn read(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> Result<(), Refusal>;
+
+    /// Returns the key's newest record, a tombstone too, and whether it has a value at `now_ms`. It
+    /// reads no committed value, so it works for a damaged one.
+    ///
+    /// # Errors
+    /// Why the update is refused.
+    fn newest(&mut self, slot: SlotId, key: &[u8], now_ms: u64) -> Result<Option<Entry>, Refusal>;
+
+    /// Changes a key when the update has ended. Call it at most once for each key.
+    fn write(&mut self, slot: SlotId, key: &[u8], state: NewState);
+}
+
+/// An update. It has no side effects, because it may run more than once for a request.
 pub trait Compute: fmt::Debug + Send + Sync {
     /// Returns how many bytes it takes in memory.
     fn byte_len(&self) -> usize;
 
-    /// Returns the new state, and the reply. `current` is `None` if the key has no value.
-    fn compute(&self, current: Option<Current<'_>>) -> Updated;
-
-    /// Returns the keys if they are several. All must be in one slot.
-    fn keys(&self) -> Vec<&[u8]> {
-        Vec::new()
+    /// Runs the update of the operation for `key` in `slot`, and returns the reply to the client.
+    ///
+    /// The default calls [`compute`](Self::compute), or [`compute_several`](Self::compute_several)
+    /// if there are [`keys`](Self::keys).
+    fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        let several = self.keys();
+        let keys = if several.is_empty() { &[key][..] } else { &several };
+        let mut found = vec![None; keys.len()];
+        for (key, found) in keys.iter().zip(&mut found) {
+            let mut copy = |current: Option<Current<'_>>| {
+                *found = current.map(|it| (it.value.to_vec(), it.expires_at_ms, it.version));
+            };
+            if records.read(slot, key, &mut copy).is_err() {
+                return Vec::new();
+            }
+        }
+        let current = found.iter().map(|found| {
+            let (value, expires_at_ms, version) = found.as_ref()?;
+            Some(Current { value, expires_at_ms: *expires_at_ms, version: *version })
+        });
+        let (states, reply) = if several.is_empty() {
+            let Updated { state, reply } = self.compute(current.flatten().next());
+            (vec![state], reply)
+        } else {
+            self.compute_several(&current.collect::<Vec<_>>())
+        };
+        keys.iter().zip(states).for_each(|(key, state)| records.write(slot, key, state));
+        reply
     }
 
     /// Returns whether it is a script or a transaction, which may take long even for one key.
@@ -62,7 +117,23 @@ pub trait Compute: fmt::Debug + Send + Sync {
         !self.keys().is_empty()
     }
 
-    /// Returns the new states of [`keys`](Self::keys) in their order, and the reply. `current` has their values.
+    /// Returns whether an earlier try of its request may still arrive (R24).
+    fn is_retry(&self) -> bool {
+        false
+    }
+
+    /// Returns the new state of the only key, and the reply. New code implements [`run`](Self::run).
+    fn compute(&self, _current: Option<Current<'_>>) -> Updated {
+        Updated { state: NewState::Same, reply: Vec::new() }
+    }
+
+    /// Returns the keys for [`compute_several`](Self::compute_several). All must be in one slot.
+    fn keys(&self) -> Vec<&[u8]> {
+        Vec::new()
+    }
+
+    /// Returns the new states of [`keys`](Self::keys) in their order, and the reply. New code
+    /// implements [`run`](Self::run).
     fn compute_several(&self, _current: &[Option<Current<'_>>]) -> (Vec<NewState>, Vec<u8>) {
         (Vec::new(), Vec::new())
     }
@@ -82,9 +153,9 @@ impl Eq for Update {}
 
 impl NewState {
     /// Returns the value and its expiry for a record.
-    pub(crate) fn into_record_parts(self) -> (Option<Bytes>, Option<u64>) {
+    pub(crate) fn parts(&self) -> (Option<&[u8]>, Option<u64>) {
         match self {
-            Self::Value { value, expires_at_ms } => (Some(value.into()), expires_at_ms),
+            Self::Value { value, expires_at_ms } => (Some(value), *expires_at_ms),
             Self::Same | Self::Absent => (None, None),
         }
     }

@@ -180,6 +180,11 @@ impl Outbox {
         wait_for(&self.socket, ended, Duration::ZERO).is_ok_and(|found| !found.is_empty())
     }
 
+    /// Returns whether the socket has bytes to read.
+    pub(crate) fn has_input(&self) -> bool {
+        rustix::io::ioctl_fionread(self.socket.tcp()).is_ok_and(|len| len > 0)
+    }
+
     /// Sends `pieces` at once and waits for the reader. The outbox must be idle.
     pub(crate) fn send_direct(&self, pieces: &mut [IoSlice<'_>], ahead: &mut ReadAhead) {
         debug_assert!(self.is_idle(), "replies would overtake each other");

@@ -124,6 +124,18 @@ impl Replies {
         self.outbox.has_peer_ended()
     }
 
+    /// Returns whether the peer has sent more than the session has been given. It costs a system call.
+    #[must_use]
+    pub fn has_more_input(&self) -> bool {
+        !self.ahead.is_empty() || self.outbox.has_input()
+    }
+
+    /// Returns a function with which any thread can close the connection.
+    pub fn closer(&self) -> impl Fn() + Send + Sync + use<> {
+        let outbox = Arc::downgrade(&self.outbox);
+        move || outbox.upgrade().into_iter().for_each(|outbox| outbox.kill())
+    }
+
     pub(crate) fn line_len_max(&self) -> usize {
         if self.is_stranger { self.line_len_max.min(START_LEN - 1) } else { self.line_len_max }
     }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::number::parse_integer;
 
-/// Longest line that announces a length or contains a number.
+/// Longest line that announces a length or contains an integer.
 const HEAD_LEN_MAX: usize = 32;
 
 /// Longest string, and most items, that a reply may announce: twice what Redis allows.
@@ -61,7 +61,7 @@ fn read(input: &[u8], depth: usize) -> Result<Option<(Reply<'_>, usize)>, Invali
     if !b"+-:$*_,#%~=(>".contains(kind) || depth > DEPTH_MAX {
         return Err(Invalid);
     }
-    let is_text = matches!(kind, b'+' | b'-');
+    let is_text = matches!(kind, b'+' | b'-' | b'(' | b',');
     let searched = if is_text { input } else { input.get(..HEAD_LEN_MAX).unwrap_or(input) };
     let Some(end) = memchr::memchr(b'\n', searched) else {
         return if searched.len() < input.len() { Err(Invalid) } else { Ok(None) };

@@ -74,15 +74,33 @@ impl<'a> Writer<'a> {
 
     /// Appends text that a RESP3 client shows as it is.
     pub fn verbatim(&mut self, text: &str) {
-        match self.protocol {
-            Protocol::Resp2 => self.bulk(text),
-            Protocol::Resp3 => {
-                self.head(b'=', text.len() + 4);
-                self.out.extend_from_slice(b"txt:");
-                self.out.extend_from_slice(text.as_bytes());
-                self.end();
-            }
+        self.verbatim_as(b"txt", text.as_bytes());
+    }
+
+    /// Appends a text with its format, which has three letters. In RESP2 it is a bulk string.
+    pub fn verbatim_as(&mut self, format: &[u8], text: &[u8]) {
+        if self.protocol == Protocol::Resp2 {
+            return self.bulk(text);
         }
+        self.line(b'=', (text.len() + 4).to_string().as_bytes());
+        self.out.extend(format.iter().chain(b"   ").take(3).chain(b":"));
+        self.out.extend_from_slice(text);
+        self.out.extend_from_slice(b"\r\n");
+    }
+
+    /// Appends a number of any length. In RESP2 it is a bulk string. Line ends become spaces.
+    pub fn big_number(&mut self, digits: &[u8]) {
+        let safe = |byte: &u8| if matches!(byte, b'\r' | b'\n') { b' ' } else { *byte };
+        let digits: Vec<u8> = digits.iter().map(safe).collect();
+        match self.protocol {
+            Protocol::Resp2 => self.bulk(digits),
+            Protocol::Resp3 => self.line(b'(', &digits),
+        }
+    }
+
+    /// Returns all that has been written to its buffer.
+    pub fn buffer(&mut self) -> &mut Vec<u8> {
+        self.out
     }
 
     /// Appends a boolean. In RESP2 it is 1 or 0.

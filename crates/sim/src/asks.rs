@@ -23,6 +23,8 @@ pub enum Owner {
     Pair,
     /// A writer of the load.
     Bulk(usize),
+    /// The router of a connection at a server.
+    Router { index: usize, node: usize },
 }
 
 /// One attempt.
@@ -44,6 +46,8 @@ pub struct Attempt {
     pub sent_at: Nanos,
     /// The newest committed lsn of the key when the request arrived.
     pub floor: Option<Lsn>,
+    /// The attempt that travels behind it on the same link.
+    next: Option<usize>,
     reply: Option<Reply>,
     is_arrived: bool,
     is_answered: bool,
@@ -95,6 +99,18 @@ impl World {
         key: Bytes,
         ask: Ask,
     ) {
+        self.ask_behind(None, (owner, number), node, (slot, key), ask);
+    }
+
+    /// Sends an attempt that is executed after the one `before` it, or not at all.
+    pub fn ask_behind(
+        &mut self,
+        before: Option<usize>,
+        (owner, number): (Owner, u64),
+        node: usize,
+        (slot, key): (SlotId, Bytes),
+        ask: Ask,
+    ) {
         let attempt = self.attempts.len();
         let sent_at = self.now;
         self.attempts.push(Attempt {
@@ -106,6 +122,7 @@ impl World {
             ask,
             sent_at,
             floor: None,
+            next: None,
             reply: None,
             is_arrived: false,
             is_answered: false,
@@ -115,13 +132,24 @@ impl World {
         if let Owner::Client(client) = owner {
             *self.unanswered.entry((client, slot)).or_default() += 1;
         }
-        let at = self.now + self.net.delay();
-        self.queue.push(at, What::Request { attempt });
+        match before {
+            Some(before) => self.attempts[before].next = Some(attempt),
+            None => self.queue.push(self.now + self.net.delay(), What::Request { attempt }),
+        }
+    }
+
+    /// Lets the attempt behind this one arrive, now and then in another read of the link.
+    fn send_next(&mut self, attempt: usize) {
+        if let Some(next) = self.attempts[attempt].next {
+            let delay = if self.net_rng.u8(..4) == 0 { self.net.delay() } else { 0 };
+            self.queue.push(self.now + delay, What::Request { attempt: next });
+        }
     }
 
     fn client_node(&self, owner: Owner) -> usize {
         match owner {
             Owner::Client(client) => self.servers.len() + 1 + client,
+            Owner::Router { node, .. } => node,
             Owner::Probe | Owner::Pair | Owner::Bulk(_) => {
                 self.servers.len() + 1 + self.clients.len()
             }
@@ -134,6 +162,10 @@ impl World {
         if !std::mem::replace(&mut a.is_losing, true) {
             let at = self.now + self.net_rng.u64(0..=within);
             self.queue.push(at, What::Lost { attempt });
+            self.attempts[attempt]
+                .next
+                .into_iter()
+                .for_each(|next| self.lose_attempt(next, within));
         }
     }
 
@@ -168,6 +200,9 @@ impl World {
         if !is_get || !self.look_first(node, attempt) {
             self.ask_machine(node, attempt);
         }
+        if !is_get {
+            self.send_next(attempt);
+        }
     }
 
     /// Gives an operation to the machine.
@@ -195,6 +230,10 @@ impl World {
         self.check_reply(node, attempt, &reply);
         self.check_outcome(attempt, &reply);
         self.attempts[attempt].reply = Some(reply);
+        // A link's thread answers one read before it begins the next.
+        if self.attempts[attempt].ask == Ask::Get {
+            self.send_next(attempt);
+        }
         let at = self.now + self.net.delay();
         self.queue.push(at, What::Answer { attempt });
     }
@@ -229,6 +268,7 @@ impl World {
                 self.step_client(client, ClientEvent::Reply { attempt: number, reply });
             }
             Owner::Bulk(writer) => self.bulk_answered(writer, attempt, &reply),
+            Owner::Router { index, .. } => self.tried(index, attempt, Some(reply)),
             Owner::Probe => self.probed(attempt, &reply),
             Owner::Pair => self.pair_counted(self.attempts[attempt].slot, number, &reply),
         }
@@ -257,6 +297,9 @@ impl World {
         }
         let (owner, number) = (a.owner, a.number);
         self.tally.unknown += 1;
+        if let Owner::Router { index, .. } = owner {
+            self.tried(index, attempt, None);
+        }
         if let Owner::Client(client) = owner {
             tell!(self, "client {client} loses op {attempt}");
             self.step_client(client, ClientEvent::Lost { attempt: number });

@@ -75,6 +75,8 @@ pub trait Disk: Storage + std::fmt::Debug {
     fn merge(&mut self);
     /// Loses what the crash takes and recovers what is left; positions begin anew.
     fn crash(&mut self, crash: Crash);
+    /// A step has ended: what it has staged is written.
+    fn end_step(&mut self) {}
     /// Returns what the present step did; the checks empty it.
     fn step(&mut self) -> &mut Step;
 }

@@ -1,7 +1,7 @@
-//! The engine itself as the storage of a server: `bitcask` on its simulated disk, behind the machines' contract.
+//! The shipped storage of a server: the adapter of `node` and the engine, on a simulated disk.
 //!
 //! ```text
-//! machine ──Storage──▶ EngineStorage ──▶ bitcask::Store ──▶ SimDisk: a kill keeps all, a power cut any part of what is unsynced
+//! machine ──Storage──▶ EngineStorage ──▶ NodeStorage ──▶ Store ──▶ SimDisk: a kill keeps all, a power cut any part of what is unsynced
 //!                          │
 //!                          └─ ledger: what was appended in this life or found at its start, with positions
 //! ```
@@ -21,12 +21,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bitcask::{
-    Config, CrashMode, Error, Fault, FaultKind, MergeConfig, Op, SimWorld, Store, SyncPolicy, Write,
+    Config, CrashMode, Error, Fault, FaultKind, MergeConfig, SimWorld, Store, SyncPolicy,
 };
 use cluster::{
-    Bytes, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, RequestEntry, SlotId, Storage,
+    Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, Request,
+    RequestEntry, SlotId, Storage, Write,
 };
 use fastrand::Rng;
+use node::{NodeStorage, engine_slot as id};
 
 use crate::disk::{Crash, Disk, Step};
 
@@ -35,6 +37,9 @@ use crate::disk::{Crash, Disk, Step};
 struct Noted {
     position: u64,
     record: Record,
+    is_pending: bool,
+    /// Whether it counted as durable as soon as it was written.
+    is_immediate: bool,
 }
 
 /// What names a record in its slot.
@@ -45,7 +50,7 @@ type Name = (Lsn, Bytes);
 pub struct EngineStorage {
     world: SimWorld,
     /// `None` between two lives only.
-    store: Option<Store>,
+    store: Option<(Store, NodeStorage)>,
     rng: Rng,
     slot_count: u16,
     ledger: BTreeMap<SlotId, BTreeMap<Name, Noted>>,
@@ -53,31 +58,17 @@ pub struct EngineStorage {
     forced: VecDeque<(SlotId, Lsn, u64)>,
     /// Told durable under the policy.
     told: u64,
+    /// Really synced.
+    synced: u64,
     full: bool,
     failed: bool,
     step: Step,
-}
-
-/// Returns the engine's number of a slot.
-fn id(slot: SlotId) -> bitcask::SlotId {
-    bitcask::SlotId::new(slot.index()).expect("both have 4,096 slots")
 }
 
 /// Returns a record of the engine as the machines have it.
 fn record(from: bitcask::Record) -> Record {
     let bitcask::Record { key, lsn, value, expires_at_ms, request } = from;
     Record { lsn, key: key.into(), value: value.map(Into::into), expires_at_ms, request }
-}
-
-/// Returns a record as the engine takes it.
-fn write(slot: SlotId, record: &Record) -> Write<'_> {
-    let op = match &record.value {
-        Some(value) => Op::Put(value),
-        None if record.is_request_only() => Op::Request,
-        None => Op::Delete,
-    };
-    let Record { lsn, ref key, expires_at_ms, request, .. } = *record;
-    Write { slot: id(slot), lsn, key, op, expires_at_ms, request }
 }
 
 /// Small files, so that rotations and merges are met.
@@ -104,6 +95,7 @@ impl EngineStorage {
             ledger: BTreeMap::new(),
             forced: VecDeque::new(),
             told: 0,
+            synced: 0,
             full: false,
             failed: false,
             step: Step::default(),
@@ -113,7 +105,39 @@ impl EngineStorage {
     }
 
     fn store(&self) -> &Store {
-        self.store.as_ref().expect("a store between two lives")
+        &self.store.as_ref().expect("a store between two lives").0
+    }
+
+    fn adapter(&self) -> &NodeStorage {
+        &self.store.as_ref().expect("a store between two lives").1
+    }
+
+    fn adapter_mut(&mut self) -> &mut NodeStorage {
+        &mut self.store.as_mut().expect("a store between two lives").1
+    }
+
+    /// Checks a record that is about to be written.
+    fn admit(&self, slot: SlotId, record: &Record) -> Result<(), Refused> {
+        if self.failed {
+            return Err(Refused::Failed);
+        }
+        if self.full && record.value.is_some() {
+            return Err(Refused::Full);
+        }
+        assert!(record.lsn.counter() > 0, "slot {} a record without a number", slot.index());
+        let is_known = self.noted(slot, record.lsn, &record.key).is_some_and(|it| it.is_pending)
+            || self.newest(slot, &record.key).is_some_and(|entry| entry.lsn == record.lsn);
+        assert!(!is_known, "slot {} appends {} twice", slot.index(), record.lsn);
+        Ok(())
+    }
+
+    /// Takes a record that was written into the ledger.
+    fn note(&mut self, slot: SlotId, record: &Record, position: u64, is_pending: bool) {
+        self.touch(slot);
+        let noted =
+            Noted { position, record: record.clone(), is_pending, is_immediate: !is_pending };
+        self.ledger.entry(slot).or_default().insert((record.lsn, record.key.clone()), noted);
+        self.step.appends.push((slot, record.clone()));
     }
 
     /// Opens the store in a new life and takes what it has into the ledger.
@@ -124,15 +148,19 @@ impl EngineStorage {
         let opened = Store::open_on(disk, config(&mut self.rng));
         let (store, recovery) = opened.unwrap_or_else(|error| panic!("the store: {error}"));
         assert!(recovery.damage.is_empty(), "a crash damaged {:?}", recovery.damage);
-        self.store = Some(store);
+        self.store = Some((store.clone(), NodeStorage::of_member(store, self.slot_count)));
         self.ledger.clear();
         for slot in self.slots() {
             let pending = self.pending(slot);
             let pending = pending.iter().filter_map(|p| self.read_pending(slot, p.lsn, &p.key));
-            let found: Vec<_> = pending.chain(self.published(slot)).collect();
-            let named = found
-                .into_iter()
-                .map(|record| ((record.lsn, record.key.clone()), Noted { position: 0, record }));
+            let published = self.published(slot).into_iter().map(|record| (record, false));
+            let found: Vec<_> = published.chain(pending.map(|record| (record, true))).collect();
+            let named = found.into_iter().map(|(record, is_pending)| {
+                (
+                    (record.lsn, record.key.clone()),
+                    Noted { position: 0, record, is_pending, is_immediate: false },
+                )
+            });
             self.ledger.insert(slot, named.collect());
         }
     }
@@ -152,7 +180,8 @@ impl EngineStorage {
 
     /// Returns whether the record of this name was appended before what was told durable.
     fn is_told(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> bool {
-        self.noted(slot, lsn, key).is_none_or(|noted| noted.position <= self.told)
+        self.noted(slot, lsn, key)
+            .is_none_or(|noted| noted.position <= self.told || noted.is_immediate)
     }
 
     /// Checks that a record is the one that was written under its name.
@@ -241,6 +270,7 @@ impl Disk for EngineStorage {
                 self.world.heal();
             }
         }
+        self.adapter().fail();
     }
 
     fn is_failed(&self) -> bool {
@@ -248,9 +278,12 @@ impl Disk for EngineStorage {
     }
 
     fn synced(&mut self, position: Position) {
-        let upto = self.store().sync();
-        let upto = self.demand("sync", upto);
-        assert!(upto.is_none_or(|upto| upto.0 >= position.0), "{upto:?} synced, not {position:?}");
+        let written = self.adapter().written();
+        assert!(written >= position, "{written:?} is written, not {position:?}");
+        let done = self.store().sync();
+        if self.demand("sync", done).is_some() {
+            self.synced = written.0;
+        }
     }
 
     fn tell(&mut self, position: Position) {
@@ -313,7 +346,7 @@ impl Disk for EngineStorage {
     }
 
     fn crash(&mut self, crash: Crash) {
-        let synced = self.store().durable().0;
+        let synced = std::mem::take(&mut self.synced);
         let names = self.names(if crash == Crash::Kill { u64::MAX } else { synced });
         if !self.failed && self.rng.bool() {
             // It dies at work.
@@ -336,6 +369,12 @@ impl Disk for EngineStorage {
         self.step = Step::default();
     }
 
+    fn end_step(&mut self) {
+        self.adapter().flush();
+        let failure = self.adapter().take_failure();
+        self.demand("a step", failure.map_or(Ok(()), Err));
+    }
+
     fn step(&mut self) -> &mut Step {
         &mut self.step
     }
@@ -343,15 +382,12 @@ impl Disk for EngineStorage {
 
 impl Storage for EngineStorage {
     fn slots(&self) -> Vec<SlotId> {
-        let all = (0..self.slot_count).map(|index| SlotId::new(index).expect("a slot"));
-        all.filter(|slot| self.has(*slot)).collect()
+        self.adapter().slots()
     }
 
     fn create(&mut self, slots: &[SlotId]) {
         slots.iter().for_each(|slot| self.touch(*slot));
-        let ids: Vec<_> = slots.iter().copied().map(id).collect();
-        let created = self.store().create_copies(&ids);
-        self.demand("create", created);
+        self.adapter_mut().create(slots);
     }
 
     fn drop_slots(&mut self, slots: &[SlotId]) {
@@ -363,16 +399,11 @@ impl Storage for EngineStorage {
             self.ledger.remove(slot);
             self.forced.retain(|(of, ..)| of != slot);
         }
-        let here: Vec<_> = slots.iter().filter(|slot| self.has(**slot)).copied().map(id).collect();
-        let dropped = self.store().drop_slots_later(&here);
-        self.demand("drop", dropped);
+        self.adapter_mut().drop_slots(slots);
     }
 
     fn is_empty(&self, slot: SlotId) -> bool {
-        self.store().slot_stats(id(slot)).is_none_or(|stats| {
-            let keys = stats.key_count + stats.tombstone_count;
-            keys + stats.pending_count + stats.request_count == 0
-        })
+        self.adapter().is_empty(slot)
     }
 
     /// Always nothing, so that rings are cut by slots, and a seed tells the same story whatever its records weigh.
@@ -381,14 +412,14 @@ impl Storage for EngineStorage {
     }
 
     fn commit_point(&self, slot: SlotId) -> Lsn {
-        self.store().commit_point(id(slot)).unwrap_or_default()
+        self.adapter().commit_point(slot)
     }
 
     fn set_commit_point(&mut self, slot: SlotId, commit: Lsn) {
         self.touch(slot);
         let before = self.commit_point(slot);
         assert!(commit >= before, "slot {} commit point falls: {before} to {commit}", slot.index());
-        self.store().set_commit_points(&[(id(slot), commit)]);
+        self.adapter_mut().set_commit_point(slot, commit);
         if !self.failed && self.rng.u8(..) < 16 {
             let kept = self.store().persist_commit_points();
             self.demand("keep commit points", kept);
@@ -396,39 +427,34 @@ impl Storage for EngineStorage {
     }
 
     fn keep_commit_point(&mut self, slot: SlotId) {
-        let at = self.store().keep_commit_point(id(slot));
-        self.forced.push_back((slot, self.commit_point(slot), at.0));
+        self.adapter_mut().keep_commit_point(slot);
+        self.forced.push_back((slot, self.commit_point(slot), self.appended().0));
     }
 
     fn tombstone_floor(&self, slot: SlotId) -> Lsn {
-        self.store().slot_stats(id(slot)).map(|stats| stats.tombstone_floor).unwrap_or_default()
+        self.adapter().tombstone_floor(slot)
     }
 
     fn raise_tombstone_floors(&mut self, floors: &[(SlotId, Lsn)]) {
+        self.adapter_mut().raise_tombstone_floors(floors);
         for (slot, floor) in floors {
             self.touch(*slot);
-            let first = self.store().pending(id(*slot)).first().map(|info| info.lsn);
+            let first = self.pending(*slot).first().map(|info| info.lsn);
             assert!(
                 first.is_none_or(|lsn| lsn >= *floor),
                 "slot {} floor {floor} is above the pending {first:?}",
                 slot.index()
             );
         }
-        let floors: Vec<_> = floors.iter().map(|(slot, floor)| (id(*slot), *floor)).collect();
-        let raised = self.store().set_tombstone_floors_later(&floors);
-        self.demand("raise floors", raised);
     }
 
     fn keep_tombstone_floor(&mut self, slot: SlotId, floor: Lsn) {
         self.touch(slot);
-        let kept = self.store().set_tombstone_floors(&[(id(slot), floor)]);
-        self.demand("keep a floor", kept);
+        self.adapter_mut().keep_tombstone_floor(slot, floor);
     }
 
     fn raise_request_floors(&mut self, floors: &[(SlotId, Lsn)]) {
-        let floors: Vec<_> = floors.iter().map(|(slot, floor)| (id(*slot), *floor)).collect();
-        let raised = self.store().set_request_floors_later(&floors);
-        self.demand("raise request floors", raised);
+        self.adapter_mut().raise_request_floors(floors);
     }
 
     fn append(&mut self, slot: SlotId, record: &Record) -> Result<Position, Refused> {
@@ -436,36 +462,31 @@ impl Storage for EngineStorage {
     }
 
     fn append_group(&mut self, slot: SlotId, records: &[Record]) -> Result<Position, Refused> {
-        if self.failed {
-            return Err(Refused::Failed);
-        }
-        if self.full && records.iter().any(|record| record.value.is_some()) {
-            return Err(Refused::Full);
-        }
-        for record in records {
-            assert!(record.lsn.counter() > 0, "slot {} a record without a number", slot.index());
-            let is_known = self.store().pending_info(id(slot), record.lsn, &record.key).is_some()
-                || self.newest(slot, &record.key).is_some_and(|entry| entry.lsn == record.lsn);
-            assert!(!is_known, "slot {} appends {} twice", slot.index(), record.lsn);
-        }
-        let writes: Vec<_> = records.iter().map(|record| write(slot, record)).collect();
-        let appended = self.store().prepare(&writes).and_then(|mut prepared| {
-            prepared.group(0..writes.len());
-            self.store().append_prepared(prepared)
-        });
-        let appended = appended.unwrap_or_else(|error| panic!("append: {error}"));
-        let position = self.store().keep_pending(appended).0;
-        self.touch(slot);
-        for record in records {
-            let noted = Noted { position, record: record.clone() };
-            self.ledger.entry(slot).or_default().insert((record.lsn, record.key.clone()), noted);
-            self.step.appends.push((slot, record.clone()));
-        }
-        Ok(Position(position))
+        records.iter().try_for_each(|record| self.admit(slot, record))?;
+        let position = self.adapter_mut().append_group(slot, records)?;
+        records.iter().for_each(|record| self.note(slot, record, position.0, true));
+        Ok(position)
+    }
+
+    fn commit(
+        &mut self,
+        slot: SlotId,
+        lsn: Lsn,
+        write: &Write<'_>,
+        request: Option<Request>,
+    ) -> Result<(), Refused> {
+        let (key, value) = (Bytes::from(write.key), write.value.map(Bytes::from));
+        let record = Record { lsn, key, value, expires_at_ms: write.expires_at_ms, request };
+        self.admit(slot, &record)?;
+        self.adapter_mut().commit(slot, lsn, write, request)?;
+        // It has no position of its own: the sync of the next one includes it.
+        self.note(slot, &record, self.appended().0 + 1, false);
+        self.step.publishes.push((slot, record));
+        Ok(())
     }
 
     fn appended(&self) -> Position {
-        Position(self.store().appended().0)
+        self.adapter().appended()
     }
 
     fn is_full(&self) -> bool {
@@ -474,74 +495,74 @@ impl Storage for EngineStorage {
 
     fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {
         self.touch(slot);
-        let Some(record) = self.read_pending(slot, lsn, key) else {
-            let is_known = self.newest(slot, key).is_some_and(|newest| newest.lsn >= lsn)
-                || self.noted(slot, lsn, key).is_some();
-            assert!(is_known || key.is_empty(), "slot {} publishes {lsn}, not here", slot.index());
-            return;
-        };
-        assert!(self.store().publish_pending(id(slot), lsn, key), "it was pending");
-        self.step.publishes.push((slot, record));
+        let noted = self.ledger.get_mut(&slot).and_then(|it| it.get_mut(&(lsn, Bytes::from(key))));
+        match noted {
+            Some(noted) if noted.is_pending => {
+                noted.is_pending = false;
+                self.step.publishes.push((slot, noted.record.clone()));
+            }
+            Some(_) => {}
+            None => {
+                let is_known = self.newest(slot, key).is_some_and(|newest| newest.lsn >= lsn);
+                assert!(
+                    is_known || key.is_empty(),
+                    "slot {} publishes {lsn}, not here",
+                    slot.index()
+                );
+            }
+        }
+        self.adapter_mut().publish(slot, lsn, key);
     }
 
     fn pending(&self, slot: SlotId) -> Vec<PendingInfo> {
-        let info = |info: bitcask::PendingInfo| PendingInfo {
-            lsn: info.lsn,
-            key: info.key.into(),
-            is_live: !info.is_tombstone && !info.is_request_only,
-            request: info.request,
-            record_len: info.record_len as usize,
-        };
-        self.store().pending(id(slot)).into_iter().map(info).collect()
+        self.adapter().pending(slot)
     }
 
     fn read_pending(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
-        let found = match self.store().read_pending(id(slot), lsn, key) {
-            Err(Error::NoSlot { .. }) => None,
-            found => {
-                record(found.unwrap_or_else(|error| panic!("a pending record: {error}"))?).into()
-            }
-        };
+        let found = self.adapter().read_pending(slot, lsn, key);
+        let is_pending = self.noted(slot, lsn, key).is_some_and(|noted| noted.is_pending);
+        assert!(
+            found.is_some() || !is_pending || self.failed,
+            "slot {}: {lsn} is not pending",
+            slot.index()
+        );
         found.inspect(|found| self.check_bytes(slot, found))
     }
 
     fn newest(&self, slot: SlotId, key: &[u8]) -> Option<Entry> {
-        let entry = self.store().entry(id(slot), key)?;
-        Some(Entry { lsn: entry.lsn, is_live: !entry.is_tombstone })
+        self.adapter().newest(slot, key)
     }
 
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {
-        let found = match self.store().record(id(slot), key) {
-            Err(Error::NoSlot { .. }) => None,
-            found => record(found.unwrap_or_else(|error| panic!("a record: {error}"))?).into(),
-        };
+        let found = self.adapter().read(slot, key);
+        assert_eq!(found.is_some(), self.newest(slot, key).is_some(), "a record cannot be read");
         found.inspect(|found| self.check_bytes(slot, found))
     }
 
+    fn look_at(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> bool {
+        self.adapter_mut().look_at(slot, key, look)
+    }
+
     fn page(&self, slot: SlotId, above: Lsn, len_max: usize) -> Page {
-        /// Few enough that the count ends pages too.
-        const COUNT_MAX: usize = 50;
-        match self.store().page(id(slot), above, COUNT_MAX, len_max) {
-            Err(Error::NoSlot { .. }) => Page::default(),
-            page => {
-                let page = page.unwrap_or_else(|error| panic!("a page: {error}"));
-                assert!(page.unreadable.is_empty(), "unreadable: {:?}", page.unreadable);
-                let records = page.records.into_iter().map(record).collect();
-                Page { records, next: page.next, has_unreadable: false }
-            }
-        }
+        let page = self.adapter().page(slot, above, len_max);
+        assert!(
+            !page.has_unreadable || !self.has(slot),
+            "slot {}: a page cannot be read",
+            slot.index()
+        );
+        page
     }
 
     fn request(&self, slot: SlotId, client: u64) -> Option<RequestEntry> {
-        let (request, lsn) = self.store().request(id(slot), client)?;
-        Some(RequestEntry { request, lsn })
+        self.adapter().request(slot, client)
     }
 
     fn requests(&self, slot: SlotId, above: Lsn) -> Vec<RequestEntry> {
-        let all = self.store().requests(id(slot)).into_iter();
-        let entries = all.map(|(request, lsn)| RequestEntry { request, lsn });
-        let mut found: Vec<_> = entries.filter(|entry| entry.lsn > above).collect();
-        found.sort_unstable_by_key(|entry| entry.lsn);
-        found
+        self.adapter().requests(slot, above)
     }
 }

@@ -53,6 +53,11 @@ impl SlotTruth {
         self.by_key.get(key)?.last().copied()
     }
 
+    /// Returns the newest committed value of a key.
+    pub fn value(&self, key: &Bytes) -> Option<&[u8]> {
+        self.record(self.newest(key)?, key).value.as_deref()
+    }
+
     /// Returns whether an operator has recovered the slot.
     pub fn was_recovered(&self) -> bool {
         self.recovered_at > Lsn(0)
@@ -535,6 +540,9 @@ impl World {
         let waits = |client: &Client| !client.is_done() && !is_excused(client);
         if let Some(client) = self.clients.iter().position(waits) {
             return Some(format!("client {client} is not done"));
+        }
+        if !self.pipelines.are_idle() {
+            return Some("a pipeline is not answered".to_owned());
         }
         let map = &self.ecs.map;
         let slots = map.slots().filter(|(id, _)| !self.truth[at(*id)].is_excused);

@@ -70,6 +70,8 @@ pub mod operator;
 #[cfg(feature = "simulator")]
 pub mod pairs;
 #[cfg(feature = "simulator")]
+pub mod pipelines;
+#[cfg(feature = "simulator")]
 pub mod plan;
 #[cfg(feature = "simulator")]
 pub mod pool;

@@ -314,6 +314,7 @@ impl World {
         let mut watch = Watch::new(&mut *host.disk, machine, now, slots);
         machine.step_all(now, events, &mut watch, &mut actions);
         let wrong = watch.wrong;
+        host.disk.end_step();
         self.steps += 1;
         self.charge_step(node);
         if let Some((slot, what)) = wrong {

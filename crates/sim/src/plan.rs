@@ -141,6 +141,8 @@ pub struct Plan {
     pub tide: Option<Nanos>,
     /// Whether pairs of keys are changed together.
     pub has_pairs: bool,
+    /// Whether connections send pipelines through the routers of servers.
+    pub has_pipelines: bool,
     /// What slows the cluster down or sets its servers apart.
     pub strain: Strain,
     /// Whether the story is told in full.
@@ -217,15 +219,19 @@ impl Plan {
             },
             tide: None,
             has_pairs: false,
+            has_pipelines: false,
             strain,
             is_traced: false,
             look_every: 64,
         }
     }
 
-    /// Returns the plan of a seed: mostly one with faults, sometimes one with load alone.
+    /// Returns the plan of a seed: mostly one with faults, sometimes one with load alone. A third has pipelines.
     pub fn any(seed: u64) -> Self {
-        if seed.is_multiple_of(20) { Self::loaded(seed) } else { Self::new(seed) }
+        match seed.is_multiple_of(20) {
+            true => Self::loaded(seed),
+            false => Self { has_pipelines: seed.is_multiple_of(3), ..Self::new(seed) },
+        }
     }
 
     /// Returns a plan with load and without faults, in which nobody may be accused. Bytes are a 64th of those of a real cluster.

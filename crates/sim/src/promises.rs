@@ -59,6 +59,19 @@ fn keys_that_change_together_do_so_everywhere_whatever_fails_r25() {
 }
 
 #[test]
+fn forwarded_pipelines_take_effect_in_order_and_once_whatever_fails_r30() {
+    let mut routed_count = 0;
+    for (storage, count) in [(Under::Model, SEED_COUNT), (Under::Engine, ENGINE_SEED_COUNT)] {
+        for seed in 1..=count {
+            let report = run::run_told(&Plan { has_pipelines: true, storage, ..Plan::new(seed) });
+            assert_whole(&report);
+            routed_count += report.routed;
+        }
+    }
+    assert!(routed_count > 100 * SEED_COUNT, "{routed_count} commands");
+}
+
+#[test]
 fn clusters_on_the_engine_itself_keep_their_promises() {
     for seed in 1..=ENGINE_SEED_COUNT {
         assert_whole(&run::run_told(&Plan { storage: Under::Engine, ..Plan::new(seed) }));

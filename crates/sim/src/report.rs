@@ -49,6 +49,8 @@ pub struct Report {
     pub ok: u64,
     /// Reads by permits, of which the machine heard nothing.
     pub permitted: u64,
+    /// Commands of pipelines that were executed.
+    pub routed: u64,
     /// Attempts refused.
     pub refused: u64,
     /// Attempts that ended unknown or with a lost connection.
@@ -72,6 +74,7 @@ impl Report {
         self.elastic += other.elastic;
         self.ok += other.ok;
         self.permitted += other.permitted;
+        self.routed += other.routed;
         self.refused += other.refused;
         self.unknown += other.unknown;
         self.excused += other.excused;

@@ -124,6 +124,7 @@ impl World {
             return;
         }
         self.check_end();
+        self.check_pipelines();
         if self.violation.is_none()
             && let Err(text) = crate::check::check(&self.history)
         {

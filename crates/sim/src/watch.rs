@@ -115,6 +115,16 @@ impl Storage for Watch<'_> {
         self.disk.append_group(slot, records)
     }
 
+    fn commit(
+        &mut self,
+        slot: SlotId,
+        lsn: Lsn,
+        write: &cluster::Write<'_>,
+        request: Option<cluster::Request>,
+    ) -> Result<(), Refused> {
+        self.disk.commit(slot, lsn, write, request)
+    }
+
     fn appended(&self) -> Position {
         self.disk.appended()
     }
@@ -142,6 +152,15 @@ impl Storage for Watch<'_> {
 
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {
         self.disk.read(slot, key)
+    }
+
+    fn look_at(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<cluster::Current<'_>>),
+    ) -> bool {
+        self.disk.look_at(slot, key, look)
     }
 
     fn page(&self, slot: SlotId, above: Lsn, len_max: usize) -> Page {

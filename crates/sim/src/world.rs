@@ -9,11 +9,12 @@
 //! | file | what |
 //! |---|---|
 //! | `queue` `plan` `run` `measure` `report` `trace` `words` | the loop, what is drawn, what comes out |
-//! | `node` `gather` `gossip` `disk` | the host of a server and of its gossip, its storage |
+//! | `node` `gather` `gossip` `disk` `engine` | the host of a server and of its gossip, its storage |
 //! | `links` `heartbeats` | its connections with other servers, its heartbeats and its clock |
 //! | `load` | what is no fault and must remove nobody: bandwidth, long steps, slow disks, crowds |
 //! | `ecs` | the coordinator's host |
 //! | `asks` `client` `pairs` | the clients' host, the clients, and who changes two keys at once |
+//! | `pipelines` | connections whose commands any server forwards |
 //! | `network` `faults` `ambush` `hang` | what goes wrong |
 //! | `operator` | who puts it right |
 //! | `invariants` `history` `check` | what must not |
@@ -41,6 +42,7 @@ use crate::measure::Probes;
 use crate::network::{Network, Parcel, Purpose};
 use crate::node::Host;
 use crate::pairs::Pair;
+use crate::pipelines::Pipelines;
 use crate::plan::{FAULTS_FROM, Plan, Under};
 use crate::queue::{MS, Nanos, Queue, SECOND, What};
 use crate::report::{Report, Violation};
@@ -94,6 +96,8 @@ pub struct World {
     pub truth: Vec<SlotTruth>,
     /// What is known of each slot's pair of counters.
     pub pairs: Vec<Pair>,
+    /// The connections that send pipelines.
+    pub pipelines: Pipelines,
     /// The writers of the load.
     pub crowd: Crowd,
     /// What is measured.
@@ -160,6 +164,7 @@ impl World {
             faults: Faults::new(node_count, plan.rng(5)),
             truth: (0..plan.slots).map(|_| SlotTruth::default()).collect(),
             pairs: (0..pair_count).map(|slot| Pair::new(slot, plan.slots)).collect(),
+            pipelines: Pipelines::new(plan.rng(21)),
             crowd: Crowd::default(),
             probes: Probes::default(),
             violation: None,
@@ -184,6 +189,7 @@ impl World {
     pub fn begin(&mut self) {
         self.queue.push(0, What::EcsStart { boot: 0 });
         self.begin_load();
+        self.begin_pipelines();
         for node in 0..self.servers.len() {
             let at = self.net_rng.u64(0..=200 * MS);
             self.queue.push(at, What::Start { node, boot: 0 });
@@ -295,6 +301,7 @@ impl World {
             What::StopClients => self.stop_clients(),
             What::CheckDone => self.look(),
             What::Probe { slot } => self.probe(slot),
+            What::Pipeline { index } => self.tick_pipeline(index),
             What::Strike => self.strike(),
             What::Pair { slot } => self.count_pair(slot),
         }

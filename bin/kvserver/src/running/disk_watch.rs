@@ -14,7 +14,7 @@ use bitcask::Store;
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 
 use crate::merge_report::MergeReport;
-use crate::{sync_times, wall_clock};
+use node::{sync_times, wall_clock};
 
 /// Pause between two checks. A fast disk can write about 100 MiB in this time, which the reserve covers.
 const PERIOD: Duration = Duration::from_millis(250);

@@ -181,6 +181,7 @@ impl Sum {
             ("operations begun during faults", begun.to_string()),
             ("… completed during faults", format!("{:.2} %", share(done, begun))),
             ("… outcome unknown", format!("{:.2} %", share(all.info, begun))),
+            ("commands of pipelines", all.routed.to_string()),
             ("reads by permits", all.permitted.to_string()),
             ("changes of members a run", format!("{:.1}", all.changes as f64 / runs)),
             (

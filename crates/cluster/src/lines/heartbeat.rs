@@ -1,7 +1,7 @@
 //! Terms and heartbeats as lines of text.
 //!
 //! ```text
-//! terms <life> <lease> <read_lease>
+//! terms <life> <lease> <read_lease> <capability> …
 //! heartbeat <sent_at> <echo> <wall_ms> <running> <slowest> <progress>
 //!
 //! <lease>, <read_lease>   nanoseconds for which the sender relies on a lease that it is granted
@@ -9,13 +9,14 @@
 //! <running>, <slowest>    nanoseconds of the sync that runs, and of the slowest in the last minute
 //! ```
 //!
-//! Words after the last of the terms are ignored, so that later versions can state more.
+//! Unknown capabilities are ignored, so that later versions can state more.
 
 use std::time::Duration;
 
 use super::error::LineError;
 use super::text;
 use super::words::Words;
+use crate::capabilities::Capabilities;
 use crate::message::{Heartbeat, SyncTimes, Terms};
 use crate::types::Time;
 
@@ -24,13 +25,19 @@ pub(super) fn write_terms(out: &mut Vec<u8>, terms: &Terms) {
     text::number(out, terms.life);
     write_duration(out, terms.lease);
     write_duration(out, terms.read_lease);
+    terms.capabilities.words().for_each(|word| out.extend([b' '].into_iter().chain(word.bytes())));
 }
 
 /// Parses the terms that this version knows.
 pub(super) fn read_terms(words: &mut Words<'_>) -> Result<Terms, LineError> {
     let life = words.number("life")?;
     let lease = read_duration(words, "lease")?;
-    Ok(Terms { life, lease, read_lease: read_duration(words, "read lease")? })
+    let (read_lease, mut capabilities) =
+        (read_duration(words, "read lease")?, Capabilities::default());
+    while let Ok(word) = words.word("capability") {
+        capabilities.add(word);
+    }
+    Ok(Terms { life, lease, read_lease, capabilities })
 }
 
 /// Appends a heartbeat, with a space before it.

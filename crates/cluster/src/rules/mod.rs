@@ -14,6 +14,7 @@
 //! | `accusations` | when a server may accuse another, and when it is believed | R15, R16, R27 |
 //! | `progress` | when a server is stalled, and when it is only slow | R16, R28 |
 //! | `flow_control` | when a write may begin | R26 |
+//! | `pipelines` | in which order a connection's commands take effect, and what may be repeated | R24, R30, R31 |
 //! | `agreed_time` | by which clock values expire | R29 |
 //! | `reconciliation` | what a new primary does before it serves | R12, R18, R19 |
 //! | `leftovers` | how uncommitted records of a returning server are overwritten | R20 |
@@ -34,6 +35,7 @@ pub(crate) mod lease_terms;
 pub(crate) mod leftovers;
 pub(crate) mod membership;
 pub(crate) mod old_messages;
+pub(crate) mod pipelines;
 pub(crate) mod progress;
 pub(crate) mod reconciliation;
 pub(crate) mod safe_reads;

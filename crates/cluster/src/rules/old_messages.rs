@@ -46,3 +46,9 @@ pub(crate) fn is_newest_request(
 pub(crate) fn remembered(last: Option<RequestEntry>) -> Option<RequestEntry> {
     last.filter(|_| !mutant!("request ids ignored"))
 }
+
+/// Returns whether a write that changes nothing must still record its request. A retry must, or the
+/// lost try could arrive later and take effect after the client was told that nothing changed (R24).
+pub(crate) fn must_fence(is_retry: bool) -> bool {
+    is_retry && !mutant!("a retry without a change leaves no record")
+}

@@ -16,14 +16,13 @@ use crate::server::primary::Proposal;
 use crate::server::server_machine::{Context, Server};
 use crate::server::wait_queue::Operation;
 use crate::storage::Storage;
-use crate::types::{Bytes, Lsn, Record, ServerId, SlotId, Time};
-use crate::update::{NewState, Update, Updated};
+use crate::types::{Bytes, Lsn, ServerId, SlotId, Time};
 
 /// The newest record of a key on its primary.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Newest {
     pub(super) lsn: Lsn,
-    is_live: bool,
+    pub(super) is_live: bool,
     pub(super) is_pending: bool,
 }
 
@@ -204,23 +203,36 @@ impl Server {
         asked: Operation,
         cx: &mut Context<'_>,
     ) -> Result<Option<Reply>, Refusal> {
-        self.may_write(slot)?;
+        let writable = self.may_write(slot);
+        // An update that turns out to change nothing is a read.
+        let may_only_read = matches!(writable, Err(Refusal::FewCopies | Refusal::Broken));
+        if !may_only_read || asked.write().is_some() {
+            writable?;
+        }
         let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
         let op = asked.op;
         if let Some((client, number)) = asked.request() {
             let last = self.newest_request(slot, client, cx.storage);
             let known = last.and_then(|last| known_request(replica, last, number));
             if let Some((pending, reply)) = known {
+                writable?;
                 return Ok(self.reply_after(slot, pending, Waiter { op, reply }));
             }
         }
+        if let Ask::Update { update, .. } = &asked.ask {
+            let update = update.clone();
+            return self.update(slot, asked, (&*update.0, writable), cx);
+        }
         let newest = newest(replica, &asked.key, cx.storage);
-        let Some(write) = asked.write() else { return self.update(slot, asked, newest, cx) };
+        let Some(write) = asked.write() else { unreachable!("reads do not come here") };
         self.check_room(slot, write.value.is_some(), cx.storage)?;
         let live = newest.filter(|newest| newest.is_live).map(|newest| newest.lsn);
         let outcome = match write.outcome(live) {
             Ok(outcome) => outcome,
-            Err(reply) => return self.report_state_or_wait(slot, asked, newest, reply, cx.now),
+            Err(reply) => {
+                let pending = newest.filter(|newest| newest.is_pending).map(|newest| newest.lsn);
+                return self.report_state_or_wait(slot, asked, pending, reply, cx.now);
+            }
         };
         let request = write.request.map(|request| outcome.request(request));
         let expires_at_ms = write.expires_at_ms;
@@ -277,99 +289,16 @@ impl Server {
         if is_put && is_any_full { Err(Refusal::Full) } else { Ok(()) }
     }
 
-    /// Carries out an update. Its result is appended in the same step.
-    fn update(
-        &mut self,
-        slot: SlotId,
-        asked: Operation,
-        newest: Option<Newest>,
-        cx: &mut Context<'_>,
-    ) -> Result<Option<Reply>, Refusal> {
-        let Ask::Update { update, request } = &asked.ask else {
-            unreachable!("other operations are writes")
-        };
-        let (update, request) = (update.clone(), *request);
-        if !update.0.keys().is_empty() {
-            return self.update_several(slot, asked, (update, request), cx);
-        }
-        let Updated { state, reply } = self.compute(slot, &asked.key, newest, &update, cx)?;
-        let has_written = state != NewState::Same;
-        let reply = Reply::Updated { reply, has_written };
-        if !has_written {
-            return self.report_state_or_wait(slot, asked, newest, reply, cx.now);
-        }
-        let (value, expires_at_ms) = state.into_record_parts();
-        self.check_room(slot, value.is_some(), cx.storage)?;
-        let outcome = match (&value, newest.is_some_and(|newest| newest.is_live)) {
-            (None, _) => Outcome::Deleted,
-            (Some(_), true) => Outcome::Replaced,
-            (Some(_), false) => Outcome::Stored,
-        };
-        let request = request.map(|request| outcome.request(request));
-        let proposal = Proposal { key: asked.key, value, expires_at_ms, request };
-        let lsn = self.propose(slot, proposal, cx).map_err(Refusal::from)?;
-        self.wait(slot, lsn, Waiter { op: asked.op, reply });
-        Ok(None)
-    }
-
-    /// Computes an update from the key's newest record, even if that is pending.
-    fn compute(
-        &self,
-        slot: SlotId,
-        key: &Bytes,
-        newest: Option<Newest>,
-        Update(compute): &Update,
-        cx: &mut Context<'_>,
-    ) -> Result<Updated, Refusal> {
-        if let Some(Newest { lsn, is_pending: true, is_live }) = newest {
-            let record = is_live.then(|| cx.storage.read_pending(slot, lsn, key));
-            return match record {
-                // It exists and cannot be read (R4).
-                Some(None) => Err(Refusal::Broken),
-                record => Ok(compute.compute(record.flatten().as_ref().and_then(Record::current))),
-            };
-        }
-        let mut updated = None;
-        cx.storage.look_at(slot, key, &mut |current| updated = Some(compute.compute(current)));
-        updated.ok_or(Refusal::Broken)
-    }
-
-    /// Returns a key's newest value for an update, even if it is pending.
-    pub(super) fn value_of(
-        &self,
-        slot: SlotId,
-        key: &Bytes,
-        newest: Option<Newest>,
-        cx: &mut Context<'_>,
-    ) -> Result<Option<Record>, Refusal> {
-        let Some(Newest { lsn, is_pending, is_live: true }) = newest else { return Ok(None) };
-        let record = match is_pending {
-            true => cx.storage.read_pending(slot, lsn, key),
-            false => cx.storage.read(slot, key),
-        };
-        // It exists and cannot be read (R4).
-        record.map(Some).ok_or(Refusal::Broken)
-    }
-
-    pub(super) fn newest_of(
-        &self,
-        slot: SlotId,
-        key: &Bytes,
-        storage: &dyn Storage,
-    ) -> Option<Newest> {
-        self.replica(slot).and_then(|replica| newest(replica, key, storage))
-    }
-
     /// Replies to a write that changes nothing with what is stored, now or when the leases for that are there.
     pub(super) fn report_state_or_wait(
         &mut self,
         slot: SlotId,
         asked: Operation,
-        newest: Option<Newest>,
+        pending: Option<Lsn>,
         reply: Reply,
         now: Time,
     ) -> Result<Option<Reply>, Refusal> {
-        let reported = self.report_state(asked.op, slot, newest, reply, now);
+        let reported = self.report_state(asked.op, slot, pending, reply, now);
         let waits = reported.is_err() && self.defer_state_report(slot, asked, now);
         if waits { Ok(None) } else { reported }
     }
@@ -379,15 +308,15 @@ impl Server {
         &mut self,
         op: OpId,
         slot: SlotId,
-        newest: Option<Newest>,
+        pending: Option<Lsn>,
         reply: Reply,
         now: Time,
     ) -> Result<Option<Reply>, Refusal> {
-        let pending = newest.filter(|newest| safe_reads::must_await_commit(newest.is_pending));
+        let pending = pending.filter(|_| safe_reads::must_await_commit(pending.is_some()));
         if pending.is_none() {
             self.may_read(slot, now)?;
         }
-        Ok(self.reply_after(slot, pending.map(|newest| newest.lsn), Waiter { op, reply }))
+        Ok(self.reply_after(slot, pending, Waiter { op, reply }))
     }
 
     /// Returns a client's last request, including pending ones (R24).
@@ -431,7 +360,7 @@ fn known_request(
     Some((is_pending.then_some(last.lsn), reply))
 }
 
-fn newest(replica: &Replica, key: &Bytes, storage: &dyn Storage) -> Option<Newest> {
+pub(super) fn newest(replica: &Replica, key: &[u8], storage: &dyn Storage) -> Option<Newest> {
     let new = |lsn, is_live, is_pending| Newest { lsn, is_live, is_pending };
     let published = storage.newest(replica.slot, key);
     let published = published.map(|entry| new(entry.lsn, entry.is_live, false));

@@ -21,8 +21,11 @@ impl Server {
     pub(super) fn take_operation(&mut self, slot: SlotId, asked: Operation, cx: &mut Context<'_>) {
         let is_read = matches!(asked.ask, Ask::Get);
         let reply = match &asked.ask {
+            Ask::Update { update, .. } if update.0.is_script() && !self.has_turn => None,
             Ask::Update { update, request } => {
-                self.update_alone(slot, &asked.key, &*update.0, *request, cx.storage)
+                let reply = self.update_alone(slot, &asked.key, &*update.0, *request, cx.storage);
+                self.has_turn &= reply.is_none() || !update.0.is_script();
+                reply
             }
             _ => asked.write().and_then(|write| self.write_alone(slot, &write, cx.storage)),
         };

@@ -6,6 +6,7 @@
 //! A server of version 0.1.1 or older refuses this connection. It gets beacons on the data connection,
 //! and is judged by its beacons alone.
 
+use crate::capabilities::Capabilities;
 use crate::event::{Action, Link};
 use crate::message::{Message, Terms, Vitals};
 use crate::peer_health::HeartbeatLink;
@@ -18,14 +19,14 @@ impl Server {
     #[must_use]
     pub fn terms(&self) -> Terms {
         let (lease, read_lease) = (self.config.lease, self.config.read_lease);
-        Terms { life: self.identity.life, lease, read_lease }
+        Terms { life: self.identity.life, lease, read_lease, capabilities: Capabilities::OWN }
     }
 
     /// Returns whether a peer's present life has stated terms. Only such a peer sends heartbeats and
     /// reads unescaped values.
     #[must_use]
     pub fn has_terms(&self, id: ServerId) -> bool {
-        self.peers.get(&id).is_some_and(|peer| peer.health.terms.is_some())
+        self.peers.get(&id).is_some_and(|peer| peer.reads_unescaped())
     }
 
     /// Opens missing heartbeat connections, and replaces those on which nothing arrives.

@@ -331,7 +331,8 @@ impl Replica {
 
 impl Reply {
     /// Returns whether the reply only reports what is stored.
-    pub(crate) fn is_reading(&self) -> bool {
+    #[must_use]
+    pub fn is_reading(&self) -> bool {
         match self {
             Self::Value(_) | Self::Missing | Self::ConditionFailed(_) => true,
             Self::Updated { has_written, .. } => !has_written,

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `server_machine` | the state, and how it handles events |
 //! | `clients` | reads and writes of clients |
+//! | `execute` | updates: commands, transactions and scripts |
 //! | `unreplicated` | writes to slots that no other server holds |
 //! | `defer`, `lease_waits` | operations that wait until their slot is served again |
 //! | `credit`, `credit_queue` | writes that wait until their followers have room |
@@ -34,6 +35,7 @@ mod credit_queue;
 mod damage;
 mod defer;
 mod ecs_requests;
+mod execute;
 mod failure_detection;
 mod floors;
 mod follower;

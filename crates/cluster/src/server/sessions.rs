@@ -3,9 +3,10 @@
 //! Each connection is a numbered session, and a new one ends the one before. Messages about slots are handled in order. One that
 //! needs a newer map waits for it, and so do all messages after it. An acknowledgement covers every message before it.
 
+use crate::capabilities::LEGACY_GROUPS;
 use crate::event::{Action, Link};
 use crate::listed::Server as ServerInfo;
-use crate::message::{KNOWS_GROUPS, Message, SlotMessage};
+use crate::message::{Message, SlotMessage};
 use crate::peer::{Inward, Outward, Peer};
 use crate::replica::Replica;
 use crate::rules::{commits, old_messages};
@@ -181,15 +182,15 @@ impl Server {
             return;
         }
         // A peer that is blocked by a missing map asks for it again and again, so a pull is no answer.
-        let is_answer = !matches!(message, Message::Pull { version } if version != KNOWS_GROUPS);
+        let is_answer = !matches!(message, Message::Pull { .. }) || message == LEGACY_GROUPS;
         if let Some(peer) = self.peers.get_mut(&id).filter(|_| is_answer) {
             (peer.health.answered_at, peer.health.broken_at) = (cx.now, None);
         }
         match message {
             Message::Ack { upto } => self.handle_acknowledgement(id, upto, cx),
-            Message::Pull { version: KNOWS_GROUPS } => {
+            Message::Pull { .. } if message == LEGACY_GROUPS => {
                 if let Some(outward) = self.peers.get_mut(&id).and_then(|p| p.outward.as_mut()) {
-                    outward.knows_groups = true;
+                    outward.has_legacy_groups = true;
                 }
             }
             Message::Pull { version } => self.send_newer_map(id, version, cx),
@@ -262,7 +263,7 @@ impl Server {
         }
         peer.version = peer.version.max(version);
         let link = Link::In(id, session);
-        cx.actions.push(Action::Send(link, Message::Pull { version: KNOWS_GROUPS }));
+        cx.actions.extend(peer.legacy_greeting().map(|greeting| Action::Send(link, greeting)));
         self.pull_if_behind(id, version, cx);
     }
 

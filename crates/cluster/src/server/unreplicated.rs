@@ -8,8 +8,8 @@ use crate::replica::{Phase, Replica};
 use crate::rules::commits;
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
+use crate::storage_types::Refused;
 use crate::types::{Lsn, SlotId, Time};
-use crate::update::{Compute, NewState, Updated};
 use crate::write::Write;
 
 impl Server {
@@ -45,29 +45,6 @@ impl Server {
         outcome.reply(lsn)
     }
 
-    /// Carries out an update if this also commits it, as [`write_alone`](Self::write_alone) does with a write.
-    pub fn update_alone(
-        &mut self,
-        slot: SlotId,
-        key: &[u8],
-        compute: &dyn Compute,
-        request: Option<(u64, u64)>,
-        storage: &mut dyn Storage,
-    ) -> Option<Reply> {
-        self.replica_alone(slot, request, storage).filter(|_| !compute.is_script())?;
-        let mut updated = None;
-        storage.look_at(slot, key, &mut |current| updated = Some(compute.compute(current)));
-        let Updated { state, reply } = updated?;
-        let (value, expires_at_ms) = match &state {
-            NewState::Same => return Some(Reply::Updated { reply, has_written: false }),
-            NewState::Absent => (None, None),
-            NewState::Value { value, expires_at_ms } => (Some(value.as_slice()), *expires_at_ms),
-        };
-        let write = Write { key, value, expires_at_ms, condition: None, request };
-        self.write_alone(slot, &write, storage)?;
-        Some(Reply::Updated { reply, has_written: true })
-    }
-
     /// Carries out writes of several keys as one, if this also commits them. Returns whether it did. The writes have no conditions.
     pub fn write_group_alone(
         &mut self,
@@ -75,35 +52,45 @@ impl Server {
         writes: &[(SlotId, Write<'_>)],
         storage: &mut dyn Storage,
     ) -> bool {
+        self.commit_alone(now, writes, storage) == Some(Ok(()))
+    }
+
+    /// Writes an atomic batch if this also commits it. `None`: it does not, and nothing was done.
+    pub(super) fn commit_alone(
+        &mut self,
+        now: Time,
+        writes: &[(SlotId, Write<'_>)],
+        storage: &mut dyn Storage,
+    ) -> Option<Result<(), Refused>> {
         let has_put = writes.iter().any(|(_, write)| write.value.is_some());
         let mut slots = writes.iter().map(|(slot, _)| *slot);
         let are_alone = slots.all(|slot| self.replica_alone(slot, None, storage).is_some());
         if !are_alone || has_put && storage.is_full() {
-            return false;
+            return None;
         }
         let mut placed = Vec::with_capacity(writes.len());
         for (slot, write) in writes {
-            let Some(replica) = self.replica_mut(*slot) else { return false };
+            let replica = self.replica_mut(*slot)?;
             let epoch = replica.epoch;
-            let Some(primary) = replica.primary_mut() else { return false };
+            let primary = replica.primary_mut()?;
             placed.push((*slot, epoch.lsn(primary.next), *write));
             primary.next += 1;
             // The records become visible one after the other, and nobody may read between them.
             self.permits.withdraw(*slot);
         }
-        let is_done = storage.commit_group(&placed).is_ok();
+        let done = storage.commit_group(&placed);
         for (slot, lsn, _) in placed {
-            if let Some(replica) = self.replica_mut(slot).filter(|_| is_done) {
+            if let Some(replica) = self.replica_mut(slot).filter(|_| done.is_ok()) {
                 (replica.commit, replica.held) = (lsn, lsn);
                 replica.op_count += 1;
             }
             self.permit(slot, now);
         }
-        is_done
+        Some(done)
     }
 
     /// Returns the slot's replica if a write commits at once there, and `request` is no repetition.
-    fn replica_alone(
+    pub(super) fn replica_alone(
         &mut self,
         slot: SlotId,
         request: Option<(u64, u64)>,
@@ -114,6 +101,7 @@ impl Server {
             && !self.has_stopped
             && self.resigning.is_empty()
             && self.deferred.is_empty()
+            && self.credit_queue.count() == 0
             && self.ecs.min_copies <= 1;
         let replica = self.replica_mut(slot).filter(|replica| is_usual && replica.is_alone())?;
         let last = request.and_then(|(client, _)| storage.request(slot, client));
@@ -125,7 +113,7 @@ impl Server {
 
 impl Replica {
     /// Returns whether this server serves the slot, no other server holds any part of it, and nothing of it is pending.
-    fn is_alone(&self) -> bool {
+    pub(super) fn is_alone(&self) -> bool {
         self.pending.is_empty()
             && self.primary().is_some_and(|primary| {
                 matches!(primary.phase, Phase::Serving)

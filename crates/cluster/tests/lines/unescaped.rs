@@ -1,7 +1,7 @@
 //! Large values that travel unescaped, read in pieces as they arrive.
 
 use cluster::lines::{Fault, Reader, write_message, write_message_unescaped};
-use cluster::{Epoch, Message, Record, SlotId, SlotMessage, Terms};
+use cluster::{Capabilities, Epoch, Message, Record, SlotId, SlotMessage, Terms};
 use protocol::Limits;
 
 fn record(value_len: usize) -> Record {
@@ -73,6 +73,7 @@ fn a_value_without_its_record_and_a_record_without_its_value_are_errors() {
 fn terms_of_a_later_version_may_say_more() {
     let (lease, read_lease) =
         (std::time::Duration::from_nanos(2), std::time::Duration::from_nanos(3));
-    let terms = Message::Terms(Terms { life: 1, lease, read_lease });
-    assert_eq!(read(b"terms 1 2 3 transactions\n", || 100), Ok((vec![terms], 0)));
+    let terms =
+        Message::Terms(Terms { life: 1, lease, read_lease, capabilities: Capabilities::OWN });
+    assert_eq!(read(b"terms 1 2 3 transactions groups\n", || 100), Ok((vec![terms], 0)));
 }

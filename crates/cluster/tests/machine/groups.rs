@@ -193,3 +193,18 @@ fn nobody_reads_by_a_permit_while_a_group_is_published_r25() {
     let _planted = Planted::new("a permit kept while a group is published");
     assert!(may_read_on(&mut permitted()));
 }
+
+#[test]
+fn a_storage_that_cannot_commit_a_group_atomically_refuses_it() {
+    let mut storage = primary(true).storage;
+    let write = cluster::Write {
+        key: b"a",
+        value: Some(b"1"),
+        expires_at_ms: None,
+        condition: None,
+        request: None,
+    };
+    let group = [(slot(0), record(1, 1, "a", 1).lsn, write)];
+    assert!(storage.commit_group(&group).is_err());
+    assert_eq!(storage.read(slot(0), b"a"), None);
+}

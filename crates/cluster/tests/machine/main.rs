@@ -22,6 +22,7 @@ mod heard;
 mod lives;
 mod moves;
 mod reads;
+mod routing;
 mod stalls;
 mod standstill;
 mod updates;

@@ -73,7 +73,7 @@ fn an_update_that_is_sent_again_counts_once_r24() {
     host.ask("n", add(5, Some((1, 1))));
     host.ack(host.out(B));
     // The sum is no longer known, but that it was stored.
-    assert!(matches!(host.last_reply(), Some(Reply::Stored(_))), "{:?}", host.last_reply());
+    assert!(matches!(host.last_reply(), Some(Reply::Replaced(_))), "{:?}", host.last_reply());
     assert_eq!(stored(&host, slot(0)), Some(b"5".to_vec()));
 }
 

@@ -1,0 +1,102 @@
+//! The main port. A connection's first line shows who has opened it.
+//!
+//! ```text
+//! first line ─▶ `*…` ─▶ the session of a Redis client
+//!           ├─▶ the handshake of a server, with the right secret ─▶ that server's session
+//!           └─▶ anything else ─▶ the session of a client that sends lines
+//! ```
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use net::{Next, Peer, Refusal, Replies};
+use node::{Accepted, Node};
+use protocol::{Dialect, Reply};
+
+use crate::context::ServerContext;
+use crate::lines::LineSession;
+use crate::resp::{ForwardedSession, RespSession};
+
+/// The service of that port.
+#[derive(Debug)]
+pub(crate) struct MainService {
+    common: Arc<ServerContext>,
+    node: Arc<Node>,
+    next_number: AtomicU64,
+}
+
+/// A connection.
+pub(crate) struct Session {
+    common: Arc<ServerContext>,
+    node: Arc<Node>,
+    number: u64,
+    peer: Peer,
+    /// `None` before its first line.
+    chosen: Option<Box<dyn net::Session>>,
+}
+
+impl MainService {
+    pub(crate) fn new(common: Arc<ServerContext>, node: Arc<Node>) -> Self {
+        Self { common, node, next_number: AtomicU64::new(0) }
+    }
+}
+
+impl net::Service for MainService {
+    type Session = Session;
+
+    fn open(&self, peer: &Peer, replies: &mut Replies) -> Session {
+        self.common.dialect.encode_greeting(peer.local, replies.buffer());
+        if self.common.dialect == Dialect::Native {
+            // A pool of a Redis client may connect long before it sends a command.
+            replies.limit_idle(self.common.idle_timeouts.redis);
+        }
+        replies.limit_stranger(self.common.security.login(peer.remote).is_pending());
+        let (common, node) = (Arc::clone(&self.common), Arc::clone(&self.node));
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        Session { common, node, number, peer: *peer, chosen: None }
+    }
+
+    fn refusal(&self, refusal: Refusal) -> Vec<u8> {
+        let mut line = Vec::new();
+        Reply::Error { what: refusal.to_string().into() }
+            .encode_into(self.common.dialect, &mut line);
+        line
+    }
+
+    fn refusal_after(&self, first_byte: u8, refusal: Refusal) -> Vec<u8> {
+        if first_byte == b'*' { RespSession::refusal(refusal) } else { self.refusal(refusal) }
+    }
+
+    fn is_privileged(&self, line: &[u8]) -> bool {
+        self.node.is_of_peer(line)
+    }
+}
+
+impl net::Session for Session {
+    fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
+        let Self { common, node, number, peer, chosen } = self;
+        if let Some(session) = chosen {
+            return session.handle(input, replies);
+        }
+        if input.starts_with(b"*") {
+            let session = RespSession::new(common, node, (*number, peer), replies);
+            return chosen.insert(Box::new(session)).handle(input, replies);
+        }
+        replies.limit_idle(common.idle_timeouts.lines);
+        let first = input.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default();
+        let rest = input.get(first.len()..).unwrap_or_default();
+        let (session, input): (Box<dyn net::Session>, _) = match node.accept(first, replies) {
+            Accepted::Client => {
+                (Box::new(LineSession::new(common, node, *number, peer, replies)), input)
+            }
+            Accepted::Forwarder => (Box::new(ForwardedSession::new(common, node, replies)), rest),
+            Accepted::Peer(connection) => (connection, rest),
+            Accepted::Refused => return Next::Close,
+        };
+        chosen.insert(session).handle(input, replies)
+    }
+
+    fn refusal(&self, refusal: Refusal) -> Option<Vec<u8>> {
+        self.chosen.as_ref()?.refusal(refusal)
+    }
+}

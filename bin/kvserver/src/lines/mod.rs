@@ -1,0 +1,19 @@
+//! The front end for Ringcask's own protocol of lines. Its clients route their requests themselves.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `session` | a connection: finds requests, and keeps their order |
+//! | `requests` | gives reads and writes to the node, and encodes their replies |
+//! | `read_replies`, `scan`, `backups` | replies to reads by a permit, to `scan` and to `backup` |
+//! | `permissions` | what each request needs, and `auth` |
+//! | `unsettled_keys` | lets a connection see its own writes |
+
+mod backups;
+mod permissions;
+mod read_replies;
+mod requests;
+mod scan;
+mod session;
+mod unsettled_keys;
+
+pub(crate) use session::LineSession;

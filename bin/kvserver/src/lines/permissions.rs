@@ -1,0 +1,70 @@
+//! The permissions that requests in lines need, and the line `auth`.
+
+use access::{Denial, Login, LoginError, Need};
+use net::{Next, Replies};
+use protocol::{AUTH_SUCCESS, Credentials, Dialect, Reply, Request, With};
+
+/// Answers `line` if it is an `auth`; `None` if it is not.
+pub(super) fn answer_auth(
+    login: &mut Login,
+    line: &[u8],
+    dialect: Dialect,
+    replies: &mut Replies,
+) -> Option<Next> {
+    let log_in = |credentials| login.log_in(&credentials, &|| replies.has_peer_ended());
+    let outcome = Credentials::parse(line)?.map(log_in);
+    replies.limit_stranger(login.is_pending());
+    let out = replies.buffer();
+    match outcome {
+        Ok(Ok(())) => out.extend(AUTH_SUCCESS.bytes().chain(*b"\r\n")),
+        Ok(Err(why)) => error(why).encode_into(dialect, out),
+        Err(usage) => error(usage).encode_into(dialect, out),
+    }
+    Some(if outcome == Ok(Err(LoginError::Unchecked)) { Next::Close } else { Next::Continue })
+}
+
+/// Returns the reply that refuses a request, unless the connection has the permissions for it.
+pub(super) fn refusal<'a>(
+    login: &Login,
+    request: &Request<'a>,
+    dialect: Dialect,
+) -> Option<Reply<'a>> {
+    let denial = check(login, request, dialect).err()?;
+    let reason = denial.to_string().into();
+    Some(match request {
+        _ if denial == Denial::NoLogin => error(denial),
+        Request::Get { key } => Reply::GetError { key: key.clone(), reason },
+        Request::Read { key } => Reply::ReadError { key: key.clone(), reason },
+        Request::Put { key, .. } | Request::With(With { key, value: Some(_), .. }) => {
+            Reply::PutError { key: key.clone(), reason }
+        }
+        Request::Delete { key } | Request::With(With { key, .. }) => {
+            Reply::DeleteError { key: key.clone(), reason }
+        }
+        _ => error(denial),
+    })
+}
+
+fn check(login: &Login, request: &Request<'_>, dialect: Dialect) -> Result<(), Denial> {
+    login.check(match request {
+        Request::Ping | Request::Quit => return Ok(()),
+        Request::Get { key } | Request::Read { key } => Need::Read(key),
+        // The reply of this dialect shows the old value.
+        Request::Delete { key } if dialect == Dialect::Toronto => {
+            login.check(Need::Write(key))?;
+            Need::Read(key)
+        }
+        Request::Put { key, .. } | Request::Delete { key } | Request::With(With { key, .. }) => {
+            Need::Write(key)
+        }
+        Request::Scan { .. } => Need::ReadSome,
+        Request::Forget { .. } => Need::WriteSome,
+        Request::Backup { .. } => Need::Admin,
+        Request::Keyrange | Request::KeyrangeRead | Request::Ecs | Request::Info => Need::Login,
+    })
+}
+
+/// Returns the reply `error <why>`.
+pub(super) fn error(why: impl ToString) -> Reply<'static> {
+    Reply::Error { what: why.to_string().into() }
+}

@@ -1,0 +1,237 @@
+//! `scan`: returns all entries in parts, slot by slot.
+//!
+//! A cursor is the position of the next part: `<slot>-<epoch>-<key>`. The key is in hexadecimal digits, and empty at
+//! a slot's beginning. The engine returns a slot's keys in the order in which they were first put, which stays the
+//! same until the server restarts. The connection keeps its position, so continuing a scan costs nothing extra. For
+//! any other cursor the scan starts at the slot's beginning and skips to the key. If the key is gone, or the server
+//! has restarted (the epoch shows this), the slot is returned from its beginning.
+//!
+//! So a key that has a value during the whole scan is returned at least once, usually exactly once. A key that is put
+//! or deleted meanwhile may or may not be returned. An answer has at most the requested number of entries, and about
+//! [`ANSWER_LEN_MAX`] bytes.
+//!
+//! A server in a cluster returns a slot only if it may serve reads when it begins with that slot. A server that was
+//! replaced without noticing answers `server_stopped` instead of old data.
+//!
+//! If a record cannot be read, the answer ends with an error that names the cursor after it.
+
+use access::Login;
+use bitcask::{Lsn, Record, Records, SLOT_COUNT, SlotId, Store};
+use net::Replies;
+use node::wall_clock::now_ms;
+use protocol::{Dialect, Reply};
+
+/// Bytes of entries after which an answer ends, even if more were requested.
+const ANSWER_LEN_MAX: usize = 1024 * 1024;
+
+/// The data to scan.
+pub(crate) struct Source<'a> {
+    pub(crate) store: &'a Store,
+    /// A number that differs for each run of the server.
+    pub(crate) epoch: u32,
+    pub(crate) dialect: Dialect,
+    /// Whether this server returns the entries of a slot. Other slots are skipped.
+    pub(crate) is_own: &'a dyn Fn(SlotId) -> bool,
+    /// Whether it may serve reads of such a slot now.
+    pub(crate) is_served: &'a dyn Fn(SlotId) -> bool,
+    /// Keys that this user may not read are left out.
+    pub(crate) login: &'a Login,
+}
+
+/// Why an answer ends early.
+#[derive(Debug)]
+enum End {
+    /// The slot is not served now, so the data here may be old or incomplete.
+    Stopped,
+    /// The text for `scan_error`.
+    Error(String),
+}
+
+impl From<String> for End {
+    fn from(reason: String) -> Self {
+        Self::Error(reason)
+    }
+}
+
+impl Source<'_> {
+    /// Returns the first slot from number `index` on that this server returns.
+    fn own_slot(&self, index: u16) -> Option<SlotId> {
+        (index..).map_while(SlotId::new).find(|slot| (self.is_own)(*slot))
+    }
+}
+
+/// The scan of a connection.
+#[derive(Debug, Default)]
+pub(crate) struct Scanner {
+    /// The position at which the scan continues for this cursor.
+    paused_walk: Option<(Cursor, Records)>,
+}
+
+/// The position at which a scan continues.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Cursor {
+    slot: SlotId,
+    epoch: u32,
+    /// The last key returned; empty at a slot's beginning.
+    key: Vec<u8>,
+}
+
+impl Cursor {
+    fn beginning(slot: SlotId, epoch: u32) -> Self {
+        Self { slot, epoch, key: Vec::new() }
+    }
+
+    fn parse(text: &[u8]) -> Option<Self> {
+        let mut parts = std::str::from_utf8(text).ok()?.splitn(3, '-');
+        let slot = SlotId::new(parts.next()?.parse().ok()?)?;
+        let epoch = parts.next()?.parse().ok()?;
+        let digits = parts.next()?.as_bytes();
+        let key = digits.chunks(2).map(parse_byte).collect::<Option<Vec<u8>>>()?;
+        Some(Self { slot, epoch, key })
+    }
+}
+
+impl std::fmt::Display for Cursor {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}-{}-", self.slot.index(), self.epoch)?;
+        self.key.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+    }
+}
+
+fn parse_byte(digits: &[u8]) -> Option<u8> {
+    let is_pair = digits.len() == 2 && digits.iter().all(u8::is_ascii_hexdigit);
+    let text = std::str::from_utf8(digits).ok().filter(|_| is_pair)?;
+    u8::from_str_radix(text, 16).ok()
+}
+
+impl Scanner {
+    /// Answers with at most `count` entries from `cursor` on, and then the end of the reply.
+    pub(crate) fn scan(
+        &mut self,
+        source: &Source<'_>,
+        cursor: Option<&[u8]>,
+        count: u32,
+        replies: &mut Replies,
+    ) {
+        let given = String::from_utf8_lossy(cursor.unwrap_or(b"-"));
+        let reply = match self.answer_items(source, cursor, count, replies) {
+            Ok((next, count)) => Reply::ScanSuccess { next: next.map(Into::into), count },
+            Err(End::Stopped) => Reply::Stopped,
+            Err(End::Error(reason)) => Reply::ScanError { cursor: given, reason: reason.into() },
+        };
+        reply.encode_into(source.dialect, replies.buffer());
+    }
+
+    /// Appends the entries. Returns the next cursor, if there are more, and the number of entries.
+    fn answer_items(
+        &mut self,
+        source: &Source<'_>,
+        cursor: Option<&[u8]>,
+        count: u32,
+        replies: &mut Replies,
+    ) -> Result<(Option<String>, u32), End> {
+        let epoch = source.epoch;
+        let mut at = match cursor {
+            Some(text) => {
+                Cursor::parse(text).ok_or_else(|| "this is no cursor of a scan".to_owned())?
+            }
+            None => Cursor::beginning(SlotId::new(0).ok_or_else(|| "no slots".to_owned())?, epoch),
+        };
+        match source.own_slot(at.slot.index()) {
+            Some(slot) if slot == at.slot && source.login.may_read(&at.key) => {}
+            Some(slot) => at = Cursor::beginning(slot, epoch),
+            None => return Ok((None, 0)),
+        }
+        let mut walk = self.begin(source, &mut at)?;
+        let (mut given, mut len, mut hidden_len, now_ms) = (0, 0, 0, now_ms());
+        while given < count && len < ANSWER_LEN_MAX {
+            match walk.next() {
+                // A cursor must not show such a key either.
+                Some(Ok(Record { key, value, .. })) if !source.login.may_read(&key) => {
+                    hidden_len += key.len() + value.map_or(0, |value| value.len());
+                }
+                Some(Ok(Record { key, value: Some(value), expires_at_ms, .. })) => {
+                    if expires_at_ms.is_none_or(|end| end > now_ms) {
+                        given += 1;
+                        len += key.len() + value.len();
+                        let reply = Reply::ScanItem { key: (&key).into(), value: value.into() };
+                        reply.encode_into(source.dialect, replies.buffer());
+                        replies.end_reply();
+                    }
+                    at.key = key;
+                }
+                Some(Ok(Record { key, value: None, .. })) => at.key = key,
+                Some(Err(error)) => {
+                    let next = at.to_string();
+                    self.paused_walk = Some((at, walk));
+                    return Err(format!("{error}; on this connection, go on with {next}").into());
+                }
+                None => {
+                    let Some(slot) = source.own_slot(at.slot.index() + 1) else {
+                        return Ok((None, given));
+                    };
+                    at = Cursor::beginning(slot, epoch);
+                    // An answer must come in time, also if nearly all keys are hidden.
+                    if hidden_len >= ANSWER_LEN_MAX {
+                        return Ok((Some(at.to_string()), given));
+                    }
+                    walk = match begin_slot(source, slot) {
+                        // The entries so far are valid.
+                        Err(End::Stopped) if given > 0 => return Ok((Some(at.to_string()), given)),
+                        begun => begun?,
+                    };
+                }
+            }
+        }
+        debug_assert!(at.slot.index() < SLOT_COUNT, "the last slot ends the scan");
+        let next = at.to_string();
+        self.paused_walk = Some((at, walk));
+        Ok((Some(next), given))
+    }
+
+    /// Returns the records from `at` on. If that position is gone, `at` is reset to the slot's beginning.
+    fn begin(&mut self, source: &Source<'_>, at: &mut Cursor) -> Result<Records, End> {
+        if let Some((paused_at, walk)) = self.paused_walk.take()
+            && paused_at == *at
+        {
+            return Ok(walk);
+        }
+        if at.epoch == source.epoch && !at.key.is_empty() {
+            let mut walk = begin_slot(source, at.slot)?;
+            let is_found = walk.any(|record| record.is_ok_and(|record| record.key == at.key));
+            if is_found {
+                return Ok(walk);
+            }
+        }
+        *at = Cursor::beginning(at.slot, source.epoch);
+        begin_slot(source, at.slot)
+    }
+}
+
+fn begin_slot(source: &Source<'_>, slot: SlotId) -> Result<Records, End> {
+    if !(source.is_served)(slot) {
+        return Err(End::Stopped);
+    }
+    source.store.records(slot, Lsn::default()).map_err(|error| error.to_string().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cursor_is_read_as_it_was_written() {
+        for key in [&b""[..], b"k", b"\x00\xff-end- "] {
+            let cursor = Cursor { slot: SlotId::new(4095).unwrap(), epoch: 7, key: key.to_vec() };
+            assert_eq!(Cursor::parse(cursor.to_string().as_bytes()), Some(cursor));
+        }
+    }
+
+    #[test]
+    fn what_is_no_cursor_is_refused() {
+        for text in ["", "-", "1", "1-2", "4096-1-", "1-x-", "1-1-6", "1-1-6g", "1-1-+6", "a-1-66"]
+        {
+            assert_eq!(Cursor::parse(text.as_bytes()), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,457 @@
+//! The connection of a client that sends lines.
+//!
+//! A client's requests are executed in order. The state machine gets all requests of one read of the socket under one lock. A read of a
+//! key that this connection has written waits for the outcome of that write, so that clients see their own writes.
+
+use std::borrow::Cow;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use access::{Login, Need};
+use bitcask::Found;
+use cluster::Time;
+use hashring::Token;
+use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
+use node::wall_clock::now_ms;
+use node::{BATCH_COUNT_MAX, Batch, KeyRead, Node, engine_slot};
+use protocol::{Condition, Error, Framer, Range, Reply, Request, With, write_ranges};
+
+use super::requests::{ClientRequest, ClientRequests, Kind};
+use super::scan::{Scanner, Source};
+use super::unsettled_keys::UnsettledKeys;
+use super::{backups, permissions, read_replies};
+use crate::context::ServerContext;
+use crate::{info, recycle, request_counts};
+
+/// Bytes of values that may wait in a connection for the outcomes of earlier writes. A read that would exceed this
+/// waits for them.
+const WAITING_VALUES_LEN_MAX: usize = 256 * 1024;
+
+/// Buffer for reading values that a connection keeps.
+const RECORD_LEN_KEPT: usize = 16 * 1024;
+
+/// The request for the newest map; `ecs rebuild` uses it.
+const MAP_VERB: &[u8] = b"map";
+
+/// The request for this server's view of the others; operators use it while the ECS is down.
+const MEMBERS_VERB: &[u8] = b"members";
+
+/// The request for this server's copies; an operator uses it to recover slots that lost all members.
+const COPIES_VERB: &[u8] = b"copies";
+
+/// What a browser is told.
+const NOT_HTTP: &str = "this port is for clients of Ringcask and Redis, not for browsers";
+
+/// Reads that follow each other. Their keys are looked up together.
+type Reads<'a> = Vec<(Kind, Token, Cow<'a, [u8]>)>;
+
+/// A client's connection.
+#[derive(Debug)]
+pub(crate) struct LineSession {
+    common: Arc<ServerContext>,
+    node: Arc<Node>,
+    /// Selects the connection's counters.
+    number: u64,
+    login: Login,
+    /// The server's address that this client connected to.
+    local_address: SocketAddr,
+    scanner: Scanner,
+    unsettled_writes: UnsettledKeys,
+    unsettled_reads: UnsettledKeys,
+    /// The last batch, which is reused when it is answered.
+    batch: Arc<Batch>,
+    /// A buffer for reading values.
+    record: Vec<u8>,
+    /// Bytes of values in replies that wait for earlier outcomes.
+    waiting_values_len: usize,
+    /// Memory for the operations of the next read.
+    spare_requests: ClientRequests<'static>,
+    spare_reads: Reads<'static>,
+}
+
+impl LineSession {
+    /// Returns the session of a new connection, with its `number` on this server.
+    pub(crate) fn new(
+        common: &Arc<ServerContext>,
+        node: &Arc<Node>,
+        number: u64,
+        peer: &Peer,
+        replies: &mut Replies,
+    ) -> Self {
+        let login = common.security.login(peer.remote);
+        replies.limit_stranger(login.is_pending());
+        replies.mark_client();
+        Self {
+            common: Arc::clone(common),
+            node: Arc::clone(node),
+            number,
+            login,
+            local_address: peer.local,
+            scanner: Scanner::default(),
+            unsettled_writes: UnsettledKeys::default(),
+            unsettled_reads: UnsettledKeys::default(),
+            batch: Arc::default(),
+            record: Vec::new(),
+            waiting_values_len: 0,
+            spare_requests: ClientRequests::default(),
+            spare_reads: Vec::new(),
+        }
+    }
+}
+
+impl net::Session for LineSession {
+    /// Answers whole lines.
+    fn handle(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
+        self.login.refresh();
+        let common = Arc::clone(&self.common);
+        let mut framer = Framer::new(common.limits.line_len_max());
+        let mut requests = std::mem::take(&mut self.spare_requests).into_empty();
+        let mut reads = recycle(std::mem::take(&mut self.spare_reads));
+        for line in framer.lines(lines) {
+            let next = match line {
+                Ok(line) => self.answer(line, &common, &mut reads, &mut requests, replies),
+                Err(error) => {
+                    self.read_all(&mut reads, &mut requests, replies);
+                    self.submit(&mut requests, replies);
+                    error.encode_into(common.dialect, replies.buffer());
+                    Next::Close
+                }
+            };
+            if next == Next::Close {
+                return next;
+            }
+            replies.end_reply();
+        }
+        self.read_all(&mut reads, &mut requests, replies);
+        self.submit(&mut requests, replies);
+        self.spare_reads = recycle(reads);
+        self.spare_requests = requests.into_empty();
+        replies.limit_stranger(self.login.is_pending());
+        Next::Continue
+    }
+}
+
+impl LineSession {
+    /// Answers one line, or collects its request.
+    fn answer<'a>(
+        &mut self,
+        line: &'a [u8],
+        common: &ServerContext,
+        reads: &mut Reads<'a>,
+        requests: &mut ClientRequests<'a>,
+        replies: &mut Replies,
+    ) -> Next {
+        let request = Request::parse(line, common.dialect, &common.limits);
+        let is_read = matches!(request, Ok(Request::Get { .. } | Request::Read { .. }));
+        if !is_read || reads.len() >= BATCH_COUNT_MAX {
+            self.read_all(reads, requests, replies);
+        }
+        let verbs = [
+            (MAP_VERB, Node::write_map as fn(&Node, &mut Vec<u8>)),
+            (COPIES_VERB, Node::write_copies),
+            (MEMBERS_VERB, Node::write_members),
+        ];
+        // Without a cluster these requests are unknown.
+        let verbs = if self.node.cluster().is_some() { &verbs[..] } else { &[] };
+        if let Some((_, show)) = verbs.iter().find(|(verb, _)| line.eq_ignore_ascii_case(verb)) {
+            self.submit(requests, replies);
+            match self.login.check(Need::Login) {
+                Ok(()) => show(&self.node, replies.buffer()),
+                Err(denial) => {
+                    permissions::error(denial).encode_into(common.dialect, replies.buffer())
+                }
+            }
+            return Next::Continue;
+        }
+        if self.login.has_users()
+            && let Ok(request) = &request
+            && let Some(refusal) = permissions::refusal(&self.login, request, common.dialect)
+        {
+            self.read_all(reads, requests, replies);
+            self.submit(requests, replies);
+            refusal.encode_into(common.dialect, replies.buffer());
+            return Next::Continue;
+        }
+        match request {
+            Ok(Request::Get { key }) => reads.push((Kind::Get, Token::of_key(&key), key)),
+            Ok(Request::Read { key }) => reads.push((Kind::Read, Token::of_key(&key), key)),
+            Ok(Request::Put { key, value }) => {
+                let with =
+                    With { id: None, condition: None, ttl_ms: None, key, value: Some(value) };
+                self.write(with, requests, replies);
+            }
+            Ok(Request::Delete { key }) => {
+                let with = With { id: None, condition: None, ttl_ms: None, key, value: None };
+                self.write(with, requests, replies);
+            }
+            Ok(Request::With(with)) => self.write(with, requests, replies),
+            other => {
+                self.submit(requests, replies);
+                if let Some(next) =
+                    permissions::answer_auth(&mut self.login, line, common.dialect, replies)
+                {
+                    return next;
+                }
+                if other.is_err() && refuse_http(line, NOT_HTTP, replies.buffer()) {
+                    return Next::Close;
+                }
+                common.counts.add(self.number, request_counts::Kind::Other);
+                return self.answer_other(other, replies);
+            }
+        }
+        Next::Continue
+    }
+
+    /// Answers the reads, or adds them to the requests for the state machine.
+    fn read_all<'a>(
+        &mut self,
+        reads: &mut Reads<'a>,
+        requests: &mut ClientRequests<'a>,
+        replies: &mut Replies,
+    ) {
+        if reads.is_empty() {
+            return;
+        }
+        let keys = reads.iter().map(|(_, token, key)| (self.node.slot_of(*token), &**key));
+        let begun_at = self.node.begin_reads(keys);
+        for read in reads.drain(..) {
+            // The connection must free its memory soon, and nobody would get the values.
+            if replies.is_dead() {
+                break;
+            }
+            self.read(read, begun_at, requests, replies);
+            replies.end_reply();
+        }
+    }
+
+    fn read<'a>(
+        &mut self,
+        (kind, token, key): (Kind, Token, Cow<'a, [u8]>),
+        begun_at: Time,
+        requests: &mut ClientRequests<'a>,
+        replies: &mut Replies,
+    ) {
+        self.common.counts.add(self.number, request_counts::Kind::Get);
+        let read = KeyRead { slot: self.node.slot_of(token), key: &key, begun_at };
+        // There is no earlier request whose outcome it would have to wait for.
+        if requests.is_empty() && replies.is_idle() && self.read_by_permit(kind, read, replies) {
+            return;
+        }
+        if requests.write_tokens.contains(&token) {
+            self.submit(requests, replies);
+        }
+        let is_large = self.make_room_for_value(token, &key, requests, replies);
+        self.unsettled_writes.wait_for(token, replies);
+        requests.read_tokens.push(token);
+        let request = ClientRequest::read(kind, self.node.slot_of(token), key);
+        self.gather(request, requests, replies);
+        if is_large {
+            // Submit it now, because its memory must not be held until later writes are answered.
+            self.submit(requests, replies);
+        }
+    }
+
+    /// Answers a read without the state machine, if the state machine has permitted that.
+    fn read_by_permit(&mut self, kind: Kind, read: KeyRead<'_>, replies: &mut Replies) -> bool {
+        let (key, dialect) = (read.key, self.common.dialect);
+        let answer = |found: Option<Found<'_>>| {
+            read_replies::answer(kind == Kind::Read, key, found, dialect, replies);
+        };
+        // A large value must wait for memory first.
+        let len_max = LARGE_REPLY_LEN - 1;
+        let is_answered = self.node.read_by_permit(read, &mut self.record, len_max, answer);
+        if self.record.capacity() > RECORD_LEN_KEPT {
+            self.record = Vec::new();
+        }
+        is_answered
+    }
+
+    /// Limits the values that wait in memory for the outcome of earlier writes, and claims memory for a large value. Returns whether
+    /// the value is large.
+    fn make_room_for_value(
+        &mut self,
+        token: Token,
+        key: &[u8],
+        requests: &mut ClientRequests<'_>,
+        replies: &mut Replies,
+    ) -> bool {
+        let len = self.node.record_len(self.node.slot_of(token), key);
+        if requests.is_empty() && replies.is_settled() {
+            self.waiting_values_len = 0;
+        } else {
+            self.limit_waiting_values(len, requests, replies);
+        }
+        let is_large = len >= LARGE_REPLY_LEN;
+        if is_large && !replies.try_claim(len) {
+            self.submit(requests, replies);
+            replies.claim(len);
+        }
+        is_large
+    }
+
+    /// Counts a value of `len` bytes that waits for its reply. If there are too many bytes, waits for the earlier replies.
+    fn limit_waiting_values(
+        &mut self,
+        len: usize,
+        requests: &mut ClientRequests<'_>,
+        replies: &mut Replies,
+    ) {
+        if self.waiting_values_len.saturating_add(len) > WAITING_VALUES_LEN_MAX {
+            self.submit(requests, replies);
+            replies.end_reply();
+            replies.wait_completed();
+            self.waiting_values_len = 0;
+        }
+        self.waiting_values_len = self.waiting_values_len.saturating_add(len);
+    }
+
+    fn write<'a>(
+        &mut self,
+        with: With<'a>,
+        requests: &mut ClientRequests<'a>,
+        replies: &mut Replies,
+    ) {
+        let With { id, condition, ttl_ms, key, value } = with;
+        let token = Token::of_key(&key);
+        let kind = if value.is_some() { Kind::Put } else { Kind::Delete };
+        let counted =
+            if value.is_some() { request_counts::Kind::Put } else { request_counts::Kind::Delete };
+        self.common.counts.add(self.number, counted);
+        let has_echo = self.common.dialect == protocol::Dialect::Toronto;
+        let mut old = None;
+        match &value {
+            Some(value) if has_echo => self.limit_waiting_values(value.len(), requests, replies),
+            None if has_echo => old = self.old_value(token, &key, requests, replies),
+            Some(_) | None => {}
+        }
+        let condition = condition.map(|condition| match condition {
+            Condition::Absent => cluster::Condition::Absent,
+            Condition::Version(version) => cluster::Condition::Version(cluster::Lsn(version)),
+        });
+        let expires_at_ms = ttl_ms.map(|ttl| now_ms().saturating_add(ttl));
+        // An earlier read must not see it.
+        if requests.read_tokens.contains(&token) {
+            self.submit(requests, replies);
+        }
+        self.unsettled_reads.wait_for(token, replies);
+        requests.write_tokens.push(token);
+        let slot = self.node.slot_of(token);
+        let request =
+            ClientRequest { kind, slot, key, value, expires_at_ms, condition, request: id, old };
+        self.gather(request, requests, replies);
+    }
+
+    /// Returns the value that a delete will probably remove, as far as it is visible here.
+    fn old_value(
+        &mut self,
+        token: Token,
+        key: &[u8],
+        requests: &mut ClientRequests<'_>,
+        replies: &mut Replies,
+    ) -> Option<Vec<u8>> {
+        self.submit(requests, replies);
+        self.unsettled_writes.wait_for(token, replies);
+        let (mut buf, slot) = (Vec::new(), self.node.slot_of(token));
+        let slot = engine_slot(slot);
+        let found = self.common.store.get(slot, key, &mut buf).ok()??;
+        Some(found.value.to_vec())
+    }
+
+    fn gather<'a>(
+        &mut self,
+        request: ClientRequest<'a>,
+        requests: &mut ClientRequests<'a>,
+        replies: &mut Replies,
+    ) {
+        requests.push(request);
+        if requests.is_full() {
+            self.submit(requests, replies);
+        }
+    }
+
+    /// Gives the collected requests to the node, and replies. If outcomes are missing, the thread that brings the last one replies.
+    fn submit(&mut self, requests: &mut ClientRequests<'_>, replies: &mut Replies) {
+        if requests.is_empty() {
+            return;
+        }
+        let is_answered =
+            requests.submit((&self.node, self.common.dialect), &mut self.batch, replies);
+        if !is_answered {
+            self.unsettled_writes.note(&requests.write_tokens, replies);
+            self.unsettled_reads.note(&requests.read_tokens, replies);
+            if !requests.write_tokens.is_empty() && self.node.is_throttled() {
+                replies.wait_completed();
+            }
+        }
+        requests.clear();
+    }
+
+    /// Returns which server serves which keys. A standalone server serves all, at the address that this client connected to.
+    fn ranges(&self, has_members: bool) -> String {
+        if self.node.cluster().is_some() {
+            return self.node.ranges(has_members).to_string();
+        }
+        let server = self.common.facts.advertise.unwrap_or(self.local_address);
+        write_ranges(&[Range { arc: hashring::Arc::WHOLE, server }])
+    }
+
+    /// Answers all requests except reads and writes of one key.
+    fn answer_other(
+        &mut self,
+        request: Result<Request<'_>, Error<'_>>,
+        replies: &mut Replies,
+    ) -> Next {
+        let common = Arc::clone(&self.common);
+        let reply = match request {
+            Ok(Request::Keyrange) => Reply::Keyrange { ranges: self.ranges(false).into() },
+            Ok(Request::KeyrangeRead) => Reply::KeyrangeRead { ranges: self.ranges(true).into() },
+            Ok(Request::Info) => Reply::Info { pairs: info::pairs(&common, self.node.figures()) },
+            Ok(Request::Scan { cursor, count }) => {
+                replies.wait_completed();
+                let node = Arc::clone(&self.node);
+                let is_own = |slot: bitcask::SlotId| node.is_primary(slot);
+                let is_served = |slot: bitcask::SlotId| node.may_read(slot);
+                let source = Source {
+                    store: &common.store,
+                    epoch: self.node.epoch(),
+                    dialect: common.dialect,
+                    is_own: &is_own,
+                    is_served: &is_served,
+                    login: &self.login,
+                };
+                self.scanner.scan(&source, cursor, count, replies);
+                self.node.wait_synced();
+                return Next::Continue;
+            }
+            Ok(Request::Backup { path }) => {
+                replies.wait_completed();
+                backups::back_up(&self.node, &common, &path)
+                    .encode_into(common.dialect, replies.buffer());
+                return Next::Continue;
+            }
+            Ok(Request::Forget { client }) => {
+                self.node.forget(client);
+                Reply::Forgotten
+            }
+            Ok(Request::Ecs) => match self.node.ecs_address() {
+                Some(address) => Reply::EcsSuccess { address: address.into() },
+                None => Reply::EcsError { reason: "no cluster".into() },
+            },
+            Ok(Request::Ping) => Reply::Pong,
+            Ok(Request::Quit) => return Next::Close,
+            Ok(
+                Request::Put { .. }
+                | Request::Get { .. }
+                | Request::Delete { .. }
+                | Request::Read { .. }
+                | Request::With(_),
+            ) => unreachable!("answered by the caller"),
+            Err(error) => {
+                error.encode_into(common.dialect, replies.buffer());
+                return if error.is_fatal() { Next::Close } else { Next::Continue };
+            }
+        };
+        reply.encode_into(common.dialect, replies.buffer());
+        Next::Continue
+    }
+}

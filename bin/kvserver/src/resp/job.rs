@@ -1,0 +1,177 @@
+//! A request of a Redis client as the node sees it: something to route, and an update to run.
+
+use std::sync::Arc;
+
+use bitcask::Found;
+use cluster::router::{self, Access};
+use cluster::{Compute, NewState, Records, Refusal, SlotId, Update};
+use hashring::Token;
+use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, Task};
+use redis::{Current, Failure, Request, Version, Written};
+
+use super::forwarded::{read_outcome, write_request};
+use super::replies::refusal_text;
+
+/// Length of most replies to writes, such as numbers.
+const SHORT_REPLY_LEN: usize = 24;
+
+/// A request on its way.
+#[derive(Debug)]
+pub(super) struct Job<'a> {
+    pub(super) request: Request<'a>,
+    pub(super) command: router::Command,
+    is_retry: bool,
+    /// Where the replies end, in its window's `texts`, that come before its own.
+    pub(super) text_end: usize,
+    /// Whether the client wants no reply.
+    pub(super) is_silent: bool,
+}
+
+impl<'a> Job<'a> {
+    pub(super) fn new(node: &Node, request: Request<'a>) -> Self {
+        let token = Token::of_key(request.key());
+        let access = match (request.is_write(), request.is_simple()) {
+            (true, _) => Access::Write,
+            (false, true) => Access::Read,
+            (false, false) => Access::Inspect,
+        };
+        let command = router::Command {
+            slot: node.slot_of(token),
+            key: request.has_one_key().then_some(token.0),
+            shape: request.shape(),
+            access,
+            is_script: !request.is_simple(),
+        };
+        Self { request, command, is_retry: false, text_end: 0, is_silent: false }
+    }
+
+    /// Appends the reply to a read, if this server has a permit and the value has at most `len_max`
+    /// bytes. Returns whether it has.
+    pub(super) fn read_by_permit(
+        &self,
+        node: &Node,
+        (read, len_max): (KeyRead<'_>, usize),
+        buf: &mut Vec<u8>,
+        out: &mut Vec<u8>,
+    ) -> bool {
+        if self.request.is_blind() {
+            let answer =
+                |is_there: bool| self.request.read(is_there.then_some(Current::UNSEEN), out);
+            return node.contains_by_permit(read).map(answer).is_some();
+        }
+        node.read_by_permit(read, buf, len_max, |found| {
+            let current = |Found { value, expires_at_ms, .. }| Current { value, expires_at_ms };
+            self.request.read(found.map(current), out);
+        })
+    }
+}
+
+impl Routable for Job<'_> {
+    fn command(&self) -> router::Command {
+        self.command
+    }
+
+    fn key(&self) -> &[u8] {
+        self.request.key()
+    }
+
+    fn visit_read_keys(&self, visit: &mut dyn FnMut(&[u8])) {
+        match &self.request {
+            request if request.is_blind() || request.as_put().is_some() => {}
+            request if request.is_simple() => visit(request.key()),
+            request => request.keys().for_each(visit),
+        }
+    }
+
+    fn task(&self, attempt: Attempt) -> Task<'_> {
+        let (key, Attempt { request, is_retry, .. }) = (self.key(), attempt);
+        match self.request.as_put() {
+            Some((value, expires_at_ms)) => attempt.put(key, value, expires_at_ms),
+            None => Task::Run { key, program: self, request, is_retry },
+        }
+    }
+
+    fn read(&self, node: &Node) -> Option<Vec<u8>> {
+        let (slot, key, mut reply) = (self.command.slot, self.key(), Vec::new());
+        let read = KeyRead { slot, key, begun_at: node.begin_reads([].into_iter()) };
+        self.read_by_permit(node, (read, usize::MAX), &mut Vec::new(), &mut reply).then_some(reply)
+    }
+
+    fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>) {
+        let mut args = Vec::with_capacity(self.request.call().args.len());
+        self.request.to_forwarded(attempt.is_update, &mut args);
+        write_request(self.request.call().protocol(), attempt, &args, out);
+    }
+
+    fn understand(&self, outcome: Outcome) -> router::Outcome {
+        read_outcome(outcome, self.command.access == Access::Write)
+    }
+
+    fn set_time(&mut self, now_ms: u64) {
+        self.request.set_time(now_ms);
+    }
+}
+
+impl Program for Job<'_> {
+    fn to_update(&self, is_retry: bool) -> Update {
+        let Self { command, text_end, is_silent, .. } = *self;
+        Update(Arc::new(Job {
+            request: self.request.to_owned(),
+            command,
+            is_retry,
+            text_end,
+            is_silent,
+        }))
+    }
+}
+
+impl Compute for Job<'_> {
+    fn byte_len(&self) -> usize {
+        self.request.byte_len()
+    }
+
+    fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        let mut reply = Vec::with_capacity(SHORT_REPLY_LEN);
+        self.request.run(&mut Stored(records), &mut reply);
+        reply
+    }
+
+    fn is_script(&self) -> bool {
+        self.command.is_script
+    }
+
+    fn is_retry(&self) -> bool {
+        self.is_retry
+    }
+}
+
+/// The state machine's records, as commands see them.
+struct Stored<'a>(&'a mut dyn Records);
+
+fn failure(refusal: Refusal) -> Failure {
+    refusal_text(refusal).into()
+}
+
+impl redis::Records for Stored<'_> {
+    fn read(
+        &mut self,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> redis::Outcome<()> {
+        let mut convert = |current: Option<cluster::Current<'_>>| {
+            look(current.map(|it| Current { value: it.value, expires_at_ms: it.expires_at_ms }));
+        };
+        self.0.read(self.0.slot_of(key), key, &mut convert).map_err(failure)
+    }
+
+    fn version(&mut self, key: &[u8], now_ms: u64) -> redis::Outcome<Version> {
+        let newest = self.0.newest(self.0.slot_of(key), key, now_ms).map_err(failure)?;
+        Ok(newest
+            .map_or_else(Version::default, |it| Version { number: it.lsn.0, is_live: it.is_live }))
+    }
+
+    fn write(&mut self, key: &[u8], written: Written) {
+        let value = |(value, expires_at_ms)| NewState::Value { value, expires_at_ms };
+        self.0.write(self.0.slot_of(key), key, written.map_or(NewState::Absent, value));
+    }
+}

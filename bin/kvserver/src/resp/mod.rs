@@ -1,0 +1,23 @@
+//! The front end for Redis's protocol. The crate `redis` knows the commands, and `node` executes them.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `session` | a connection: finds commands, and has the crate `redis` accept them |
+//! | `window` | collects its requests, executes them together, and sends the replies in order |
+//! | `job` | a request as the node sees it |
+//! | `server` | what commands such as `SCAN` and `INFO` need from this server and the others |
+//! | `forwarded` | requests between servers, and the connections on which they arrive |
+//! | `replies` | the node's replies in Redis's form |
+//! | `service` | the port `--redis-port` |
+
+mod forwarded;
+mod job;
+mod replies;
+mod server;
+mod service;
+mod session;
+mod window;
+
+pub(crate) use forwarded::ForwardedSession;
+pub(crate) use service::RedisService;
+pub(crate) use session::RespSession;

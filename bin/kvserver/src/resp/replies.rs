@@ -1,0 +1,64 @@
+//! The node's replies in Redis's form.
+//!
+//! Clients repeat a command or its whole pipeline by themselves after `TRYAGAIN`, so that word says
+//! that nothing of the pipeline was done (R31). Everything else gets a plain `ERR`: an `INCR` that is
+//! repeated could count twice.
+
+use std::borrow::Cow;
+
+use cluster::{Refusal, Reply};
+use redis::{RESULT_GONE, Request};
+
+/// The reply to a write whose outcome is unknown.
+pub(super) const UNKNOWN: &str =
+    "ERR the command may or may not have been carried out, because servers or the disk failed";
+
+/// The refusals after which no other try follows.
+pub(super) const FINAL_REFUSALS: [Refusal; 4] =
+    [Refusal::Broken, Refusal::FewCopies, Refusal::Full, Refusal::TooLarge];
+
+/// Returns the reply to a request. `may_repeat` says that the client may send its pipeline again.
+pub(super) fn encode(request: &Request<'_>, reply: Reply, may_repeat: bool) -> Cow<'static, [u8]> {
+    match reply {
+        Reply::Updated { reply, .. } => reply.into(),
+        Reply::Stored(_) | Reply::Replaced(_) | Reply::Deleted => {
+            request.repeated_reply().map_or_else(|| error(RESULT_GONE).into(), Cow::Borrowed)
+        }
+        Reply::Unknown => error(UNKNOWN).into(),
+        Reply::Refused(refusal) => match refusal_text(refusal).strip_prefix("TRYAGAIN ") {
+            Some(why) if !may_repeat => {
+                error(&format!("ERR the command was not executed: {why}")).into()
+            }
+            _ => error(refusal_text(refusal)).into(),
+        },
+        Reply::Value(_) | Reply::Missing | Reply::ConditionFailed(_) => {
+            unreachable!("Redis's reads and conditions are updates: {reply:?}")
+        }
+    }
+}
+
+/// Returns why a command was refused. Nothing was done.
+pub(super) fn refusal_text(refusal: Refusal) -> &'static str {
+    match refusal {
+        Refusal::NotResponsible | Refusal::WriteLock | Refusal::Stopped | Refusal::Failed => {
+            "TRYAGAIN the key's server is changing"
+        }
+        Refusal::Busy => "TRYAGAIN too many writes wait",
+        Refusal::Broken => "ERR the disk failed; the server's log says more",
+        Refusal::FewCopies => {
+            "NOREPLICAS fewer servers have a complete copy than --min-copies asks for"
+        }
+        Refusal::Full => "OOM the disk is full at a server that has the key; deletes go on",
+        Refusal::TooLarge => {
+            "ERR in a cluster, the values of keys that are used together have at most 64 MiB"
+        }
+        Refusal::OldRequest => RESULT_GONE,
+    }
+}
+
+/// Returns an error as a reply.
+pub(super) fn error(text: &str) -> Vec<u8> {
+    let mut reply = Vec::new();
+    resp::Writer::new(&mut reply, resp::Protocol::Resp2).error(text);
+    reply
+}

@@ -1,0 +1,127 @@
+//! What a [`Router`](super::Router) is told, and what it asks of its host.
+
+use crate::event::Reply;
+use crate::map::Map;
+use crate::types::{ServerId, SlotId, Time};
+
+/// The settings of a server's routers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// This server.
+    pub own: ServerId,
+    /// Whether it has all keys. It then executes a round in order, and no try gets lost on the way.
+    pub is_standalone: bool,
+    /// Whether commands for different keys never overlap.
+    pub is_strict: bool,
+}
+
+/// What the server knows now.
+#[derive(Clone, Copy, Debug)]
+pub struct View<'a> {
+    /// Its map.
+    pub map: &'a Map,
+    /// When it and all its peers last made progress.
+    pub well_at: Time,
+}
+
+/// What a command does to its keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// It reads one key, which any copy can answer.
+    Read,
+    /// It changes nothing, but needs the primary.
+    Inspect,
+    /// It may change keys.
+    Write,
+}
+
+/// What the router must know of a command, a transaction or a script.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Command {
+    /// The slot of its keys.
+    pub slot: SlotId,
+    /// A hash of its key; `None` if it may have several.
+    pub key: Option<u128>,
+    /// Equal for writes that are the same command, the same script, or transactions of the same ones.
+    pub shape: u64,
+    /// What it does.
+    pub access: Access,
+    /// Whether it may hold up its server.
+    pub is_script: bool,
+}
+
+/// Names a try.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TryId {
+    /// The command's position among those that were submitted since the router was last idle.
+    pub index: usize,
+    pub(super) round: u64,
+}
+
+/// Where a try goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Place {
+    /// To this server's replica. It does not wait for leases or pending records.
+    Replica,
+    /// To the primary, which may be this server.
+    Primary(ServerId),
+}
+
+/// One try of a command. The tries of a round that go to one place must be executed in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Try {
+    /// Its name.
+    pub id: TryId,
+    /// Where it goes.
+    pub place: Place,
+    /// Whether it is executed in order with writes, on the newest records. Otherwise it is a read.
+    pub is_update: bool,
+    /// The client's id and number (R24).
+    pub request: Option<(u64, u64)>,
+    /// Whether an earlier try may have been executed, or may still be.
+    pub is_retry: bool,
+    /// Whether memory for large values is claimed.
+    pub may_be_large: bool,
+}
+
+/// The outcome of a try.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// The reply. A try that was never sent is refused; one whose connection broke is unknown.
+    Replied(Reply),
+    /// Nothing was done, because the values have this many bytes.
+    Large(usize),
+}
+
+/// An event for a router.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event {
+    /// The client has sent another command. It begins at the next [`Tick`](Self::Tick).
+    Submit(Command),
+    /// Commands were submitted, or the time of [`Action::WakeAt`] has come.
+    Tick,
+    /// A try has ended. It is ignored if the router has given up waiting for it.
+    Tried(TryId, Outcome),
+    /// The memory of [`Action::Claim`] is there.
+    Claimed,
+    /// The client has had all replies, and has sent nothing more so far.
+    PipelineEnded,
+}
+
+/// An action for the host to execute.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Try a command, and report [`Event::Tried`].
+    Try(Try),
+    /// Claim this many bytes of memory for the next reply, and report [`Event::Claimed`].
+    Claim(usize),
+    /// Answer the next command.
+    Reply {
+        /// The reply.
+        reply: Reply,
+        /// Whether it is a refusal after which the client may send its whole pipeline again (R31).
+        may_repeat: bool,
+    },
+    /// Send [`Event::Tick`] at this time, unless the router is idle by then.
+    WakeAt(Time),
+}

@@ -1,0 +1,22 @@
+//! The router: brings one connection's commands to the servers of their keys, in order, and once.
+//!
+//! ```text
+//! Submit … Tick ─▶ a round: one try for each open command of the first run ─▶ Try
+//!                      ▲                                                       │ here, or forwarded
+//!   refused or lost: after a pause                                             ▼
+//!   too large: after Claim, alone ◀──────── all tries have ended ◀────────── Tried
+//!                                                  └─▶ Reply, in the order of the commands
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `event` | commands, events and actions |
+//! | `runs` | decides which commands may overlap (R30) |
+//! | `machine` | rounds, retries, request ids and time limits (R24, R31) |
+
+mod event;
+mod machine;
+mod runs;
+
+pub use event::{Access, Action, Command, Event, Outcome, Place, Settings, Try, TryId, View};
+pub use machine::Router;

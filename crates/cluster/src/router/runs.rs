@@ -1,0 +1,57 @@
+//! Cuts a connection's commands into *runs*. A run begins when the one before it has ended, and
+//! only commands of one run overlap (R30).
+//!
+//! A run repeats a pattern: a command, and follow-ups on the key of the command before them. All
+//! reads count as the same command.
+//!
+//! | pipeline | runs |
+//! |---|---|
+//! | `SET a`, `EXPIRE a`, `SET b`, `EXPIRE b` | one |
+//! | `SET n`, `DEL lock` | two |
+//! | `GET n`, `SET n`, `GET lock`, `DEL lock` | two: the follow-ups differ |
+
+use super::event::{Access, Command, Settings};
+use crate::rules::pipelines;
+
+/// The run that the last command belongs to.
+#[derive(Debug, Default)]
+pub(super) struct Runs {
+    number: u64,
+    /// The shapes of its first command and of the follow-ups; `None` is a read.
+    pattern: Vec<Option<u64>>,
+    /// The last command's position in the pattern, and its key.
+    position: usize,
+    key: Option<u128>,
+}
+
+impl Runs {
+    /// Makes the next command begin a run.
+    pub(super) fn end(&mut self) {
+        self.pattern.clear();
+    }
+
+    /// Returns the number of the next command's run.
+    pub(super) fn add(&mut self, command: &Command, settings: Settings) -> u64 {
+        if settings.is_standalone {
+            return self.number;
+        }
+        let shape = (command.access == Access::Write).then_some(command.shape);
+        let is_follow_up = command.key.is_some() && command.key == self.key;
+        self.key = command.key;
+        let repeats = self.pattern.first() == Some(&shape) && (is_follow_up || !settings.is_strict);
+        let fits = self.pattern.get(self.position + 1).is_none_or(|next| *next == shape);
+        let follows = is_follow_up && !self.pattern.is_empty() && (fits || settings.is_strict);
+        if repeats {
+            self.position = 0;
+        } else if follows {
+            self.position += 1;
+            self.pattern.extend((self.position == self.pattern.len()).then_some(shape));
+        } else {
+            self.number += u64::from(pipelines::waits_for_earlier_run());
+            self.position = 0;
+            self.pattern.clear();
+            self.pattern.push(shape);
+        }
+        self.number
+    }
+}

@@ -1,0 +1,143 @@
+//! The router of a connection, with its tries answered by hand.
+
+use cluster::router::{
+    Access, Action, Command, Event, Outcome, Place, Router, Settings, Try, View,
+};
+use cluster::{Refusal, Reply, Time};
+
+use crate::heard::assert_caught;
+use crate::host::{B, C, Host, ME, held, slot};
+
+/// A router at a server without slots. Keys with an even first letter are at B, the others at C.
+struct Played {
+    host: Host,
+    router: Router,
+    now: Time,
+    /// The tries that are not answered, and the replies with their `may_repeat`.
+    tries: Vec<Try>,
+    replies: Vec<(Reply, bool)>,
+}
+
+impl Played {
+    /// Submits commands such as `"SET a, GET b"`.
+    fn new(pipeline: &str, is_strict: bool) -> Self {
+        let host =
+            Host::new(vec![(slot(0), held(1, B, &[], None)), (slot(1), held(1, C, &[], None))]);
+        let router = Router::new(Settings { own: ME, is_standalone: false, is_strict }, (7, 0));
+        let (now, tries, replies) = (Time(0), Vec::new(), Vec::new());
+        let mut played = Self { host, router, now, tries, replies };
+        for (name, key) in pipeline.split(", ").filter_map(|command| command.split_once(' ')) {
+            played.step(Event::Submit(Command {
+                slot: slot(u16::from(key.as_bytes()[0] % 2)),
+                key: Some(key.as_bytes()[0].into()),
+                shape: name.as_bytes()[0].into(),
+                access: if name == "GET" { Access::Read } else { Access::Write },
+                is_script: false,
+            }));
+        }
+        played.step(Event::Tick);
+        played
+    }
+
+    fn step(&mut self, event: Event) {
+        let (view, mut actions) = (View { map: self.host.machine.map(), well_at: Time(0) }, vec![]);
+        self.router.step(self.now, event, view, &mut actions);
+        for action in actions {
+            match action {
+                Action::Try(new) => self.tries.push(new),
+                Action::Reply { reply, may_repeat } => self.replies.push((reply, may_repeat)),
+                Action::Claim(_) | Action::WakeAt(_) => {}
+            }
+        }
+    }
+
+    /// Answers the tries of a round, lets a pause pass, and returns the tries.
+    fn round(&mut self, answer: impl Fn(&Try) -> Reply) -> Vec<Try> {
+        let tries = std::mem::take(&mut self.tries);
+        for one in &tries {
+            self.step(Event::Tried(one.id, Outcome::Replied(answer(one))));
+        }
+        self.now = self.now + Router::RETRY_PAUSE;
+        self.step(Event::Tick);
+        tries
+    }
+
+    /// Plays rounds until all commands are answered, and returns the number of tries in each.
+    fn finish(&mut self, answer: impl Fn(&Try) -> Reply) -> Vec<usize> {
+        let next = || (!self.router.is_idle()).then(|| self.round(&answer).len());
+        std::iter::from_fn(next).take(10_000).collect()
+    }
+}
+
+const REFUSED: Reply = Reply::Refused(Refusal::Stopped);
+
+fn done(_: &Try) -> Reply {
+    Reply::Updated { reply: Vec::new(), has_written: true }
+}
+
+#[test]
+fn only_commands_of_one_run_overlap_r30() {
+    let table: [(&str, bool, &[usize]); 7] = [
+        ("SET n, DEL l", false, &[1, 1]),
+        ("SET a, SET b, SET c, DEL l", false, &[3, 1]),
+        ("SET a, EXPIRE a, SET b, EXPIRE b", false, &[4]),
+        ("GET a, GET b, SET c, GET d", false, &[2, 1, 1]),
+        ("GET n, SET n, GET l, DEL l", false, &[3, 1]),
+        ("SET a, SET b, SET c", true, &[1, 1, 1]),
+        ("SET a, EXPIRE a, SET b, EXPIRE b", true, &[2, 2]),
+    ];
+    let is_as_listed = |(pipeline, is_strict, rounds): &(&str, bool, &[usize])| {
+        Played::new(pipeline, *is_strict).finish(done) == *rounds
+    };
+    assert_caught(&["a run that overlaps the one before it"], || table.iter().all(is_as_listed));
+}
+
+#[test]
+fn a_refused_write_is_not_tried_again_after_a_later_write_of_its_key_r30() {
+    assert_caught(&["an overtaken command tried again"], || {
+        let mut played = Played::new("SET a, SET a", false);
+        played.round(|one| if one.id.index == 0 { REFUSED } else { done(one) });
+        played.tries.is_empty() && played.replies[0] == (REFUSED, false)
+    });
+}
+
+#[test]
+fn a_lost_write_keeps_its_number_and_a_refused_one_gets_a_new_one_r24() {
+    assert_caught(&["a lost write sent with a new number"], || {
+        let mut played = Played::new("INCR a, INCR b", false);
+        played.round(|one| if one.id.index == 0 { Reply::Unknown } else { REFUSED });
+        let again: Vec<_> = played.tries.iter().map(|one| (one.request, one.is_retry)).collect();
+        again == [(Some((7, 1)), true), (Some((7, 3)), false)]
+    });
+}
+
+#[test]
+fn a_pipeline_may_be_repeated_only_if_none_of_its_writes_was_executed_r31() {
+    let at_b_only = |one: &Try| if one.place == Place::Primary(B) { done(one) } else { REFUSED };
+    let refusals = |pipeline: &str| {
+        let mut played = Played::new(pipeline, false);
+        played.finish(at_b_only);
+        let refused = played.replies.iter().filter(|(reply, _)| *reply == REFUSED);
+        refused.map(|(_, may_repeat)| *may_repeat).collect::<Vec<_>>()
+    };
+    assert_eq!(refusals("SET a, INCR b"), [true, true], "the second is not tried");
+    assert_caught(&["a pipeline called repeatable after a write"], || {
+        refusals("INCR a, INCR b") == [false] && refusals("SET b, INCR a") == [false]
+    });
+}
+
+#[test]
+fn a_pipeline_has_one_time_limit_however_many_runs_it_has_r31() {
+    let mut played = Played::new("SET a, DEL c, INCR e, GET g", false);
+    played.finish(|_| REFUSED);
+    assert_eq!(played.replies.len(), 4);
+    assert!(played.now.since(Time(0)) <= Router::RETRY_MAX + Router::RETRY_PAUSE);
+}
+
+#[test]
+fn a_write_whose_try_was_lost_is_never_called_refused_r11() {
+    let mut played = Played::new("INCR a", false);
+    played.round(|_| Reply::Unknown);
+    played.finish(|_| REFUSED);
+    assert_eq!(played.replies, [(Reply::Unknown, false)]);
+}

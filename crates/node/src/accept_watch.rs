@@ -1,0 +1,74 @@
+//! Notices when the accept loop has stalled, so that other servers can take over (R16: a server sends lease renewals only
+//! while it accepts connections).
+
+use std::sync::Arc;
+
+use net::Counters;
+
+/// Ticks without a turn of the accept loop after which it counts as stalled: a second, or ten turns. Ticks are
+/// counted instead of time, so a process that was paused or waits for a processor is not affected.
+const STALLED_TICK_COUNT: u32 = 100;
+
+/// Watches whether the accept loop makes turns.
+#[derive(Debug)]
+pub(crate) struct AcceptWatch {
+    connections: Arc<Counters>,
+    /// The last turn seen; 0 before the first.
+    turn: u64,
+    quiet_count: u32,
+    is_stalled: bool,
+}
+
+impl AcceptWatch {
+    pub(crate) fn new(connections: Arc<Counters>) -> Self {
+        Self { connections, turn: 0, quiet_count: 0, is_stalled: false }
+    }
+
+    /// Checks the loop once a tick. Returns whether connections are accepted, if that has changed.
+    pub(crate) fn tick(&mut self) -> Option<bool> {
+        // A listener that was told to stop makes no turns, and the server is stopping.
+        self.observe(self.connections.accept_turns()?)
+    }
+
+    fn observe(&mut self, turn: u64) -> Option<bool> {
+        self.quiet_count = match turn == self.turn && turn > 0 {
+            true => self.quiet_count.saturating_add(1),
+            false => 0,
+        };
+        self.turn = turn;
+        let was_stalled =
+            std::mem::replace(&mut self.is_stalled, self.quiet_count >= STALLED_TICK_COUNT);
+        match (was_stalled, self.is_stalled) {
+            (false, true) => {
+                log::error!("the accept loop has stalled, so other servers take over");
+                Some(false)
+            }
+            (true, false) => {
+                log::info!("the accept loop works again");
+                Some(true)
+            }
+            (true, true) | (false, false) => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_accept_loop_is_given_up_after_a_second_without_a_turn_and_no_tick_before_r16() {
+        let mut accept_watch = AcceptWatch::new(Arc::default());
+        for _ in 0..2 * STALLED_TICK_COUNT {
+            assert_eq!(accept_watch.observe(0), None, "it has not begun");
+        }
+        assert_eq!(accept_watch.observe(1), None);
+        for _ in 1..STALLED_TICK_COUNT {
+            assert_eq!(accept_watch.observe(1), None);
+        }
+        assert_eq!(accept_watch.observe(1), Some(false));
+        assert_eq!(accept_watch.observe(1), None, "it is said once");
+        assert_eq!(accept_watch.observe(2), Some(true));
+        assert_eq!(accept_watch.observe(3), None);
+    }
+}

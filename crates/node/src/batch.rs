@@ -1,0 +1,133 @@
+//! The outcomes of operations that one connection waits for together.
+//!
+//! Any thread adds outcomes: one that steps the state machine, or one that reads another server's
+//! replies. The connection's thread waits for all of them, or leaves a function to the thread that
+//! adds the last one.
+
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, Thread};
+use std::time::Duration;
+
+use cluster::Reply;
+
+/// The outcome of an operation.
+#[derive(Debug)]
+pub enum Outcome {
+    /// The state machine's reply.
+    Replied(Reply),
+    /// A read failed, so the state machine has no reply.
+    Failed(String),
+    /// Nothing was done, because the values have this many bytes and no memory is claimed for them.
+    Large(usize),
+    /// Another server's reply, as it came.
+    Forwarded(Vec<u8>),
+}
+
+/// Takes all outcomes, and the position that must be synced before a client learns of them.
+type Then = Box<dyn FnOnce(Vec<Outcome>, Option<u64>) + Send>;
+
+/// The outcomes of some operations, by their positions.
+#[derive(Default)]
+pub struct Batch(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    outcomes: Vec<Option<Outcome>>,
+    left_count: usize,
+    unsynced: Option<u64>,
+    waiter: Option<Thread>,
+    then: Option<Then>,
+}
+
+impl fmt::Debug for Batch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Batch")
+    }
+}
+
+impl Batch {
+    /// Makes `batch` an empty one for `count` outcomes. It keeps its memory, unless others still hold it.
+    pub fn renew(batch: &mut Arc<Self>, count: usize) {
+        if Arc::get_mut(batch).is_none() {
+            *batch = Arc::default();
+        }
+        let Some(Self(state)) = Arc::get_mut(batch) else { unreachable!("nobody else has it") };
+        let state = state.get_mut().unwrap_or_else(PoisonError::into_inner);
+        state.outcomes.clear();
+        state.outcomes.shrink_to(count.max(crate::BATCH_COUNT_MAX));
+        state.outcomes.resize_with(count, || None);
+        (state.left_count, state.unsynced) = (count, None);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds outcomes, each for another position. No client may learn of them before `unsynced` is synced.
+    pub(crate) fn add(
+        &self,
+        outcomes: impl IntoIterator<Item = (usize, Outcome)>,
+        unsynced: Option<u64>,
+    ) {
+        let mut state = self.lock();
+        for (index, outcome) in outcomes {
+            let Some(place) = state.outcomes.get_mut(index) else {
+                unreachable!("it has a place for each")
+            };
+            *place = Some(outcome);
+            state.left_count -= 1;
+        }
+        state.unsynced = state.unsynced.max(unsynced);
+        Self::finish(state);
+    }
+
+    fn finish(mut state: MutexGuard<'_, State>) {
+        if state.left_count > 0 {
+            return;
+        }
+        if let Some(waiter) = state.waiter.take() {
+            drop(state);
+            waiter.unpark();
+        } else if let Some(then) = state.then.take() {
+            let (outcomes, unsynced) =
+                (state.outcomes.drain(..).flatten().collect(), state.unsynced);
+            drop(state);
+            then(outcomes, unsynced);
+        }
+    }
+
+    /// Waits for all outcomes, for `limit` at most. Returns whether they are there.
+    pub fn wait(&self, limit: Duration) -> bool {
+        let mut state = self.lock();
+        if state.left_count > 0 && !limit.is_zero() {
+            state.waiter = Some(thread::current());
+            drop(state);
+            thread::park_timeout(limit);
+            state = self.lock();
+            state.waiter = None;
+        }
+        state.left_count == 0
+    }
+
+    /// Returns the position that must be synced before a client learns of the outcomes so far.
+    #[must_use]
+    pub fn unsynced(&self) -> Option<u64> {
+        self.lock().unsynced
+    }
+
+    /// Gives the outcomes that have come since the last call to `take`, in order, with their positions.
+    pub fn take(&self, mut take: impl FnMut(usize, Outcome)) {
+        let mut state = self.lock();
+        let all = state.outcomes.iter_mut().enumerate();
+        all.for_each(|(index, place)| place.take().into_iter().for_each(|it| take(index, it)));
+    }
+
+    /// Has `then` called with all outcomes and their [position](Self::unsynced), now or by the thread
+    /// that adds the last one.
+    pub fn then(&self, then: Then) {
+        let mut state = self.lock();
+        state.then = Some(then);
+        Self::finish(state);
+    }
+}

@@ -1,0 +1,91 @@
+//! The address of the ECS: `ip:port` or `name:port`.
+//!
+//! A name is resolved again for each attempt to connect. Containers and machines start in any order, so the name may
+//! not exist yet, and a restarted ECS may have another address.
+
+use std::fmt;
+use std::net::{Ipv6Addr, SocketAddr};
+use std::str::FromStr;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The ECS's address. Clones share the address at which it was last reached.
+#[derive(Clone, Debug)]
+pub struct EcsAddress {
+    given: Arc<str>,
+    /// The address at which it was last reached.
+    found: Arc<Mutex<Option<SocketAddr>>>,
+}
+
+impl EcsAddress {
+    /// Returns the address as given on the command line.
+    #[must_use]
+    pub fn as_given(&self) -> &str {
+        &self.given
+    }
+
+    /// Stores the address at which the ECS was reached.
+    pub fn note(&self, found: SocketAddr) {
+        *self.found.lock().unwrap_or_else(PoisonError::into_inner) = Some(found);
+    }
+}
+
+impl FromStr for EcsAddress {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let is_name = |(name, port): (&str, &str)| {
+            let has_stranger = name.contains(|c: char| c.is_whitespace() || ":[]/".contains(c));
+            // The last colon separates the port, also after an IPv6 address without brackets, perhaps with a zone.
+            let without_zone = name.split('%').next().unwrap_or_default();
+            let is_host = !name.is_empty() && !has_stranger;
+            (is_host || without_zone.parse::<Ipv6Addr>().is_ok()) && port.parse::<u16>().is_ok()
+        };
+        if text.parse::<SocketAddr>().is_ok() || text.rsplit_once(':').is_some_and(is_name) {
+            Ok(Self { given: text.into(), found: Arc::default() })
+        } else {
+            Err("expected ip:port or name:port")
+        }
+    }
+}
+
+impl fmt::Display for EcsAddress {
+    /// Writes `ip:port` if the ECS was ever reached, because the reader may not know the name.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self.found.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(found) => found.fmt(f),
+            None => f.write_str(&self.given),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_need_not_exist_yet_and_need_a_port() {
+        for good in [
+            "127.0.0.1:5100",
+            "[::1]:5100",
+            "::1:5100",
+            "fe80::1%eth0:5100",
+            "localhost:5100",
+            "not-there-yet.invalid:1",
+        ] {
+            assert_eq!(good.parse::<EcsAddress>().unwrap().to_string(), good);
+        }
+        for bad in ["", "ecs", ":5100", "ecs:", "ecs:65536", "a:b:1", "http://ecs:5100", "e s:1"] {
+            assert!(bad.parse::<EcsAddress>().is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn who_asks_is_told_where_it_was_reached_last() {
+        let address: EcsAddress = "ecs:5100".parse().unwrap();
+        address.clone().note(SocketAddr::from(([127, 0, 0, 1], 5100)));
+        assert_eq!(
+            (address.as_given(), address.to_string().as_str()),
+            ("ecs:5100", "127.0.0.1:5100")
+        );
+    }
+}

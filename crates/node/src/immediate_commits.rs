@@ -1,0 +1,104 @@
+//! Records that are committed as soon as they are written, because no other server holds their slots.
+//!
+//! They are collected while a thread has the state machine's lock, and written together before it gives the lock up. Then readers can see
+//! them; until then, look-ups inside the state machine find them here. If they cannot be written, no client has had a reply yet, and the
+//! replies become *unknown*.
+
+use bitcask::{EntryInfo, Error, Found, Prepared, SlotId, Store, Write};
+
+/// Slots in one word of the set.
+const WORD_LEN: u16 = 64;
+
+/// Words in the set of slots.
+const WORD_COUNT: usize = (bitcask::SLOT_COUNT / WORD_LEN) as usize;
+
+/// Most bytes that are staged before they are written: one large write is as fast as two.
+const LEN_MAX: usize = 1 << 20;
+
+/// Most staged records. A look-up of a key's newest state may have to search them all.
+const COUNT_MAX: usize = 256;
+
+/// The staged records.
+#[derive(Debug)]
+pub(crate) struct ImmediateCommits {
+    prepared: Prepared,
+    /// A bit for each slot with staged records.
+    slots: Box<[u64; WORD_COUNT]>,
+    is_lost: bool,
+}
+
+impl Default for ImmediateCommits {
+    fn default() -> Self {
+        Self { prepared: Prepared::none(), slots: Box::new([0; WORD_COUNT]), is_lost: false }
+    }
+}
+
+impl ImmediateCommits {
+    /// Stages a record, the newest of its slot. Returns whether the staged records should be written now.
+    ///
+    /// # Errors
+    /// Like [`Store::prepare`]. Nothing was done.
+    pub(crate) fn add(&mut self, store: &Store, write: &Write<'_>) -> Result<bool, Error> {
+        store.prepare_more(&mut self.prepared, write)?;
+        let index = write.slot.index();
+        if let Some(word) = self.slots.get_mut(usize::from(index / WORD_LEN)) {
+            *word |= 1 << (index % WORD_LEN);
+        }
+        Ok(self.prepared.len_max() >= LEN_MAX || self.prepared.count() >= COUNT_MAX)
+    }
+
+    /// Writes several records so that a crash leaves all of them or none, and makes them visible.
+    ///
+    /// # Errors
+    /// As [`add`](Self::add) and [`flush`](Self::flush).
+    pub(crate) fn commit_group(
+        &mut self,
+        store: &Store,
+        writes: &[Write<'_>],
+    ) -> Result<(), Error> {
+        let mut group = store.prepare(writes)?;
+        group.group(0..writes.len());
+        self.flush(store)?;
+        self.prepared = group;
+        self.flush(store)
+    }
+
+    /// Returns what a staged record leaves a key with; the outer `None`: none is staged.
+    pub(crate) fn get(&self, slot: SlotId, key: &[u8]) -> Option<Option<Found<'_>>> {
+        self.has(slot).then(|| self.prepared.get(slot, key))?
+    }
+
+    /// Returns whether the slot has staged records.
+    pub(crate) fn has(&self, slot: SlotId) -> bool {
+        let word = self.slots.get(usize::from(slot.index() / WORD_LEN));
+        word.is_some_and(|word| word >> (slot.index() % WORD_LEN) & 1 == 1)
+    }
+
+    /// Returns the newest record of a key, if it is staged.
+    pub(crate) fn newest(&self, slot: SlotId, key: &[u8]) -> Option<EntryInfo> {
+        self.has(slot).then(|| self.prepared.newest(slot, key))?
+    }
+
+    /// Writes the staged records and makes them visible.
+    ///
+    /// # Errors
+    /// Like [`Store::append`]. The replies become *unknown*.
+    pub(crate) fn flush(&mut self, store: &Store) -> Result<(), Error> {
+        if self.prepared.is_empty() {
+            return Ok(());
+        }
+        let mut prepared = std::mem::replace(&mut self.prepared, Prepared::none());
+        self.slots.fill(0);
+        // Room was reserved when the records were staged.
+        prepared.use_reserve();
+        let written = store.append_prepared(prepared).map(|done| store.publish_committed(done));
+        self.is_lost |= written.is_err();
+        self.prepared = written?;
+        Ok(())
+    }
+
+    /// Returns whether staged records were lost since the last call.
+    pub(crate) fn take_loss(&mut self) -> bool {
+        std::mem::take(&mut self.is_lost)
+    }
+}

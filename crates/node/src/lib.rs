@@ -1,0 +1,78 @@
+//! A running server without a client protocol. It runs the state machines of [`cluster`], which make
+//! all decisions. A standalone server is a cluster of one.
+//!
+//! ```text
+//!  a front end ─▶ pipeline (router) ─▶ links ─▶ another server
+//!       │             └─▶ local ─┐                                     ┌─▶ peers: records for replicas
+//!       └────────────▶ submit ◀──┘                                     ├─▶ ecs_connection
+//!  peers, the ECS, ticks ─┴─▶ host ─▶ machine (a lock) ─▶ storage ─────┼─▶ metadata: maps
+//!                                                                      └─▶ batch: outcomes
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `pipeline` | runs a connection's router |
+//! | `local`, `links` | execute its tries here, and forward them |
+//! | `permitted_reads`, `key_pages` | read keys, and list them, without the lock |
+//! | `submit`, `inbox` | give operations to the state machine |
+//! | `batch`, `operations` | collect their outcomes |
+//! | `host`, `machine` | step the state machine, and execute its actions |
+//! | `lock`, `turns` | decide who gets its lock next |
+//! | `storage`, `immediate_commits` | connect it to the storage engine |
+//! | `sync`, `unsynced_replies`, `sync_times` | sync, hold replies until then, and time syncs |
+//! | `metadata` | stores the map and the cluster's number |
+//! | `accept` | tells the connections of other servers apart |
+//! | `peers`, `heartbeats`, `gossip` | serve them |
+//! | `ecs_connection`, `ecs_address`, `standalone` | the ECS, and that of a server without one |
+//! | `ecs_outage`, `unreachable_peers`, `accept_watch` | notice and log problems |
+//! | `queries` | answers questions about the cluster |
+//! | `clock`, `wall_clock` | the clock of leases, and the time of day |
+//! | `threads` | starts and stops the server |
+
+mod accept;
+mod accept_watch;
+mod batch;
+mod clock;
+mod ecs_address;
+mod ecs_connection;
+mod ecs_outage;
+mod gossip;
+mod heartbeats;
+mod host;
+mod immediate_commits;
+mod inbox;
+mod key_pages;
+mod links;
+mod local;
+mod lock;
+mod machine;
+mod metadata;
+mod operations;
+mod peers;
+mod permitted_reads;
+mod pipeline;
+mod queries;
+mod standalone;
+mod storage;
+mod submit;
+mod sync;
+pub mod sync_times;
+mod threads;
+mod turns;
+mod unreachable_peers;
+mod unsynced_replies;
+pub mod wall_clock;
+
+pub use accept::{Accepted, PeerConnection};
+pub use batch::{Batch, Outcome};
+pub use ecs_address::EcsAddress;
+pub use host::{End, Node};
+pub use key_pages::CURSOR_END;
+pub use local::{Attempt, Routable};
+pub use metadata::{Metadata, MetadataError};
+pub use operations::{BATCH_COUNT_MAX, Operation, Program, Task};
+pub use permitted_reads::KeyRead;
+pub use pipeline::{Client, Pipeline};
+pub use standalone::highest_epoch;
+pub use storage::{NodeStorage, engine_slot};
+pub use threads::{Start, StoppedNode, Threads};

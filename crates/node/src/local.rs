@@ -1,0 +1,234 @@
+//! Executes tries at this server, for its own clients and for those of other servers alike.
+//!
+//! ```text
+//! an update ─▶ are its values small, or is memory claimed? ─ yes ─▶ submit
+//!                                                          └ no ──▶ Large, and the updates behind it are refused
+//! a read ────▶ by a permit ─ none ─▶ ask the state machine for one ─▶ by the permit, or refused
+//! ```
+//!
+//! A request of a few bytes can read, return or rewrite a value of megabytes: `GET`, `EXPIRE`,
+//! `APPEND`. A batch of them would fill the memory and hold the lock for long. So each is postponed
+//! until the client's server has claimed memory for it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bitcask::Intent;
+use cluster::{Event, Refusal, Reply, SlotId, Write, router};
+use hashring::Token;
+use net::LARGE_REPLY_LEN;
+
+use crate::batch::{Batch, Outcome};
+use crate::clock;
+use crate::host::Node;
+use crate::operations::{Operation, Task};
+use crate::storage::engine_slot;
+
+/// Longest record that the engine's cache keeps.
+const CACHED_LEN_MAX: usize = 4096;
+
+/// How long reads wait for the state machine: far longer than it lets them wait for leases.
+const PERMIT_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// How a request is tried.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Attempt {
+    /// Whether it is executed in order with writes. Otherwise it is a read.
+    pub is_update: bool,
+    /// The client's id and number (R24).
+    pub request: Option<(u64, u64)>,
+    /// Whether an earlier try may have been executed, or may still be.
+    pub is_retry: bool,
+    /// Whether memory for large values is claimed.
+    pub may_be_large: bool,
+    /// Whether it is the first of those that a connection sends to this server together.
+    pub is_first: bool,
+}
+
+/// A request of a front end that can be executed at any server.
+pub trait Routable {
+    /// Returns what the router must know of it.
+    fn command(&self) -> router::Command;
+
+    /// Returns its first key; it is empty if there is none.
+    fn key(&self) -> &[u8];
+
+    /// Gives each key whose value it reads to `visit`.
+    fn visit_read_keys(&self, visit: &mut dyn FnMut(&[u8]));
+
+    /// Returns it as an update.
+    fn task(&self, attempt: Attempt) -> Task<'_>;
+
+    /// Returns the reply to it as a read, unless this server may not answer now.
+    fn read(&self, node: &Node) -> Option<Vec<u8>>;
+
+    /// Appends it as another server expects it: one request of Redis's protocol.
+    fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>);
+
+    /// Returns what an outcome means for it.
+    fn understand(&self, outcome: Outcome) -> router::Outcome;
+
+    /// Tells it the time, because it has waited.
+    fn set_time(&mut self, now_ms: u64);
+}
+
+impl Attempt {
+    /// Returns the task of a put that does not depend on the present value.
+    #[must_use]
+    pub fn put<'a>(self, key: &'a [u8], value: &'a [u8], expires_at_ms: Option<u64>) -> Task<'a> {
+        Task::Write(Write {
+            key,
+            value: Some(value),
+            expires_at_ms,
+            condition: None,
+            request: self.request,
+        })
+    }
+}
+
+fn refused(refusal: Refusal) -> Outcome {
+    Outcome::Replied(Reply::Refused(refusal))
+}
+
+impl Node {
+    /// Executes tries. Each has the position of its outcome in `batch`. `is_cut` says whether an update
+    /// was postponed, and is kept from call to call: those behind it must not overtake it.
+    pub fn try_here<R: Routable>(
+        self: &Arc<Self>,
+        tries: &[(usize, &R, Attempt)],
+        batch: &Arc<Batch>,
+        is_cut: &mut bool,
+    ) {
+        let slot = |request: &R| request.command().slot;
+        self.prefetch(
+            tries.iter().map(|(_, request, _)| (slot(request), request.key())),
+            Intent::Write,
+        );
+        let (mut updates, mut reads, mut ended) =
+            (Vec::with_capacity(tries.len()), Vec::new(), Vec::new());
+        for &(index, request, attempt) in tries {
+            *is_cut &= !attempt.is_first;
+            let len = if attempt.may_be_large { 0 } else { self.stored_len(request) };
+            if len >= LARGE_REPLY_LEN {
+                *is_cut = true;
+                ended.push((index, Outcome::Large(len)));
+            } else if *is_cut {
+                ended.push((index, refused(Refusal::Stopped)));
+            } else if attempt.is_update {
+                self.fetch_values(request);
+                updates.push(Operation { index, slot: slot(request), task: request.task(attempt) });
+            } else {
+                reads.push((index, request));
+            }
+        }
+        if !updates.is_empty() {
+            self.submit(updates.iter().copied(), batch);
+        }
+        self.read_in_order(&reads, &mut ended);
+        if !ended.is_empty() {
+            batch.add(ended, None);
+        }
+    }
+
+    /// Gives the keys whose values a request reads to `visit`, each with its slot.
+    fn visit_keys(&self, request: &impl Routable, mut visit: impl FnMut(SlotId, &[u8])) {
+        let command = request.command();
+        request.visit_read_keys(&mut |key| {
+            visit(
+                if command.key.is_some() { command.slot } else { self.slot_of(Token::of_key(key)) },
+                key,
+            );
+        });
+    }
+
+    fn stored_len(&self, request: &impl Routable) -> usize {
+        let mut len = 0;
+        self.visit_keys(request, |slot, key| len += self.record_len(slot, key));
+        len
+    }
+
+    /// Reads the values of an update, so that the lock is not held while a file is read.
+    fn fetch_values(&self, request: &impl Routable) {
+        // The engine would not keep a longer value, and the system has it in memory after one read.
+        let len_max = if request.command().is_script { usize::MAX } else { CACHED_LEN_MAX };
+        let (mut buf, mut long_keys) = (Vec::new(), std::collections::BTreeSet::new());
+        self.visit_keys(request, |slot, key| {
+            if long_keys.contains(key) {
+                return;
+            }
+            // An error shows when the value is needed.
+            let found = self.store.get_up_to(engine_slot(slot), key, len_max, &mut buf);
+            if found.is_ok_and(|found| found.is_some_and(|it| it.value.len() > CACHED_LEN_MAX)) {
+                long_keys.insert(key.to_vec());
+            }
+        });
+    }
+
+    /// Answers reads. From the first one that has no permit on, all wait, so that none overtakes it.
+    fn read_in_order<R: Routable>(
+        self: &Arc<Self>,
+        reads: &[(usize, &R)],
+        ended: &mut Vec<(usize, Outcome)>,
+    ) {
+        let answer = |request: &R| {
+            let reply = request.read(self)?;
+            Some(Outcome::Replied(Reply::Updated { reply, has_written: false }))
+        };
+        let begin = ended.len();
+        ended.extend(reads.iter().map_while(|(index, request)| Some((*index, answer(request)?))));
+        let rest = reads.get(ended.len() - begin..).unwrap_or_default();
+        if rest.is_empty() {
+            return;
+        }
+        let mut refusals = self.ask_for_permits(rest).into_iter();
+        for (index, request) in rest {
+            let refusal = refusals.next().flatten();
+            ended.push((*index, answer(request).or(refusal).unwrap_or(refused(Refusal::Stopped))));
+        }
+    }
+
+    /// Asks the state machine to permit these reads, and returns for each why it does not.
+    ///
+    /// The state machine reads the key itself at a primary, where it can wait for leases. It also does
+    /// where a read has failed in spite of a permit, so that it replaces a damaged copy (R4).
+    fn ask_for_permits<R: Routable>(
+        self: &Arc<Self>,
+        reads: &[(usize, &R)],
+    ) -> Vec<Option<Outcome>> {
+        let (map, now, mut gets, mut wanted) = (self.map(), clock::now(), Vec::new(), Vec::new());
+        for (position, (_, request)) in
+            reads.iter().enumerate().filter(|(_, it)| !it.1.key().is_empty())
+        {
+            let slot = request.command().slot;
+            let needs_get = match self.permits.snapshot(slot, now) {
+                Some(_) => request.read(self).is_none(),
+                None => map.slot(slot).primary_id() == Some(self.id),
+            };
+            match needs_get {
+                true => gets.push((
+                    position,
+                    Operation { index: gets.len(), slot, task: Task::Get(request.key()) },
+                )),
+                false => wanted.push(Event::PermitWanted(slot)),
+            }
+        }
+        if !wanted.is_empty() {
+            self.run(|core| core.step_all(wanted));
+        }
+        let mut refusals: Vec<_> = reads.iter().map(|_| None).collect();
+        if !gets.is_empty() {
+            let mut batch = Arc::default();
+            Batch::renew(&mut batch, gets.len());
+            self.submit(gets.iter().map(|(_, get)| *get), &batch);
+            while !batch.wait(PERMIT_WAIT_MAX) && clock::now().since(now) < PERMIT_WAIT_MAX {}
+            batch.take(|index, outcome| {
+                let place = gets.get(index).and_then(|(position, _)| refusals.get_mut(*position));
+                let is_refused = !matches!(outcome, Outcome::Replied(Reply::Value(_)));
+                if let Some(place) = place.filter(|_| is_refused) {
+                    *place = Some(outcome);
+                }
+            });
+        }
+        refusals
+    }
+}

@@ -1,0 +1,70 @@
+//! The ECS of a standalone server: a cluster of one, with a coordinator in the same process.
+//!
+//! ```text
+//! machine ──registers, requests──▶ Coordinator (in this process) ──map, answers──▶ machine, in the same step
+//! ```
+//!
+//! The map has one server, which holds every slot. It is derived from the data folder and not stored. The slots get an epoch above
+//! all epochs in the store (R19: each life of a primary has its own epoch, so that no lsn is used twice).
+
+use std::time::Duration;
+
+use bitcask::{Lsn, Store};
+use cluster::coordinator::{Action, ConnectionId, Coordinator, Event, Settings};
+use cluster::lines::Welcome;
+use cluster::{Config, Epoch, FromEcs, Time, ToEcs};
+
+/// The only connection.
+const ME: ConnectionId = ConnectionId(1);
+
+/// Tombstones are kept for servers that return. There are none here, so the next merge after this time removes them.
+const TOMBSTONE_AGE: Duration = Duration::from_secs(15);
+
+/// The coordinator of a cluster of one.
+#[derive(Debug)]
+pub(crate) struct StandaloneEcs {
+    machine: Coordinator,
+    actions: Vec<Action>,
+}
+
+impl StandaloneEcs {
+    pub(crate) fn new(now: Time) -> Self {
+        let settings = Settings { replica_count: 1, ..Settings::default() };
+        let mut own = Self { machine: Coordinator::new(settings), actions: Vec::new() };
+        own.machine.step(now, Event::Connected(ME), &mut own.actions);
+        own
+    }
+
+    /// Handles a message of the server, and returns the answers.
+    pub(crate) fn take(&mut self, now: Time, message: ToEcs) -> impl Iterator<Item = FromEcs> {
+        self.machine.step(now, Event::Received(ME, message), &mut self.actions);
+        self.actions.drain(..).filter_map(|action| match action {
+            Action::Send(_, message) => Some(message),
+            Action::Log(_) | Action::Close(_) | Action::Answer(..) | Action::Note(_) => None,
+        })
+    }
+}
+
+/// Returns the number and shape of a standalone server's cluster.
+pub(crate) fn welcome() -> Welcome {
+    let Settings { slot_count, .. } = Settings::default();
+    Welcome { cluster: 0, slot_count, replica_count: 1 }
+}
+
+/// Returns the settings of a standalone server.
+pub(crate) fn config(config: Config) -> Config {
+    // If a record is written and not synced yet, `UnsyncedReplies` holds back all replies that depend on it.
+    Config {
+        tombstone_age: TOMBSTONE_AGE,
+        is_durable_when_written: true,
+        is_standalone: true,
+        ..config
+    }
+}
+
+/// Returns the highest epoch in the store; 0 if it is new. Tombstone floors count too, because their records may be gone.
+pub fn highest_epoch(store: &Store) -> Epoch {
+    let stats = bitcask::SlotId::all().filter_map(|slot| store.slot_stats(slot));
+    let floor = stats.map(|stats| stats.tombstone_floor).max().unwrap_or_default();
+    Epoch(Lsn::epoch(floor.max(store.highest_lsn())))
+}

@@ -1,0 +1,121 @@
+//! Times the sync calls of this process, so that a slow disk can be told from one that hangs (R28).
+//!
+//! | syncs of | count as running | count as the slowest, and for a slow disk |
+//! |---|---|---|
+//! | the log, the manifest and maps | yes | yes |
+//! | the engine's other background threads | no: they may have much to write | yes |
+//! | merges | no | no |
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use cluster::SyncTimes;
+
+/// How long a finished sync is remembered.
+const REMEMBER_FOR: Duration = Duration::from_secs(60);
+
+/// A disk is slow if most of its last syncs took this long: twenty times what a spinning disk needs.
+const SLOW_FROM: Duration = Duration::from_millis(200);
+
+/// The number of those syncs. One alone may have met a pause of the process.
+const RECENT_COUNT: usize = 5;
+
+static SYNCS: Mutex<Syncs> = Mutex::new(Syncs::new());
+
+#[derive(Debug)]
+struct Syncs {
+    /// When the running calls began.
+    running: Vec<Instant>,
+    /// The end and the length of each call that was slower than all later ones.
+    slowest: VecDeque<(Instant, Duration)>,
+    /// The same of the last calls.
+    recent: VecDeque<(Instant, Duration)>,
+}
+
+impl Syncs {
+    const fn new() -> Self {
+        Self { running: Vec::new(), slowest: VecDeque::new(), recent: VecDeque::new() }
+    }
+
+    fn note(&mut self, now: Instant, took: Duration) {
+        while self.slowest.back().is_some_and(|(_, before)| *before <= took) {
+            self.slowest.pop_back();
+        }
+        self.slowest.push_back((now, took));
+        self.recent.push_front((now, took));
+        self.recent.truncate(RECENT_COUNT);
+    }
+
+    fn times(&mut self, now: Instant) -> SyncTimes {
+        while self.slowest.front().is_some_and(|(at, _)| now - *at >= REMEMBER_FOR) {
+            self.slowest.pop_front();
+        }
+        SyncTimes {
+            running: self.running.iter().min().map_or(Duration::ZERO, |at| now - *at),
+            slowest: self.slowest.front().map_or(Duration::ZERO, |(_, took)| *took),
+        }
+    }
+
+    fn slow_time(&self, now: Instant) -> Option<Duration> {
+        let recent = self.recent.iter().filter(|(at, _)| now - *at < REMEMBER_FOR);
+        let mut all: Vec<Duration> = recent.map(|(_, took)| *took).collect();
+        all.sort_unstable();
+        all.into_iter().rev().nth(RECENT_COUNT / 2).filter(|took| *took >= SLOW_FROM)
+    }
+}
+
+fn lock() -> MutexGuard<'static, Syncs> {
+    SYNCS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Makes a sync call, and times it.
+pub fn timed(sync: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
+    let current = thread::current();
+    let job = current.name().and_then(|name| name.strip_prefix("bitcask-"));
+    if job == Some("merge") {
+        return sync();
+    }
+    let begun_at = Instant::now();
+    if job.is_none() {
+        lock().running.push(begun_at);
+    }
+    let outcome = sync();
+    let (mut syncs, now) = (lock(), Instant::now());
+    if let Some(index) = syncs.running.iter().position(|at| *at == begun_at && job.is_none()) {
+        syncs.running.swap_remove(index);
+    }
+    syncs.note(now, now - begun_at);
+    outcome
+}
+
+/// Returns the age of the running sync, and the slowest one of the last minute.
+pub fn times() -> SyncTimes {
+    lock().times(Instant::now())
+}
+
+/// Returns how long syncs take, if the disk is slow.
+pub fn slow_time() -> Option<Duration> {
+    lock().slow_time(Instant::now())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_is_slow_when_most_recent_syncs_are_and_each_sync_is_remembered_for_a_minute() {
+        let (mut syncs, start) = (Syncs::new(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let seen = [(0, 900), (1, 1), (2, 800), (3, 700), (4, 1), (5, 1)].map(|(second, ms)| {
+            syncs.note(at(second), Duration::from_millis(ms));
+            syncs.slow_time(at(second)).map(|took| took.as_millis())
+        });
+        assert_eq!(seen, [None, None, None, Some(700), Some(700), None]);
+        let slowest =
+            [59, 60, 62, 63, 65].map(|second| syncs.times(at(second)).slowest.as_millis());
+        assert_eq!(slowest, [900, 800, 700, 1, 0]);
+    }
+}

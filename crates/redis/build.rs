@@ -1,0 +1,28 @@
+//! Builds Lua 5.1 from the unchanged sources of `lua-src`, with `seeded_hash.h` before each file.
+
+use std::error::Error;
+use std::process::Command;
+use std::{env, fs};
+
+/// The argument with which this program runs itself.
+const COMPILE: &str = "compile";
+
+fn main() -> Result<(), Box<dyn Error>> {
+    if env::args().any(|arg| arg == COMPILE) {
+        // With its own checks Lua aborts where `pcall` returns many values.
+        let lua = lua_src::Build::new().opt_level("2").debug(false).try_build(lua_src::Lua51)?;
+        println!("cargo::rustc-link-search=native={}", lua.lib_dir().display());
+        // The linker meets `mlua`, which needs it, after this crate.
+        println!("cargo::rustc-link-lib=static:+whole-archive=lua5.1");
+        return Ok(());
+    }
+    println!("cargo::rerun-if-changed=seeded_hash.h");
+    // `lua-src` takes flags only from the environment, which safe code can set only for a child.
+    // Flags are split at spaces, so the header is named without its folder.
+    let folder = env::var("OUT_DIR")?;
+    fs::copy("seeded_hash.h", format!("{folder}/seeded_hash.h"))?;
+    let flags = format!("{} -include seeded_hash.h", env::var("CFLAGS").unwrap_or_default());
+    let mut child = Command::new(env::current_exe()?);
+    let status = child.arg(COMPILE).current_dir(folder).env("CFLAGS", flags).status()?;
+    if status.success() { Ok(()) } else { Err("Lua could not be built".into()) }
+}

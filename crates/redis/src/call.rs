@@ -1,0 +1,226 @@
+//! A command with its arguments.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use resp::{Arg, Protocol, Writer, parse_integer};
+
+use crate::change::{Change, Current};
+use crate::command::{Command, Run, flag};
+use crate::table;
+
+/// The version of Redis whose replies are given. Clients choose their commands by it.
+pub(crate) const REDIS_VERSION: &str = "7.0.15";
+
+/// The reply to a repeated request whose first result is gone.
+pub const RESULT_GONE: &str = "ERR the command was carried out, but its result is no longer known";
+
+/// Why a command failed: the text of the error reply, with its first word in capitals.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure(pub Cow<'static, str>);
+
+/// The result of a command.
+pub type Outcome<T> = Result<T, Failure>;
+
+impl Failure {
+    pub(crate) const NOT_AN_INTEGER: Self =
+        Self(Cow::Borrowed("ERR value is not an integer or out of range"));
+    pub(crate) const SYNTAX: Self = Self(Cow::Borrowed("ERR syntax error"));
+    /// Clients repeat a command after some other errors by themselves, but not after a plain `ERR`.
+    pub(crate) const NOT_ONE_SLOT: Self =
+        Self(Cow::Borrowed("CROSSSLOT Keys in request don't hash to the same slot"));
+}
+
+impl From<&'static str> for Failure {
+    fn from(text: &'static str) -> Self {
+        Self(text.into())
+    }
+}
+
+impl From<String> for Failure {
+    fn from(text: String) -> Self {
+        Self(text.into())
+    }
+}
+
+/// What a command needs to know besides its arguments.
+#[derive(Clone, Copy, Debug)]
+pub struct CallContext {
+    /// The time at which the command arrived, in milliseconds since 1970-01-01 UTC.
+    pub now_ms: u64,
+    /// The protocol of its reply.
+    pub protocol: Protocol,
+    /// Longest key and longest value in bytes.
+    pub(crate) key_len_max: usize,
+    pub(crate) value_len_max: usize,
+    /// Finds the commands that transactions and scripts contain.
+    pub(crate) find: fn(&[u8]) -> Option<&'static Command>,
+}
+
+impl CallContext {
+    /// Returns the context of a connection that has just been opened.
+    #[must_use]
+    pub fn new(limits: protocol::Limits) -> Self {
+        let protocol::Limits { key_len_max, value_len_max } = limits;
+        Self { now_ms: 0, protocol: Protocol::Resp2, key_len_max, value_len_max, find: table::find }
+    }
+
+    /// Returns it for another protocol.
+    #[must_use]
+    pub fn with_protocol(self, protocol: Protocol) -> Self {
+        Self { protocol, ..self }
+    }
+
+    pub(crate) fn check_key_len(&self, key: &[u8]) -> Outcome<()> {
+        match key.len() {
+            0 => Err("ERR a key has at least one byte".into()),
+            len if len > self.key_len_max => {
+                Err(format!("ERR a key has at most {} bytes", self.key_len_max).into())
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A script that the server knows.
+#[derive(Debug)]
+pub(crate) struct KnownScript {
+    pub(crate) sha: String,
+    pub(crate) source: Vec<u8>,
+}
+
+/// A command with its arguments.
+#[derive(Clone, Debug)]
+pub struct Call<'a> {
+    /// Its row.
+    pub command: &'static Command,
+    /// The arguments, beginning with the command's name. Their number is right.
+    pub args: Vec<Arg<'a>>,
+    pub(crate) cx: CallContext,
+    /// The script that it runs, if this server has looked it up.
+    pub(crate) script: Option<Arc<KnownScript>>,
+}
+
+impl<'a> Call<'a> {
+    /// Returns a call of `command` with these arguments after its name.
+    pub(crate) fn of(
+        command: &'static Command,
+        args: impl IntoIterator<Item = &'a [u8]>,
+        cx: CallContext,
+    ) -> Self {
+        let args: Vec<_> =
+            [command.name.as_bytes()].into_iter().chain(args).map(Cow::Borrowed).collect();
+        Self { command: command.form(args.len()), args, cx, script: None }
+    }
+
+    /// Returns the protocol of its reply.
+    #[must_use]
+    pub fn protocol(&self) -> Protocol {
+        self.cx.protocol
+    }
+
+    /// Returns an argument. The command's name is number 0.
+    pub(crate) fn arg(&self, index: usize) -> &[u8] {
+        self.args.get(index).map_or(&[], |arg| arg)
+    }
+
+    /// Returns the arguments from `index` on.
+    pub(crate) fn args_from(&self, index: usize) -> &[Arg<'_>] {
+        self.args.get(index..).unwrap_or_default()
+    }
+
+    /// Returns an argument as a number.
+    pub(crate) fn integer(&self, index: usize) -> Outcome<i64> {
+        parse_integer(self.arg(index)).ok_or(Failure::NOT_AN_INTEGER)
+    }
+
+    /// Returns an argument as a number of 32 bits.
+    pub(crate) fn small_integer(&self, index: usize) -> Outcome<i32> {
+        i32::try_from(self.integer(index)?).or(Err(
+            "ERR value is out of range, value must between -2147483648 and 2147483647".into(),
+        ))
+    }
+
+    /// Returns the key of a command for one key.
+    pub(crate) fn key(&self) -> &[u8] {
+        self.arg(1)
+    }
+
+    /// Returns whether it runs a script.
+    pub(crate) fn is_script(&self) -> bool {
+        self.command.is(flag::SCRIPT)
+    }
+
+    /// Returns the source of its script; for other commands, argument 1.
+    pub(crate) fn source(&self) -> &[u8] {
+        self.script.as_ref().map_or(self.arg(1), |script| &script.source)
+    }
+
+    /// Returns the value and its expiry if it only stores them and replies `OK`.
+    pub(crate) fn as_put(&self) -> Option<(&[u8], Option<u64>)> {
+        let (index, expires_at_ms) = (self.command.as_put?)(self)?;
+        Some((self.arg(index), expires_at_ms))
+    }
+
+    /// Returns the bytes of its arguments, with the source of its script.
+    pub(crate) fn byte_len(&self) -> usize {
+        self.source().len() + self.args_from(2).iter().map(|arg| arg.len()).sum::<usize>()
+    }
+
+    /// Returns the keys among the arguments. For a script, these are the keys that it declares.
+    pub(crate) fn named_keys(&self) -> impl Iterator<Item = &[u8]> {
+        let count = if self.is_script() { self.integer(2).unwrap_or(0) } else { 0 };
+        let declared = (3..self.args.len()).take(usize::try_from(count).unwrap_or(0));
+        self.command.key_indexes(self.args.len()).chain(declared).map(|index| self.arg(index))
+    }
+
+    /// Checks the lengths of keys and of all other arguments, wherever the command comes from.
+    pub(crate) fn check_lengths(&self) -> Outcome<()> {
+        let CallContext { key_len_max, value_len_max, .. } = self.cx;
+        self.command
+            .key_indexes(self.args.len())
+            .try_for_each(|at| self.cx.check_key_len(self.arg(at)))?;
+        match self.args.iter().all(|arg| arg.len() <= value_len_max.max(key_len_max)) {
+            true => Ok(()),
+            false => Err(format!("ERR a value has at most {value_len_max} bytes").into()),
+        }
+    }
+
+    /// Returns the error for a time to live that is not allowed.
+    pub(crate) fn invalid_expiry(&self) -> Failure {
+        format!("ERR invalid expire time in '{}' command", self.command.name).into()
+    }
+
+    /// Returns the call with its own copy of the arguments.
+    pub(crate) fn to_owned(&self) -> Call<'static> {
+        let args = self.args.iter().map(|arg| Cow::Owned(arg.to_vec())).collect();
+        Call { command: self.command, args, cx: self.cx, script: self.script.clone() }
+    }
+
+    /// Returns a value unless it has expired: one that has just been written may have.
+    pub(crate) fn alive<'c>(&self, current: Option<Current<'c>>) -> Option<Current<'c>> {
+        current.filter(|current| {
+            current.expires_at_ms.is_none_or(|expires_at_ms| expires_at_ms > self.cx.now_ms)
+        })
+    }
+
+    /// Runs a command for one key: appends the reply to `out`, and returns the key's change.
+    pub(crate) fn change(&self, current: Option<Current<'_>>, out: &mut Vec<u8>) -> Change {
+        let Run::One(run) = self.command.run else {
+            unreachable!("{} is no command for one key", self.command.name)
+        };
+        let begin = out.len();
+        let mut writer = Writer::new(out, self.cx.protocol);
+        let change = run(self, self.alive(current), &mut writer);
+        change.unwrap_or_else(|Failure(text)| {
+            out.truncate(begin);
+            Writer::new(out, self.cx.protocol).error(text.as_bytes());
+            Change::Same
+        })
+    }
+}
+
+/// Returns a length or a count as the number of a reply.
+pub(crate) fn count(count: usize) -> i64 {
+    i64::try_from(count).unwrap_or(i64::MAX)
+}

@@ -1,0 +1,102 @@
+//! What a command does to a key.
+//!
+//! A command that changes a part of a value says only that part. So a transaction or a script that
+//! changes one value many times copies it once.
+
+/// The present value of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Current<'a> {
+    /// The value.
+    pub value: &'a [u8],
+    /// When it expires, in milliseconds since 1970-01-01 UTC. `None` means never.
+    pub expires_at_ms: Option<u64>,
+}
+
+impl Current<'static> {
+    /// Stands for a value that was not read, because the command only asks whether there is one.
+    pub const UNSEEN: Self = Self { value: &[], expires_at_ms: None };
+}
+
+/// A value with its expiry; `None`: the key has no value.
+pub type Written = Option<(Vec<u8>, Option<u64>)>;
+
+/// What a command does to a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Change {
+    Same,
+    Absent,
+    Value {
+        value: Vec<u8>,
+        expires_at_ms: Option<u64>,
+    },
+    /// Changes a part of the present value. Only for a key that has one.
+    Edit(Edit),
+}
+
+/// A change to a part of a value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Edit {
+    /// The value's new length. It grows by zeros.
+    pub(crate) len: usize,
+    /// Where `bytes` go. They end within `len`.
+    offset: usize,
+    pub(crate) bytes: Vec<u8>,
+    expires_at_ms: Option<u64>,
+}
+
+impl Change {
+    /// Returns the change that writes `bytes` at `offset` and keeps the expiry.
+    pub(crate) fn patch(current: Option<Current<'_>>, offset: usize, bytes: &[u8]) -> Self {
+        let end = offset + bytes.len();
+        let Some(Current { value, expires_at_ms }) = current else {
+            let mut value = vec![0; end];
+            value.split_at_mut(offset).1.copy_from_slice(bytes);
+            return Self::Value { value, expires_at_ms: None };
+        };
+        Self::Edit(Edit { len: end.max(value.len()), offset, bytes: bytes.to_vec(), expires_at_ms })
+    }
+
+    /// Returns the change that gives a value another expiry.
+    pub(crate) fn expiry(current: Current<'_>, expires_at_ms: Option<u64>) -> Self {
+        Self::Edit(Edit { len: current.value.len(), offset: 0, bytes: Vec::new(), expires_at_ms })
+    }
+
+    /// Returns the same change with the whole new value in place of an edit of `current`.
+    pub(crate) fn into_whole(self, current: Option<Current<'_>>) -> Self {
+        let Self::Edit(edit) = self else { return self };
+        let mut value = Vec::with_capacity(edit.len);
+        value.extend_from_slice(current.map_or(&[], |current| current.value));
+        let mut written = (value, None);
+        edit.apply(&mut written);
+        Self::Value { value: written.0, expires_at_ms: written.1 }
+    }
+
+    /// Returns what is written to a key that has `current`, if anything.
+    pub(crate) fn into_written(self, current: Option<Current<'_>>) -> Option<Written> {
+        match self.into_whole(current) {
+            Self::Same => None,
+            Self::Absent => Some(None),
+            Self::Value { value, expires_at_ms } => Some(Some((value, expires_at_ms))),
+            Self::Edit(_) => unreachable!("it was made whole"),
+        }
+    }
+}
+
+impl Edit {
+    /// Changes a value in place.
+    pub(crate) fn apply(&self, (value, expires_at_ms): &mut (Vec<u8>, Option<u64>)) {
+        value.resize(self.len, 0);
+        if let Some(place) = value.get_mut(self.offset..self.offset + self.bytes.len()) {
+            place.copy_from_slice(&self.bytes);
+        }
+        *expires_at_ms = self.expires_at_ms;
+    }
+
+    /// Returns the edit that restores a value after this one has changed it.
+    pub(crate) fn inverse(&self, (value, expires_at_ms): &(Vec<u8>, Option<u64>)) -> Self {
+        let offset = self.offset.min(value.len());
+        let old = value.split_at(offset).1;
+        let bytes = old.get(..self.bytes.len()).unwrap_or(old).to_vec();
+        Self { len: value.len(), offset, bytes, expires_at_ms: *expires_at_ms }
+    }
+}

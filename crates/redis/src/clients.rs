@@ -1,0 +1,124 @@
+//! The connections of Redis clients, for `CLIENT LIST` and `CLIENT KILL`.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+/// The two ends of a connection.
+#[derive(Clone)]
+pub struct Endpoints {
+    /// The client's address.
+    pub remote: SocketAddr,
+    /// The server's address.
+    pub local: SocketAddr,
+    /// Closes the connection, from any thread.
+    pub close: Arc<dyn Fn() + Send + Sync>,
+}
+
+impl fmt::Debug for Endpoints {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} at {}", self.remote, self.local)
+    }
+}
+
+/// What is known of a connection.
+#[derive(Clone, Debug)]
+pub(crate) struct ClientInfo {
+    pub(crate) id: i64,
+    pub(crate) endpoints: Endpoints,
+    pub(crate) begun_at: Instant,
+    pub(crate) name: Vec<u8>,
+    pub(crate) user: String,
+    pub(crate) library: [Vec<u8>; 2],
+    pub(crate) protocol_number: u8,
+}
+
+impl ClientInfo {
+    /// Appends the line of `CLIENT LIST`.
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        let Self { id, endpoints, begun_at, name, user, library, protocol_number } = self;
+        let Endpoints { remote, local, .. } = endpoints;
+        let age = begun_at.elapsed().as_secs();
+        out.extend_from_slice(format!("id={id} addr={remote} laddr={local} fd=0 name=").as_bytes());
+        out.extend_from_slice(name);
+        let more = format!(
+            " age={age} idle=0 flags=N db=0 sub=0 psub=0 multi=-1 user={user} resp={protocol_number}"
+        );
+        out.extend_from_slice(more.as_bytes());
+        for (field, text) in [" lib-name=", " lib-ver="].iter().zip(library) {
+            out.extend_from_slice(field.as_bytes());
+            out.extend_from_slice(text);
+        }
+        out.push(b'\n');
+    }
+}
+
+/// The open connections by their numbers.
+#[derive(Debug, Default)]
+pub(crate) struct Clients {
+    open: Mutex<BTreeMap<i64, ClientInfo>>,
+    last_id: AtomicI64,
+}
+
+impl Clients {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<i64, ClientInfo>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns how many connections there have ever been.
+    pub(crate) fn total(&self) -> i64 {
+        self.last_id.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.lock().len()
+    }
+
+    pub(crate) fn get(&self, id: i64) -> Option<ClientInfo> {
+        self.lock().get(&id).cloned()
+    }
+
+    /// Closes a connection. It is no longer listed, although its thread may take a moment to end.
+    pub(crate) fn kill(&self, id: i64) {
+        let killed = self.lock().remove(&id);
+        killed.inspect(|info| (info.endpoints.close)());
+    }
+
+    pub(crate) fn list(&self) -> Vec<ClientInfo> {
+        self.lock().values().cloned().collect()
+    }
+}
+
+/// The entry of one connection, which disappears with it.
+#[derive(Debug)]
+pub(crate) struct Registration {
+    clients: Arc<Clients>,
+    pub(crate) info: ClientInfo,
+}
+
+impl Registration {
+    /// Adds a connection, and gives it a number.
+    pub(crate) fn new(clients: &Arc<Clients>, endpoints: Endpoints) -> Self {
+        let id = clients.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let (begun_at, user) = (Instant::now(), access::DEFAULT_USER.to_owned());
+        let (name, library) = Default::default();
+        let info = ClientInfo { id, endpoints, begun_at, name, user, library, protocol_number: 2 };
+        clients.lock().insert(info.id, info.clone());
+        Self { clients: Arc::clone(clients), info }
+    }
+
+    /// Changes what is known of the connection.
+    pub(crate) fn change(&mut self, change: impl FnOnce(&mut ClientInfo)) {
+        change(&mut self.info);
+        self.clients.lock().entry(self.info.id).and_modify(|listed| listed.clone_from(&self.info));
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.clients.lock().remove(&self.info.id);
+    }
+}

@@ -1,0 +1,180 @@
+//! Commands about all keys: `SCAN`, `KEYS`, `DBSIZE`, `RANDOMKEY`, `FLUSHALL`. They speak for the whole cluster.
+//!
+//! A key that has a value during a whole scan is returned, whatever is written meanwhile, and while servers join and leave. Keys that
+//! the user may not read are left out.
+
+use std::ops::ControlFlow;
+
+use resp::{Writer, parse_integer};
+
+use crate::call::{Call, CallContext, Failure, Outcome, RESULT_GONE, count};
+use crate::command::Run::Session;
+use crate::command::{Command, command, flag};
+use crate::glob;
+use crate::request::{KEY_COUNT_MAX, Request};
+use crate::server::{CURSOR_END, KeyPage};
+use crate::session::Context;
+use crate::table;
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("dbsize", 1, "readonly fast", (0, 0, 0), Session(dbsize), "server 1.0.0", "Counts the keys").with(flag::ALL_KEYS),
+    command("flushall", -1, "write", (0, 0, 0), Session(flush), "server 1.0.0", "Deletes all keys").with(flag::ALL_KEYS),
+    command("flushdb", -1, "write", (0, 0, 0), Session(flush), "server 1.0.0", "Deletes all keys").with(flag::ALL_KEYS),
+    command("keys", 2, "readonly", (0, 0, 0), Session(keys), "generic 1.0.0", "Returns all keys that match a pattern").with(flag::ALL_KEYS | flag::NEEDS_READ),
+    command("randomkey", 1, "readonly", (0, 0, 0), Session(randomkey), "generic 1.0.0", "Returns any key").with(flag::ALL_KEYS | flag::NEEDS_READ),
+    command("scan", -2, "readonly", (0, 0, 0), Session(scan), "generic 2.8.0", "Returns the keys in parts").with(flag::ALL_KEYS | flag::NEEDS_READ),
+];
+
+/// Keys that `SCAN` looks at if it is not told otherwise.
+const COUNT_DEFAULT: usize = 10;
+
+/// Keys that are fetched together. `FLUSHALL` deletes them with one sync.
+pub(super) const PAGE_COUNT: usize = 20_000;
+
+/// Gives all keys from a cursor on to `take`, page by page, with the number of keys on the page that
+/// the user may not read.
+pub(super) fn walk(
+    cx: &mut Context<'_>,
+    (mut cursor, count): (u64, usize),
+    mut take: impl FnMut(KeyPage, usize) -> ControlFlow<()>,
+) -> Outcome<()> {
+    while cursor < CURSOR_END {
+        let mut page = cx.server.keys_from(cursor, count)?;
+        cursor = if page.next == 0 { CURSOR_END } else { page.next };
+        let all_count = page.keys.len();
+        page.keys.retain(|key| cx.session.login.may_read(key));
+        let hidden_count = all_count - page.keys.len();
+        if take(page, hidden_count).is_break() {
+            break;
+        }
+    }
+    Ok(())
+}
+
+fn write_keys(keys: &[Vec<u8>], out: &mut Writer<'_>) {
+    out.array(keys.len());
+    keys.iter().for_each(|key| out.bulk(key));
+}
+
+fn dbsize(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    out.integer(count(cx.server.key_count()?));
+    Ok(())
+}
+
+fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let cursor = parse_cursor(call.arg(1)).ok_or(Failure::from("ERR invalid cursor"))?;
+    let (mut pattern, mut wants_strings, mut count) = (None, true, COUNT_DEFAULT);
+    let mut options = call.args_from(2).iter();
+    while let Some(option) = options.next() {
+        let value = options.next().ok_or(Failure::SYNTAX)?;
+        match option.to_ascii_lowercase().as_slice() {
+            b"count" => {
+                let number = parse_integer(value).ok_or(Failure::NOT_AN_INTEGER)?;
+                let number = usize::try_from(number).ok().filter(|number| *number > 0);
+                count = number.ok_or(Failure::SYNTAX)?;
+            }
+            b"match" => pattern = Some(value),
+            b"type" => wants_strings = value.eq_ignore_ascii_case(b"string"),
+            _ => return Err(Failure::SYNTAX),
+        }
+    }
+    let is_wanted =
+        |key: &Vec<u8>| wants_strings && pattern.is_none_or(|it| glob::matches(it, key));
+    let (mut found, mut seen_count, mut next) = (Vec::new(), 0, 0);
+    walk(cx, (cursor, count), |page, hidden_count| {
+        (seen_count, next) = (seen_count + page.keys.len() + hidden_count, page.next);
+        found.extend(page.keys.into_iter().filter(is_wanted));
+        if seen_count >= count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    out.array(2);
+    out.bulk(next.to_string());
+    write_keys(&found, out);
+    Ok(())
+}
+
+fn keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let mut found = Vec::new();
+    walk(cx, (0, PAGE_COUNT), |page, _| {
+        found.extend(page.keys.into_iter().filter(|key| glob::matches(call.arg(1), key)));
+        ControlFlow::Continue(())
+    })?;
+    write_keys(&found, out);
+    Ok(())
+}
+
+fn randomkey(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    for from in [fastrand::u64(..CURSOR_END), 0] {
+        let mut found = None;
+        walk(cx, (from, 1), |page, _| {
+            found = fastrand::choice(page.keys);
+            if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        if let Some(key) = found {
+            out.bulk(key);
+            return Ok(());
+        }
+    }
+    out.null();
+    Ok(())
+}
+
+/// Deletes all keys, slot by slot: what others write meanwhile may stay.
+fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    match call.args_from(1) {
+        [] => {}
+        [mode] if is_flush_mode(mode) => {}
+        _ => return Err(Failure::SYNTAX),
+    }
+    let del = table::find(b"del").ok_or(Failure::SYNTAX)?;
+    let (mut cursor, mut has_deleted) = (Some(0), false);
+    while let Some(from) = cursor {
+        let page =
+            cx.server.keys_from(from, PAGE_COUNT).map_err(|it| after_deletes(it, has_deleted))?;
+        cursor = Some(page.next).filter(|next| *next > 0);
+        let keys: Vec<_> = page.keys.iter().map(|key| (cx.server.slot_of(key), &key[..])).collect();
+        let parts =
+            keys.chunk_by(|a, b| a.0 == b.0).flat_map(|of_slot| of_slot.chunks(KEY_COUNT_MAX));
+        // A key that is stored may be longer than this server lets clients write.
+        let unlimited = CallContext { key_len_max: usize::MAX, ..call.cx };
+        let delete = |keys: &'_ [(u16, _)]| {
+            Request::of(Call::of(del, keys.iter().map(|it| it.1), unlimited))
+        };
+        let replies = cx.server.execute(parts.map(delete).collect());
+        has_deleted |= replies.iter().any(|reply| reply.starts_with(b":"));
+        // A delete whose count was lost in a failover is done all the same.
+        let errors =
+            replies.iter().filter_map(|reply| reply.strip_prefix(b"-")).map(<[u8]>::trim_ascii);
+        if let Some(error) = errors.into_iter().find(|error| *error != RESULT_GONE.as_bytes()) {
+            return Err(after_deletes(
+                String::from_utf8_lossy(error).into_owned().into(),
+                has_deleted,
+            ));
+        }
+    }
+    out.simple("OK");
+    Ok(())
+}
+
+/// Returns whether an argument is `SYNC` or `ASYNC`, which mean the same here.
+pub(super) fn is_flush_mode(mode: &[u8]) -> bool {
+    mode.eq_ignore_ascii_case(b"sync") || mode.eq_ignore_ascii_case(b"async")
+}
+
+/// Returns the error of a command that deletes keys in parts. It must not read as if nothing was done.
+pub fn after_deletes(failure: Failure, has_deleted: bool) -> Failure {
+    if has_deleted {
+        format!("ERR only some of the keys were deleted: {}", failure.0).into()
+    } else {
+        failure
+    }
+}
+
+/// Parses a cursor as C's `strtoul` does: no digits are 0, and a minus sign leads past the end.
+fn parse_cursor(text: &[u8]) -> Option<u64> {
+    match text {
+        [] => Some(0),
+        [b'-', digits @ ..] if digits.iter().all(u8::is_ascii_digit) => Some(CURSOR_END),
+        text => std::str::from_utf8(text).ok()?.parse().ok(),
+    }
+}

@@ -1,0 +1,173 @@
+//! `CLIENT`: this connection's name and replies, and the other connections.
+
+use resp::{Writer, parse_integer};
+
+use crate::call::{Call, Failure, Outcome, count};
+use crate::clients::ClientInfo;
+use crate::command::Run::Session;
+use crate::command::{Command, command};
+use crate::session::{Context, ReplyMode};
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("client|getname", 2, "noscript loading stale", (0, 0, 0), Session(getname), "connection 2.6.9", "Returns the name of the connection"),
+    command("client|id", 2, "noscript loading stale", (0, 0, 0), Session(id), "connection 5.0.0", "Returns the number of the connection"),
+    command("client|info", 2, "noscript loading stale", (0, 0, 0), Session(info), "connection 6.2.0", "Describes the connection"),
+    command("client|kill", -3, "admin noscript loading stale", (0, 0, 0), Session(kill), "connection 2.4.0", "Closes connections"),
+    command("client|list", -2, "admin noscript loading stale", (0, 0, 0), Session(list), "connection 2.4.0", "Describes all connections"),
+    command("client|no-evict", 3, "admin noscript loading stale", (0, 0, 0), Session(no_evict), "connection 7.0.0", "Has no effect"),
+    command("client|reply", 3, "noscript loading stale", (0, 0, 0), Session(reply), "connection 3.2.0", "Switches replies on and off"),
+    command("client|setinfo", 4, "noscript loading stale", (0, 0, 0), Session(setinfo), "connection 7.2.0", "Tells the name and version of the client"),
+    command("client|setname", 3, "noscript loading stale", (0, 0, 0), Session(setname), "connection 2.6.9", "Names the connection"),
+];
+
+/// Returns whether the text has only visible ASCII characters.
+fn is_name(text: &[u8]) -> bool {
+    text.iter().all(u8::is_ascii_graphic)
+}
+
+fn id(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    out.integer(cx.session.registration.info.id);
+    Ok(())
+}
+
+fn getname(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    match cx.session.registration.info.name.as_slice() {
+        [] => out.null(),
+        name => out.bulk(name),
+    }
+    Ok(())
+}
+
+pub(super) fn set_name(cx: &mut Context<'_>, name: &[u8]) -> Outcome<()> {
+    if !is_name(name) {
+        return Err(
+            "ERR Client names cannot contain spaces, newlines or special characters.".into()
+        );
+    }
+    cx.session.registration.change(|info| info.name = name.to_vec());
+    Ok(())
+}
+
+fn setname(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    set_name(cx, call.arg(1)).map(|()| out.simple("OK"))
+}
+
+fn setinfo(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let (option, text) = (String::from_utf8_lossy(call.arg(1)), call.arg(2));
+    let lower = option.to_ascii_lowercase();
+    let index = ["lib-name", "lib-ver"].iter().position(|known| *known == lower);
+    let index = index.ok_or_else(|| format!("ERR Unrecognized option '{option}'"))?;
+    if !is_name(text) {
+        return Err(
+            format!("ERR {lower} cannot contain spaces, newlines or special characters.").into()
+        );
+    }
+    cx.session.registration.change(|info| {
+        info.library.get_mut(index).into_iter().for_each(|place| *place = text.to_vec());
+    });
+    out.simple("OK");
+    Ok(())
+}
+
+fn reply(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let mode = &mut cx.session.reply_mode;
+    match call.arg(1).to_ascii_lowercase().as_slice() {
+        b"on" => {
+            *mode = ReplyMode::On;
+            out.simple("OK");
+        }
+        b"off" => *mode = ReplyMode::Off,
+        b"skip" if *mode == ReplyMode::On => *mode = ReplyMode::SkipNext,
+        b"skip" => {}
+        _ => return Err(Failure::SYNTAX),
+    }
+    Ok(())
+}
+
+fn no_evict(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    match call.arg(1).to_ascii_lowercase().as_slice() {
+        b"on" | b"off" => out.simple("OK"),
+        _ => return Err(Failure::SYNTAX),
+    }
+    Ok(())
+}
+
+fn write_lines<'c>(clients: impl IntoIterator<Item = &'c ClientInfo>, out: &mut Writer<'_>) {
+    let mut lines = Vec::new();
+    clients.into_iter().for_each(|info| info.write(&mut lines));
+    out.verbatim(&String::from_utf8_lossy(&lines));
+}
+
+fn info(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    write_lines([&cx.session.registration.info], out);
+    Ok(())
+}
+
+/// Returns whether a type is `normal`, which all clients are.
+fn is_normal(kind: &[u8]) -> Outcome<bool> {
+    match kind.to_ascii_lowercase().as_slice() {
+        b"normal" => Ok(true),
+        b"master" | b"replica" | b"slave" | b"pubsub" => Ok(false),
+        _ => Err(format!("ERR Unknown client type '{}'", String::from_utf8_lossy(kind)).into()),
+    }
+}
+
+/// `CLIENT LIST [TYPE type | ID id …]`.
+fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let ids: Option<Vec<_>> = match call.args_from(1) {
+        [] => None,
+        [option, kind] if option.eq_ignore_ascii_case(b"type") => {
+            (!is_normal(kind)?).then(Vec::new)
+        }
+        [option, given @ ..] if option.eq_ignore_ascii_case(b"id") && !given.is_empty() => {
+            let ids: Option<_> = given.iter().map(|id| parse_integer(id)).collect();
+            Some(ids.ok_or(Failure::from("ERR Invalid client ID"))?)
+        }
+        _ => return Err(Failure::SYNTAX),
+    };
+    let all = cx.session.shared.clients.list();
+    write_lines(all.iter().filter(|it| ids.as_ref().is_none_or(|ids| ids.contains(&it.id))), out);
+    Ok(())
+}
+
+/// `CLIENT KILL address`, or `CLIENT KILL filter value …`.
+fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let (own_id, mut found) = (cx.session.registration.info.id, cx.session.shared.clients.list());
+    let is_at = |address: std::net::SocketAddr, text: &[u8]| address.to_string().as_bytes() == text;
+    let has_filters = call.args.len() > 2;
+    let mut skips_own = has_filters;
+    for filter in call.args_from(1).chunks(2) {
+        let name = filter.first().map(|name| name.to_ascii_lowercase()).unwrap_or_default();
+        match (name.as_slice(), filter) {
+            (_, [address]) if !has_filters => {
+                found.retain(|it| is_at(it.endpoints.remote, address))
+            }
+            (b"addr", [_, address]) => found.retain(|it| is_at(it.endpoints.remote, address)),
+            (b"laddr", [_, address]) => found.retain(|it| is_at(it.endpoints.local, address)),
+            (b"user", [_, user]) => found.retain(|it| it.user.as_bytes() == &**user),
+            (b"type", [_, kind]) => found.truncate(if is_normal(kind)? { usize::MAX } else { 0 }),
+            (b"id", [_, id]) => {
+                let id = parse_integer(id).filter(|id| *id > 0);
+                let id = id.ok_or(Failure::from("ERR client-id should be greater than 0"))?;
+                found.retain(|it| it.id == id);
+            }
+            (b"skipme", [_, answer]) if answer.eq_ignore_ascii_case(b"yes") => skips_own = true,
+            (b"skipme", [_, answer]) if answer.eq_ignore_ascii_case(b"no") => skips_own = false,
+            _ => return Err(Failure::SYNTAX),
+        }
+    }
+    found.retain(|it| it.id != own_id || !skips_own);
+    for info in &found {
+        match info.id == own_id {
+            true => cx.session.is_closing = true,
+            false => cx.session.shared.clients.kill(info.id),
+        }
+    }
+    match found.len() {
+        killed_count if has_filters => out.integer(count(killed_count)),
+        0 => return Err("ERR No such client".into()),
+        _ => out.simple("OK"),
+    }
+    Ok(())
+}

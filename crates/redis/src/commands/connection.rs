@@ -1,0 +1,152 @@
+//! Commands that begin and end a connection: `PING`, `HELLO`, `AUTH`, `SELECT` and their like.
+
+use access::{DEFAULT_USER, LoginError};
+use protocol::Credentials;
+use resp::{Protocol, Writer, parse_integer};
+
+use super::client::set_name;
+use crate::call::{Call, Failure, Outcome, REDIS_VERSION};
+use crate::command::Run::{Plain, Session};
+use crate::command::{Command, command, flag};
+use crate::session::{Context, ReplyMode};
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("auth", -2, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(auth), "connection 1.0.0", "Checks a password"),
+    command("echo", 2, "loading stale fast", (0, 0, 0), Plain(ping), "connection 1.0.0", "Answers its argument"),
+    command("hello", -1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(hello), "connection 6.0.0", "Chooses the version of the protocol"),
+    command("ping", -1, "fast", (0, 0, 0), Plain(ping), "connection 1.0.0", "Answers PONG"),
+    command("quit", -1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(quit), "connection 1.0.0", "Closes the connection").with(flag::UNQUEUED),
+    command("reset", 1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(reset), "connection 6.2.0", "Makes the connection as good as new").with(flag::UNQUEUED),
+    command("select", 2, "loading stale fast", (0, 0, 0), Plain(select), "connection 1.0.0", "Chooses database 0"),
+];
+
+/// Redis's error at its limit of connections.
+pub const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
+
+const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+
+const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
+
+const HELLO_NEEDS_LOGIN: &str = "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time";
+
+fn ping(call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    match call.args_from(1) {
+        [] => out.simple("PONG"),
+        [text] => out.bulk(text),
+        _ => return Err("ERR wrong number of arguments for 'ping' command".into()),
+    }
+    Ok(())
+}
+
+/// There is only database 0.
+fn select(call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    if call.small_integer(1)? != 0 {
+        return Err("ERR DB index is out of range".into());
+    }
+    out.simple("OK");
+    Ok(())
+}
+
+fn quit(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    cx.session.is_closing = true;
+    out.simple("OK");
+    Ok(())
+}
+
+fn reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    set_protocol(cx, Protocol::Resp2);
+    let session = &mut *cx.session;
+    (session.queue, session.reply_mode) = (Default::default(), ReplyMode::On);
+    session.login.log_out();
+    session.registration.change(|info| (info.name, info.user) = (Vec::new(), DEFAULT_USER.into()));
+    out.simple("RESET");
+    Ok(())
+}
+
+/// Switches the connection's protocol, and returns its number.
+fn set_protocol(cx: &mut Context<'_>, protocol: Protocol) -> u8 {
+    let number = if protocol == Protocol::Resp3 { 3 } else { 2 };
+    cx.session.cx.protocol = protocol;
+    cx.session.registration.change(|info| info.protocol_number = number);
+    number
+}
+
+/// `HELLO [version [AUTH user password] [SETNAME name]]`. It is answered in the new protocol.
+fn hello(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let protocol = match call.args.get(1).map(|version| parse_integer(version)) {
+        None => cx.session.cx.protocol,
+        Some(Some(2)) => Protocol::Resp2,
+        Some(Some(3)) => Protocol::Resp3,
+        Some(Some(_)) => return Err("NOPROTO unsupported protocol version".into()),
+        Some(None) => return Err("ERR Protocol version is not an integer or out of range".into()),
+    };
+    take_hello_options(call, cx)?;
+    let (number, mut out) = (set_protocol(cx, protocol), Writer::new(out.buffer(), protocol));
+    let mode = if cx.server.facts().is_cluster { "cluster" } else { "standalone" };
+    out.map(7);
+    ["server", "redis", "version", REDIS_VERSION, "proto"].iter().for_each(|text| out.bulk(text));
+    out.integer(number.into());
+    out.bulk("id");
+    out.integer(cx.session.registration.info.id);
+    ["mode", mode, "role", "master", "modules"].iter().for_each(|text| out.bulk(text));
+    out.array(0);
+    Ok(())
+}
+
+/// Logs in and sets the name as `HELLO` says.
+fn take_hello_options(call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
+    let mut options = call.args_from(2);
+    loop {
+        options = match options {
+            [] if cx.session.login.is_pending() => return Err(HELLO_NEEDS_LOGIN.into()),
+            [] => return Ok(()),
+            [option, user, password, rest @ ..] if option.eq_ignore_ascii_case(b"auth") => {
+                log_in(cx, user, password).map(|()| rest)?
+            }
+            [option, name, rest @ ..] if option.eq_ignore_ascii_case(b"setname") => {
+                set_name(cx, name).map(|()| rest)?
+            }
+            [option, ..] => {
+                let option = String::from_utf8_lossy(option);
+                return Err(format!("ERR Syntax error in HELLO option '{option}'").into());
+            }
+        }
+    }
+}
+
+/// `AUTH [user] password`.
+fn auth(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    match call.args_from(1) {
+        [password] if cx.session.login.has_users() => {
+            log_in(cx, DEFAULT_USER.as_bytes(), password)?
+        }
+        [_] => return Err(NO_PASSWORD.into()),
+        [user, password] => log_in(cx, user, password)?,
+        _ => return Err(Failure::SYNTAX),
+    }
+    out.simple("OK");
+    Ok(())
+}
+
+/// Logs in. Without users, everybody is the user `default`, with any password.
+fn log_in(
+    Context { session, server }: &mut Context<'_>,
+    user: &[u8],
+    password: &[u8],
+) -> Outcome<()> {
+    if !session.login.has_users() && user == DEFAULT_USER.as_bytes() {
+        return Ok(());
+    }
+    let credentials = Credentials::new(String::from_utf8_lossy(user), password);
+    match session.login.log_in(&credentials, &|| server.has_client_ended()) {
+        Ok(()) => session.registration.change(|info| info.user.clone_from(&credentials.user)),
+        Err(LoginError::Unchecked) => {
+            // Client libraries connect again after this error, and take most others for a wrong password.
+            session.is_closing = true;
+            return Err(TOO_MANY_CLIENTS.into());
+        }
+        Err(LoginError::Wrong | LoginError::NoUsers) => return Err(WRONG_PASSWORD.into()),
+    }
+    Ok(())
+}

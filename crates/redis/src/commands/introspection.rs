@@ -1,0 +1,189 @@
+//! The replies to `COMMAND`: what clients and prompts want to know of each command.
+
+use resp::Writer;
+
+use crate::call::{Call, Failure, Outcome, count};
+use crate::command::Run::Session;
+use crate::command::{Command, command, flag};
+use crate::glob;
+use crate::session::Context;
+use crate::table::{all, find};
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("command", -1, "loading stale", (0, 0, 0), Session(info), "server 2.8.13", "Describes all commands").with(flag::HAS_SUBS),
+    command("command|count", 2, "loading stale", (0, 0, 0), Session(command_count), "server 2.8.13", "Counts the commands"),
+    command("command|docs", -2, "loading stale", (0, 0, 0), Session(docs), "server 7.0.0", "Returns help on commands"),
+    command("command|getkeys", -4, "loading stale", (0, 0, 0), Session(getkeys), "server 2.8.13", "Returns the keys among arguments"),
+    command("command|info", -2, "loading stale", (0, 0, 0), Session(info), "server 2.8.13", "Describes commands"),
+    command("command|list", -2, "loading stale", (0, 0, 0), Session(list), "server 7.0.0", "Returns the names of all commands"),
+    command("client|help", 2, "loading stale", (0, 0, 0), Session(help), "connection 5.0.0", "Lists the subcommands"),
+    command("cluster|help", 2, "loading stale", (0, 0, 0), Session(help), "cluster 5.0.0", "Lists the subcommands"),
+    command("command|help", 2, "loading stale", (0, 0, 0), Session(help), "server 5.0.0", "Lists the subcommands"),
+    command("config|help", 2, "loading stale", (0, 0, 0), Session(help), "server 5.0.0", "Lists the subcommands"),
+    command("memory|help", 2, "loading stale", (0, 0, 0), Session(help), "server 4.0.0", "Lists the subcommands"),
+    command("object|help", 2, "loading stale", (0, 0, 0), Session(help), "generic 6.2.0", "Lists the subcommands"),
+    command("script|help", 2, "loading stale", (0, 0, 0), Session(help), "scripting 5.0.0", "Lists the subcommands"),
+    command("slowlog|help", 2, "loading stale", (0, 0, 0), Session(help), "server 6.2.0", "Lists the subcommands"),
+];
+
+fn command_count(_: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    out.integer(count(names().count()));
+    Ok(())
+}
+
+fn getkeys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let given = cx.session.parse(call.args_from(1).to_vec()).map_err(|(command, error)| {
+        match command.is_some() || error.starts_with(b"ERR wrong number") {
+            true => "ERR Invalid number of arguments specified for command",
+            false => "ERR Invalid command specified",
+        }
+    })?;
+    let is_whole =
+        |declared| usize::try_from(declared).is_ok_and(|it| it <= given.args_from(3).len());
+    let has_keys = !given.is_script() || given.integer(2).is_ok_and(is_whole);
+    let keys: Vec<_> = given.named_keys().filter(|_| has_keys).collect();
+    if keys.is_empty() && !given.is_script() {
+        return Err("ERR The command has no key arguments".into());
+    }
+    out.array(keys.len());
+    keys.iter().for_each(|key| out.bulk(key));
+    Ok(())
+}
+
+/// Returns the names of all commands without their subcommands, in order.
+fn names() -> impl Iterator<Item = &'static str> {
+    let mut last = "";
+    all().iter().filter_map(move |command| {
+        let name = first_part(command);
+        let is_new = name != last;
+        last = name;
+        is_new.then_some(name)
+    })
+}
+
+fn first_part(command: &Command) -> &'static str {
+    command.name.split('|').next().unwrap_or_default()
+}
+
+fn subcommands(name: &str) -> impl Iterator<Item = &'static Command> {
+    let is_sub = move |command: &&Command| {
+        command.name.split_once('|').is_some_and(|(first, _)| first == name)
+    };
+    all().iter().copied().filter(is_sub)
+}
+
+/// Describes the given commands, or all.
+fn info(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let found: Vec<_> = match call.args_from(1) {
+        [] => names().map(Some).collect(),
+        given => given.iter().map(|name| known_name(name)).collect(),
+    };
+    out.array(found.len());
+    found.into_iter().for_each(|name| match name {
+        Some(name) => write_command(name, out),
+        None => out.null(),
+    });
+    Ok(())
+}
+
+/// Returns the name of a command, or of a group of subcommands.
+fn known_name(given: &[u8]) -> Option<&'static str> {
+    let own = find(given).map(|command| command.name);
+    own.or_else(|| names().find(|name| name.as_bytes().eq_ignore_ascii_case(given)))
+}
+
+fn write_command(name: &'static str, writer: &mut Writer<'_>) {
+    let command = find(name.as_bytes());
+    let (first, last, step) = command.map_or((0, 0, 0), |command| command.keys);
+    writer.array(10);
+    writer.bulk(name);
+    writer.integer(command.map_or(-2, |command| command.arity));
+    let flags: Vec<_> =
+        command.map_or("", |command| command.words).split(' ').filter(|f| !f.is_empty()).collect();
+    writer.set(flags.len());
+    flags.iter().for_each(|flag| writer.simple(flag));
+    [first, last, step].into_iter().for_each(|position| writer.integer(position));
+    // Categories of permissions, tips, and other descriptions of keys.
+    writer.set(0);
+    writer.array(0);
+    writer.array(0);
+    writer.array(subcommands(name).count());
+    subcommands(name).for_each(|command| write_command(command.name, writer));
+}
+
+/// Writes help for these commands, or for all.
+fn docs(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let found: Vec<&str> = match call.args_from(1) {
+        [] => names().collect(),
+        given => given.iter().filter_map(|name| known_name(name)).collect(),
+    };
+    out.map(found.len());
+    found.iter().for_each(|name| write_help_of(name, out));
+    Ok(())
+}
+
+fn write_help_of(name: &'static str, writer: &mut Writer<'_>) {
+    writer.bulk(name);
+    let command = find(name.as_bytes()).or_else(|| subcommands(name).next());
+    let Some(command) = command else { return writer.map(0) };
+    let (group, since) = command.group.split_once(' ').unwrap_or_default();
+    let has_subcommands = subcommands(name).next().is_some();
+    let summary = if command.name == name { command.summary } else { "Has subcommands" };
+    writer.map(3 + usize::from(has_subcommands));
+    for (field, value) in [("summary", summary), ("since", since), ("group", group)] {
+        writer.bulk(field);
+        writer.bulk(value);
+    }
+    if has_subcommands {
+        writer.bulk("subcommands");
+        writer.map(subcommands(name).count());
+        subcommands(name).for_each(|command| write_help_of(command.name, writer));
+    }
+}
+
+/// Writes the names of all commands, or of those that the filter takes.
+fn list(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let words: Vec<_> = call.args_from(1).iter().map(|word| word.to_ascii_lowercase()).collect();
+    let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+    let takes = |name: &&str| match &words[..] {
+        [_, b"pattern", pattern] => glob::matches(pattern, name.as_bytes()),
+        [_, b"aclcat", category] => is_in(name, category),
+        // There are no modules.
+        [_, b"module", _] => false,
+        _ => true,
+    };
+    if !matches!(&words[..], [] | [b"filterby", b"pattern" | b"aclcat" | b"module", _]) {
+        return Err(Failure::SYNTAX);
+    }
+    let names: Vec<_> = names().filter(takes).collect();
+    out.array(names.len());
+    names.iter().for_each(|name| out.bulk(name));
+    Ok(())
+}
+
+/// Returns whether a command belongs to one of Redis's categories, such as `read` or `string`.
+fn is_in(name: &str, category: &[u8]) -> bool {
+    let category = String::from_utf8_lossy(category);
+    let flag = if category == "read" { "readonly" } else { &category };
+    find(name.as_bytes()).or_else(|| subcommands(name).next()).is_some_and(|command| {
+        command.group.split(' ').next() == Some(&category)
+            || command.words.split(' ').any(|word| word == flag)
+    })
+}
+
+/// Writes what the subcommands of a group do.
+fn help(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let group = first_part(call.command);
+    let lines: Vec<String> = subcommands(group)
+        .flat_map(|command| {
+            let sub = command.name.split('|').next_back().unwrap_or_default();
+            [sub.to_uppercase(), format!("    {}.", command.summary)]
+        })
+        .collect();
+    out.array(lines.len() + 1);
+    let group = group.to_uppercase();
+    out.simple(&format!("{group} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"));
+    lines.iter().for_each(|line| out.simple(line));
+    Ok(())
+}

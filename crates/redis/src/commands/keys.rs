@@ -1,0 +1,115 @@
+//! Commands for one key of any type.
+
+use resp::{Writer, parse_integer};
+
+use crate::call::{Call, Failure, Outcome, count};
+use crate::change::{Change, Current};
+use crate::command::Run::One;
+use crate::command::{Command, command, flag};
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("memory|usage", -3, "readonly", (2, 2, 1), One(memory_usage), "server 4.0.0", "Returns how many bytes a key and its value have"),
+    command("object|encoding", 3, "readonly", (2, 2, 1), One(encoding), "generic 2.2.3", "Returns how Redis would store the value"),
+    command("object|freq", 3, "readonly", (2, 2, 1), One(freq), "generic 4.0.0", "Returns 0").with(flag::BLIND),
+    command("object|idletime", 3, "readonly", (2, 2, 1), One(idletime), "generic 2.2.3", "Returns 0").with(flag::BLIND),
+    command("object|refcount", 3, "readonly", (2, 2, 1), One(refcount), "generic 2.2.3", "Returns how often Redis would share the value"),
+    command("type", 2, "readonly fast", (1, 1, 1), One(kind), "generic 1.0.0", "Returns the type of a value").with(flag::BLIND),
+];
+
+/// `DEL` of one key.
+#[rustfmt::skip]
+pub(super) static DEL: Command = command("del", -2, "write", (1, -1, 1), One(del), "generic 1.0.0", "Deletes keys").only_writes().with(flag::BLIND | flag::DELETES).counts_its_change();
+
+/// `UNLINK` of one key.
+#[rustfmt::skip]
+pub(super) static UNLINK: Command = command("unlink", -2, "write fast", (1, -1, 1), One(del), "generic 4.0.0", "Deletes keys").only_writes().with(flag::BLIND | flag::DELETES).counts_its_change();
+
+/// `EXISTS` of one key.
+#[rustfmt::skip]
+pub(super) static EXISTS: Command = command("exists", -2, "readonly fast", (1, -1, 1), One(exists), "generic 1.0.0", "Counts the given keys that have a value").with(flag::BLIND);
+
+/// `TOUCH` of one key.
+#[rustfmt::skip]
+pub(super) static TOUCH: Command = command("touch", -2, "readonly fast", (1, -1, 1), One(exists), "generic 3.2.1", "Counts the given keys that have a value").with(flag::BLIND);
+
+/// Longest value that Redis keeps together with its object. `OBJECT ENCODING` shows it.
+const EMBEDDED_LEN_MAX: usize = 44;
+
+/// Numbers below this are shared objects in Redis. `OBJECT REFCOUNT` shows it.
+const SHARED_NUMBER_MAX: i64 = 10_000;
+
+fn del(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    out.integer(i64::from(current.is_some()));
+    Ok(if current.is_some() { Change::Absent } else { Change::Same })
+}
+
+fn exists(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    out.integer(i64::from(current.is_some()));
+    Ok(Change::Same)
+}
+
+fn kind(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    out.simple(if current.is_some() { "string" } else { "none" });
+    Ok(Change::Same)
+}
+
+/// Replies what Redis would say of such a value, or that there is none.
+fn describe(
+    current: Option<Current<'_>>,
+    out: &mut Writer<'_>,
+    write: fn(&[u8], &mut Writer<'_>),
+) -> Outcome<Change> {
+    match current {
+        Some(current) => write(current.value, out),
+        None => out.null(),
+    }
+    Ok(Change::Same)
+}
+
+fn encoding(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    describe(current, out, |value, out| match parse_integer(value) {
+        Some(_) => out.bulk("int"),
+        None if value.len() <= EMBEDDED_LEN_MAX => out.bulk("embstr"),
+        None => out.bulk("raw"),
+    })
+}
+
+fn refcount(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    describe(current, out, |value, out| {
+        let is_shared = parse_integer(value).is_some_and(|it| (0..SHARED_NUMBER_MAX).contains(&it));
+        out.integer(if is_shared { i32::MAX.into() } else { 1 });
+    })
+}
+
+fn idletime(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    describe(current, out, |_, out| out.integer(0))
+}
+
+fn freq(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    describe(current, out, |_, out| {
+        out.error("ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.");
+    })
+}
+
+/// `MEMORY USAGE`: the bytes of the key and its value. Redis looks at some `SAMPLES` of nested values, which do not exist here.
+fn memory_usage(
+    call: &Call<'_>,
+    current: Option<Current<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
+    match call.args_from(2) {
+        [] => {}
+        [option, _] if option.eq_ignore_ascii_case(b"samples") => {
+            if call.integer(3)? < 0 {
+                return Err(Failure::SYNTAX);
+            }
+        }
+        _ => return Err(Failure::SYNTAX),
+    }
+    match current {
+        Some(current) => out.integer(count(call.key().len() + current.value.len())),
+        None => out.null(),
+    }
+    Ok(Change::Same)
+}

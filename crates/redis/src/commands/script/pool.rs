@@ -1,0 +1,77 @@
+//! The Lua states of a process, each with a stack of its own.
+//!
+//! Any thread that holds the state machine's lock may run a script, and most have small stacks. So a
+//! thread borrows a state and switches to its stack, which takes a few nanoseconds. One script runs
+//! under the state machine's lock and one beside it ([`take_turn`]), so there are at most two states.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use corosensei::stack::DefaultStack;
+
+use super::deadline;
+use super::limits::TOO_LONG;
+use super::vm::{Stop, Vm};
+
+/// Bytes of a stack. Lua allows 225 nested calls through C or Rust, and the last may match a
+/// pattern. That takes about 3 MiB in a build without optimization. Only pages that were used take
+/// memory.
+const STACK_LEN: usize = 16 << 20;
+
+/// The states that no thread uses. A stack has none after a script that broke a limit.
+static IDLE: Mutex<Vec<(DefaultStack, Option<Vm>)>> = Mutex::new(Vec::new());
+
+/// Held by the thread that runs or compiles a script without the state machine's lock.
+static TURN: Mutex<()> = Mutex::new(());
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Runs scripts without the state machine's lock. Threads take turns, or each could use all the memory
+/// of a script, and a processor.
+pub(crate) fn take_turn<T>(work: impl FnOnce() -> T) -> T {
+    let _turn = lock(&TURN);
+    deadline::share_time(work)
+}
+
+/// Gives a state to `work`, on a large stack and for the time of a script.
+pub(super) fn with_vm(work: impl FnOnce(&mut Vm) -> Result<(), Stop>) -> Result<(), Stop> {
+    deadline::share_time(|| {
+        // A transaction may have 100,000 more scripts.
+        if deadline::is_over() {
+            return Err(Stop::undone(TOO_LONG));
+        }
+        let idle = lock(&IDLE).pop();
+        let (mut stack, mut place) = match idle {
+            Some(idle) => idle,
+            None => match DefaultStack::new(STACK_LEN) {
+                Ok(stack) => (stack, None),
+                Err(error) => return Err(Stop::undone(&format!("ERR no stack for Lua: {error}"))),
+            },
+        };
+        let done = corosensei::on_stack(&mut stack, || use_vm(&mut place, work));
+        lock(&IDLE).push((stack, place));
+        done
+    })
+}
+
+/// Gives the state in `place`, or a new one, to `work`. Leaves it there if it is fit for more.
+fn use_vm(
+    place: &mut Option<Vm>,
+    work: impl FnOnce(&mut Vm) -> Result<(), Stop>,
+) -> Result<(), Stop> {
+    // `mlua` panics where Rust holds more of Lua's values than there is space for.
+    let ran = catch_unwind(AssertUnwindSafe(|| {
+        let mut vm = place.take().map_or_else(Vm::new, Ok)?;
+        let done = work(&mut vm);
+        // The script may have caught the error that was to end it.
+        if deadline::is_over() {
+            return Err(Stop::undone(TOO_LONG));
+        }
+        *place = vm.tidied();
+        done
+    }));
+    let too_many = "ERR the script uses too many values at once, so nothing of it was done";
+    ran.unwrap_or_else(|_| Err(Stop::undone(too_many)))
+}

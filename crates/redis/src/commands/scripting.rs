@@ -1,0 +1,61 @@
+//! `EVAL`, `EVALSHA` and `SCRIPT`.
+
+use resp::Writer;
+
+use super::all_keys::is_flush_mode;
+use crate::call::{Call, Outcome};
+use crate::command::Run::{Keys, Session};
+use crate::command::{Command, command, flag};
+use crate::commands::script::{Script, check};
+use crate::keyspace::Keyspace;
+use crate::script_cache::LOADED_LEN_MAX;
+use crate::session::Context;
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("eval", -3, "noscript stale skip_monitor no_mandatory_keys movablekeys", (0, 0, 0), Keys(eval), "scripting 2.6.0", "Runs a Lua script"),
+    command("eval_ro", -3, "readonly noscript stale skip_monitor no_mandatory_keys movablekeys", (0, 0, 0), Keys(eval), "scripting 7.0.0", "Runs a Lua script that only reads"),
+    command("evalsha", -3, "noscript stale skip_monitor no_mandatory_keys movablekeys", (0, 0, 0), Keys(eval), "scripting 2.6.0", "Runs a Lua script that the server knows").with(flag::HASHED),
+    command("evalsha_ro", -3, "readonly noscript stale skip_monitor no_mandatory_keys movablekeys", (0, 0, 0), Keys(eval), "scripting 7.0.0", "Runs a Lua script that the server knows and that only reads").with(flag::HASHED),
+    command("script|exists", -3, "noscript", (0, 0, 0), Session(exists), "scripting 2.6.0", "Tells which scripts the server knows"),
+    command("script|flush", -2, "noscript", (0, 0, 0), Session(flush), "scripting 2.6.0", "Lets the server forget all scripts").with(flag::NEEDS_ADMIN),
+    command("script|load", 3, "noscript stale", (0, 0, 0), Session(load), "scripting 2.6.0", "Gives the server a Lua script").with(flag::NEEDS_READ),
+];
+
+fn eval(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    Script::new(call).map(|script| script.run(keyspace, out))
+}
+
+/// Keeps a script until `SCRIPT FLUSH`, and returns its hash.
+fn load(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let source = call.arg(1);
+    check(source)?;
+    let sha = cx.session.shared.scripts.add(source).ok_or_else(|| {
+        format!(
+            "ERR the scripts of SCRIPT LOAD have at most {LOADED_LEN_MAX} bytes together; \
+             SCRIPT FLUSH removes them"
+        )
+    })?;
+    // Clients may use it at another server. One that lacks it asks for the source.
+    cx.server.spread_script(source);
+    out.bulk(sha);
+    Ok(())
+}
+
+fn exists(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let (hashes, scripts) = (call.args_from(1), &cx.session.shared.scripts);
+    out.array(hashes.len());
+    hashes.iter().for_each(|sha| out.integer(scripts.get(sha).is_some().into()));
+    Ok(())
+}
+
+fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    match call.args_from(1) {
+        [] => {}
+        [mode] if is_flush_mode(mode) => {}
+        _ => return Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into()),
+    }
+    cx.session.shared.scripts.clear();
+    out.simple("OK");
+    Ok(())
+}

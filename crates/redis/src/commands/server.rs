@@ -1,0 +1,216 @@
+//! Commands about the server: `INFO`, `CONFIG`, `SLOWLOG` and their like.
+
+use resp::{Writer, parse_integer};
+
+use crate::call::{Call, Failure, Outcome, REDIS_VERSION, count};
+use crate::command::Run::{Plain, Session};
+use crate::command::{Command, command};
+use crate::glob;
+use crate::session::Context;
+use crate::stats::{SLOW, SLOW_COUNT_MAX};
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("config|get", -3, "admin noscript loading stale", (0, 0, 0), Session(config), "server 2.0.0", "Returns settings"),
+    command("info", -1, "loading stale", (0, 0, 0), Session(info), "server 1.0.0", "Describes the server"),
+    command("lastsave", 1, "loading stale fast", (0, 0, 0), Session(lastsave), "server 1.0.0", "Returns the time of the last write to disk"),
+    command("slowlog|get", -2, "admin loading stale", (0, 0, 0), Session(slowlog_get), "server 2.2.12", "Returns the latest slow commands"),
+    command("slowlog|len", 2, "admin loading stale", (0, 0, 0), Session(slowlog_len), "server 2.2.12", "Counts the entries of the slow log"),
+    command("slowlog|reset", 2, "admin loading stale", (0, 0, 0), Session(slowlog_reset), "server 2.2.12", "Empties the slow log"),
+    command("time", 1, "loading stale fast", (0, 0, 0), Plain(time), "server 2.6.0", "Returns the time"),
+    command("wait", 3, "noscript", (0, 0, 0), Session(wait), "generic 3.0.0", "Returns how many other servers have all writes"),
+];
+
+/// Sections of `INFO`.
+const SECTIONS: [&str; 9] = [
+    "Server",
+    "Clients",
+    "Memory",
+    "Persistence",
+    "Stats",
+    "Replication",
+    COMMANDSTATS,
+    "Cluster",
+    "Keyspace",
+];
+
+/// The section that is not among the default ones.
+const COMMANDSTATS: &str = "Commandstats";
+
+fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let has =
+        |word: &str| call.args_from(1).iter().any(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
+    let wants_default = call.args.len() == 1 || has("default");
+    let is_asked = |section: &&str| {
+        has(section) || has("all") || has("everything") || wants_default && *section != COMMANDSTATS
+    };
+    let texts = SECTIONS.into_iter().filter(is_asked).map(|section| {
+        let fields = match section {
+            COMMANDSTATS => cx.session.shared.stats.lines(),
+            _ => {
+                fields(section, cx).into_iter().map(|(name, value)| (name.into(), value)).collect()
+            }
+        };
+        let lines: String =
+            fields.iter().map(|(name, value)| format!("{name}:{value}\r\n")).collect();
+        format!("# {section}\r\n{lines}")
+    });
+    out.verbatim(&texts.collect::<Vec<_>>().join("\r\n"));
+    Ok(())
+}
+
+fn keyspace(cx: &Context<'_>) -> Vec<(&'static str, String)> {
+    let (key_count, expiring_count) = cx.server.own_key_counts();
+    let line = ("db0", format!("keys={key_count},expires={expiring_count},avg_ttl=0"));
+    (key_count > 0).then_some(line).into_iter().collect()
+}
+
+/// Returns a section with the fields that Redis clients and monitors read.
+fn fields(section: &str, cx: &Context<'_>) -> Vec<(&'static str, String)> {
+    let (facts, clients) = (cx.server.facts(), &cx.session.shared.clients);
+    let (uptime, memory) = (facts.uptime_s, cx.server.memory_len());
+    let run_id = format!("{:040x}", facts.id ^ u128::from(facts.life));
+    let text = |text: &str| text.to_owned();
+    match section {
+        "Server" => vec![
+            ("redis_version", text(REDIS_VERSION)),
+            ("ringcask_version", text(env!("CARGO_PKG_VERSION"))),
+            ("redis_mode", text(if facts.is_cluster { "cluster" } else { "standalone" })),
+            ("os", text(std::env::consts::OS)),
+            ("arch_bits", usize::BITS.to_string()),
+            ("process_id", std::process::id().to_string()),
+            ("run_id", run_id),
+            ("tcp_port", facts.port.to_string()),
+            ("uptime_in_seconds", uptime.to_string()),
+            ("uptime_in_days", (uptime / 86_400).to_string()),
+        ],
+        "Clients" => vec![
+            ("connected_clients", clients.count().to_string()),
+            ("maxclients", facts.connection_count_max.to_string()),
+            ("blocked_clients", text("0")),
+        ],
+        "Memory" => vec![
+            ("used_memory", memory.to_string()),
+            ("used_memory_human", format!("{:.2}M", memory as f64 / 1_048_576.0)),
+            ("used_memory_rss", memory.to_string()),
+            ("maxmemory", text("0")),
+            ("maxmemory_policy", text("noeviction")),
+        ],
+        "Persistence" => vec![("loading", text("0")), ("aof_enabled", text("1"))],
+        "Stats" => vec![
+            ("total_connections_received", clients.total().to_string()),
+            ("total_commands_processed", facts.request_count.to_string()),
+            ("rejected_connections", facts.refused_count.to_string()),
+        ],
+        "Replication" => vec![
+            ("role", text("master")),
+            ("connected_slaves", text("0")),
+            ("master_replid", run_id),
+            ("master_repl_offset", text("0")),
+        ],
+        "Keyspace" => keyspace(cx),
+        _ => vec![("cluster_enabled", text(if facts.is_cluster { "1" } else { "0" }))],
+    }
+}
+
+fn config(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let facts = cx.server.facts();
+    let settings = [
+        ("appendonly", "yes".to_owned()),
+        ("databases", "1".to_owned()),
+        ("maxclients", facts.connection_count_max.to_string()),
+        ("maxmemory", "0".to_owned()),
+        ("maxmemory-policy", "noeviction".to_owned()),
+        ("port", facts.port.to_string()),
+        ("proto-max-bulk-len", call.cx.value_len_max.to_string()),
+        ("save", String::new()),
+        ("slowlog-log-slower-than", SLOW.as_micros().to_string()),
+        ("slowlog-max-len", SLOW_COUNT_MAX.to_string()),
+    ];
+    let mut found = std::collections::BTreeMap::new();
+    for pattern in call.args_from(1) {
+        let lower = pattern.to_ascii_lowercase();
+        for (name, value) in &settings {
+            if name.as_bytes() == lower {
+                // Redis repeats a whole name as it was given.
+                found.insert(pattern.to_vec(), value);
+            } else if glob::matches(&lower, name.as_bytes()) {
+                found.insert(name.as_bytes().to_vec(), value);
+            }
+        }
+    }
+    out.map(found.len());
+    for (name, value) in found {
+        out.bulk(name);
+        out.bulk(value);
+    }
+    Ok(())
+}
+
+fn time(call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    out.array(2);
+    out.bulk((call.cx.now_ms / 1000).to_string());
+    out.bulk((call.cx.now_ms % 1000 * 1000).to_string());
+    Ok(())
+}
+
+fn number(value: impl TryInto<i64>) -> i64 {
+    value.try_into().unwrap_or(i64::MAX)
+}
+
+/// `LASTSAVE`: every acknowledged write is on the disk, or will be within the interval of `--sync`.
+fn lastsave(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    out.integer(number(call.cx.now_ms / 1000));
+    Ok(())
+}
+
+/// `WAIT`: all copies have every acknowledged write already.
+fn wait(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    call.integer(1)?;
+    match parse_integer(call.arg(2)) {
+        None => return Err("ERR timeout is not an integer or out of range".into()),
+        Some(..0) => return Err("ERR timeout is negative".into()),
+        Some(_) => out.integer(count(cx.server.other_copy_count())),
+    }
+    Ok(())
+}
+
+/// `SLOWLOG GET [count]`; -1 is all.
+fn slowlog_get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let wanted_count =
+        match call.args_from(1) {
+            [] => Some(10),
+            [count] => parse_integer(count).filter(|count| *count >= -1),
+            _ => return Err(
+                "ERR unknown subcommand or wrong number of arguments for 'GET'. Try SLOWLOG HELP."
+                    .into(),
+            ),
+        };
+    let wanted_count =
+        wanted_count.ok_or(Failure::from("ERR count should be greater than or equal to -1"))?;
+    let log = cx.session.shared.stats.slow_log();
+    let entries = log.iter().take(usize::try_from(wanted_count).unwrap_or(usize::MAX));
+    out.array(entries.len());
+    for entry in entries {
+        out.array(6);
+        out.integer(number(entry.id));
+        out.integer(number(entry.at_ms / 1000));
+        out.integer(number(entry.took.as_micros()));
+        out.array(entry.args.len());
+        entry.args.iter().for_each(|arg| out.bulk(arg));
+        out.bulk(&entry.client.0);
+        out.bulk(&entry.client.1);
+    }
+    Ok(())
+}
+
+fn slowlog_len(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    out.integer(count(cx.session.shared.stats.slow_log().len()));
+    Ok(())
+}
+
+fn slowlog_reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    cx.session.shared.stats.slow_log().clear();
+    out.simple("OK");
+    Ok(())
+}

@@ -1,0 +1,245 @@
+//! Commands for strings.
+
+use resp::{Arg, Writer};
+
+use super::expiry::{ExpiryOption, Unit};
+use crate::call::{Call, Failure, Outcome, count};
+use crate::change::{Change, Current};
+use crate::command::Run::One;
+use crate::command::{Command, KeyUse, command, flag};
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("append", 3, "write denyoom fast", (1, 1, 1), One(append), "string 2.0.0", "Adds bytes to the end of a value"),
+    command("get", 2, "readonly fast", (1, 1, 1), One(get), "string 1.0.0", "Returns the value of a key"),
+    command("getdel", 2, "write fast", (1, 1, 1), One(getdel), "string 6.2.0", "Returns the value of a key and deletes it"),
+    command("getex", -2, "write fast", (1, 1, 1), One(getex), "string 6.2.0", "Returns the value of a key and changes its time to live"),
+    command("getrange", 4, "readonly", (1, 1, 1), One(getrange), "string 2.4.0", "Returns a part of a value"),
+    command("getset", 3, "write denyoom fast", (1, 1, 1), One(getset), "string 1.0.0", "Stores a value and returns the old one"),
+    command("psetex", 4, "write denyoom", (1, 1, 1), One(psetex), "string 2.6.0", "Stores a value with a time to live in milliseconds").only_writes().put(|call| timed_put(call, Unit::Milliseconds)).confirms_its_change(),
+    command("set", -3, "write denyoom", (1, 1, 1), One(set), "string 1.0.0", "Stores a value").key_use(set_key_use).put(set_as_put).repeated(|call| (!has_get(call)).then_some(b"+OK\r\n")),
+    command("setex", 4, "write denyoom", (1, 1, 1), One(setex), "string 2.0.0", "Stores a value with a time to live in seconds").only_writes().put(|call| timed_put(call, Unit::Seconds)).confirms_its_change(),
+    command("setnx", 3, "write denyoom fast", (1, 1, 1), One(setnx), "string 1.0.0", "Stores a value if the key has none").only_writes().with(flag::BLIND).counts_its_change(),
+    command("setrange", 4, "write denyoom", (1, 1, 1), One(setrange), "string 2.2.0", "Overwrites a part of a value").with(flag::OFFSET),
+    command("strlen", 2, "readonly fast", (1, 1, 1), One(strlen), "string 2.2.0", "Returns the length of a value"),
+    command("substr", 4, "readonly", (1, 1, 1), One(getrange), "string 1.0.0", "Returns a part of a value"),
+];
+
+/// `GET`, for each key of `MGET`.
+#[rustfmt::skip]
+pub(super) static GET: Command = command("get", 2, "readonly fast", (1, 1, 1), One(get), "string 1.0.0", "Returns the value of a key");
+
+const TOO_LONG: &str = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
+
+fn get(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    match current {
+        Some(current) => out.bulk(current.value),
+        None => out.null(),
+    }
+    Ok(Change::Same)
+}
+
+fn strlen(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    out.integer(count(current.map_or(0, |current| current.value.len())));
+    Ok(Change::Same)
+}
+
+/// `GETRANGE` and `SUBSTR`: a part of the value. Negative positions count from its end.
+fn getrange(
+    call: &Call<'_>,
+    current: Option<Current<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
+    let (start, end) = (call.integer(2)?, call.integer(3)?);
+    let value = current.map_or(&[][..], |current| current.value);
+    out.bulk(range(value, start, end));
+    Ok(Change::Same)
+}
+
+fn range(value: &[u8], start: i64, end: i64) -> &[u8] {
+    if start < 0 && end < 0 && start > end {
+        return &[];
+    }
+    let len = count(value.len());
+    let position = |at: i64| if at < 0 { at.saturating_add(len).max(0) } else { at };
+    let (start, end) = (position(start), position(end).saturating_add(1).min(len));
+    let index = |at: i64| usize::try_from(at).unwrap_or(usize::MAX);
+    value.get(index(start)..index(end)).unwrap_or_default()
+}
+
+/// The options of `SET` and `GETEX`.
+#[derive(Debug, Default)]
+struct Options<'a> {
+    expiry: Option<(ExpiryOption, &'a [u8])>,
+    is_nx: bool,
+    is_xx: bool,
+    is_get: bool,
+    is_keepttl: bool,
+    is_persist: bool,
+}
+
+impl<'a> Options<'a> {
+    fn parse(args: &'a [Arg<'_>], is_set: bool) -> Outcome<Self> {
+        let mut options = Self::default();
+        let mut args = args.iter();
+        while let Some(arg) = args.next() {
+            let is = |name: &str| arg.eq_ignore_ascii_case(name.as_bytes());
+            let given = options.expiry.map(|(option, _)| option);
+            if is_set && is("nx") && !options.is_xx {
+                options.is_nx = true;
+            } else if is_set && is("xx") && !options.is_nx {
+                options.is_xx = true;
+            } else if is_set && is("get") {
+                options.is_get = true;
+            } else if is_set && is("keepttl") && given.is_none() {
+                options.is_keepttl = true;
+            } else if !is_set && is("persist") && given.is_none() {
+                options.is_persist = true;
+            } else {
+                let option = ExpiryOption::parse(arg).ok_or(Failure::SYNTAX)?;
+                let is_other = given.is_some_and(|given| given != option);
+                if is_other || options.is_keepttl || options.is_persist {
+                    return Err(Failure::SYNTAX);
+                }
+                options.expiry = Some((option, args.next().ok_or(Failure::SYNTAX)?));
+            }
+        }
+        Ok(options)
+    }
+
+    fn expires_at_ms(&self, call: &Call<'_>) -> Outcome<Option<u64>> {
+        let Some((option, time)) = self.expiry else { return Ok(None) };
+        option.expires_at_ms(time, call).map(Some)
+    }
+}
+
+fn set(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    let options = Options::parse(call.args_from(3), true)?;
+    let expires_at_ms = options.expires_at_ms(call)?;
+    let is_refused = if current.is_some() { options.is_nx } else { options.is_xx };
+    match current {
+        Some(current) if options.is_get => out.bulk(current.value),
+        None if options.is_get => out.null(),
+        _ if is_refused => out.null(),
+        _ => out.simple("OK"),
+    }
+    if is_refused {
+        return Ok(Change::Same);
+    }
+    if expires_at_ms.is_some_and(|expires_at_ms| expires_at_ms <= call.cx.now_ms) {
+        return Ok(if current.is_some() { Change::Absent } else { Change::Same });
+    }
+    let kept = current.filter(|_| options.is_keepttl).and_then(|current| current.expires_at_ms);
+    Ok(Change::Value { value: call.arg(2).to_vec(), expires_at_ms: expires_at_ms.or(kept) })
+}
+
+fn has_get(set: &Call<'_>) -> bool {
+    set.args_from(3).iter().any(|arg| arg.eq_ignore_ascii_case(b"get"))
+}
+
+fn set_key_use(set: &Call<'_>, _: usize) -> KeyUse {
+    if has_get(set) { KeyUse::Both } else { KeyUse::Write }
+}
+
+fn set_as_put(call: &Call<'_>) -> Option<(usize, Option<u64>)> {
+    match call.args_from(3) {
+        [] => Some((2, None)),
+        [option, time] => Some((2, Some(future_ms(call, ExpiryOption::parse(option)?, time)?))),
+        _ => None,
+    }
+}
+
+fn timed_put(call: &Call<'_>, unit: Unit) -> Option<(usize, Option<u64>)> {
+    Some((3, Some(future_ms(call, ExpiryOption { unit, is_absolute: false }, call.arg(2))?)))
+}
+
+/// Returns an expiry time, if it is valid and has not come yet.
+fn future_ms(call: &Call<'_>, option: ExpiryOption, time: &[u8]) -> Option<u64> {
+    option.expires_at_ms(time, call).ok().filter(|expires_at_ms| *expires_at_ms > call.cx.now_ms)
+}
+
+fn setnx(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    out.integer(i64::from(current.is_none()));
+    Ok(match current {
+        Some(_) => Change::Same,
+        None => Change::Value { value: call.arg(2).to_vec(), expires_at_ms: None },
+    })
+}
+
+fn setex(call: &Call<'_>, _: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    set_with_expiry(call, Unit::Seconds, out)
+}
+
+fn psetex(call: &Call<'_>, _: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    set_with_expiry(call, Unit::Milliseconds, out)
+}
+
+fn set_with_expiry(call: &Call<'_>, unit: Unit, out: &mut Writer<'_>) -> Outcome<Change> {
+    let option = ExpiryOption { unit, is_absolute: false };
+    let expires_at_ms = Some(option.expires_at_ms(call.arg(2), call)?);
+    out.simple("OK");
+    Ok(Change::Value { value: call.arg(3).to_vec(), expires_at_ms })
+}
+
+fn getset(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    get(call, current, out)?;
+    Ok(Change::Value { value: call.arg(2).to_vec(), expires_at_ms: None })
+}
+
+fn getdel(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    get(call, current, out)?;
+    Ok(if current.is_some() { Change::Absent } else { Change::Same })
+}
+
+fn getex(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    let options = Options::parse(call.args_from(2), false)?;
+    let Some(current @ Current { value, expires_at_ms: old }) = current else {
+        out.null();
+        return Ok(Change::Same);
+    };
+    let expires_at_ms = options.expires_at_ms(call)?;
+    out.bulk(value);
+    let is_over = expires_at_ms.is_some_and(|expires_at_ms| expires_at_ms <= call.cx.now_ms);
+    let is_persisted = options.is_persist && old.is_some();
+    Ok(match expires_at_ms {
+        Some(_) if is_over => Change::Absent,
+        None if !is_persisted => Change::Same,
+        expires_at_ms => Change::expiry(current, expires_at_ms),
+    })
+}
+
+fn append(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    let (old, _) = parts(current);
+    let len = old.len().saturating_add(call.arg(2).len());
+    if len > call.cx.value_len_max {
+        return Err(TOO_LONG.into());
+    }
+    out.integer(count(len));
+    Ok(Change::patch(current, old.len(), call.arg(2)))
+}
+
+fn setrange(
+    call: &Call<'_>,
+    current: Option<Current<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
+    let offset = call.integer(2)?;
+    let offset = usize::try_from(offset).or(Err(Failure::from("ERR offset is out of range")))?;
+    let piece = call.arg(3);
+    let (old, _) = parts(current);
+    if piece.is_empty() {
+        out.integer(count(old.len()));
+        return Ok(Change::Same);
+    }
+    let end = offset.saturating_add(piece.len());
+    if end > call.cx.value_len_max {
+        return Err(TOO_LONG.into());
+    }
+    out.integer(count(old.len().max(end)));
+    Ok(Change::patch(current, offset, piece))
+}
+
+/// Returns the value and its expiry; an empty value if there is none.
+pub(super) fn parts(current: Option<Current<'_>>) -> (&[u8], Option<u64>) {
+    current.map_or((&[], None), |current| (current.value, current.expires_at_ms))
+}

@@ -1,0 +1,58 @@
+//! Redis's commands and scripts. Nothing here knows of sockets, threads or other servers.
+//!
+//! ```text
+//! arguments ─▶ Session::accept ─▶ the command's row ─┬─▶ about the connection or the server: answered
+//!                                                    └─▶ about keys: a Request
+//! Request::run(records) ─▶ changes and a reply, wherever and whenever the caller runs it
+//! ```
+//!
+//! **A command is one row and one function**, both in its family's file in `commands/`. The row has
+//! its arity, keys, flags and permissions. Nothing else tests a command's name.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `command`, `table` | what a row is; all rows |
+//! | `call` | a command with its arguments |
+//! | `session`, `permissions` | a connection: checks commands, and queues those of a transaction |
+//! | `server` | what commands need from the server |
+//! | `request` | a command, a transaction or a script as a function of records |
+//! | `keyspace`, `overlay`, `change`, `read_cache` | what it reads, and its changes until they are written |
+//! | `forwarded` | a request as servers send it to each other |
+//! | `commands/script/`, `script_cache` | Lua; the scripts that a server knows |
+//! | `clients`, `stats` | what `CLIENT LIST`, `SLOWLOG` and `INFO commandstats` show |
+//! | `glob` | patterns such as `user:*` |
+//!
+//! The replies and error texts are those of Redis 7.0. `docs/REDIS.md` lists the differences.
+
+mod call;
+mod change;
+mod clients;
+mod command;
+mod commands;
+mod forwarded;
+mod glob;
+mod keyspace;
+mod overlay;
+mod permissions;
+mod read_cache;
+mod request;
+mod script_cache;
+mod server;
+mod session;
+mod stats;
+mod table;
+#[cfg(test)]
+mod tests;
+
+pub use call::{Call, CallContext, Failure, Outcome, RESULT_GONE};
+pub use change::{Current, Written};
+pub use clients::Endpoints;
+pub use command::{Command, Merge};
+pub use commands::all_keys::after_deletes;
+pub use commands::connection::TOO_MANY_CLIENTS;
+pub use keyspace::{REPLY_LEN_MAX, Records, Version};
+pub use permissions::NO_LOGIN;
+pub use request::Request;
+pub use server::{CURSOR_END, Facts, KeyPage, Member, Server, Shared};
+pub use session::{Accepted, Session};
+pub use stats::Meter;

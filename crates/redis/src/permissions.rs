@@ -1,0 +1,43 @@
+//! The permissions that commands need, as their rows say.
+//!
+//! A write whose reply tells something about the value also needs permission to read. A script needs
+//! both for every key that it uses, and one that cannot write (`EVAL_RO`) only that to read.
+
+use access::{Denial, Login, Need};
+
+use crate::call::{Call, Failure, Outcome};
+use crate::command::{KeyUse, flag};
+
+/// The error for a connection that must log in first.
+pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
+
+/// Checks that a connection may give a command. The errors are those of Redis.
+pub(crate) fn check(login: &Login, call: &Call<'_>) -> Outcome<()> {
+    let command = call.command;
+    let need = match () {
+        () if !login.has_users() || command.is(flag::NO_AUTH) => return Ok(()),
+        () if command.is(flag::ADMIN | flag::NEEDS_ADMIN) => Need::Admin,
+        // A script holds up all writes, so it is not for users without any key.
+        () if command.is(flag::NEEDS_READ | flag::SCRIPT) => Need::ReadSome,
+        () if command.is(flag::ALL_KEYS) && command.is(flag::WRITE) => Need::Write(b""),
+        () => Need::Login,
+    };
+    login.check(need).map_err(|denial| match denial {
+        Denial::NoLogin => Failure::from(NO_LOGIN),
+        Denial::NoRight(_) => {
+            let name = command.name;
+            format!("NOPERM this user has no permissions to run the '{name}' command").into()
+        }
+    })?;
+    call.named_keys().enumerate().try_for_each(|(index, key)| check_key(login, call, index, key))
+}
+
+/// Checks that a command may use `key` as its key number `index`.
+pub(crate) fn check_key(login: &Login, call: &Call<'_>, index: usize, key: &[u8]) -> Outcome<()> {
+    let usual = if call.command.is(flag::READONLY) { KeyUse::Read } else { KeyUse::Both };
+    let used = call.command.key_use.map_or(usual, |key_use| key_use(call, index));
+    let may_read = used == KeyUse::Write || login.may_read(key);
+    let may_write = used == KeyUse::Read || login.check(Need::Write(key)).is_ok();
+    let text = "NOPERM this user has no permissions to access one of the keys used as arguments";
+    if may_read && may_write { Ok(()) } else { Err(text.into()) }
+}

@@ -1,0 +1,352 @@
+//! A request: a command, a transaction or a script, as a function from records to changes and a reply.
+//!
+//! It has no other effect, so it may run at any server, and more than once. The caller commits its
+//! changes together.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use access::Login;
+use resp::{Arg, Writer, parse_integer};
+
+use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::change::Current;
+use crate::command::{Command, Merge, Run, flag};
+use crate::commands::script::{share_time, take_turn};
+use crate::keyspace::{Guarded, Keyspace as _, Records, Version, execute};
+use crate::overlay::Overlay;
+use crate::permissions::check_key;
+use crate::read_cache::ReadCache;
+
+/// Most keys of a request in a cluster.
+pub(crate) const KEY_COUNT_MAX: usize = 1024;
+
+/// Most bytes of several keys that change together in a cluster. They are sent in one message of up
+/// to 16 MiB, and may have others beside them.
+const SLOT_CHANGES_LEN_MAX: usize = 15 << 20;
+
+/// Most bytes that change together on a standalone server.
+const CHANGES_LEN_MAX: usize = 512 << 20;
+
+/// A command, a transaction or a script.
+#[derive(Clone, Debug)]
+pub struct Request<'a> {
+    /// The command; for a transaction, its `EXEC`.
+    pub(crate) call: Call<'a>,
+    pub(crate) transaction: Option<Box<Transaction<'a>>>,
+    pub(crate) scope: Scope,
+}
+
+/// The keys that a request may use.
+#[derive(Clone, Debug)]
+pub(crate) enum Scope {
+    /// Those that it names, for which its permissions have been checked.
+    Declared,
+    /// Any, as far as this user may; `None` if there are no users.
+    Any(Option<Box<Login>>),
+}
+
+/// What `EXEC` executes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Transaction<'a> {
+    /// Keys with the versions that they must still have, as [`Version::to_text`] writes them.
+    pub(crate) watched: Vec<(Vec<u8>, Vec<u8>)>,
+    pub(crate) steps: Vec<Step<'a>>,
+}
+
+/// A command of a transaction, or the reply to one that has no keys.
+#[derive(Clone, Debug)]
+pub(crate) enum Step<'a> {
+    Call(Call<'a>),
+    Answered(Vec<u8>),
+}
+
+impl Version {
+    /// Returns it as text: the number, with a minus sign if there is no value.
+    pub(crate) fn to_text(self) -> String {
+        format!("{}{}", if self.is_live { "" } else { "-" }, self.number)
+    }
+
+    /// Returns whether nothing was written since the key had the version `text`.
+    fn is_still(self, text: &[u8]) -> bool {
+        let number = |digits| str::from_utf8(digits).ok()?.parse::<u64>().ok();
+        match text {
+            // Servers of version 0.1.1 say only that there is no value.
+            b"0" => !self.is_live,
+            // The tombstone may be gone by now.
+            [b'-', digits @ ..] => !self.is_live && Some(self.number) <= number(digits),
+            digits => self.is_live && Some(self.number) == number(digits),
+        }
+    }
+}
+
+impl<'a> Request<'a> {
+    /// Returns a command whose keys are all among its arguments.
+    pub(crate) fn of(call: Call<'a>) -> Self {
+        Self { call, transaction: None, scope: Scope::Declared }
+    }
+
+    /// Returns the command; for a transaction, its `EXEC`.
+    #[must_use]
+    pub fn call(&self) -> &Call<'a> {
+        &self.call
+    }
+
+    /// Returns the memory of the command's arguments.
+    #[must_use]
+    pub fn into_args(self) -> Vec<Arg<'a>> {
+        self.call.args
+    }
+
+    /// Returns the commands that it executes.
+    pub(crate) fn calls(&self) -> impl Iterator<Item = &Call<'a>> {
+        let steps = self.transaction.iter().flat_map(|transaction| &transaction.steps);
+        let queued =
+            steps.filter_map(|step| if let Step::Call(call) = step { Some(call) } else { None });
+        self.transaction.is_none().then_some(&self.call).into_iter().chain(queued)
+    }
+
+    /// Returns the keys that it names. They may repeat.
+    pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        let watched = self.transaction.iter().flat_map(|transaction| &transaction.watched);
+        watched.map(|(key, _)| &**key).chain(self.calls().flat_map(Call::named_keys))
+    }
+
+    /// Returns its keys in order, each once.
+    pub(crate) fn distinct_keys(&self) -> Vec<&[u8]> {
+        let mut keys: Vec<_> = self.keys().collect();
+        keys.sort_unstable();
+        keys.dedup();
+        keys
+    }
+
+    /// Returns whether it is a command for one key. Other requests may take long.
+    #[must_use]
+    pub fn is_simple(&self) -> bool {
+        matches!(self.call.command.run, Run::One(_))
+    }
+
+    /// Returns its first key, which is empty if it names none.
+    #[must_use]
+    pub fn key(&self) -> &[u8] {
+        if self.is_simple() { self.call.key() } else { self.keys().next().unwrap_or_default() }
+    }
+
+    /// Returns whether it names no other key than the first.
+    #[must_use]
+    pub fn has_one_key(&self) -> bool {
+        self.is_simple() || self.keys().all(|key| key == self.key())
+    }
+
+    /// Returns whether it may change keys.
+    #[must_use]
+    pub fn is_write(&self) -> bool {
+        match self.transaction {
+            None => !self.call.command.is(flag::READONLY),
+            Some(_) => self.calls().any(|call| !call.command.is(flag::READONLY)),
+        }
+    }
+
+    /// Returns whether it only deletes.
+    #[must_use]
+    pub fn is_delete(&self) -> bool {
+        self.call.command.is(flag::DELETES)
+    }
+
+    /// Returns whether any copy of its key can answer it, with [`read`](Self::read).
+    #[must_use]
+    pub fn is_read(&self) -> bool {
+        self.is_simple() && !self.is_write()
+    }
+
+    /// Returns whether it needs to know only whether its keys have values.
+    #[must_use]
+    pub fn is_blind(&self) -> bool {
+        self.call.command.is(flag::BLIND | flag::AT_PRIMARY)
+    }
+
+    /// Returns the value and its expiry if it only stores them and replies `OK`.
+    #[must_use]
+    pub fn as_put(&self) -> Option<(&[u8], Option<u64>)> {
+        self.call.as_put()
+    }
+
+    /// Returns a number that is equal for requests with the same commands and scripts.
+    #[must_use]
+    pub fn shape(&self) -> u64 {
+        let row = |call: &Call<'_>| std::ptr::from_ref::<Command>(call.command).addr() as u64;
+        if self.is_simple() {
+            return row(&self.call);
+        }
+        let mut hasher = DefaultHasher::new();
+        for call in self.calls() {
+            (row(call), call.script.as_ref().map(|script| &script.sha)).hash(&mut hasher);
+        }
+        hasher.finish()
+    }
+
+    /// Returns about how many bytes it takes, and adds to values.
+    #[must_use]
+    pub fn byte_len(&self) -> usize {
+        let call = &self.call;
+        let offset = call.command.is(flag::OFFSET).then(|| parse_integer(call.arg(2))).flatten();
+        let offset = offset.and_then(|offset| usize::try_from(offset).ok()).unwrap_or(0);
+        match self.transaction {
+            None => call.byte_len() + offset.min(call.cx.value_len_max),
+            Some(_) => self.calls().map(Call::byte_len).sum(),
+        }
+    }
+
+    /// Returns the reply if an earlier try has executed it, and only its change is known.
+    #[must_use]
+    pub fn repeated_reply(&self) -> Option<&'static [u8]> {
+        (self.call.command.repeated?)(&self.call)
+    }
+
+    /// Sets the time from which times to live count.
+    pub fn set_time(&mut self, now_ms: u64) {
+        self.call.cx.now_ms = now_ms;
+        for step in self.transaction.iter_mut().flat_map(|transaction| &mut transaction.steps) {
+            if let Step::Call(call) = step {
+                call.cx.now_ms = now_ms;
+            }
+        }
+    }
+
+    /// Returns it with its own copy of the arguments.
+    #[must_use]
+    pub fn to_owned(&self) -> Request<'static> {
+        let own = |step: &Step<'_>| match step {
+            Step::Call(call) => Step::Call(call.to_owned()),
+            Step::Answered(reply) => Step::Answered(reply.clone()),
+        };
+        let transaction = self.transaction.as_deref().map(|Transaction { watched, steps }| {
+            Box::new(Transaction {
+                watched: watched.clone(),
+                steps: steps.iter().map(own).collect(),
+            })
+        });
+        Request { call: self.call.to_owned(), transaction, scope: self.scope.clone() }
+    }
+
+    /// Returns a request for each of its keys, if they need not be used at one moment.
+    pub fn split(&self) -> Option<(Merge, impl ExactSizeIterator<Item = Request<'_>>)> {
+        let (one, merge) = self.call.command.per_key?;
+        let keys = self.call.args_from(1).iter();
+        Some((merge, keys.map(|key| Request::of(Call::of(one, [&**key], self.call.cx)))))
+    }
+
+    /// Appends the reply to a request that [`is_read`](Self::is_read).
+    pub fn read(&self, current: Option<Current<'_>>, out: &mut Vec<u8>) {
+        self.call.change(current, out);
+    }
+
+    /// Runs it: gives its changes to `records`, and appends the reply.
+    pub fn run(&self, records: &mut dyn Records, out: &mut Vec<u8>) {
+        let (begin, CallContext { protocol, .. }) = (out.len(), self.call.cx);
+        let ran = match self.call.command.run {
+            Run::One(_) if !self.is_blind() => self.run_simple(records, out),
+            _ if self.calls().any(Call::is_script) => share_time(|| self.run_steps(records, out)),
+            _ => self.run_steps(records, out),
+        };
+        if let Err(Failure(text)) = ran {
+            out.truncate(begin);
+            Writer::new(out, protocol).error(text.as_bytes());
+        }
+    }
+
+    /// Runs one that may use no key, outside the server's lock.
+    pub(crate) fn run_without_keys(&self, out: &mut Vec<u8>) {
+        take_turn(|| self.run(&mut NoRecords, out));
+    }
+
+    /// Runs a command for one key, which needs no overlay.
+    fn run_simple(&self, records: &mut dyn Records, out: &mut Vec<u8>) -> Outcome<()> {
+        let (key, mut written) = (self.call.key(), None);
+        records.read(key, &mut |current| {
+            written = self.call.change(current, out).into_written(current)
+        })?;
+        written.into_iter().for_each(|written| records.write(key, written));
+        Ok(())
+    }
+
+    fn run_steps(&self, records: &mut dyn Records, out: &mut Vec<u8>) -> Outcome<()> {
+        let CallContext { now_ms, protocol, .. } = self.call.cx;
+        if self.call.command.is(flag::AT_PRIMARY) {
+            let version = records.version(self.call.key(), now_ms)?;
+            Writer::new(out, protocol).bulk(version.to_text());
+            return Ok(());
+        }
+        for (key, version) in self.transaction.iter().flat_map(|transaction| &transaction.watched) {
+            if !records.version(key, now_ms)?.is_still(version) {
+                Writer::new(out, protocol).null_array();
+                return Ok(());
+            }
+        }
+        let is_declared = matches!(self.scope, Scope::Declared);
+        let declared = if is_declared { self.distinct_keys() } else { Vec::new() };
+        let len_max = if declared.len() > 1 { SLOT_CHANGES_LEN_MAX } else { CHANGES_LEN_MAX };
+        let mut overlay = Overlay::new(ReadCache::new(records), len_max);
+        let mut run = |call: &Call<'_>, out: &mut Vec<u8>| {
+            let check = |key: &[u8]| self.check_key(call, key, &declared);
+            match call.is_script() {
+                true => execute(call, &mut Guarded { keyspace: &mut overlay, check }, out),
+                false
+                    if matches!(call.command.run, Run::One(_))
+                        || call.command.is(flag::DELETES) =>
+                {
+                    execute(call, &mut overlay, out);
+                }
+                false => {
+                    // It may reach the limit of changes when half of it is done.
+                    let begin = out.len();
+                    overlay.set_savepoint();
+                    execute(call, &mut overlay, out);
+                    overlay.end_savepoint(out.get(begin) == Some(&b'-'));
+                }
+            }
+        };
+        match &self.transaction {
+            None => run(&self.call, out),
+            Some(transaction) => {
+                Writer::new(out, protocol).array(transaction.steps.len());
+                transaction.steps.iter().for_each(|step| match step {
+                    Step::Call(call) => run(call, out),
+                    Step::Answered(reply) => out.extend_from_slice(reply),
+                });
+            }
+        }
+        overlay.into_changes().into_iter().for_each(|(key, written)| records.write(&key, written));
+        Ok(())
+    }
+
+    /// Checks that a script may use a key.
+    fn check_key(&self, script: &Call<'_>, key: &[u8], declared: &[&[u8]]) -> Outcome<()> {
+        match &self.scope {
+            Scope::Any(None) => Ok(()),
+            Scope::Any(Some(login)) => check_key(login, script, 0, key),
+            Scope::Declared if declared.is_empty() => Err(NO_KEYS.into()),
+            Scope::Declared => {
+                declared.binary_search(&key).map(drop).or(Err(Failure::NOT_ONE_SLOT))
+            }
+        }
+    }
+}
+
+const NO_KEYS: &str = "ERR in a cluster, a script can only use a key that it declares";
+
+/// The records of a request that may use no key.
+struct NoRecords;
+
+impl Records for NoRecords {
+    fn read(&mut self, _: &[u8], _: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
+        Err(NO_KEYS.into())
+    }
+
+    fn version(&mut self, _: &[u8], _: u64) -> Outcome<Version> {
+        Err(NO_KEYS.into())
+    }
+
+    fn write(&mut self, _: &[u8], _: crate::change::Written) {
+        unreachable!("no key passes the check")
+    }
+}

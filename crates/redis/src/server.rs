@@ -1,0 +1,118 @@
+//! What commands need from the server that runs them.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::call::Outcome;
+use crate::clients::Clients;
+use crate::request::Request;
+use crate::script_cache::ScriptCache;
+use crate::stats::Stats;
+
+/// The cursor after the last key. Cursors fit into the numbers of all clients.
+pub const CURSOR_END: u64 = 1 << 52;
+
+/// The state that all of a server's Redis connections share.
+#[derive(Debug, Default)]
+pub struct Shared {
+    pub(crate) clients: Arc<Clients>,
+    pub(crate) scripts: ScriptCache,
+    pub(crate) stats: Stats,
+}
+
+impl Shared {
+    /// Keeps a script that a client has loaded at another server, if there is space.
+    pub fn load_script(&self, source: &[u8]) {
+        self.scripts.add(source);
+    }
+}
+
+/// Some successive keys.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct KeyPage {
+    /// The keys.
+    pub keys: Vec<Vec<u8>>,
+    /// The cursor of the next page; zero is the end.
+    pub next: u64,
+}
+
+/// A server of the cluster that takes commands.
+#[derive(Clone, Copy, Debug)]
+pub struct Member {
+    /// Its id.
+    pub id: u128,
+    /// Its address for clients.
+    pub address: SocketAddr,
+}
+
+/// What a server says about itself.
+#[derive(Clone, Copy, Debug)]
+pub struct Facts {
+    /// Its id.
+    pub id: u128,
+    /// A number that differs for each of its runs.
+    pub life: u64,
+    /// Whether it was started as a part of a cluster.
+    pub is_cluster: bool,
+    /// Its port.
+    pub port: u16,
+    /// Seconds since its start.
+    pub uptime_s: u64,
+    /// Its limit of connections.
+    pub connection_count_max: usize,
+    /// The connections that it has refused.
+    pub refused_count: u64,
+    /// The requests that it has taken, in any protocol.
+    pub request_count: u64,
+}
+
+/// The server, as one connection sees it.
+pub trait Server {
+    /// Waits until the connection's earlier requests have ended.
+    fn settle(&mut self);
+
+    /// Executes requests that have short replies, and returns these in the same order.
+    fn execute(&mut self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>>;
+
+    /// Returns whether a request may use any keys at one moment, also those that it does not name.
+    fn spans_slots(&self) -> bool;
+
+    /// Returns the slot of a key. Keys of one slot can always be used at one moment.
+    fn slot_of(&self, key: &[u8]) -> u16;
+
+    /// Returns about `count` keys from a cursor on, or whole slots, from whichever server has them.
+    ///
+    /// # Errors
+    /// That server cannot be asked.
+    fn keys_from(&mut self, cursor: u64, count: usize) -> Outcome<KeyPage>;
+
+    /// Returns how many keys all servers have.
+    ///
+    /// # Errors
+    /// One of them cannot be asked.
+    fn key_count(&mut self) -> Outcome<usize>;
+
+    /// Returns how many keys this server is the primary of, and how many of these expire.
+    fn own_key_counts(&self) -> (usize, usize);
+
+    /// Gives a script to the other servers, as far as they can be reached.
+    fn spread_script(&mut self, source: &[u8]);
+
+    /// Returns the facts about it.
+    fn facts(&self) -> Facts;
+
+    /// Returns its memory in bytes.
+    fn memory_len(&self) -> u64;
+
+    /// Returns the servers that take commands now.
+    fn members(&self) -> Vec<Member>;
+
+    /// Returns how many slots cannot take writes, and how many there are.
+    fn unavailable_slots(&self) -> (usize, usize);
+
+    /// Returns how many other servers have all of this server's acknowledged writes.
+    fn other_copy_count(&self) -> usize;
+
+    /// Returns whether the client has closed the connection. It costs a system call.
+    fn has_client_ended(&self) -> bool;
+}
