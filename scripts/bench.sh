@@ -485,8 +485,11 @@ median() {
 
 # measure_pair TITLE CONNECTIONS DEPTH COMMAND: fills both sides, measures them in turn, and prints a row.
 measure_pair() {
-    local one other old=0 fill=(-t set -P 64 -n 300000) work=(-c "$2" -P "$3" -n $(($3 > 1 ? 5 * requests : requests)) -t "$4")
-    [ "$4" != script ] || work+=(eval "return redis.call('incr', KEYS[1])" 1 counter:__rand_int__)
+    local one other old=0 fill=(-t set -P 64 -n 300000) work=(-c "$2" -P "$3" -n $(($3 > 1 ? 5 * requests : requests)))
+    case $4 in
+    script) work+=(eval "return redis.call('incr', KEYS[1])" 1 counter:__rand_int__) ;;
+    *) work+=(-t "$4") ;;
+    esac
     rate "${first[@]}" "${fill[@]}" >/dev/null
     rate "${second[@]}" "${fill[@]}" >/dev/null
     [ ${#third[@]} -eq 0 ] || rate "${third[@]}" "${fill[@]}" >/dev/null

@@ -86,11 +86,11 @@ fn tryagain_means_that_nothing_was_done_and_no_reply_leaves_a_dead_server_out_r3
         (vec![format!("INCR {dead}"), format!("INCR {live}")], &["-ERR the command was not", ":1"]),
         (vec![format!("DEL {} {dead}", keys[2])], &["-ERR only some of the keys were deleted"]),
         (vec![format!("MGET {live} {dead}")], &["-TRYAGAIN"]),
-        (vec!["DBSIZE".to_owned()], &["-TRYAGAIN"]),
+        (vec!["DBSIZE".to_owned()], &["-ERR the servers of some keys are changing"]),
     ];
     thread::scope(|scope| {
         for (requests, beginnings) in &pipelines {
-            scope.spawn(|| {
+            scope.spawn(move || {
                 let replies = ask(requests);
                 let fit = replies.iter().zip(*beginnings).all(|(it, begin)| it.starts_with(begin));
                 assert!(fit, "{requests:?}: {replies:?}");

@@ -104,9 +104,9 @@ impl Node {
             tries.iter().map(|(_, request, _)| (slot(request), request.key())),
             Intent::Write,
         );
-        let (mut updates, mut reads, mut ended) =
-            (Vec::with_capacity(tries.len()), Vec::new(), Vec::new());
-        for &(index, request, attempt) in tries {
+        let (mut updates, mut reads, mut ended, mut buf) =
+            (Vec::with_capacity(tries.len()), Vec::new(), Vec::new(), Vec::new());
+        for one @ &(index, request, attempt) in tries {
             *is_cut &= !attempt.is_first;
             let len = if attempt.may_be_large { 0 } else { self.stored_len(request) };
             if len >= LARGE_REPLY_LEN {
@@ -115,14 +115,20 @@ impl Node {
             } else if *is_cut {
                 ended.push((index, refused(Refusal::Stopped)));
             } else if attempt.is_update {
-                self.fetch_values(request);
-                updates.push(Operation { index, slot: slot(request), task: request.task(attempt) });
+                self.fetch_values(request, &mut buf);
+                updates.push(one);
             } else {
                 reads.push((index, request));
             }
         }
         if !updates.is_empty() {
-            self.submit(updates.iter().copied(), batch);
+            // A list of these would be too long for the allocator's fast path.
+            let operations = updates.iter().map(|&&(index, request, attempt)| Operation {
+                index,
+                slot: slot(request),
+                task: request.task(attempt),
+            });
+            self.submit(operations, batch);
         }
         self.read_in_order(&reads, &mut ended);
         if !ended.is_empty() {
@@ -148,16 +154,16 @@ impl Node {
     }
 
     /// Reads the values of an update, so that the lock is not held while a file is read.
-    fn fetch_values(&self, request: &impl Routable) {
+    fn fetch_values(&self, request: &impl Routable, buf: &mut Vec<u8>) {
         // The engine would not keep a longer value, and the system has it in memory after one read.
         let len_max = if request.command().is_script { usize::MAX } else { CACHED_LEN_MAX };
-        let (mut buf, mut long_keys) = (Vec::new(), std::collections::BTreeSet::new());
+        let mut long_keys = std::collections::BTreeSet::new();
         self.visit_keys(request, |slot, key| {
             if long_keys.contains(key) {
                 return;
             }
             // An error shows when the value is needed.
-            let found = self.store.get_up_to(engine_slot(slot), key, len_max, &mut buf);
+            let found = self.store.get_up_to(engine_slot(slot), key, len_max, buf);
             if found.is_ok_and(|found| found.is_some_and(|it| it.value.len() > CACHED_LEN_MAX)) {
                 long_keys.insert(key.to_vec());
             }

@@ -240,6 +240,7 @@ impl Core {
         batch: &Arc<Batch>,
     ) -> usize {
         self.machine.prefetch(operations.clone().map(|operation| operation.slot));
+        self.effects.answers.reserve(operations.size_hint().0);
         let (mut done_count, mut scripts_since) = (0, None);
         for operation @ Operation { index, slot, task } in operations {
             let is_late = operation.is_script()

@@ -203,6 +203,10 @@ impl OpenOperations {
 }
 
 impl Answers {
+    pub(crate) fn reserve(&mut self, count: usize) {
+        self.outcomes.reserve(count);
+    }
+
     pub(crate) fn push(&mut self, batch: &Arc<Batch>, index: usize, outcome: Outcome) {
         match self.batches.last_mut() {
             Some((last, count)) if Arc::ptr_eq(last, batch) => *count += 1,

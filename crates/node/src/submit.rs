@@ -53,7 +53,15 @@ impl Node {
         let has_sole_copies = self.has_sole_copies.load(Ordering::Relaxed);
         let copied = (!has_sole_copies).then(|| Queued::copy(batch, operations.clone()));
         let must_wait = is_write && self.inbox.is_paused();
-        let core = match if must_wait { None } else { self.lock_soon(operations.len()) } {
+        // Waiting for the lock pays only if it saves a copy that costs about as much as the work.
+        let is_quick =
+            copied.is_none() && !operations.clone().next().is_some_and(|it| it.is_script());
+        let core = match (must_wait, is_quick) {
+            (true, _) => None,
+            (false, true) => self.lock_soon(operations.len()),
+            (false, false) => self.try_lock(),
+        };
+        let core = match core {
             Some(core) => core,
             None if self.inbox.len() > LEN_MAX => self.lock(),
             None => {

@@ -160,7 +160,7 @@ impl Start {
         let (heartbeats, permits) = (Arc::new(heartbeats), machine.permits());
         let (keeper, deltas) = unbounded();
         let (pages, tickets) = bounded(PAGE_COUNT_MAX);
-        let (inbox, calls) = Inbox::new();
+        let ((inbox, calls), is_strict) = (Inbox::new(), self.has_strict_pipelines);
         let (unsynced, shared) = (unsynced_replies.clone(), Arc::clone(&heartbeats));
         let core = Core::new(machine, storage, sync, keeper, is_standalone, unsynced, shared);
         let node = Arc::new(Node {
@@ -194,11 +194,7 @@ impl Start {
             is_throttled: AtomicBool::new(false),
             heartbeats,
             well_at: AtomicU64::new(0),
-            routing: router::Settings {
-                own: id,
-                is_standalone,
-                is_strict: self.has_strict_pipelines,
-            },
+            routing: router::Settings { own: id, is_standalone, is_strict },
             free_ids: Mutex::default(),
             links: Default::default(),
         });

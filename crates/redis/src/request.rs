@@ -283,8 +283,10 @@ impl<'a> Request<'a> {
             }
         }
         let is_declared = matches!(self.scope, Scope::Declared);
-        let declared = if is_declared { self.distinct_keys() } else { Vec::new() };
-        let len_max = if declared.len() > 1 { SLOT_CHANGES_LEN_MAX } else { CHANGES_LEN_MAX };
+        let has_script = self.calls().any(Call::is_script);
+        let declared = if is_declared && has_script { self.distinct_keys() } else { Vec::new() };
+        let len_max =
+            if is_declared && !self.has_one_key() { SLOT_CHANGES_LEN_MAX } else { CHANGES_LEN_MAX };
         let mut overlay = Overlay::new(ReadCache::new(records), len_max);
         let mut run = |call: &Call<'_>, out: &mut Vec<u8>| {
             let check = |key: &[u8]| self.check_key(call, key, &declared);

@@ -43,6 +43,7 @@ pub struct Session {
     /// What the present command has left for the server to execute.
     pub(crate) request: Option<Request<'static>>,
     pub(crate) is_closing: bool,
+    is_http: bool,
 }
 
 /// What a command about the connection or the server works on.
@@ -81,6 +82,7 @@ impl Session {
             last_command: None,
             request: None,
             is_closing: false,
+            is_http: false,
         }
     }
 
@@ -94,6 +96,12 @@ impl Session {
     #[must_use]
     pub fn is_closing(&self) -> bool {
         self.is_closing
+    }
+
+    /// Returns whether the client has turned out to speak HTTP. It gets no replies at all.
+    #[must_use]
+    pub fn is_http(&self) -> bool {
+        self.is_http
     }
 
     /// Returns whether the client wants no reply to the last command.
@@ -265,7 +273,7 @@ impl Session {
             _ if [&b"post"[..], b"host:"].iter().any(|word| name.eq_ignore_ascii_case(word)) => {
                 // This is a request of HTTP, perhaps from a web page that its reader's machine trusts.
                 log::warn!("closed a connection of Redis's protocol that sent a request of HTTP");
-                (self.is_closing, self.reply_mode) = (true, ReplyMode::Off);
+                (self.is_closing, self.is_http, self.reply_mode) = (true, true, ReplyMode::Off);
                 Vec::new()
             }
             _ => unknown_command(args),

@@ -184,7 +184,7 @@ impl net::Session for ForwardedSession {
                 Ok(None) => break Next::Continue,
                 Err(error) => {
                     // There is no reply that the other server could take for one to a certain client.
-                    log::warn!("closed a connection on which a server passed commands on: {error}");
+                    log::warn!("closed a connection on which a server forwarded commands: {error}");
                     break Next::Close;
                 }
             }

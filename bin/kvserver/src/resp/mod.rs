@@ -8,11 +8,13 @@
 //! | `server` | what commands such as `SCAN` and `INFO` need from this server and the others |
 //! | `forwarded` | requests between servers, and the connections on which they arrive |
 //! | `replies` | the node's replies in Redis's form |
+//! | `scheduling` | the priority of their threads |
 //! | `service` | the port `--redis-port` |
 
 mod forwarded;
 mod job;
 mod replies;
+mod scheduling;
 mod server;
 mod service;
 mod session;

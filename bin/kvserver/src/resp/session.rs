@@ -37,6 +37,7 @@ impl RespSession {
         (number, peer): (u64, &Peer),
         replies: &mut Replies,
     ) -> Self {
+        super::scheduling::stop_preempting();
         replies.frame_by_session();
         replies.limit_idle(common.idle_timeouts.redis);
         let login = common.security.login(peer.remote);
@@ -126,6 +127,9 @@ impl net::Session for RespSession {
             }
         };
         window.finish();
+        if session.is_http() {
+            replies.buffer().clear();
+        }
         let may_go_on = input.len() >= PIPELINE_PART_LEN || connection.pipeline.is_late();
         if rest.is_empty() && !(may_go_on && replies.has_more_input()) {
             connection.pipeline.end();

@@ -5,6 +5,7 @@
 //! first other request on goes through the node's [`Pipeline`].
 
 use std::borrow::Cow;
+use std::ops::Range;
 use std::sync::Arc;
 
 use cluster::router::Access;
@@ -281,13 +282,28 @@ struct Output<'w> {
     has_claim: bool,
 }
 
-/// Replies that wait for a sync: those for its success, and those for its failure.
+/// Replies that wait for a sync.
 #[derive(Default)]
 struct Held {
     position: u64,
-    done: Vec<u8>,
-    failed: Vec<u8>,
-    write_count: usize,
+    bytes: Vec<u8>,
+    /// Where those are that depend on it, and whether their requests have written.
+    dependent: Vec<(Range<usize>, bool)>,
+}
+
+impl Held {
+    /// Returns the replies after the sync has failed.
+    fn failed(self) -> Vec<u8> {
+        let (mut out, mut start) = (Vec::new(), 0);
+        for (range, has_written) in self.dependent {
+            out.extend_from_slice(self.bytes.get(start..range.start).unwrap_or_default());
+            out.extend(error(if has_written { UNKNOWN } else { refusal_text(Refusal::Broken) }));
+            failed_requests::note_unknown(has_written.into());
+            start = range.end;
+        }
+        out.extend_from_slice(self.bytes.get(start..).unwrap_or_default());
+        out
+    }
 }
 
 impl Output<'_> {
@@ -296,9 +312,7 @@ impl Output<'_> {
         let text =
             self.texts.get(std::mem::replace(&mut self.text_start, end)..end).unwrap_or_default();
         match &mut self.held {
-            Some(held) => [&mut held.done, &mut held.failed]
-                .into_iter()
-                .for_each(|it| it.extend_from_slice(text)),
+            Some(held) => held.bytes.extend_from_slice(text),
             None => self.replies.buffer().extend_from_slice(text),
         }
     }
@@ -331,13 +345,10 @@ impl Output<'_> {
 
     /// Leaves the held replies to the thread that ends their sync.
     fn release(&mut self) {
-        let Some(Held { position, done, failed, write_count }) = self.held.take() else { return };
+        let Some(held) = self.held.take() else { return };
         let ticket = self.replies.reserve();
-        self.node.when_synced(Some(position), move |is_synced| {
-            if !is_synced {
-                failed_requests::note_unknown(write_count);
-            }
-            ticket.complete(if is_synced { done } else { failed });
+        self.node.when_synced(Some(held.position), move |is_synced| {
+            ticket.complete(if is_synced { held.bytes } else { held.failed() });
         });
     }
 }
@@ -351,10 +362,9 @@ impl Client<Job<'_>> for Output<'_> {
         match &mut self.held {
             _ if job.is_silent => {}
             Some(held) => {
-                held.done.extend_from_slice(&reply);
-                let text = if has_written { UNKNOWN } else { refusal_text(Refusal::Broken) };
-                Writer::new(&mut held.failed, Protocol::Resp2).error(text);
-                held.write_count += usize::from(has_written);
+                let start = held.bytes.len();
+                held.bytes.extend_from_slice(&reply);
+                held.dependent.push((start..held.bytes.len(), has_written));
             }
             None => {
                 self.replies.push_value(&reply, b"");

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cluster::{Ask, Compute, Current, NewState, Reply, SlotId, Storage as _, Update, Updated};
 
+use crate::heard::assert_caught;
 use crate::host::{B, Host, put, slot};
 
 /// Adds to a counter. Adding nothing only reports it.
@@ -75,6 +76,39 @@ fn an_update_that_is_sent_again_counts_once_r24() {
     // The sum is no longer known, but that it was stored.
     assert!(matches!(host.last_reply(), Some(Reply::Replaced(_))), "{:?}", host.last_reply());
     assert_eq!(stored(&host, slot(0)), Some(b"5".to_vec()));
+}
+
+/// Takes a lock, like `SET n 1 NX`. The field says whether this is a second try.
+#[derive(Debug)]
+struct Lock(bool);
+
+impl Compute for Lock {
+    fn byte_len(&self) -> usize {
+        1
+    }
+
+    fn compute(&self, current: Option<Current<'_>>) -> Updated {
+        let taken = NewState::Value { value: b"1".to_vec(), expires_at_ms: None };
+        Updated { state: if current.is_some() { NewState::Same } else { taken }, reply: Vec::new() }
+    }
+
+    fn is_retry(&self) -> bool {
+        self.0
+    }
+}
+
+#[test]
+fn a_first_try_that_comes_after_its_retry_has_changed_nothing_changes_nothing_r24() {
+    let lock =
+        |is_retry| Ask::Update { update: Update(Arc::new(Lock(is_retry))), request: Some((1, 1)) };
+    assert_caught(&["a retry without a change leaves no record"], || {
+        let mut host = primary();
+        for ask in [put(b"7"), lock(true), Ask::Delete { request: None }, lock(false)] {
+            host.ask("n", ask);
+            host.ack(host.out(B));
+        }
+        stored(&host, slot(0)).is_none()
+    });
 }
 
 #[test]

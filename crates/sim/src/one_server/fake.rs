@@ -25,9 +25,8 @@ pub struct Fake {
     pub request_floors: Vec<(SlotId, Lsn)>,
 }
 
-impl Fake {
-    /// Returns an empty storage.
-    pub fn new() -> Self {
+impl Default for Fake {
+    fn default() -> Self {
         Self {
             inner: SimStorage::new(4, Rng::with_seed(1)),
             unreadable: BTreeSet::new(),
@@ -37,7 +36,9 @@ impl Fake {
             request_floors: Vec::new(),
         }
     }
+}
 
+impl Fake {
     fn readable(&self, record: Option<Record>) -> Option<Record> {
         record.filter(|record| !self.unreadable.contains(&record.lsn))
     }

@@ -87,7 +87,7 @@ impl Host {
         standing: Standing,
         slots: Vec<(SlotId, Slot)>,
     ) -> Self {
-        let storage = Fake::new();
+        let storage = Fake::default();
         let identity = Identity {
             server: ME,
             address: "a:1".to_owned(),
