@@ -9,7 +9,7 @@ use crate::played::{Played, start};
 const DOCUMENT: &str = include_str!("../../../../docs/PROTOCOL.md");
 
 fn part() -> &'static str {
-    let (_, part) = DOCUMENT.split_once("\n## The ECS's verbs\n").unwrap();
+    let (_, part) = DOCUMENT.split_once("\n## The ECS's commands\n").unwrap();
     part.split_once("\n## ").unwrap().0
 }
 
