@@ -262,7 +262,7 @@ impl Router {
             let failing_for = now.since(*self.failing_since.get_or_insert(now));
             let is_over =
                 Self::has_timed_out(now, self.waiting_since, view.well_at, Self::RETRY_MAX);
-            self.is_late = is_over || failing_for >= Self::RETRY_MAX;
+            self.is_late |= is_over || failing_for >= Self::RETRY_MAX;
             if !has_progress && !self.is_late {
                 self.phase = Phase::Paused { until: now + Self::RETRY_PAUSE };
                 actions.push(Action::WakeAt(now + Self::RETRY_PAUSE));
@@ -300,9 +300,10 @@ impl Router {
                     && it.command.slot == own.slot
                     && it.request > routed.request
             });
-            // A script that has only waited for its turn has stalled nothing.
-            let may_stall = own.is_script && routed.state != State::Open(Refusal::Busy);
-            if pipelines::is_given_up(is_overtaken) || is_forgotten || has_stalled && may_stall {
+            // This ends the pipeline like any other time limit (R31).
+            let is_late = has_stalled && own.is_script;
+            self.is_late |= is_late;
+            if pipelines::is_given_up(is_overtaken) || is_forgotten || is_late {
                 routed.give_up();
                 continue;
             }

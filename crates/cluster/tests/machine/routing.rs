@@ -32,7 +32,7 @@ impl Played {
                 key: Some(key.as_bytes()[0].into()),
                 shape: name.as_bytes()[0].into(),
                 access: if name == "GET" { Access::Read } else { Access::Write },
-                is_script: false,
+                is_script: name == "RUN",
             }));
         }
         played.step(Event::Tick);
@@ -132,6 +132,14 @@ fn a_pipeline_has_one_time_limit_however_many_runs_it_has_r31() {
     played.finish(|_| REFUSED);
     assert_eq!(played.replies.len(), 4);
     assert!(played.now.since(Time(0)) <= Router::RETRY_MAX + Router::RETRY_PAUSE);
+}
+
+#[test]
+fn a_script_that_is_refused_after_a_long_try_ends_its_pipeline_which_may_be_repeated_r31() {
+    let mut played = Played::new("RUN a, SET b", false);
+    played.now = played.now + Router::RETRY_MAX * 3 / 4;
+    assert_eq!(played.finish(|_| REFUSED), [1]);
+    assert_eq!(played.replies, [(REFUSED, true), (REFUSED, true)]);
 }
 
 #[test]
