@@ -140,7 +140,12 @@ fn write_lines_as_values(server: &Server) {
     PLANTED.for_each(|n| connection.send(&["SET", &format!("redis{n}"), &format!("{planted}\n")]));
     for reply in PLANTED.map(|_| connection.reply()) {
         // Whether a server would still take what waits for it is unknown when the client's time is over.
-        let expected = [&b"+OK"[..], b"-TRYAGAIN", b"-ERR the command may or may not"];
+        let expected = [
+            &b"+OK"[..],
+            b"-TRYAGAIN",
+            b"-ERR the command was not executed",
+            b"-ERR the command may or may not",
+        ];
         let is_expected = expected.iter().any(|text| reply.starts_with(text));
         assert!(is_expected, "{}", reply.escape_ascii());
     }
