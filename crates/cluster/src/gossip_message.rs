@@ -120,7 +120,7 @@ pub enum Status {
     },
     /// It may be dead, because it did not answer these servers.
     Suspect {
-        /// The servers whose own probes failed: at least one, at most [`ACCUSER_COUNT_MAX`](super::ACCUSER_COUNT_MAX).
+        /// The servers whose own probes failed: at least one, at most `ACCUSER_COUNT_MAX`.
         by: BTreeSet<ServerId>,
     },
     /// It has been suspected for too long.
