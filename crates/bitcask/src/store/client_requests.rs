@@ -25,6 +25,13 @@ impl Store {
         self.engine.keydir.lock(slot).requests.iter().collect()
     }
 
+    /// Returns the slot's [request floor](Self::set_request_floors).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn request_floor(&self, slot: SlotId) -> Lsn {
+        self.engine.keydir.lock(slot).requests.floor()
+    }
+
     /// Forgets the newest request of a client. Returns whether there was one. The next opening may remember it again, if no merge has removed its
     /// record. That costs 40 bytes of memory and does no harm.
     pub fn forget_request(&self, slot: SlotId, client: u64) -> bool {

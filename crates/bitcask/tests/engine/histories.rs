@@ -105,6 +105,11 @@ fn no_crash_and_no_failing_disk_publishes_or_loses_a_pending_record() {
 }
 
 #[test]
+fn a_request_floor_whose_sync_failed_may_hold_after_a_restart() {
+    must_hold_of_copies(1_096_848_268_736_398, Trouble::Any, STEP_COUNT);
+}
+
+#[test]
 #[ignore = "takes minutes; continuous integration runs it"]
 fn no_crash_and_no_failing_disk_breaks_a_promise_in_a_thousand_new_histories() {
     let first = new_seed();

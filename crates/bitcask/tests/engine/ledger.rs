@@ -11,6 +11,7 @@
 //! * The commit point is one that was noted, not below the last that was certainly kept; and every record below it is there.
 //! * Records up to it are published, the others pending, none of them lost that was durable; of the rest a prefix is there.
 //! * A record may be gone that was published and of whose key a newer published one is there, for a merge may have taken it.
+//! * The request floor is the last that was stored, or a higher one whose storing failed.
 //! * The requests are those of what is published now; also those may be known that were published before.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -110,6 +111,7 @@ impl Slot {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Seen {
     commit_point: Option<Lsn>,
+    request_floor: Lsn,
     published: BTreeMap<Vec<u8>, Rec>,
     pending: Vec<Rec>,
     requests: BTreeMap<u64, (Request, Lsn)>,
@@ -117,7 +119,8 @@ pub(crate) struct Seen {
 
 /// Looks at everything a store shows of `slot`.
 pub(crate) fn look(store: &Store, slot: SlotId) -> Result<Check<Seen>, Error> {
-    let mut seen = Seen { commit_point: store.commit_point(slot), ..Seen::default() };
+    let (commit_point, request_floor) = (store.commit_point(slot), store.request_floor(slot));
+    let mut seen = Seen { commit_point, request_floor, ..Seen::default() };
     let rec = |record: bitcask::Record| {
         let bitcask::Record { key, lsn, value, request, .. } = record;
         Rec { slot, lsn, key, value, request }
@@ -327,6 +330,7 @@ impl Ledger {
     pub(crate) fn settle(&mut self, seen: &BTreeMap<SlotId, Seen>, is_whole: bool) -> Check {
         for (slot, seen) in seen {
             self.check_commit_point(*slot, seen)?;
+            self.settle_request_floor(*slot, seen.request_floor)?;
         }
         let traces: Vec<Trace> = (0..self.items.len()).map(|at| self.trace(at, seen)).collect();
         let mut first_missing = None;
@@ -369,6 +373,15 @@ impl Ledger {
             Some(rec) => Err(format!("{} on the wrong side of {point}", tell(Some(rec)))),
             None => Ok(()),
         }
+    }
+
+    /// Learns whether a request floor is on disk after the attempt to store it failed.
+    fn settle_request_floor(&mut self, slot: SlotId, found: Lsn) -> Check {
+        let (min, max) = std::mem::replace(&mut self.slot(slot).request_floor, (found, found));
+        if !(min..=max).contains(&found) {
+            return Err(format!("{slot:?}: request floor {found}, wanted {min} to {max}"));
+        }
+        Ok(())
     }
 
     /// Says whether an item was seen, or what explains that it was not.
@@ -482,7 +495,6 @@ impl Ledger {
             state.kept_min = state.noted;
             state.requests.clone_from(&seen.requests);
             state.ever_known.extend(seen.requests.values());
-            state.request_floor.0 = state.request_floor.1.min(state.request_floor.0);
         }
     }
 }
