@@ -121,7 +121,7 @@ pub(crate) struct ForwardedSession {
     node: Arc<Node>,
     reader: RequestReader,
     batch: Arc<Batch>,
-    /// Whether a request of the round that is arriving was postponed.
+    /// Whether a request of the round that is arriving was postponed or refused.
     is_cut: bool,
 }
 
@@ -201,6 +201,8 @@ impl net::Session for ForwardedSession {
         for job in all {
             let reply = job
                 .map_or_else(Cow::Owned, |(job, _)| write_outcome(&job, outcomes.next().flatten()));
+            // The rest of the round may arrive later, and must not overtake this request (R30).
+            self.is_cut |= *reply == *AGAIN;
             replies.push_value(&reply, b"");
             replies.end_reply();
         }

@@ -219,9 +219,16 @@ impl Server {
                 return Ok(self.reply_after(slot, pending, Waiter { op, reply }));
             }
         }
+        if self.is_behind_refused_update(slot, cx.now) {
+            return Err(Refusal::Stopped);
+        }
         if let Ask::Update { update, .. } = &asked.ask {
             let update = update.clone();
-            return self.update(slot, asked, (&*update.0, writable), cx);
+            let done = self.update(slot, asked, (&*update.0, writable), cx);
+            if done == Err(Refusal::Stopped) {
+                self.updates_refused_at.insert(slot, cx.now);
+            }
+            return done;
         }
         let newest = newest(replica, &asked.key, cx.storage);
         let Some(write) = asked.write() else { unreachable!("reads do not come here") };

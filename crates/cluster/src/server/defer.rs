@@ -59,6 +59,13 @@ impl Server {
             && self.deferred.push_unleased(slot, asked, now).is_ok()
     }
 
+    /// Returns whether a write must be refused because an update before it was, for lack of leases.
+    /// If it overtook that update, the update could not be tried again (R30).
+    pub(super) fn is_behind_refused_update(&self, slot: SlotId, now: Time) -> bool {
+        self.updates_refused_at.get(&slot).is_some_and(|at| now.since(*at) < DEFER_MAX)
+            && self.may_read(slot, now).is_err()
+    }
+
     /// Returns whether this server, the slot's primary, accepts no writes now, but some server soon will.
     fn is_switching(&self, slot: SlotId, now: Time) -> bool {
         let Some(replica) = self.replica(slot) else { return false };

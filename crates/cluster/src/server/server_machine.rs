@@ -116,6 +116,8 @@ pub struct Server {
     pub(super) has_turn: bool,
     /// Whether the host was asked for a turn, and has not given it yet.
     pub(super) wants_turn: bool,
+    /// When an update of each slot was last refused for lack of leases.
+    pub(super) updates_refused_at: BTreeMap<SlotId, Time>,
     /// Slots that could not be read when a client asked.
     pub(super) unserved: UnservedSlots,
     /// Whether a new lease has arrived that a waiting operation may need.
@@ -278,6 +280,7 @@ impl Server {
             has_new_credit: false,
             has_turn: false,
             wants_turn: false,
+            updates_refused_at: BTreeMap::new(),
             unserved: UnservedSlots::default(),
             has_new_lease: false,
             judged_at: Time(0),

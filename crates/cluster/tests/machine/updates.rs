@@ -112,6 +112,21 @@ fn a_first_try_that_comes_after_its_retry_has_changed_nothing_changes_nothing_r2
 }
 
 #[test]
+fn a_write_does_not_overtake_a_report_that_is_refused_for_lack_of_leases_r30() {
+    let (mut host, link) = crate::reads::unleased();
+    let ops = [add(0, None), put(b"7")].map(|ask| {
+        host.ask("n", ask);
+        host.last_op()
+    });
+    host.wait(crate::reads::ms(200));
+    let refused = Some(Reply::Refused(cluster::Refusal::Stopped));
+    assert_eq!(ops.map(|op| host.reply(op)), [refused.clone(), refused]);
+    host.echo(link);
+    assert_eq!(host.ask("n", add(0, None)), updated("0", false));
+    assert_eq!(host.ask("n", put(b"7")), None, "it waits for the replica");
+}
+
+#[test]
 fn a_value_that_cannot_be_read_is_not_taken_for_none_r4() {
     let mut host = primary();
     host.ask("n", put(b"7"));
