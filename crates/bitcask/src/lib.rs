@@ -148,6 +148,7 @@ pub use durability::Position;
 pub use entry::EntryInfo;
 pub use error::{Error, Result};
 pub use found::Found;
+pub use keydir::Intent;
 pub use lsn::Lsn;
 pub use merge::MergeReport;
 #[cfg(feature = "mutants")]
@@ -156,7 +157,7 @@ pub use recovery::Recovery;
 pub use slot_id::{SLOT_COUNT, SlotId};
 pub use slot_records::{Page, Record, Records};
 pub use stats::{KeyCounts, SlotStats, Stats};
-pub use store::{Intent, PendingInfo, Store};
+pub use store::{PendingInfo, Store};
 pub use survey::Damage;
 pub use verify::{Progress, VerifyReport, verify, verify_on};
 pub use write::{Op, Request, Write};

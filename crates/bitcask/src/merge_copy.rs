@@ -22,7 +22,7 @@ use crate::data_file_writer::DataFileWriter;
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::file_id::FileId;
-use crate::keydir::Slot;
+use crate::keydir::{Intent, PREFETCH_COUNT, Slot};
 use crate::lsn::Lsn;
 use crate::record::Head;
 use crate::record_info::{Content, RecordInfo};
@@ -79,9 +79,9 @@ impl<'a> MergeCopier<'a> {
 
     pub(crate) fn copy_live_records(&mut self, input: &Arc<DataFile>) -> Result<()> {
         let mut scan = Scan::new(input, input.data_end());
-        let mut paced_at = 0;
+        let (mut paced_at, mut fetched_count) = (0, 0);
         self.scanned.push((Arc::clone(input), 0));
-        while let Some((at, item)) = scan.next()? {
+        while let Some((at, item)) = next_fetched(self.engine, &mut scan, &mut fetched_count)? {
             if let Some((_, last)) = self.scanned.last_mut() {
                 *last = at;
             }
@@ -225,10 +225,25 @@ impl<'a> MergeCopier<'a> {
     }
 }
 
+/// Returns a scan's next item. The keydir's entries for the records ahead are fetched together;
+/// `fetched_count` says how many of them are left.
+fn next_fetched<'s>(
+    engine: &Engine,
+    scan: &'s mut Scan<'_>,
+    fetched_count: &mut usize,
+) -> Result<Option<(u64, Item<'s>)>> {
+    *fetched_count = fetched_count.checked_sub(1).unwrap_or_else(|| {
+        let keys = scan.peek().take(PREFETCH_COUNT).map(|head| (head.generation.slot(), head.key));
+        engine.keydir.prefetch(keys, Intent::Write);
+        PREFETCH_COUNT - 1
+    });
+    scan.next()
+}
+
 /// Points the tables from records in `inputs` to their copies in the finished file `output`.
 pub(crate) fn relocate(engine: &Engine, output: &Arc<DataFile>, inputs: &[FileId]) -> Result<()> {
-    let mut scan = Scan::new(output, output.data_end());
-    while let Some((at, item)) = scan.next()? {
+    let (mut scan, mut fetched_count) = (Scan::new(output, output.data_end()), 0);
+    while let Some((at, item)) = next_fetched(engine, &mut scan, &mut fetched_count)? {
         let Item::Record(head) = item else { return Err(output.damaged(at, "fresh copy")) };
         if let Some(info) = RecordInfo::of_head(&head, output.id, at) {
             relocate_one(engine, output, inputs, &info);

@@ -106,8 +106,16 @@ impl Seed {
 
     pub(crate) fn crc(self, offset: u64, bytes: &[u8]) -> u32 {
         let mut hasher = crc32fast::Hasher::new_with_initial(self.0);
-        hasher.update(&damage::covered_offset(offset).to_le_bytes());
-        hasher.update(bytes);
+        let offset = damage::covered_offset(offset).to_le_bytes();
+        // A short piece takes as long as the usual head, so they are joined.
+        let mut joined = [0; 128];
+        let (first, rest) = bytes.split_at(bytes.len().min(joined.len() - offset.len()));
+        put_at(&mut joined, 0, &offset);
+        put_at(&mut joined, offset.len(), first);
+        hasher.update(joined.get(..offset.len() + first.len()).unwrap_or_default());
+        if !rest.is_empty() {
+            hasher.update(rest);
+        }
         hasher.finalize()
     }
 }

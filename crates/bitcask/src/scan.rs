@@ -85,10 +85,19 @@ impl<'f> Scan<'f> {
         let end = self.end;
         let (offset, file) = (&mut self.offset, self.file);
         let bytes = self.window.bytes(file, at, HEADER_LEN, end)?;
-        let Some(head) = Head::parse(bytes, seed, at) else { unreachable!("it was just read") };
+        let Some(head) = Head::decode(bytes) else { unreachable!("it was just read") };
         // A value that reaches past the end is cut off; the head still tells whose it was.
         *offset = (at + head.record_len() as u64).min(end);
         Ok(Some((at, Item::Record(head))))
+    }
+
+    /// Returns the heads that follow, as far as they are in memory. They are not checked, and serve as hints.
+    pub(crate) fn peek(&self) -> impl Iterator<Item = Head<'_>> {
+        let Window { buf, start, len } = &self.window;
+        let mut at = to_usize(self.offset.saturating_sub(*start));
+        std::iter::from_fn(move || {
+            Head::decode(buf.get(at..*len)?).inspect(|head| at += head.record_len())
+        })
     }
 
     /// Returns the head at `at`; a first look with few bytes spares a read for each large value.

@@ -9,8 +9,9 @@
 //! ```
 //!
 //! Most slots have only a few pending records, for the milliseconds of a commit. These are searched one by one. Beyond [`FEW_COUNT_MAX`]
-//! there are indexes of keys and clients, until the slot has no pending records again.
+//! the first search builds indexes of keys and clients, which stay until the slot has no pending records again.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::message::RequestEntry;
@@ -37,8 +38,8 @@ pub(crate) struct Item {
 pub(crate) struct Pending {
     /// The records, in the order of lsn and key.
     items: VecDeque<Item>,
-    /// The index, once there are more than a few records.
-    index: Option<Box<Index>>,
+    /// The index, once more than a few records have been searched.
+    index: OnceCell<Box<Index>>,
     /// Approximate bytes of all records.
     len: usize,
 }
@@ -78,7 +79,7 @@ impl Index {
 impl Pending {
     pub(crate) fn insert(&mut self, info: PendingInfo, position: Position) {
         self.len += info.record_len;
-        if let Some(index) = &mut self.index {
+        if let Some(index) = self.index.get_mut() {
             index.insert(&info);
         }
         match self.place(info.lsn, &info.key) {
@@ -91,19 +92,23 @@ impl Pending {
             }
             Err(place) => self.items.insert(place, Item { info, position }),
         }
-        if self.index.is_none() && self.items.len() > FEW_COUNT_MAX {
+    }
+
+    /// Returns the index, unless there are only a few records.
+    fn index(&self) -> Option<&Index> {
+        let build = || {
             let mut index = Box::<Index>::default();
             self.items.iter().for_each(|item| index.insert(&item.info));
-            self.index = Some(index);
-        }
+            index
+        };
+        (self.items.len() > FEW_COUNT_MAX).then(|| &**self.index.get_or_init(build))
     }
 
     /// Returns the place of a record, or where it belongs. New ones belong at the end.
     fn place(&self, lsn: Lsn, key: &[u8]) -> Result<usize, usize> {
+        let order = |item: &Item| item.info.lsn.cmp(&lsn).then_with(|| (*item.info.key).cmp(key));
         match self.items.back() {
-            Some(last) if last.info.lsn >= lsn => self.items.binary_search_by(|item| {
-                item.info.lsn.cmp(&lsn).then_with(|| (*item.info.key).cmp(key))
-            }),
+            Some(last) if order(last).is_ge() => self.items.binary_search_by(order),
             _ => Err(self.items.len()),
         }
     }
@@ -127,11 +132,11 @@ impl Pending {
 
     fn forget(&mut self, info: &PendingInfo) {
         self.len -= info.record_len;
-        if let Some(index) = &mut self.index {
+        if let Some(index) = self.index.get_mut() {
             index.remove(info);
         }
         if self.items.is_empty() {
-            self.index = None;
+            self.index.take();
             self.items.shrink_to(KEPT_COUNT_MAX);
         }
     }
@@ -178,7 +183,7 @@ impl Pending {
 
     /// Returns the newest pending record of a key.
     pub(crate) fn newest(&self, key: &[u8]) -> Option<&Item> {
-        let Some(index) = &self.index else {
+        let Some(index) = self.index() else {
             return self.items.iter().rev().find(|item| *item.info.key == *key);
         };
         let lsn = index.by_key.get(key)?.last()?;
@@ -187,7 +192,7 @@ impl Pending {
 
     /// Returns the newest pending request of a client, by lsn.
     pub(crate) fn request(&self, client: u64) -> Option<RequestEntry> {
-        let Some(index) = &self.index else {
+        let Some(index) = self.index() else {
             let all = self.items.iter().rev();
             let mut entries = all.filter_map(|item| {
                 let request = item.info.request.filter(|request| request.client == client)?;

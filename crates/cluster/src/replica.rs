@@ -22,24 +22,28 @@ use crate::types::{Bytes, Epoch, Lsn, Number, Request, ServerId, SlotId, Time};
 /// The capacity that a slot's list of waiting operations keeps when it is empty.
 const KEPT_WAITER_COUNT_MAX: usize = 64;
 
-/// A slot on this server.
+/// A slot on this server. The fields that each write uses come first, to share the processor's cache lines.
 #[derive(Debug)]
+#[repr(C)]
 pub(crate) struct Replica {
-    pub(crate) slot: SlotId,
     pub(crate) state: RoleState,
-    /// Rises with each change of role or term. Operations that began under another number no longer count.
-    pub(crate) role_number: u64,
     /// The slot's epoch in this server's map.
     pub(crate) epoch: Epoch,
+    /// The commit point. This server has every committed record up to it, or a newer one of its key.
+    pub(crate) commit: Lsn,
+    /// The lsn up to which committed records have been copied. It is above the commit point only while this is a learner.
+    pub(crate) held: Lsn,
+    /// Clients' operations since the start of the process.
+    pub(crate) op_count: u64,
+    pub(crate) slot: SlotId,
+    pub(crate) pending: Pending,
+    /// Rises with each change of role or term. Operations that began under another number no longer count.
+    pub(crate) role_number: u64,
     /// The slot's term in this server's map.
     pub(crate) term: Epoch,
     /// When this server learned of the term, or was listed in it. Silence of the primary is counted from this time at the earliest
     /// (R15).
     pub(crate) listed_at: Time,
-    /// The commit point. This server has every committed record up to it, or a newer one of its key.
-    pub(crate) commit: Lsn,
-    /// The lsn up to which committed records have been copied. It is above the commit point only while this is a learner.
-    pub(crate) held: Lsn,
     /// The primary that sends the copy. Another primary cannot continue it, because it may have dropped tombstones that were
     /// never sent (R5).
     pub(crate) held_from: Option<ServerId>,
@@ -53,9 +57,6 @@ pub(crate) struct Replica {
     pub(crate) is_damaged: bool,
     /// No request to resign is sent before this time.
     pub(crate) resign_at: Time,
-    /// Clients' operations since the start of the process.
-    pub(crate) op_count: u64,
-    pub(crate) pending: Pending,
 }
 
 /// The role of this server in the slot, with its state.
@@ -81,15 +82,17 @@ pub(crate) struct FollowerRole {
     pub(crate) has_stopped: bool,
 }
 
+/// The state of a primary, with its fields ordered as those of [`Replica`] are.
 #[derive(Debug, Default)]
+#[repr(C)]
 pub(crate) struct Primary {
     pub(crate) phase: Phase,
     /// The counter of the next lsn.
     pub(crate) next: u64,
-    /// The lsn of the last change of several keys.
-    pub(crate) last_group: Lsn,
     /// The other servers that hold the slot.
     pub(crate) followers: Followers,
+    /// The lsn of the last change of several keys.
+    pub(crate) last_group: Lsn,
     /// Operations that wait for a record to be committed.
     pub(crate) waiters: Waiters,
     /// The change that was requested from the ECS and whose outcome is not known.

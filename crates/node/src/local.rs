@@ -17,6 +17,7 @@ use bitcask::Intent;
 use cluster::{Event, Refusal, Reply, SlotId, Write, router};
 use hashring::Token;
 use net::LARGE_REPLY_LEN;
+use smallvec::SmallVec;
 
 use crate::batch::{Batch, Outcome};
 use crate::clock;
@@ -26,6 +27,9 @@ use crate::storage::engine_slot;
 
 /// Longest record that the engine's cache keeps.
 const CACHED_LEN_MAX: usize = 4096;
+
+/// Lists of up to so many requests stay on the stack. It is a usual depth of pipelines.
+pub(crate) const USUAL_COUNT: usize = 16;
 
 /// How long reads wait for the state machine: far longer than it lets them wait for leases.
 const PERMIT_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -76,7 +80,7 @@ impl Attempt {
     /// Returns the task of a put that does not depend on the present value.
     #[must_use]
     pub fn put<'a>(self, key: &'a [u8], value: &'a [u8], expires_at_ms: Option<u64>) -> Task<'a> {
-        Task::Write(Write {
+        Task::Put(Write {
             key,
             value: Some(value),
             expires_at_ms,
@@ -104,31 +108,32 @@ impl Node {
             tries.iter().map(|(_, request, _)| (slot(request), request.key())),
             Intent::Write,
         );
-        let (mut updates, mut reads, mut ended, mut buf) =
-            (Vec::with_capacity(tries.len()), Vec::new(), Vec::new(), Vec::new());
-        for one @ &(index, request, attempt) in tries {
+        let mut updates = SmallVec::<[Operation<'_>; USUAL_COUNT]>::new();
+        let (mut reads, mut ended, mut buf) = (Vec::new(), Vec::new(), Vec::new());
+        for &(index, request, attempt) in tries {
             *is_cut &= !attempt.is_first;
-            let len = if attempt.may_be_large { 0 } else { self.stored_len(request) };
-            if len >= LARGE_REPLY_LEN {
+            let task = attempt.is_update.then(|| request.task(attempt));
+            let len = match task {
+                Some(Task::Put(_)) => 0,
+                Some(_) => self.fetch_short_values(request, &mut buf),
+                None => self.stored_len(request),
+            };
+            if len >= LARGE_REPLY_LEN && !attempt.may_be_large {
                 *is_cut = true;
                 ended.push((index, Outcome::Large(len)));
             } else if *is_cut {
                 ended.push((index, refused(Refusal::Stopped)));
-            } else if attempt.is_update {
-                self.fetch_values(request, &mut buf);
-                updates.push(one);
+            } else if let Some(task) = task {
+                if len > CACHED_LEN_MAX && request.command().is_script {
+                    self.fetch_long_values(request, &mut buf);
+                }
+                updates.push(Operation { index, slot: slot(request), task });
             } else {
                 reads.push((index, request));
             }
         }
         if !updates.is_empty() {
-            // A list of these would be too long for the allocator's fast path.
-            let operations = updates.iter().map(|&&(index, request, attempt)| Operation {
-                index,
-                slot: slot(request),
-                task: request.task(attempt),
-            });
-            self.submit(operations, batch);
+            self.submit(updates.iter().copied(), batch);
         }
         self.read_in_order(&reads, &mut ended);
         if !ended.is_empty() {
@@ -153,19 +158,26 @@ impl Node {
         len
     }
 
-    /// Reads the values of an update, so that the lock is not held while a file is read.
-    fn fetch_values(&self, request: &impl Routable, buf: &mut Vec<u8>) {
-        // The engine would not keep a longer value, and the system has it in memory after one read.
-        let len_max = if request.command().is_script { usize::MAX } else { CACHED_LEN_MAX };
-        let mut long_keys = std::collections::BTreeSet::new();
+    /// Reads an update's short values into the engine's cache, so that the lock is not held while a
+    /// file is read. Returns the bytes of all its values.
+    fn fetch_short_values(&self, request: &impl Routable, buf: &mut Vec<u8>) -> usize {
+        let mut len = 0;
         self.visit_keys(request, |slot, key| {
-            if long_keys.contains(key) {
-                return;
-            }
-            // An error shows when the value is needed.
-            let found = self.store.get_up_to(engine_slot(slot), key, len_max, buf);
-            if found.is_ok_and(|found| found.is_some_and(|it| it.value.len() > CACHED_LEN_MAX)) {
-                long_keys.insert(key.to_vec());
+            len += match self.store.get_up_to(engine_slot(slot), key, CACHED_LEN_MAX, buf) {
+                Ok(found) => found.map_or(0, |it| key.len() + it.value.len()),
+                // Damage shows when the value is needed.
+                Err(_) => self.record_len(slot, key),
+            };
+        });
+        len
+    }
+
+    /// Reads each long value once. The engine does not keep it, but the operating system does.
+    fn fetch_long_values(&self, request: &impl Routable, buf: &mut Vec<u8>) {
+        let mut fetched = std::collections::BTreeSet::new();
+        self.visit_keys(request, |slot, key| {
+            if self.record_len(slot, key) > CACHED_LEN_MAX && fetched.insert(key.to_vec()) {
+                drop(self.store.get(engine_slot(slot), key, buf));
             }
         });
     }

@@ -17,9 +17,9 @@ const PAUSE_COUNT: u32 = 10;
 /// How often a thread that can wait yields the processor before it sleeps.
 const YIELD_COUNT: u32 = 20;
 
-/// Number of operations that take about as long as [`TRY_COUNT`] attempts. More yields would raise throughput a little, and
-/// make the slowest writes several times slower.
-const OPERATIONS_PER_YIELD: u32 = 32;
+/// A thread yields once more for each so many operations, which it would have to copy otherwise. More yields would raise
+/// throughput a little, and make the slowest writes several times slower.
+const OPERATIONS_PER_YIELD: u32 = 16;
 
 impl Node {
     /// Takes the lock. It is held for a few microseconds, less than a thread needs to fall asleep and wake, so this

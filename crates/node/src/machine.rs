@@ -247,6 +247,7 @@ impl Core {
                 && scripts_since.get_or_insert_with(Instant::now).elapsed() >= TURN_MAX;
             let reply = match task {
                 Task::Write(write) => self.machine.write_alone(slot, &write, &mut self.storage),
+                Task::Put(write) => self.machine.put_alone(slot, &write, &mut self.storage),
                 Task::Run { key, program, request, is_retry: false } if !is_late => {
                     self.machine.update_alone(slot, key, program, request, &mut self.storage)
                 }

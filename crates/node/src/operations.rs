@@ -34,6 +34,8 @@ pub enum Task<'a> {
     Get(&'a [u8]),
     /// Stores or deletes a value without reading it.
     Write(Write<'a>),
+    /// Stores a value without a condition. Its reply may say that it has replaced one when it has not.
+    Put(Write<'a>),
     /// Runs an update.
     Run {
         /// Its first key.
@@ -98,14 +100,16 @@ impl Queued {
     fn push(&mut self, Operation { index, slot, task }: Operation<'_>) {
         let (key, len, ask) = match task {
             Task::Get(key) => (key, 0, Ask::Get),
-            Task::Write(Write { key, value: None, request, .. }) => {
-                (key, 0, Ask::Delete { request })
+            Task::Write(write) | Task::Put(write) => {
+                let Write { key, value, expires_at_ms, condition, request } = write;
+                let put = |value: &[u8]| Ask::Put {
+                    value: value.into(),
+                    expires_at_ms,
+                    condition,
+                    request,
+                };
+                (key, value.map_or(0, <[u8]>::len), value.map_or(Ask::Delete { request }, put))
             }
-            Task::Write(Write { key, value: Some(value), expires_at_ms, condition, request }) => (
-                key,
-                value.len(),
-                Ask::Put { value: value.into(), expires_at_ms, condition, request },
-            ),
             Task::Run { key, program, request, is_retry } => (
                 key,
                 program.byte_len(),

@@ -6,11 +6,12 @@ use std::thread;
 
 use cluster::router::{Action, Event, Place, Router, Try, View};
 use cluster::{Map, Reply, Time};
+use smallvec::SmallVec;
 
 use crate::batch::Batch;
 use crate::host::Node;
 use crate::links::Lane;
-use crate::local::{Attempt, Routable};
+use crate::local::{Attempt, Routable, USUAL_COUNT};
 use crate::{clock, wall_clock};
 
 /// Writes to one server count as large from this many bytes on, as they do for credit.
@@ -182,7 +183,10 @@ impl Pipeline {
                 (first + offset, request, attempt)
             });
             match group.first().and_then(|it| Some((target(it)?, it))) {
-                None => node.try_here(&tries.collect::<Vec<_>>(), &self.batch, &mut false),
+                None => {
+                    let tries: SmallVec<[_; USUAL_COUNT]> = tries.collect();
+                    node.try_here(&tries, &self.batch, &mut false);
+                }
                 Some((id, Try { is_update, may_be_large, .. })) => {
                     let mut bytes = Vec::new();
                     tries.for_each(|(_, request, attempt)| {

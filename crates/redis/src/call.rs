@@ -120,11 +120,13 @@ impl<'a> Call<'a> {
     }
 
     /// Returns an argument. The command's name is number 0.
+    #[inline]
     pub(crate) fn arg(&self, index: usize) -> &[u8] {
         self.args.get(index).map_or(&[], |arg| arg)
     }
 
     /// Returns the arguments from `index` on.
+    #[inline]
     pub(crate) fn args_from(&self, index: usize) -> &[Arg<'_>] {
         self.args.get(index..).unwrap_or_default()
     }
@@ -142,27 +144,32 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the key of a command for one key.
+    #[inline]
     pub(crate) fn key(&self) -> &[u8] {
         self.arg(1)
     }
 
     /// Returns whether it runs a script.
+    #[inline]
     pub(crate) fn is_script(&self) -> bool {
         self.command.is(flag::SCRIPT)
     }
 
     /// Returns the source of its script; for other commands, argument 1.
+    #[inline]
     pub(crate) fn source(&self) -> &[u8] {
         self.script.as_ref().map_or(self.arg(1), |script| &script.source)
     }
 
     /// Returns the value and its expiry if it only stores them and replies `OK`.
+    #[inline]
     pub(crate) fn as_put(&self) -> Option<(&[u8], Option<u64>)> {
         let (index, expires_at_ms) = (self.command.as_put?)(self)?;
         Some((self.arg(index), expires_at_ms))
     }
 
     /// Returns the bytes of its arguments, with the source of its script.
+    #[inline]
     pub(crate) fn byte_len(&self) -> usize {
         self.source().len() + self.args_from(2).iter().map(|arg| arg.len()).sum::<usize>()
     }

@@ -87,12 +87,14 @@ impl<'a> Request<'a> {
 
     /// Returns the command; for a transaction, its `EXEC`.
     #[must_use]
+    #[inline]
     pub fn call(&self) -> &Call<'a> {
         &self.call
     }
 
     /// Returns the memory of the command's arguments.
     #[must_use]
+    #[inline]
     pub fn into_args(self) -> Vec<Arg<'a>> {
         self.call.args
     }
@@ -121,24 +123,28 @@ impl<'a> Request<'a> {
 
     /// Returns whether it is a command for one key. Other requests may take long.
     #[must_use]
+    #[inline]
     pub fn is_simple(&self) -> bool {
         matches!(self.call.command.run, Run::One(_))
     }
 
     /// Returns its first key, which is empty if it names none.
     #[must_use]
+    #[inline]
     pub fn key(&self) -> &[u8] {
         if self.is_simple() { self.call.key() } else { self.keys().next().unwrap_or_default() }
     }
 
     /// Returns whether it names no other key than the first.
     #[must_use]
+    #[inline]
     pub fn has_one_key(&self) -> bool {
         self.is_simple() || self.keys().all(|key| key == self.key())
     }
 
     /// Returns whether it may change keys.
     #[must_use]
+    #[inline]
     pub fn is_write(&self) -> bool {
         match self.transaction {
             None => !self.call.command.is(flag::READONLY),
@@ -148,6 +154,7 @@ impl<'a> Request<'a> {
 
     /// Returns whether it only deletes.
     #[must_use]
+    #[inline]
     pub fn is_delete(&self) -> bool {
         self.call.command.is(flag::DELETES)
     }
@@ -160,18 +167,21 @@ impl<'a> Request<'a> {
 
     /// Returns whether it needs to know only whether its keys have values.
     #[must_use]
+    #[inline]
     pub fn is_blind(&self) -> bool {
         self.call.command.is(flag::BLIND | flag::AT_PRIMARY)
     }
 
     /// Returns the value and its expiry if it only stores them and replies `OK`.
     #[must_use]
+    #[inline]
     pub fn as_put(&self) -> Option<(&[u8], Option<u64>)> {
         self.call.as_put()
     }
 
     /// Returns a number that is equal for requests with the same commands and scripts.
     #[must_use]
+    #[inline]
     pub fn shape(&self) -> u64 {
         let row = |call: &Call<'_>| std::ptr::from_ref::<Command>(call.command).addr() as u64;
         if self.is_simple() {
@@ -186,6 +196,7 @@ impl<'a> Request<'a> {
 
     /// Returns about how many bytes it takes, and adds to values.
     #[must_use]
+    #[inline]
     pub fn byte_len(&self) -> usize {
         let call = &self.call;
         let offset = call.command.is(flag::OFFSET).then(|| parse_integer(call.arg(2))).flatten();

@@ -151,7 +151,7 @@ impl Pipelines {
             }
             commands.push(Command {
                 slot: slot_of(&key, slot_count),
-                key: Some(Token::of_key(&key).0),
+                key: Some(Command::hash_of(Token::of_key(&key))),
                 shape: kind as u64,
                 access: if kind == Kind::Read { Access::Read } else { Access::Write },
                 is_script: false,

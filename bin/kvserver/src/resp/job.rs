@@ -37,7 +37,7 @@ impl<'a> Job<'a> {
         };
         let command = router::Command {
             slot: node.slot_of(token),
-            key: request.has_one_key().then_some(token.0),
+            key: request.has_one_key().then_some(router::Command::hash_of(token)),
             shape: request.shape(),
             access,
             is_script: !request.is_simple(),
@@ -77,7 +77,7 @@ impl Routable for Job<'_> {
 
     fn visit_read_keys(&self, visit: &mut dyn FnMut(&[u8])) {
         match &self.request {
-            request if request.is_blind() || request.as_put().is_some() => {}
+            request if request.is_blind() => {}
             request if request.is_simple() => visit(request.key()),
             request => request.keys().for_each(visit),
         }

@@ -8,6 +8,7 @@
 
 mod cache_budget;
 mod pending_table;
+mod prefetch;
 mod record_cache;
 mod request_table;
 mod table;
@@ -25,6 +26,8 @@ use crate::rules::{commit_points, tombstones};
 use crate::slot_id::{Generation, SlotId};
 use cache_budget::CacheBudget;
 pub(crate) use pending_table::{Pending, PendingTable};
+pub use prefetch::Intent;
+pub(crate) use prefetch::PREFETCH_COUNT;
 pub(crate) use request_table::RequestTable;
 pub(crate) use table::{ENTRY_LEN, Published, Table};
 

@@ -3,13 +3,15 @@
 //! The table is sorted by lsn and key, and shares the lock of the slot's other tables. So a record moves from here to the keydir in one step, and
 //! a merge always finds it in one of them.
 //!
-//! A slot usually has a handful of pending records, for the milliseconds of a commit. Up to [`FEW_COUNT_MAX`] are in a sorted `Vec`, whose memory is
-//! reused until the slot is trimmed. More are in a tree until the table is empty again.
+//! A slot usually has a handful of pending records, for the milliseconds of a commit. They are in a sorted queue, whose memory is
+//! reused until the slot is trimmed. If more than [`FEW_COUNT_MAX`] come or go out of order, they move to a tree until the table is empty again.
 //!
 //! A record that was appended twice is here once, with the number of its other copies in data files. The keydir counts them as older values when the
 //! record is published.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+
+use smallvec::SmallVec;
 
 use crate::entry::Entry;
 use crate::file_id::FileId;
@@ -21,10 +23,13 @@ use crate::write::Request;
 /// Bytes of memory of a record besides its key: the map's nodes are about two thirds full.
 const MEMORY_LEN: usize = (size_of::<Key>() + size_of::<Pending>()) * 3 / 2;
 
-/// Records that stand in a row: as many as are moved faster than a node of a tree is made.
+/// Records that are moved faster than a node of a tree is made.
 const FEW_COUNT_MAX: usize = 16;
 
-type Key = (Lsn, Box<[u8]>);
+/// A record's key. Most need no allocation.
+type Name = SmallVec<[u8; 24]>;
+
+type Key = (Lsn, Name);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Pending {
@@ -47,102 +52,112 @@ pub(crate) struct PendingTable {
 /// Records in the order of their keys.
 #[derive(Debug)]
 enum Map {
-    Few(Vec<(Key, Pending)>),
-    Many(BTreeMap<Key, Pending>),
+    Queue(VecDeque<(Key, Pending)>),
+    Tree(BTreeMap<Key, Pending>),
 }
 
 impl Default for Map {
     fn default() -> Self {
-        Self::Few(Vec::new())
+        Self::Queue(VecDeque::new())
     }
 }
 
-/// Returns where a record stands in a row, or would stand.
-fn place(few: &[(Key, Pending)], lsn: Lsn, key: &[u8]) -> Result<usize, usize> {
-    few.binary_search_by(|((at, name), _)| at.cmp(&lsn).then_with(|| (**name).cmp(key)))
+/// Returns where a record is in the queue, or belongs. Most are added at the end and taken from the front.
+fn place(queue: &VecDeque<(Key, Pending)>, lsn: Lsn, key: &[u8]) -> Result<usize, usize> {
+    let order = |((at, name), _): &(Key, Pending)| at.cmp(&lsn).then_with(|| (**name).cmp(key));
+    match queue.front() {
+        Some(first) if order(first).is_eq() => Ok(0),
+        _ if queue.back().is_none_or(|last| order(last).is_lt()) => Err(queue.len()),
+        _ => queue.binary_search_by(order),
+    }
 }
 
 impl Map {
     fn count(&self) -> usize {
         match self {
-            Self::Few(few) => few.len(),
-            Self::Many(many) => many.len(),
+            Self::Queue(queue) => queue.len(),
+            Self::Tree(tree) => tree.len(),
         }
     }
 
     fn first(&self) -> Option<&Key> {
         match self {
-            Self::Few(few) => few.first().map(|(key, _)| key),
-            Self::Many(many) => many.first_key_value().map(|(key, _)| key),
+            Self::Queue(queue) => queue.front().map(|(key, _)| key),
+            Self::Tree(tree) => tree.first_key_value().map(|(key, _)| key),
         }
     }
 
     fn last(&self) -> Option<&Key> {
         match self {
-            Self::Few(few) => few.last().map(|(key, _)| key),
-            Self::Many(many) => many.last_key_value().map(|(key, _)| key),
+            Self::Queue(queue) => queue.back().map(|(key, _)| key),
+            Self::Tree(tree) => tree.last_key_value().map(|(key, _)| key),
         }
     }
 
     fn get(&self, lsn: Lsn, key: &[u8]) -> Option<&Pending> {
         match self {
-            Self::Few(few) => few.get(place(few, lsn, key).ok()?).map(|(_, pending)| pending),
-            Self::Many(many) => many.get(&(lsn, key.into())),
+            Self::Queue(queue) => {
+                queue.get(place(queue, lsn, key).ok()?).map(|(_, pending)| pending)
+            }
+            Self::Tree(tree) => tree.get(&(lsn, key.into())),
         }
     }
 
     fn get_mut(&mut self, lsn: Lsn, key: &[u8]) -> Option<&mut Pending> {
         match self {
-            Self::Few(few) => {
-                let place = place(few, lsn, key).ok()?;
-                few.get_mut(place).map(|(_, pending)| pending)
+            Self::Queue(queue) => {
+                let place = place(queue, lsn, key).ok()?;
+                queue.get_mut(place).map(|(_, pending)| pending)
             }
-            Self::Many(many) => many.get_mut(&(lsn, key.into())),
+            Self::Tree(tree) => tree.get_mut(&(lsn, key.into())),
         }
     }
 
     /// Takes in a record that is not here.
     fn insert(&mut self, lsn: Lsn, key: &[u8], new: Pending) {
-        let at = (lsn, Box::from(key));
+        let at = (lsn, Name::from(key));
         match self {
-            Self::Few(few) if few.len() < FEW_COUNT_MAX => {
-                let place = place(few, lsn, key).unwrap_or_else(|place| place);
-                few.insert(place, (at, new));
+            Self::Queue(queue) if queue.back().is_none_or(|(last, _)| *last < at) => {
+                queue.push_back((at, new))
             }
-            Self::Few(few) => {
-                let mut many: BTreeMap<_, _> = std::mem::take(few).into_iter().collect();
-                many.insert(at, new);
-                *self = Self::Many(many);
+            Self::Queue(queue) if queue.len() < FEW_COUNT_MAX => {
+                queue.insert(place(queue, lsn, key).unwrap_or_else(|place| place), (at, new));
             }
-            Self::Many(many) => {
-                many.insert(at, new);
-            }
+            _ => drop(self.tree().insert(at, new)),
         }
+    }
+
+    /// Moves the records to a tree, unless they are in one.
+    fn tree(&mut self) -> &mut BTreeMap<Key, Pending> {
+        if let Self::Queue(queue) = self {
+            *self = Self::Tree(std::mem::take(queue).into_iter().collect());
+        }
+        let Self::Tree(tree) = self else { unreachable!("they were just moved") };
+        tree
     }
 
     fn remove(&mut self, lsn: Lsn, key: &[u8]) -> Option<Pending> {
-        match self {
-            Self::Few(few) => {
-                let place = place(few, lsn, key).ok()?;
-                Some(few.remove(place).1)
-            }
-            Self::Many(many) => {
-                let pending = many.remove(&(lsn, key.into()));
-                self.free_if_empty();
-                pending
+        if let Self::Queue(queue) = self {
+            match place(queue, lsn, key).ok()? {
+                0 => return self.pop_first().map(|(_, pending)| pending),
+                place if place < FEW_COUNT_MAX => return queue.remove(place).map(|(_, it)| it),
+                _ => {}
             }
         }
+        let pending = self.tree().remove(&(lsn, key.into()));
+        self.free_if_empty();
+        pending
     }
 
     fn pop_first(&mut self) -> Option<(Key, Pending)> {
-        match self {
-            Self::Few(few) => (!few.is_empty()).then(|| few.remove(0)),
-            Self::Many(many) => {
-                let first = many.pop_first();
-                self.free_if_empty();
-                first
-            }
+        let (first, is_kept) = match self {
+            Self::Queue(queue) => (queue.pop_front(), queue.capacity() <= FEW_COUNT_MAX),
+            Self::Tree(tree) => (tree.pop_first(), false),
+        };
+        if !is_kept {
+            self.free_if_empty();
         }
+        first
     }
 
     fn free_if_empty(&mut self) {
@@ -152,12 +167,12 @@ impl Map {
     }
 
     fn iter(&self) -> impl Iterator<Item = (&Key, &Pending)> {
-        let (few, many) = match self {
-            Self::Few(few) => (Some(few), None),
-            Self::Many(many) => (None, Some(many)),
+        let (queue, tree) = match self {
+            Self::Queue(queue) => (Some(queue), None),
+            Self::Tree(tree) => (None, Some(tree)),
         };
-        let few = few.into_iter().flatten().map(|(key, pending)| (key, pending));
-        few.chain(many.into_iter().flatten())
+        let queue = queue.into_iter().flatten().map(|(key, pending)| (key, pending));
+        queue.chain(tree.into_iter().flatten())
     }
 }
 
@@ -203,7 +218,7 @@ impl PendingTable {
     }
 
     /// Takes the record with the lowest lsn out, if that is not above `upto`.
-    pub(crate) fn pop_up_to(&mut self, upto: Lsn) -> Option<(Box<[u8]>, Pending)> {
+    pub(crate) fn pop_up_to(&mut self, upto: Lsn) -> Option<(Name, Pending)> {
         self.lowest().filter(|lowest| *lowest <= upto)?;
         let ((_, key), pending) = self.map.pop_first()?;
         self.uncount(&key, &pending);
@@ -259,8 +274,8 @@ impl PendingTable {
     /// Returns about how many bytes of memory the table holds.
     pub(crate) fn memory_len(&self) -> usize {
         let map_len = match &self.map {
-            Map::Few(few) => few.capacity() * size_of::<(Key, Pending)>(),
-            Map::Many(many) => many.len() * MEMORY_LEN,
+            Map::Queue(queue) => queue.capacity() * size_of::<(Key, Pending)>(),
+            Map::Tree(tree) => tree.len() * MEMORY_LEN,
         };
         map_len + self.key_len
     }

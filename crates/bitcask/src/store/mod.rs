@@ -6,12 +6,10 @@
 //! | `slots` | creating and dropping slots |
 //! | `writing`, `pending`, `slot_commit_points` | the steps of a write |
 //! | `reading`, `client_requests` | what is stored |
-//! | `prefetch` | faster access to several keys |
 //! | `upkeep` | merges, backups and room on the disk |
 
 mod client_requests;
 mod pending;
-mod prefetch;
 mod reading;
 mod slot_commit_points;
 mod slots;
@@ -44,7 +42,6 @@ use crate::threads::{self, Threads};
 use crate::trim::Trimmer;
 
 pub use pending::PendingInfo;
-pub use prefetch::Intent;
 
 /// An open store: slots of keys, whose records have lsns. [`Database`](crate::Database) is simpler.
 ///

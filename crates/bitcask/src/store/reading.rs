@@ -7,6 +7,7 @@ use crate::engine::MOVED_COUNT_MAX;
 use crate::entry::{Entry, EntryInfo};
 use crate::error::{Error, Result};
 use crate::found::Found;
+use crate::keydir::Intent;
 use crate::lsn::Lsn;
 use crate::record::Head;
 use crate::rules::{damage, tombstones};
@@ -61,6 +62,12 @@ impl Store {
         };
         drop(locked);
         Some((!self.has_expired(&read)).then(|| read.found(buf)))
+    }
+
+    /// Makes reads or writes of these keys faster, if this thread does them next. It changes nothing, reads no file and never waits
+    /// for another thread.
+    pub fn prefetch<'k>(&self, keys: impl IntoIterator<Item = (SlotId, &'k [u8])>, intent: Intent) {
+        self.engine.keydir.prefetch(keys, intent);
     }
 
     /// Reads the newest record of `key` into `buf`, from memory if it is there, or else checks it.

@@ -1,5 +1,7 @@
 //! What a [`Router`](super::Router) is told, and what it asks of its host.
 
+use hashring::Token;
+
 use crate::event::Reply;
 use crate::map::Map;
 use crate::types::{ServerId, SlotId, Time};
@@ -40,14 +42,22 @@ pub enum Access {
 pub struct Command {
     /// The slot of its keys.
     pub slot: SlotId,
-    /// A hash of its key; `None` if it may have several.
-    pub key: Option<u128>,
+    /// A [hash](Self::hash_of) of its key; `None` if it may have several.
+    pub key: Option<u64>,
     /// Equal for writes that are the same command, the same script, or transactions of the same ones.
     pub shape: u64,
     /// What it does.
     pub access: Access,
     /// Whether it may hold up its server.
     pub is_script: bool,
+}
+
+impl Command {
+    /// Returns the first half of a key's token. Keys that share it have one slot, so they keep their order.
+    #[must_use]
+    pub fn hash_of(token: Token) -> u64 {
+        u64::try_from(token.0 >> u64::BITS).unwrap_or_default()
+    }
 }
 
 /// Names a try.

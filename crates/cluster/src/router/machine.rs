@@ -362,7 +362,8 @@ impl Router {
             let slot = view.map.slot(routed.command.slot);
             let has_copy =
                 !is_update && !std::mem::take(&mut routed.has_missed) && slot.is_member(own);
-            let place = match slot.primary_id() {
+            // The map is too large for the processor's cache.
+            let place = match if is_standalone { Some(own) } else { slot.primary_id() } {
                 Some(id) if id != own && has_copy => Place::Replica,
                 Some(id) => Place::Primary(id),
                 None => continue,

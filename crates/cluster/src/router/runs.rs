@@ -21,7 +21,7 @@ pub(super) struct Runs {
     pattern: Vec<Option<u64>>,
     /// The last command's position in the pattern, and its key.
     position: usize,
-    key: Option<u128>,
+    key: Option<u64>,
 }
 
 impl Runs {

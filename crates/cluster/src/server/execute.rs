@@ -12,6 +12,7 @@
 use std::collections::BTreeSet;
 
 use hashring::Token;
+use smallvec::SmallVec;
 
 use crate::event::{Outcome, Refusal, Reply};
 use crate::replica::Waiter;
@@ -41,10 +42,13 @@ struct Change {
     state: NewState,
 }
 
+/// Most updates change one key.
+type Changes = SmallVec<[Change; 1]>;
+
 /// What a run of an update has brought.
 #[derive(Debug, Default)]
 struct Ran {
-    changes: Vec<Change>,
+    changes: Changes,
     reply: Vec<u8>,
     /// The newest pending record that it has read.
     pending: Option<Lsn>,
@@ -68,6 +72,12 @@ impl Change {
         let key = self.key.as_deref().unwrap_or(home_key);
         Write { key, value, expires_at_ms, condition: None, request }
     }
+}
+
+/// Returns what the request table remembers of an update.
+fn outcome_of(changes: &[Change]) -> Outcome {
+    let is_delete = matches!(changes, [Change { state: NewState::Absent, .. }]);
+    if is_delete { Outcome::Deleted } else { Outcome::Replaced }
 }
 
 impl Ran {
@@ -199,7 +209,10 @@ impl Server {
         };
         match &ran.changes[..] {
             [] => {}
-            [one] => drop(self.write_alone(one.slot, &one.as_write(key, request), storage)?),
+            [one] if one.slot == slot => {
+                let write = one.as_write(key, request);
+                self.replica_mut(slot)?.commit_write(&write, outcome_of(&ran.changes), storage)?;
+            }
             several => {
                 let writes: Vec<_> =
                     several.iter().map(|it| (it.slot, it.as_write(key, None))).collect();
@@ -249,14 +262,12 @@ impl Server {
     fn proposals(
         asked: &Operation,
         slot: SlotId,
-        changes: Vec<Change>,
+        changes: Changes,
     ) -> Result<Vec<Proposal>, Refusal> {
         if changes.iter().any(|change| change.slot != slot) {
             return Err(Refusal::Stopped);
         }
-        let is_delete = matches!(changes[..], [Change { state: NewState::Absent, .. }]);
-        let outcome = if is_delete { Outcome::Deleted } else { Outcome::Replaced };
-        let mut request = asked.request().map(|request| outcome.request(request));
+        let mut request = asked.request().map(|request| outcome_of(&changes).request(request));
         let proposal = |Change { key, state, .. }| {
             let (value, expires_at_ms) = state.parts();
             let key = key.unwrap_or_else(|| Bytes::clone(&asked.key));

@@ -3,7 +3,9 @@
 //! This applies only if written data counts as durable ([`Config::is_durable_when_written`](crate::Config)). Special cases, such as
 //! a full disk, a repeated request or a slot that changes hands, are handled like all other writes.
 
-use crate::event::Reply;
+use std::hint::black_box;
+
+use crate::event::{Outcome, Reply};
 use crate::replica::{Phase, Replica};
 use crate::rules::commits;
 use crate::server::server_machine::Server;
@@ -15,10 +17,15 @@ use crate::write::Write;
 impl Server {
     /// Makes the processor fetch the state of slots that are written next. It waits for all of them at once here, and would wait for
     /// one after the other later.
-    pub fn prefetch(&self, slots: impl Iterator<Item = SlotId>) {
-        for replica in slots.filter_map(|slot| self.replica(slot)) {
+    pub fn prefetch(&self, slots: impl Iterator<Item = SlotId> + Clone) {
+        let replicas = slots.filter_map(|slot| self.replica(slot));
+        for replica in replicas.clone() {
+            black_box((replica.primary().is_some(), replica.pending.count(), replica.epoch));
+        }
+        // These reads depend on the first ones, and would hold them up.
+        for replica in replicas {
             let next = replica.primary().map(|primary| primary.next);
-            std::hint::black_box((replica.is_alone(), replica.epoch, replica.commit, next));
+            black_box((replica.is_alone(), replica.commit, next));
         }
     }
 
@@ -33,16 +40,23 @@ impl Server {
         let has_room = write.value.is_none() || !storage.is_full();
         let replica = self.replica_alone(slot, write.request, storage).filter(|_| has_room)?;
         let newest = storage.newest(slot, write.key).filter(|newest| newest.is_live);
-        let outcome = match write.outcome(newest.map(|newest| newest.lsn)) {
-            Ok(outcome) => outcome,
-            Err(reply) => return Some(reply),
-        };
-        let lsn = replica.epoch.lsn(replica.primary()?.next);
-        let request = write.request.map(|request| outcome.request(request));
-        storage.commit(slot, lsn, write, request).ok()?;
-        replica.note_committed(lsn);
-        replica.op_count += 1;
-        outcome.reply(lsn)
+        match write.outcome(newest.map(|newest| newest.lsn)) {
+            Ok(outcome) => outcome.reply(replica.commit_write(write, outcome, storage)?),
+            Err(reply) => Some(reply),
+        }
+    }
+
+    /// Executes a put without a condition as [`write_alone`](Self::write_alone) does, but does not look
+    /// whether the key has a value. The reply says that it has.
+    pub fn put_alone(
+        &mut self,
+        slot: SlotId,
+        write: &Write<'_>,
+        storage: &mut dyn Storage,
+    ) -> Option<Reply> {
+        let replica =
+            self.replica_alone(slot, write.request, storage).filter(|_| !storage.is_full())?;
+        Outcome::Replaced.reply(replica.commit_write(write, Outcome::Replaced, storage)?)
     }
 
     /// Carries out writes of several keys as one, if this also commits them. Returns whether it did. The writes have no conditions.
@@ -121,11 +135,19 @@ impl Replica {
             })
     }
 
-    /// Records that this server, as the slot's only holder, has written and so committed a record.
-    fn note_committed(&mut self, lsn: Lsn) {
+    /// Writes a record, which also commits it, since no other server holds the slot.
+    pub(super) fn commit_write(
+        &mut self,
+        write: &Write<'_>,
+        outcome: Outcome,
+        storage: &mut dyn Storage,
+    ) -> Option<Lsn> {
+        let lsn = self.epoch.lsn(self.primary()?.next);
+        let request = write.request.map(|request| outcome.request(request));
+        storage.commit(self.slot, lsn, write, request).ok()?;
         (self.commit, self.held) = (lsn, lsn);
-        if let Some(primary) = self.primary_mut() {
-            primary.next += 1;
-        }
+        self.op_count += 1;
+        self.primary_mut()?.next += 1;
+        Some(lsn)
     }
 }

@@ -12,7 +12,7 @@ use crate::command::Run::Session;
 use crate::command::{Command, command, flag};
 use crate::glob;
 use crate::request::{KEY_COUNT_MAX, Request};
-use crate::server::{CURSOR_END, KeyPage};
+use crate::server::{CURSOR_END, KeyPage, Server};
 use crate::session::Context;
 use crate::table;
 
@@ -31,6 +31,9 @@ const COUNT_DEFAULT: usize = 10;
 
 /// Keys that are fetched together. `FLUSHALL` deletes them with one sync.
 pub(super) const PAGE_COUNT: usize = 20_000;
+
+/// Stretches of the ring that `FLUSHALL` walks at the same time, so that several primaries have work.
+const STRETCH_COUNT: u64 = 8;
 
 /// Gives all keys from a cursor on to `take`, page by page, with the number of keys on the page that
 /// the user may not read.
@@ -127,20 +130,31 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
         _ => return Err(Failure::SYNTAX),
     }
     let del = table::find(b"del").ok_or(Failure::SYNTAX)?;
-    let (mut cursor, mut has_deleted) = (Some(0), false);
-    while let Some(from) = cursor {
-        let page =
-            cx.server.keys_from(from, PAGE_COUNT).map_err(|it| after_deletes(it, has_deleted))?;
-        cursor = Some(page.next).filter(|next| *next > 0);
-        let keys: Vec<_> = page.keys.iter().map(|key| (cx.server.slot_of(key), &key[..])).collect();
-        let parts =
-            keys.chunk_by(|a, b| a.0 == b.0).flat_map(|of_slot| of_slot.chunks(KEY_COUNT_MAX));
+    let stretch_len = CURSOR_END / STRETCH_COUNT;
+    let mut stretches: Vec<_> =
+        (0..STRETCH_COUNT).map(|at| at * stretch_len..(at + 1) * stretch_len).collect();
+    let mut has_deleted = false;
+    while !stretches.is_empty() {
+        let (mut found, count) = (Vec::new(), PAGE_COUNT / stretches.len());
+        for stretch in &mut stretches {
+            let page = cx
+                .server
+                .keys_from(stretch.start, count)
+                .map_err(|it| after_deletes(it, has_deleted))?;
+            stretch.start = if page.next == 0 { CURSOR_END } else { page.next };
+            found.push(page.keys);
+        }
+        stretches.retain(|stretch| !stretch.is_empty());
+        let parts = found
+            .iter()
+            .flat_map(|page| by_slot(page, cx.server))
+            .flat_map(|keys| keys.chunks(KEY_COUNT_MAX));
         // A key that is stored may be longer than this server lets clients write.
         let unlimited = CallContext { key_len_max: usize::MAX, ..call.cx };
-        let delete = |keys: &'_ [(u16, _)]| {
-            Request::of(Call::of(del, keys.iter().map(|it| it.1), unlimited))
-        };
-        let replies = cx.server.execute(parts.map(delete).collect());
+        let deletes = parts
+            .map(|keys| Request::of(Call::of(del, keys.iter().map(Vec::as_slice), unlimited)))
+            .collect();
+        let replies = cx.server.execute(deletes);
         has_deleted |= replies.iter().any(|reply| reply.starts_with(b":"));
         // A delete whose count was lost in a failover is done all the same.
         let errors =
@@ -154,6 +168,17 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     }
     out.simple("OK");
     Ok(())
+}
+
+/// Cuts the keys of a page, which come slot by slot, into those of each slot.
+fn by_slot<'k>(
+    mut keys: &'k [Vec<u8>],
+    server: &dyn Server,
+) -> impl Iterator<Item = &'k [Vec<u8>]> {
+    std::iter::from_fn(move || {
+        let slot = server.slot_of(keys.first()?);
+        keys.split_off(..keys.partition_point(|key| server.slot_of(key) == slot))
+    })
 }
 
 /// Returns whether an argument is `SYNC` or `ASYNC`, which mean the same here.

@@ -7,14 +7,13 @@
 use std::hint::black_box;
 use std::sync::MutexGuard;
 
-use crate::keydir::Slot;
+use crate::keydir::{Keydir, Slot};
 use crate::slot_id::SlotId;
-use crate::store::Store;
 
 /// Keys that are fetched together: about as many reads as a processor can wait for.
-const KEY_COUNT: usize = 16;
+pub(crate) const PREFETCH_COUNT: usize = 16;
 
-/// What the caller of [`Store::prefetch`] is about to do.
+/// What the caller of [`Store::prefetch`](crate::Store::prefetch) is about to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Intent {
     /// It reads the keys' values.
@@ -32,25 +31,26 @@ struct Lookup<'a> {
     place: Option<u32>,
 }
 
-impl Store {
-    /// Makes reads or writes of these keys faster, if this thread does them next. It changes nothing, reads no file and never waits
-    /// for another thread.
-    pub fn prefetch<'k>(&self, keys: impl IntoIterator<Item = (SlotId, &'k [u8])>, intent: Intent) {
+impl Keydir {
+    pub(crate) fn prefetch<'k>(
+        &self,
+        keys: impl IntoIterator<Item = (SlotId, &'k [u8])>,
+        intent: Intent,
+    ) {
         let mut keys = keys.into_iter().fuse().peekable();
         while keys.peek().is_some() {
             self.prefetch_together(std::array::from_fn(|_| keys.next()), intent);
         }
     }
 
-    fn prefetch_together(&self, keys: [Option<(SlotId, &[u8])>; KEY_COUNT], intent: Intent) {
-        let keydir = &self.engine.keydir;
+    fn prefetch_together(&self, keys: [Option<(SlotId, &[u8])>; PREFETCH_COUNT], intent: Intent) {
         for (slot, _) in keys.iter().flatten() {
             // The only way to read a lock's memory without taking it.
-            black_box(keydir.mutex(*slot).is_poisoned());
+            black_box(self.mutex(*slot).is_poisoned());
         }
         let mut lookups = keys.map(|key| {
             let (slot, key) = key?;
-            let (hash, slot) = (keydir.hash(key), keydir.mutex(slot).try_lock().ok()?);
+            let (hash, slot) = (self.hash(key), self.mutex(slot).try_lock().ok()?);
             Some(Lookup { slot, hash, key_len: key.len(), needs_entry: true, place: None })
         });
         for Lookup { slot, hash, .. } in lookups.iter().flatten() {
