@@ -47,6 +47,9 @@ use tempfile::TempDir;
 /// Operations that are done before and after something befalls the cluster.
 const OK_COUNT: u64 = 1500;
 
+/// Histories that are recorded until one has a place for each planted lie.
+const HISTORY_COUNT_MAX: usize = 5;
+
 /// Clients of the fault suite at a cluster.
 struct Crowd {
     plan: Plan,
@@ -89,11 +92,19 @@ fn judge(operations: Vec<Operation>) -> Result<(), String> {
 
 #[test]
 fn each_lie_that_is_planted_into_a_true_history_is_found() {
-    let cluster = Cluster::of(3);
-    let crowd = Crowd::start(&cluster);
-    crowd.work();
-    let truth = crowd.stop();
-    judge(truth.clone()).expect("what a cluster says that nothing befalls is right");
+    // A lie needs certain operations, which a history lacks now and then.
+    let has_places = |truth: &Vec<Operation>| {
+        plants::ALL.iter().all(|(_, plant)| plant(truth.clone()).is_some())
+    };
+    let mut histories = (0..HISTORY_COUNT_MAX).map(|_| {
+        let cluster = Cluster::of(3);
+        let crowd = Crowd::start(&cluster);
+        crowd.work();
+        let truth = crowd.stop();
+        judge(truth.clone()).expect("what a cluster says that nothing befalls is right");
+        truth
+    });
+    let truth = histories.find(has_places).expect("some history has a place for each lie");
     for (name, plant) in plants::ALL {
         let lie = plant(truth.clone());
         let lie = lie.unwrap_or_else(|| panic!("{name}: nowhere to plant it"));
