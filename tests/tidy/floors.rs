@@ -6,7 +6,7 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, usize); 18] = [
+const FLOORS: [(&str, usize); 19] = [
     ("tls", 0),
     ("hashring", 0),
     ("resp", 0),
@@ -18,6 +18,7 @@ const FLOORS: [(&str, usize); 18] = [
     ("process", 2),
     ("client", 2),
     ("cluster", 2),
+    ("consensus", 3),
     ("node", 3),
     ("redis", 3),
     ("sim", 4),

@@ -26,7 +26,7 @@
 //! | `full_disks` | servers whose disks stay full |
 //! | `spawn` | server processes that the host starts and stops |
 //! | `draft`, `check`, `journal` | a decision that is being prepared, the rules it must keep, and its line in the log |
-//! | `status` | what operators see |
+//! | `status`, `group_status` | what operators see |
 //! | `outgoing` | sends replies and new maps at the end of a step |
 //! | `peers`, `ring_planner` | connections and loads, which a restart forgets |
 //!
@@ -45,6 +45,7 @@ mod error;
 mod event;
 mod founding;
 mod full_disks;
+mod group_status;
 mod journal;
 mod learners;
 mod moves;
@@ -64,6 +65,7 @@ pub use error::Error;
 pub use event::{
     Action, Answer, Command, ConnectionId, Entry, Event, Settings, SurvivingCopies, Ticket,
 };
+pub use group_status::{GroupStatus, NodeRole, NodeStatus};
 pub use journal::snapshot_of;
 pub use moves::Moves;
 pub use recover::{Holder, Recovery};

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::coordinator_machine::Coordinator;
 use super::elastic::By;
+use super::group_status::GroupStatus;
 use super::scale::{Decided, Next};
 use super::spawn::Spawned;
 use crate::json_ids;
@@ -66,6 +67,9 @@ pub struct Status {
     /// The version of the ECS's program. The host fills this in.
     #[serde(default)]
     pub program: Option<String>,
+    /// The nodes of the ECS. The host fills this in, from version 0.1.4 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<GroupStatus>,
 }
 
 impl Status {
@@ -275,6 +279,7 @@ impl Coordinator {
             decided: self.decided(now),
             spawned: None,
             program: None,
+            group: None,
         }
     }
 
