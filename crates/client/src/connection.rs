@@ -17,7 +17,7 @@
 //!
 //! **The server's dialect** is known from its first line. A greeting is not a reply, and is skipped.
 //!
-//! Limits: a reply line may have [`Config::reply_len_max`](crate::Config::reply_len_max) bytes. The input buffer grows to little
+//! Limits: a reply line may have [`Config::reply_len_max`] bytes. The input buffer grows to little
 //! more than one such line, and shrinks when it is empty. After any fault the connection cannot be used again, because replies
 //! would be out of step.
 
@@ -30,8 +30,8 @@ use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags};
 use tls::Socket;
 
-use crate::Error;
 use crate::deadline::Deadline;
+use crate::{Config, Error, Interrupt};
 
 /// The bytes requested in one read. They hold some hundreds of short replies.
 const READ_LEN: usize = 64 * 1024;
@@ -54,6 +54,20 @@ pub(crate) enum Fault {
     Late,
     /// A reply line is longer than allowed.
     ReplyTooLong,
+}
+
+impl Fault {
+    /// Returns the error of an operation with the time limit `limit`.
+    pub(crate) fn into_error(self, server: String, config: &Config, limit: Duration) -> Error {
+        let is_interrupted = config.interrupt.as_ref().is_some_and(Interrupt::is_raised);
+        match self {
+            Self::Closed => Error::Broken { server, source: None },
+            Self::Io(source) => Error::Broken { server, source: Some(source) },
+            Self::Late if is_interrupted => Error::Interrupted { server },
+            Self::Late => Error::Late { server, limit },
+            Self::ReplyTooLong => Error::ReplyTooLong { server, len_max: config.reply_len_max },
+        }
+    }
 }
 
 /// A received line, without its end.

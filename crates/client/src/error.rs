@@ -22,6 +22,8 @@ use std::time::Duration;
 
 use protocol::{TLS_REQUIRED, TOO_MANY_CONNECTIONS};
 
+use crate::redirect::NoLeader;
+
 /// How many bytes of an invalid answer are kept for the report.
 const FOUND_LEN_MAX: usize = 120;
 
@@ -138,6 +140,14 @@ impl Error {
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         matches!(self, Self::Unreachable { .. } | Self::NotNow { .. } | Self::Broken { .. })
+    }
+
+    /// Returns the details if a [`Coordinator`](crate::Coordinator) reached nodes of the ECS, but
+    /// no leader. The error is then [`Unreachable`](Self::Unreachable), and names all nodes.
+    #[must_use]
+    pub fn no_leader(&self) -> Option<&NoLeader> {
+        let Self::Unreachable { source, .. } = self else { return None };
+        source.get_ref()?.downcast_ref()
     }
 
     /// Returns whether the connection with this error is unusable.

@@ -157,16 +157,7 @@ impl ClientState {
 
     /// Returns the error for an operation after a fault of the connection to `server`.
     pub(crate) fn error(&self, server: usize, fault: Fault, limit: Duration) -> Error {
-        let server = self.router.address(server).to_owned();
-        match fault {
-            Fault::Closed => Error::Broken { server, source: None },
-            Fault::Io(source) => Error::Broken { server, source: Some(source) },
-            Fault::Late if self.is_interrupted() => Error::Interrupted { server },
-            Fault::Late => Error::Late { server, limit },
-            Fault::ReplyTooLong => {
-                Error::ReplyTooLong { server, len_max: self.config.reply_len_max }
-            }
-        }
+        fault.into_error(self.router.address(server).to_owned(), &self.config, limit)
     }
 
     pub(crate) fn check_key(&self, key: &[u8]) -> Result<(), Error> {

@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod cluster;
+mod coordinator;
 mod dialects;
 mod examples;
 mod late;
