@@ -39,6 +39,7 @@ const SCRIPT: &[(&str, &str)] = &[
     ("bench --keys 10 --load --ops 20 -c 2", "ops/s"),
     ("cluster status", "have their 3 copies"),
     ("cluster members", "alive"),
+    ("cluster nodes", "leads 1 voter"),
     ("cluster ring", "127.0.0.1"),
     ("cluster plan rebalance", "copied"),
     ("cluster rebalance", "levelled"),
@@ -104,6 +105,10 @@ fn every_command_of_kvclient_works_with_tls_and_users() {
         );
         left.retain(|name| !format!("{words} ").starts_with(&format!("{name} ")));
     }
+    // The only node cannot be removed. `cluster_script` removes one of three.
+    let refused = run(&mut kvclient("cluster remove-node nobody"));
+    assert!(refused.code() == 1 && refused.stderr.contains("refused: nobody: "), "{refused:?}");
+    left.remove("cluster remove-node");
     assert!(left.is_empty(), "not tried: {left:?}");
 }
 

@@ -114,9 +114,12 @@ There, `kvclient verify <folder>` checks it, and
     join <server>     give a server its share of the ring
     leave <server>    take a server off the ring, after moving its data
     rebalance         level the shares; with --by ops, of operations
+    nodes             the nodes of the ECS: who leads, lags or is away
+    remove-node NODE  take a node out of the ECS for good
     watch             the status, until Ctrl-C or q
-A server is its id, the beginning of it, or its ip:port. status, members, ring
-and plan are one line of JSON with --json. --ecs <ip:port> names the ECS.",
+A server or node is its id, the beginning of it, or its ip:port. status,
+members, nodes, ring and plan are one line of JSON with --json.
+--ecs <ip:port>,... names nodes of the ECS.",
     },
     Topic {
         name: "bench",

@@ -40,8 +40,19 @@ const HISTORY_COUNT_MAX: usize = 2_000;
 const LEVELS: &[&str] = &["off", "error", "warn", "info", "debug", "trace"];
 
 /// The words that `cluster` completes.
-const CLUSTER_VERBS: &[&str] =
-    &["status", "health", "members", "ring", "plan", "join", "leave", "rebalance", "watch"];
+const CLUSTER_VERBS: &[&str] = &[
+    "status",
+    "health",
+    "members",
+    "ring",
+    "plan",
+    "join",
+    "leave",
+    "rebalance",
+    "nodes",
+    "remove-node",
+    "watch",
+];
 
 /// Runs the prompt until its user leaves.
 pub(crate) fn run(mut session: Session, signals: &Signals) -> io::Result<Status> {
@@ -247,7 +258,7 @@ mod tests {
             ("inf", 0, &["info"]),
             ("help g", 5, &["get"]),
             ("loglevel d", 9, &["debug"]),
-            ("cluster re", 8, &["rebalance"]),
+            ("cluster re", 8, &["rebalance", "remove-node"]),
             ("get pu", 4, &[]),
             ("put k pu", 6, &[]),
             ("x", 0, &[]),

@@ -18,3 +18,9 @@ pub(crate) fn parse_server(text: &str) -> Result<String, String> {
         _ => Err("expected <address>:<port>, the port from 1 to 65535".to_owned()),
     }
 }
+
+/// Reads one `<address>:<port>`, or several separated by commas.
+pub(crate) fn parse_list(text: &str) -> Result<String, String> {
+    let all: Result<Vec<_>, _> = text.split(',').map(|one| parse_server(one.trim())).collect();
+    Ok(all?.join(","))
+}

@@ -1,10 +1,11 @@
 //! `cluster …`: operators' commands about a cluster, which go to its coordinator, the ECS.
 //!
-//! `--ecs` names the ECS. Otherwise any server is asked for its address. Each answer of the ECS is one line of JSON. `--json`
+//! `--ecs` names nodes of the ECS. Otherwise any server is asked for them. Each answer of the ECS is one line of JSON. `--json`
 //! prints it unchanged. Otherwise [`status`], [`plan`] and [`ring`] show it as tables, and [`watch()`] repeats the first of them.
 
 mod health;
 mod members;
+mod nodes;
 mod plan;
 mod recover;
 pub(crate) mod ring;
@@ -20,7 +21,8 @@ use serde::de::DeserializeOwned;
 
 use crate::answer::{Answer, explain, is_turned_away};
 use crate::exit_status::Status;
-use crate::server_address::parse_server;
+use crate::server_address::parse_list;
+use crate::server_info::figure;
 use crate::session::Session;
 
 pub(crate) use watch::run as watch;
@@ -28,8 +30,8 @@ pub(crate) use watch::run as watch;
 /// The arguments of `cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Args)]
 pub(crate) struct ClusterArgs {
-    /// The coordinator (ECS) to ask [default: the one that the servers name].
-    #[arg(long, value_name = "IP:PORT", value_parser = parse_server, global = true)]
+    /// The coordinator (ECS) to ask: one or several of its nodes [default: those that the servers name].
+    #[arg(long, value_name = "IP:PORT,...", value_parser = parse_list, global = true)]
     pub(crate) ecs: Option<String>,
 
     /// The command.
@@ -60,6 +62,17 @@ pub(crate) enum Verb {
         /// As one line of JSON.
         #[arg(long)]
         json: bool,
+    },
+    /// Show the nodes of the ECS: who leads, lags or is away. Works without a leader.
+    Nodes {
+        /// As one line of JSON.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Take a node out of the ECS for good; it stops. `ecs --join` adds one.
+    RemoveNode {
+        /// Its id, the beginning of it, or its ip:port.
+        node: String,
     },
     /// Show the arcs of the ring and their owners.
     Ring {
@@ -142,11 +155,17 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
             match ecs.ask("ping") {
                 // Moves and shares are known only to the ECS, but any server knows which others are alive.
                 Err(error @ Error::Interrupted { .. }) => Err(error.into()),
-                Err(error) if args.ecs.is_none() => Ok(without_ecs(&error, session)),
-                _ => show(&mut ecs, "status", status::lines),
+                Err(error) if args.ecs.is_none() => Ok(instead(&error, members(false, session))),
+                _ => status_or_nodes(&mut ecs),
             }
         }
         Verb::Status { json: true } => raw(&mut find(args, session)?, "status"),
+        Verb::Nodes { json: false } => show(&mut find(args, session)?, "nodes", nodes::lines),
+        Verb::Nodes { json: true } => raw(&mut find(args, session)?, "nodes"),
+        Verb::RemoveNode { node } => {
+            let done = "is no longer a node of the ECS; `cluster nodes` shows the others";
+            order(&mut find(args, session)?, &format!("remove_node {node}"), done)
+        }
         Verb::Ring { json: false } => show(&mut find(args, session)?, "ring", ring::lines),
         Verb::Ring { json: true } => raw(&mut find(args, session)?, "ring"),
         Verb::Plan { json, wish, server, by } => {
@@ -195,13 +214,23 @@ fn members(json: bool, session: &mut Session) -> Result<Answer, Answer> {
     show(&mut server, "members", |seen: &Vec<members::Member>| members::lines(&by, seen))
 }
 
-/// Shows what is known without the ECS, which cannot be reached.
-fn without_ecs(error: &Error, session: &mut Session) -> Answer {
+/// Shows the status, or the nodes of the ECS if they have no leader.
+fn status_or_nodes(ecs: &mut Coordinator) -> Result<Answer, Answer> {
+    match ecs.ask("status") {
+        Err(error) if error.no_leader().is_some() => {
+            Ok(instead(&error, show(ecs, "nodes", nodes::lines)))
+        }
+        reply => table_of(ecs, &read_reply(ecs, "status", reply)?, status::lines),
+    }
+}
+
+/// Reports that the ECS cannot be reached, and shows what is `known` anyway.
+fn instead(error: &Error, known: Result<Answer, Answer>) -> Answer {
     let away = unreachable_ecs(error);
-    match members(false, session) {
-        Ok(seen) => {
+    match known {
+        Ok(known) => {
             let complaint = away.lines.into_iter().next();
-            Answer { short: None, status: away.status, complaint, ..seen }
+            Answer { short: None, status: away.status, complaint, ..known }
         }
         Err(_) => away,
     }
@@ -220,30 +249,46 @@ fn find(args: &ClusterArgs, session: &mut Session) -> Result<Coordinator, Answer
         }
         other => other.into(),
     })?;
-    Ok(Coordinator::new(address, config))
+    // The server has named the leader that it followed last, which may be gone.
+    let info = session.client()?.info().unwrap_or_default();
+    let others = figure::<String>(&info, "ecs_nodes").and_then(|list| parse_list(&list).ok());
+    Ok(Coordinator::new(format!("{address},{}", others.unwrap_or_default()), config))
 }
 
 /// Sends a request to the ECS. Returns the text after `<verb>_success`, or the reason for the failure.
 fn ask(coordinator: &mut Coordinator, line: &str) -> Result<String, Answer> {
+    let reply = coordinator.ask(line);
+    read_reply(coordinator, line, reply)
+}
+
+/// Returns the same for the `reply` to a request that was sent.
+fn read_reply(
+    coordinator: &Coordinator,
+    line: &str,
+    reply: Result<String, Error>,
+) -> Result<String, Answer> {
     let verb = line.split(' ').next().unwrap_or_default();
-    let reply = coordinator.ask(line).map_err(|error| match error {
-        Error::Interrupted { .. }
-            if matches!(verb, "join" | "leave" | "rebalance")
-                || line.starts_with("recover lose_data") =>
-        {
-            Answer::unknown(&error, "`cluster status` shows whether it did")
-        }
+    let is_order = matches!(verb, "join" | "leave" | "rebalance" | "remove_node")
+        || line.starts_with("recover lose_data");
+    let unknown = |error: &Error| Answer::unknown(error, "`cluster status` shows whether it did");
+    let reply = reply.map_err(|error| match error {
+        Error::Interrupted { .. } if is_order => unknown(&error),
+        Error::Broken { .. } | Error::Late { .. } if verb == "remove_node" => unknown(&error),
         Error::Interrupted { .. } => error.into(),
         other => unreachable_ecs(&other),
     })?;
+    if let Some(why) = reply.strip_prefix("error unknown outcome: ").filter(|_| is_order) {
+        let server = coordinator.address().to_owned();
+        return Err(unknown(&Error::Doubt { server, reason: printable(why) }));
+    }
     let rest = reply.strip_prefix(verb).unwrap_or_default();
     if let Some(found) = rest.strip_prefix("_success") {
         return Ok(found.trim_start().to_owned());
     }
     let why = match (rest.strip_prefix("_error "), reply.strip_prefix("error ")) {
         (Some(why), _) => match why.split_once(' ') {
-            // The first word is the server that the command was about.
-            Some((server, why)) if matches!(verb, "join" | "leave") => {
+            // The first word is the server or node that the command was about.
+            Some((server, why)) if matches!(verb, "join" | "leave" | "remove_node") => {
                 format!("refused: {server}: {why}")
             }
             _ => format!("refused: {why}"),
@@ -258,8 +303,10 @@ fn unreachable_ecs(error: &Error) -> Answer {
     if is_turned_away(error) {
         return Answer::failed(Status::Refused, explain(error));
     }
-    let message =
-        format!("the ECS is away: {error}; reads and writes work without it until a server fails");
+    let message = match error.no_leader() {
+        Some(_) => format!("{error}; reads and writes work without a leader"),
+        None => format!("the ECS is away: {error}; reads and writes work without it"),
+    } + " until a server fails";
     Answer::failed(Status::Refused, message)
 }
 
@@ -287,8 +334,16 @@ fn show<T: DeserializeOwned>(
     lines: impl FnOnce(&T) -> Vec<String>,
 ) -> Result<Answer, Answer> {
     let text = ask(coordinator, line)?;
-    let value = parse_json(coordinator, &text)?;
-    Ok(Answer::table(lines(&value), Some(printable(&text))))
+    table_of(coordinator, &text, lines)
+}
+
+/// Returns the same for JSON that has arrived.
+fn table_of<T: DeserializeOwned>(
+    coordinator: &Coordinator,
+    text: &str,
+    lines: impl FnOnce(&T) -> Vec<String>,
+) -> Result<Answer, Answer> {
+    Ok(Answer::table(lines(&parse_json(coordinator, text)?), Some(printable(text))))
 }
 
 /// Answers with the JSON itself.

@@ -1,4 +1,4 @@
-//! Shows the state of a cluster: a table of servers, progress bars for moves, hints, and a summary line.
+//! Shows the state of a cluster: tables of servers and of the ECS's nodes, progress bars for moves, hints, and a summary line.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use cluster::Standing;
 use cluster::coordinator::{Move, ServerStatus, Status};
 
 use super::plan::{copies, decided_line, next_lines, spawned_lines};
-use super::printable;
-use super::table::{Names, add_part, bar, bytes, percent, table};
+use super::table::{Names, add_part, bar, bytes, percent, seen, table};
+use super::{nodes, printable};
 use crate::show::{count, number};
 
 /// Returns the lines of a status.
@@ -21,9 +21,12 @@ pub(super) fn lines(status: &Status) -> Vec<String> {
         copies(status.replica_count),
     )];
     add_part(&mut lines, servers(status, &names));
+    if let Some(group) = status.group.as_ref().filter(|group| group.nodes.len() > 1) {
+        add_part(&mut lines, nodes::node_table(group).into_iter().chain([nodes::verdict(group)]));
+    }
     add_part(&mut lines, versions(status));
     add_part(&mut lines, status.moves.iter().map(|moved| progress(moved, &names)));
-    add_part(&mut lines, status.hints.iter().map(|hint| format!("! {}", printable(hint))));
+    add_part(&mut lines, nodes::hints(&status.hints));
     let next = status.next.as_ref().filter(|next| next.step != "none");
     let spawned = status.spawned.as_ref();
     let mut elastic: Vec<String> = status.decided.iter().map(decided_line).collect();
@@ -51,7 +54,7 @@ fn servers(status: &Status, names: &Names) -> Vec<String> {
             bytes(server.bytes),
             number(server.operations_a_second),
             server.incarnation.0.to_string(),
-            seen(server),
+            seen(server.is_seen, server.silent_ms),
         ]
     });
     table(&heads, rows)
@@ -86,14 +89,6 @@ fn state(server: &ServerStatus) -> &'static str {
         Standing::Leaving => "leaving",
         Standing::Away => "away",
         Standing::Standby => "standby",
-    }
-}
-
-fn seen(server: &ServerStatus) -> String {
-    match server.silent_ms {
-        _ if server.is_seen => "now".to_owned(),
-        Some(ms) => format!("{} s ago", ms / 1000),
-        None => "not yet".to_owned(),
     }
 }
 

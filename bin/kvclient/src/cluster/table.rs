@@ -61,6 +61,15 @@ pub(super) fn bytes(len: u64) -> String {
     HumanBytes(len).to_string()
 }
 
+/// Returns when a server or a node was last heard.
+pub(super) fn seen(is_seen: bool, silent_ms: Option<u64>) -> String {
+    match silent_ms {
+        _ if is_seen => "now".to_owned(),
+        Some(ms) => format!("{} s ago", ms / 1000),
+        None => "not yet".to_owned(),
+    }
+}
+
 /// Short names of servers: the beginning of their ids, long enough to tell them apart.
 #[derive(Debug)]
 pub(super) struct Names {

@@ -8,13 +8,12 @@ use std::io::{self, IsTerminal as _, Read as _, Write as _};
 use std::time::Duration;
 
 use client::{Config, Coordinator};
-use cluster::coordinator::Status as ClusterStatus;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::termios::{
     LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetwinsize, tcsetattr,
 };
 
-use super::{ClusterArgs, find, request_json, status};
+use super::{ClusterArgs, find, status_or_nodes};
 use crate::answer::Answer;
 use crate::exit_status::Status;
 use crate::session::Session;
@@ -64,15 +63,15 @@ fn status_lines(
     let mut asked = match coordinator.take() {
         Some(known) => known,
         None => {
-            let address = find(args, session)?.address().to_owned();
+            let address = find(args, session)?.nodes().join(",");
             // A person is waiting.
             let timeout = session.config().timeout.min(PERIOD * 4);
             Coordinator::new(address, Config { timeout, ..session.config().clone() })
         }
     };
-    let found = request_json::<ClusterStatus>(&mut asked, "status")?;
+    let found = status_or_nodes(&mut asked)?;
     *coordinator = Some(asked);
-    Ok(status::lines(&found))
+    Ok(found.lines.into_iter().chain(found.complaint).collect())
 }
 
 /// Waits until the next status is due. Returns whether the user has ended it.

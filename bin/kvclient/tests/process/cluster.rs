@@ -8,7 +8,7 @@ use crate::support::{run, run_with_input};
 const ID: &str = "111d1b1be9d89649ff4fda5d9032821e";
 
 /// Returns the status of a cluster of one server, so many of whose slots are complete.
-fn status(complete: u16) -> String {
+pub(crate) fn status(complete: u16) -> String {
     format!(
         "status_success {{\"cluster\":\"d2da397110548b55e43d97bcee850f7a\",\"version\":14,\"slot_count\":4096,\
          \"replica_count\":3,\"servers\":[{{\"id\":\"{ID}\",\"address\":\"10.0.0.1:5153\",\"standing\":\"serving\",\

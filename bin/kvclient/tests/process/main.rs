@@ -13,6 +13,7 @@ mod cluster;
 mod formats;
 mod import;
 mod misread;
+mod nodes;
 mod offline;
 mod prompt;
 mod support;

@@ -1,0 +1,93 @@
+//! `cluster …` against an ECS of several nodes, which say what a test has them say.
+
+use crate::cluster::status;
+use crate::support::ecs::FakeEcs;
+use crate::support::fake::nobody;
+use crate::support::run;
+use crate::support::terminal::Terminal;
+
+const NODES: [&str; 3] = [
+    r#"{"id":"aaaaaaaa00000001","address":"h:1","role":"leader","is_seen":true,"lag":0,"program":"0.1.4"}"#,
+    r#"{"id":"bbbbbbbb00000002","address":"h:2","role":"follower","is_seen":true,"lag":1200,"program":"0.1.4"}"#,
+    r#"{"id":"cccccccc00000003","address":"h:3","role":"follower","is_seen":false,"silent_ms":7100}"#,
+];
+
+/// Returns the JSON of a group of `count` nodes. `leader` is JSON too.
+fn group(leader: &str, count: usize) -> String {
+    let nodes = NODES[..count].join(",");
+    format!(
+        r#"{{"node":"bbbbbbbb00000002","leader":{leader},"generation":0,"term":4,"commit_index":9,"election_count":1,"sync_us":0,"nodes":[{nodes}],"spare_count":0,"differing_flags":[],"hints":["start h:3"]}}"#
+    )
+}
+
+fn status_with(group: &str) -> String {
+    status(4096).replace("\"hints\":[]", &format!("\"hints\":[],\"group\":{group}"))
+}
+
+#[test]
+fn the_status_comes_from_the_leader_and_shows_the_nodes_if_there_are_several() {
+    let (dead, leader) = (nobody(), FakeEcs::start(&[("status", &status(4096))]));
+    let redirect = format!("error not the leader; ask {0}; the nodes are {0}", leader.address);
+    let follower = FakeEcs::start(&[("status", &redirect)]);
+    let list = format!("{},{}", dead.address, follower.address);
+    let shown = || run(&["cluster", "--ecs", &list, "status"]).stdout;
+    let of_old_ecs = shown();
+    leader.set("status", &status_with(&group("\"h:1\"", 1)));
+    assert_eq!(shown(), of_old_ecs);
+
+    leader.set("status", &status_with(&group("\"h:1\"", 3)));
+    let (shown, expected) = (
+        shown(),
+        "
+ECS node  address  role        lag  version  seen
+aaaaaaaa  h:1      leader        0  0.1.4    now
+bbbbbbbb  h:2      follower  1,200  0.1.4    now
+cccccccc  h:3      follower      -  -        7 s ago
+h:1 leads 3 voters; one more loss stops decisions
+",
+    );
+    assert_eq!(shown.replace(expected, ""), of_old_ecs, "{shown}");
+    assert_ne!(shown, of_old_ecs);
+    assert_eq!(run(&["cluster", "--ecs", "h:1,h", "status"]).code, 2);
+}
+
+#[test]
+fn without_a_leader_the_nodes_are_still_shown() {
+    let (dead, group) = (nobody(), group("null", 3));
+    let no_leader = format!("error no leader; the nodes are {}", dead.address);
+    let ecs =
+        FakeEcs::start(&[("status", &no_leader), ("nodes", &format!("nodes_success {group}"))]);
+    let words = ["--timeout", "2", "cluster", "--ecs", &ecs.address];
+    let ask = |more: &[&str]| run(&[&words, more].concat());
+    let (nodes, status) = (ask(&["nodes"]), ask(&["status"]));
+    let end = "! start h:3\n\nno leader: decisions need 2 of 3 voters\n";
+    assert!(nodes.code == 0 && nodes.stdout.ends_with(end), "{nodes:?}");
+    assert_eq!((status.code, &status.stdout), (1, &nodes.stdout));
+    assert!(status.stderr.contains("the ECS has no leader"), "{status:?}");
+    assert!(status.stderr.contains(&dead.address), "{status:?}");
+    assert_eq!(ask(&["nodes", "--json"]).stdout, format!("{group}\n"));
+    assert_eq!(ask(&["health"]).code, 2);
+
+    let home = tempfile::tempdir().unwrap();
+    let mut terminal = Terminal::start(&[&words[..], &["watch"]].concat(), home.path(), &[]);
+    terminal.expect("decisions need 2 of 3 voters");
+    ecs.set("status", &status_with(&group.replace("null", "\"h:1\"")));
+    terminal.expect("h:1 leads");
+    terminal.press("q");
+    assert_eq!(terminal.exit_code(), 0);
+}
+
+#[test]
+fn removing_a_node_is_done_or_refused_or_of_unknown_outcome() {
+    let ecs = FakeEcs::start(&[]);
+    for (reply, code, said) in [
+        ("remove_node_success cccc03", 0, "cccc03 is no longer a node"),
+        ("remove_node_error cc no such node", 1, "refused: cc: no such node"),
+        ("error unknown outcome: it was deposed", 3, "it was deposed; it may or may not"),
+    ] {
+        ecs.set("remove_node cc", reply);
+        let ran = run(&["cluster", "--ecs", &ecs.address, "remove-node", "cc"]);
+        assert_eq!(ran.code, code, "{ran:?}");
+        assert!((ran.stdout + &ran.stderr).contains(said), "{reply}");
+    }
+}
