@@ -65,7 +65,7 @@ impl Cluster {
     }
 
     fn pids(&self) -> Vec<u32> {
-        ["ecs", "1", "2", "3", "4", "5", "6", SPAWNED]
+        ["ecs", "ecs2", "ecs3", "1", "2", "3", "4", "5", "6", SPAWNED]
             .into_iter()
             .filter_map(|name| self.pid(name))
             .collect()
@@ -178,6 +178,82 @@ fn servers_are_added_and_removed_and_the_ecs_may_be_away() {
     let back = cluster.said(&["add"]);
     assert_eq!(row(&back, "1")[3], "running", "the one that left comes back: {back}");
     assert_eq!(cluster.client(&["get", "k"]).succeeded().stdout, "v");
+}
+
+/// Returns the state of the nodes `ecs 1` to `ecs 3` in a table.
+fn node_states(said: &str) -> [String; 3] {
+    ["ecs 1 ", "ecs 2 ", "ecs 3 "].map(|name| {
+        let row = said.lines().find(|line| line.starts_with(&format!("  {name}")));
+        let row = row.unwrap_or_else(|| panic!("no row of {name} in:\n{said}"));
+        row.split_whitespace().skip(4).collect::<Vec<_>>().join(" ")
+    })
+}
+
+/// Returns the number of the node that leads, according to a table.
+fn leader(said: &str) -> String {
+    let place = node_states(said).iter().position(|state| state == "running (leader)");
+    (place.unwrap_or_else(|| panic!("no leader in:\n{said}")) + 1).to_string()
+}
+
+#[test]
+fn with_an_ecs_of_three_writes_go_on_when_the_leader_and_a_server_are_killed() {
+    let cluster = Cluster::new();
+    let up = cluster.said(&["up", "--ecs", "3", "--port", "0"]);
+    let nodes = cluster.client(&["cluster", "nodes"]).succeeded().stdout;
+    assert!(nodes.contains("leads 3 voters"), "{nodes}");
+    assert_eq!(cluster.run(&["kill", "ecs"]).code(), 2, "which node?");
+
+    let first = leader(&up);
+    cluster.said(&["kill", "ecs", &first]);
+    cluster.said(&["kill", "1"]);
+    for key in 0..20 {
+        cluster.client(&["put", &key.to_string(), "v"]).succeeded();
+    }
+    let status = eventually_some("the killed node is missed", || {
+        Some(cluster.said(&["status"])).filter(|said| said.contains("one more loss stops"))
+    });
+
+    let second = leader(&status);
+    cluster.said(&["pause", "ecs", &second]);
+    let status = cluster.said(&["status"]);
+    assert!(status.contains("the ECS has no majority"), "{status}");
+    let mut states = node_states(&status);
+    states.sort_unstable();
+    assert_eq!(states, ["not running", "paused", "running"]);
+    cluster.said(&["resume", "ecs", &second]);
+    cluster.said(&["restart", "1"]);
+    cluster.said(&["restart", "ecs", &first]);
+
+    assert!(cluster.said(&["down"]).starts_with("stopped 6 processes"));
+    let again = cluster.said(&["up"]);
+    let addresses =
+        |said: &str| said.split(" the ECS at ").nth(1)?.split(';').next().map(str::to_owned);
+    assert_eq!(addresses(&again).unwrap(), addresses(&up).unwrap());
+    assert_eq!(cluster.client(&["get", "19"]).succeeded().stdout, "v");
+}
+
+#[test]
+fn a_running_ecs_with_tls_grows_to_three_nodes_which_can_be_replaced_and_removed() {
+    let cluster = Cluster::with_ecs("--metrics-port 0");
+    cluster.said(&["certs"]);
+    cluster.said(&["up", "1", "--port", "0"]);
+    let up = cluster.said(&["up", "--ecs", "3"]);
+    assert_eq!(up.matches("https://").count(), 3, "{up}");
+    assert!(cluster.said(&["up", "--ecs", "1"]).contains("the ECS keeps its 3"));
+
+    cluster.said(&["kill", "ecs", "1"]);
+    fs::remove_dir_all(cluster.dir().join("ecs/data")).unwrap();
+    cluster.said(&["restart", "ecs", "1"]);
+    let status = cluster.said(&["status"]);
+    assert!(status.contains("leads 3 voters; the ECS can lose 1"), "{status}");
+
+    let out = fs::read_to_string(cluster.dir().join("ecs3/out")).unwrap();
+    let third = out.trim().trim_start_matches("listening ");
+    let authority = cluster.dir().join("certs/ca.pem").display().to_string();
+    cluster.client(&["--tls-ca", &authority, "cluster", "remove-node", third]).succeeded();
+    eventually_some("the removed node ends", || {
+        (node_states(&cluster.run(&["status"]).stdout)[2] == "not running").then_some(())
+    });
 }
 
 #[test]

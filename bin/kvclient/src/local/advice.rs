@@ -10,7 +10,7 @@ use super::command_line::Wish;
 use super::folder::{Name, first_line};
 use super::process::find;
 use super::start::{port_at, port_of};
-use super::{Local, certs, say};
+use super::{Local, certs, ecs_nodes, say};
 use crate::show::count;
 
 /// Shows commands to try next with a cluster that runs the programs in `binaries`. They work with the servers' dialect: `kvbench`
@@ -26,7 +26,7 @@ pub(super) fn show_examples(local: &Local, binaries: &Path) {
     let client = format!("{kvclient}{tls} -s {}", servers.join(","));
     let is_native =
         folder.servers().iter().all(|name| dialect(&folder.flags(name)) == Dialect::Native);
-    let ecs = folder.address(&Name::Ecs).filter(|_| !is_native);
+    let ecs = Some(folder.list(&folder.ecs_nodes())).filter(|_| !is_native);
     let ecs = ecs.map(|ecs| format!("--ecs {ecs} ")).unwrap_or_default();
     say("\nTry:");
     say(&format!("  {client} put greeting 'Hello, ring!'"));
@@ -41,6 +41,9 @@ pub(super) fn show_examples(local: &Local, binaries: &Path) {
     }
     let command = |words| local.caller.command(words);
     say(&format!("  {}", ["kill 1", "status", "restart 1"].map(command).join("; ")));
+    if folder.ecs_nodes().len() > 1 {
+        say(&format!("  {}", ["kill ecs 1", "status", "restart ecs 1"].map(command).join("; ")));
+    }
     say(&format!("\nor the prompt, {client}, and stop all with {}", command("down")));
 }
 
@@ -103,13 +106,30 @@ pub(super) fn ignored_requests(local: &Local, wish: &Wish) -> Vec<String> {
             )
         }));
     }
+    notes.extend(ignored_by_ecs(local, wish));
+    notes
+}
+
+/// Returns the same for requests about the ECS.
+fn ignored_by_ecs(local: &Local, wish: &Wish) -> Vec<String> {
+    let (folder, nodes, mut notes) = (&local.folder, local.folder.ecs_nodes(), Vec::new());
+    if wish.ecs.is_some_and(|wanted| usize::from(wanted) < nodes.len()) {
+        notes.push(format!("`up` removes no node, so the ECS keeps its {}", nodes.len()));
+    }
+    let is_elsewhere = |name: &Name| {
+        let (first, port) = (local.port.filter(|port| *port > 0), folder.address(name));
+        first.zip(port).is_some_and(|(first, now)| port_of(&now) != port_at(first, name))
+    };
+    if nodes.len() > 1 && nodes.iter().any(is_elsewhere) {
+        notes.push("the nodes of the ECS keep their ports, where they look for each other".into());
+    }
     let is_marked = |mark: &str| folder.is_marked(&Name::Ecs, mark);
     let more = first_line(&folder.home(&Name::Ecs).join("more")).unwrap_or_default();
     let is_other = (wish.spawn && !is_marked("spawn"))
         || (wish.elastic && !is_marked("flags"))
         || local.ecs_flags.as_ref().is_some_and(|flags| *flags != more);
-    if is_other && find(folder, &Name::Ecs).is_some() {
-        let down = command("down");
+    if is_other && ecs_nodes::is_any_running(local) {
+        let down = local.caller.command("down");
         notes.push(format!(
             "the ECS stays as it was started; {down}, then `up` with the new flags changes it"
         ));

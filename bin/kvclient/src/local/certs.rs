@@ -20,7 +20,7 @@ use rcgen::{
 };
 
 use super::caller::shown;
-use super::folder::{Folder, Name, cannot};
+use super::folder::{Folder, cannot};
 use super::process::{find, lock};
 use super::{Failure, Local, Result, refused, say};
 use crate::part::Part;
@@ -62,7 +62,7 @@ pub(super) fn make(local: &Local, hosts: &[String]) -> Result<()> {
     if local
         .all_servers()
         .iter()
-        .chain([&Name::Ecs])
+        .chain(&local.folder.ecs_nodes())
         .any(|name| find(&local.folder, name).is_some())
     {
         return refused(format!("the cluster runs; stop it with {}", local.caller.command("down")));

@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use client::{Config, Coordinator};
 use cluster::Standing;
 use cluster::coordinator::{ServerStatus, Status};
 use serde::de::DeserializeOwned;
@@ -10,8 +9,7 @@ use serde::de::DeserializeOwned;
 use super::folder::Name;
 use super::process::{find, is_paused};
 use super::start::not_running;
-use super::{Failure, Local, Result, say};
-use crate::cluster::request_json;
+use super::{Failure, Local, Result, ecs_nodes, say};
 use crate::show;
 
 /// How long copying may take.
@@ -20,14 +18,18 @@ pub(super) const COPIES_MAX: Duration = Duration::from_secs(300);
 /// The time between two progress messages.
 const SAY_EVERY: Duration = Duration::from_secs(5);
 
-/// How long the ECS may take to answer.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
-
 /// Requests JSON of a type from the ECS of this folder, if it runs.
 pub(super) fn ask<T: DeserializeOwned>(local: &Local, line: &str) -> Option<T> {
-    find(&local.folder, &Name::Ecs)?;
-    let config = Config { timeout: ANSWER_MAX, ..local.client_config() };
-    request_json(&mut Coordinator::new(local.folder.address(&Name::Ecs)?, config), line).ok()
+    ecs_nodes::request(local, ecs_nodes::list(local)?, line)
+}
+
+/// Returns why the ECS cannot decide, if too few of its processes run.
+pub(super) fn ecs_absence(local: &Local) -> Option<&'static str> {
+    let is_single = local.folder.ecs_nodes() == [Name::Ecs];
+    if ecs_nodes::awake(local).is_empty() {
+        return Some("the ECS does not run");
+    }
+    (!is_single && !ecs_nodes::has_majority(local)).then_some("the ECS has no majority")
 }
 
 /// Returns the entry of a server.
@@ -43,7 +45,7 @@ pub(super) fn entry<'a>(
 }
 
 /// Returns whether every slot has its copies, and every running server has its share and is connected. Before that, a new ECS does
-/// not let a server leave.
+/// not let a server leave. The nodes of the ECS must have joined too.
 pub(super) fn is_settled(local: &Local, status: &Status) -> bool {
     let is_running =
         |name: &Name| find(&local.folder, name).is_some_and(|process| !is_paused(process));
@@ -54,6 +56,7 @@ pub(super) fn is_settled(local: &Local, status: &Status) -> bool {
     };
     status.slots.complete == usize::from(status.slot_count)
         && status.moves.is_empty()
+        && ecs_nodes::is_settled(local, status.group.as_ref())
         && local.folder.servers().iter().all(|name| !is_running(name) || has_share(name))
 }
 
@@ -86,6 +89,9 @@ pub(super) fn wait(local: &Local, started: &[Name]) -> Result<Status> {
             }
             let (complete, all) = (status.slots.complete, show::count(status.slot_count, "slot"));
             progress = format!("copying data: {} of {all} have all copies", show::number(complete));
+            if !ecs_nodes::is_settled(local, status.group.as_ref()) {
+                progress += "; nodes of the ECS are joining";
+            }
         }
         if said_at.elapsed() >= SAY_EVERY {
             said_at = Instant::now();

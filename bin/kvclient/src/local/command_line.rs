@@ -19,7 +19,7 @@ pub(super) struct Options {
     #[arg(long, value_name = "DIR", global = true)]
     pub(super) dir: Option<PathBuf>,
 
-    /// The port of server 1; server 2 is at PORT + 1 and so on, the ECS at PORT - 1; 0 for any [default: 5153, or any
+    /// The port of server 1; server 2 is at PORT + 1 and so on, the ECS at PORT - 1 and downwards; 0 for any [default: 5153, or any
     /// where that is taken]
     #[arg(long, value_name = "PORT", global = true)]
     pub(super) port: Option<u16>,
@@ -41,6 +41,7 @@ pub(super) struct Options {
 /// What follows the options in `--help`.
 const AFTER_HELP: &str = "\
 I is a server's number or, for kill, pause, resume, restart and logs, the word ecs.
+The nodes of an ECS of several are ecs 1, ecs 2 and so on: kill ecs 2.
 
 Flags after -- are for the servers that are started, now and whenever this folder's servers are started again.
 `add` starts servers with the port and the flags of the last `up`.
@@ -49,6 +50,7 @@ Environment:
   RINGCASK_BINARIES   a folder with the programs ecs and kvserver to start
                       [default: the folder of kvclient, or else one on PATH; of scripts/cluster.sh: they are built]
   RINGCASK_ECS_FLAGS  flags for the ECS, which are remembered as well
+                      ecs 2 adds 1 to --page-port and --metrics-port, ecs 3 adds 2 and so on
 
 Exit codes: 0 done; 1 failed, or not running; 2 wrong usage.
 Example: up 5 --port 7000 -- --sync interval=100
@@ -79,7 +81,7 @@ pub(super) enum Verb {
     Restart(One),
     /// Show the last lines of the logs, or of one.
     Logs {
-        /// A server's number, or ecs.
+        /// A server's number, or ecs, or a node such as ecs 2.
         #[arg(value_name = "I")]
         name: Option<Name>,
         /// Go on with the lines that follow.
@@ -108,6 +110,9 @@ pub(super) struct Wish {
     /// How many servers, 1 to 32 [default: those that the folder has, or 3]
     #[arg(value_name = "N", value_parser = clap::value_parser!(u8).range(1..=i64::from(SERVER_COUNT_MAX)))]
     pub(super) count: Option<u8>,
+    /// How many nodes the ECS has: 1, 3 or 5. Three go on deciding when one fails [default: those that the folder has, or 1]
+    #[arg(long, value_name = "NODES", value_parser = node_count)]
+    pub(super) ecs: Option<u8>,
     /// So many servers more, which wait until they are wanted on the ring.
     #[arg(long, value_name = "S", default_value = "0", hide_default_value = true)]
     #[arg(value_parser = clap::value_parser!(u8).range(..i64::from(SERVER_COUNT_MAX)))]
@@ -124,7 +129,7 @@ pub(super) struct Wish {
 /// The process that a command is about.
 #[derive(Clone, Debug, PartialEq, Eq, Args)]
 pub(super) struct One {
-    /// A server's number, or ecs.
+    /// A server's number, or ecs, or a node such as ecs 2.
     #[arg(value_name = "I")]
     pub(super) name: Name,
 }
@@ -140,9 +145,30 @@ pub(super) enum DemoKind {
 pub(super) fn parse(mut words: Vec<OsString>, program: &str) -> Result<Options, clap::Error> {
     let end = words.iter().position(|word| word == END);
     let flags = end.map(|end| words.split_off(end).into_iter().skip(1).collect());
+    join_node_name(&mut words);
     let command = Options::command().no_binary_name(true).bin_name(program);
     let options = Options::from_arg_matches(&command.try_get_matches_from(words)?)?;
     Ok(Options { flags, ..options })
+}
+
+/// Makes one word of `ecs 2`, unless `ecs` is the value of `--dir`.
+fn join_node_name(words: &mut Vec<OsString>) {
+    let is_number = |word: &OsString| word.to_str().is_some_and(|word| word.parse::<u8>().is_ok());
+    let is_name = |three: &[OsString]| match three {
+        [before, ecs, number] => before != "--dir" && ecs == "ecs" && is_number(number),
+        _ => false,
+    };
+    if let Some(at) = words.windows(3).position(is_name) {
+        let mut name = OsString::from("ecs ");
+        name.push(words.remove(at + 2));
+        words.splice(at + 1..at + 2, [name]);
+    }
+}
+
+/// Reads the number of the ECS's nodes.
+fn node_count(text: &str) -> Result<u8, &'static str> {
+    let count = text.parse().ok().filter(|count| matches!(count, 1 | 3 | 5));
+    count.ok_or("expected 1, 3 or 5: an even number bears no more failures than one less")
 }
 
 /// Reads a name for a certificate.
@@ -156,7 +182,7 @@ fn host(text: &str) -> Result<String, &'static str> {
 /// Reads the number of a server.
 fn server(text: &str) -> Result<Name, String> {
     match text.parse()? {
-        Name::Ecs => Err("this command is for servers".to_owned()),
+        Name::Ecs | Name::Node(_) => Err("this command is for servers".to_owned()),
         name => Ok(name),
     }
 }
@@ -184,6 +210,17 @@ mod tests {
         }
         assert_eq!(read("up").unwrap().flags, None);
         assert_eq!(read("up --").unwrap().flags, Some(Vec::new()));
+    }
+
+    #[test]
+    fn a_node_of_the_ecs_is_named_in_two_words_or_one() {
+        for line in ["kill ecs 2", "kill ecs2", "--dir ecs kill ecs 2 --port 1"] {
+            assert_eq!(read(line).unwrap().verb, Some(Verb::Kill(One { name: Name::Node(2) })));
+        }
+        assert_eq!(read("up --dir ecs 3").unwrap().dir, Some("ecs".into()));
+        for line in ["kill ecs 0", "kill ecs 6", "remove ecs 2", "up --ecs 2", "up --ecs 7"] {
+            assert!(read(line).is_err(), "{line}");
+        }
     }
 
     #[test]

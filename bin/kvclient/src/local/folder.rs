@@ -9,6 +9,7 @@
 //!                                             standby  exists if it was started on standby
 //!   ecs/flags    the flags for --elastic      ecs/more   flags from RINGCASK_ECS_FLAGS
 //!   ecs/spawn    the command with which the ECS starts servers; they are in ecs/data/spawned/, each like 1/
+//!   ecs2/ ecs3/ …  further nodes of the ECS, each like 1/; ecs/ is then node 1, and has the settings of all
 //!   certs/       if it exists, all connections use TLS
 //!   turn         locked by a command that starts or stops processes
 //!   demo         exists if a demonstration made the folder
@@ -32,32 +33,44 @@ pub(super) const SERVER_COUNT_MAX: u8 = 32;
 /// The text before the address in `out`.
 const LISTENING: &str = "listening ";
 
-/// The folder of the servers that the ECS started.
-const SPAWNED: &str = "ecs/data/spawned";
+/// The most nodes of the ECS in a folder: as many as can vote.
+const NODE_COUNT_MAX: u8 = 5;
+
+/// The folder of the servers that a node of the ECS started, in that node's folder.
+const SPAWNED: &str = "data/spawned";
 
 /// A process of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Name {
     /// A server, by its number.
     Server(u8),
-    /// A server that the ECS started, by the name of its folder.
-    Spawned(String),
-    /// The configuration service.
+    /// A server that the ECS started, by the number of the node and the name of its folder.
+    Spawned(u8, String),
+    /// The configuration service, if it is one process.
     Ecs,
+    /// One of its several nodes, by its number. Node 1 has the folder of a single ECS.
+    Node(u8),
 }
 
 impl Name {
+    /// Returns whether it is the ECS or one of its nodes.
+    pub(super) fn is_ecs(&self) -> bool {
+        matches!(self, Self::Ecs | Self::Node(_))
+    }
+
     /// Returns the name of its program.
     pub(super) fn program(&self) -> &'static str {
-        if *self == Self::Ecs { "ecs" } else { "kvserver" }
+        if self.is_ecs() { "ecs" } else { "kvserver" }
     }
 
     /// Returns its name in commands.
     pub(super) fn word(&self) -> String {
         match self {
             Self::Ecs => "ecs".to_owned(),
+            Self::Node(number) => format!("ecs {number}"),
             Self::Server(number) => number.to_string(),
-            Self::Spawned(name) => format!("+{name}"),
+            Self::Spawned(1, name) => format!("+{name}"),
+            Self::Spawned(node, name) => format!("+{name}@ecs{node}"),
         }
     }
 }
@@ -66,7 +79,8 @@ impl fmt::Display for Name {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Ecs => f.write_str("the ECS"),
-            Self::Server(_) | Self::Spawned(_) => write!(f, "server {}", self.word()),
+            Self::Node(_) => f.write_str(&self.word()),
+            Self::Server(_) | Self::Spawned(..) => write!(f, "server {}", self.word()),
         }
     }
 }
@@ -75,10 +89,17 @@ impl FromStr for Name {
     type Err = String;
 
     fn from_str(text: &str) -> std::result::Result<Self, String> {
-        match text.parse() {
-            _ if text == "ecs" => Ok(Self::Ecs),
-            Ok(number @ 1..100) if !text.starts_with(['0', '+']) => Ok(Self::Server(number)),
-            _ => Err("no server has this number".to_owned()),
+        let number = |text: &str| text.parse().ok().filter(|_| !text.starts_with(['0', '+']));
+        match text.strip_prefix("ecs").map(str::trim_start) {
+            Some("") => Ok(Self::Ecs),
+            Some(node) => match number(node) {
+                Some(number @ 1..=NODE_COUNT_MAX) => Ok(Self::Node(number)),
+                _ => Err("no node of the ECS has this number".to_owned()),
+            },
+            None => match number(text) {
+                Some(number @ 1..100) => Ok(Self::Server(number)),
+                _ => Err("no server has this number".to_owned()),
+            },
         }
     }
 }
@@ -100,8 +121,10 @@ impl Folder {
     /// Returns the folder of a process.
     pub(super) fn home(&self, name: &Name) -> PathBuf {
         match name {
-            Name::Spawned(name) => self.root.join(SPAWNED).join(name),
-            Name::Ecs | Name::Server(_) => self.root.join(name.word()),
+            Name::Spawned(node, name) => self.home(&Name::Node(*node)).join(SPAWNED).join(name),
+            Name::Ecs | Name::Node(1) => self.root.join("ecs"),
+            Name::Node(number) => self.root.join(format!("ecs{number}")),
+            Name::Server(number) => self.root.join(number.to_string()),
         }
     }
 
@@ -125,6 +148,13 @@ impl Folder {
         self.home(name).join(mark).exists()
     }
 
+    /// Returns the processes of the ECS: [`Name::Ecs`] alone, or several of [`Name::Node`].
+    pub(super) fn ecs_nodes(&self) -> Vec<Name> {
+        let mut names: Vec<_> = (1..=NODE_COUNT_MAX).map(Name::Node).collect();
+        names.retain(|name| self.has(name));
+        if matches!(*names, [] | [Name::Node(1)]) { vec![Name::Ecs] } else { names }
+    }
+
     /// Returns all servers that were ever started and have not left.
     pub(super) fn servers(&self) -> Vec<Name> {
         let names = (1..=SERVER_COUNT_MAX).map(Name::Server);
@@ -144,9 +174,13 @@ impl Folder {
 
     /// Returns all servers that the ECS ever started.
     pub(super) fn spawned(&self) -> Vec<Name> {
-        let entries = fs::read_dir(self.root.join(SPAWNED)).into_iter().flatten().flatten();
-        let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-        let mut names: Vec<_> = names.map(Name::Spawned).collect();
+        let of_node = |node| {
+            let entries = fs::read_dir(self.home(&Name::Node(node)).join(SPAWNED));
+            let entries = entries.into_iter().flatten().flatten();
+            let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+            names.map(move |name| Name::Spawned(node, name))
+        };
+        let mut names: Vec<_> = (1..=NODE_COUNT_MAX).flat_map(of_node).collect();
         names.retain(|name| self.has(name));
         names.sort_unstable();
         names
@@ -169,6 +203,11 @@ impl Folder {
         bytes.pop_if(|byte| *byte == 0);
         let flags = bytes.split(|byte| *byte == 0).filter(|_| !bytes.is_empty());
         flags.map(|flag| OsString::from_vec(flag.to_vec())).collect()
+    }
+
+    /// Returns the addresses of processes, separated by commas.
+    pub(super) fn list(&self, names: &[Name]) -> String {
+        names.iter().filter_map(|name| self.address(name)).collect::<Vec<_>>().join(",")
     }
 
     /// Returns the addresses of all servers.

@@ -6,6 +6,7 @@
 //!                       │
 //!                       ├──▶ start ──▶ binaries         how processes are started
 //!                       ├──▶ cluster_state              the state from the ECS
+//!                       ├──▶ ecs_nodes                  which nodes of the ECS can answer
 //!                       ├──▶ process                    which processes belong to the folder; one command at a time
 //!                       └──▶ folder                     the files
 //! ```
@@ -22,6 +23,7 @@ mod certs;
 mod cluster_state;
 mod command_line;
 mod demo;
+mod ecs_nodes;
 mod folder;
 mod picture;
 mod process;

@@ -2,10 +2,10 @@
 
 use cluster::coordinator::Status as ClusterStatus;
 
-use super::cluster_state::{ask, entry};
+use super::cluster_state::{ask, ecs_absence, entry};
 use super::folder::Name;
 use super::process::{find, is_paused};
-use super::{Local, Result, refused, say};
+use super::{Local, Result, ecs_nodes, refused, say};
 use crate::answer::Answer;
 use crate::cluster::ring::Ring;
 use crate::cluster::table::{percent, table};
@@ -20,16 +20,16 @@ const RING_WIDTH: usize = 64;
 pub(super) fn status(local: &Local) -> Result<Status> {
     let folder = &local.folder;
     let is_running = |name: &Name| find(folder, name).is_some();
-    if !is_running(&Name::Ecs) && !folder.servers().iter().any(is_running) {
+    if !ecs_nodes::is_any_running(local) && !folder.servers().iter().any(is_running) {
         say("not running");
         return Ok(Status::Refused);
     }
     show(local);
     say("");
-    if !is_running(&Name::Ecs) {
-        let restart = local.caller.command("restart ecs");
+    if let Some(absence) = ecs_absence(local) {
+        let remedy = ecs_nodes::remedy(local);
         say(&format!(
-            "the ECS does not run: reads and writes go on until a server fails, which nobody would replace; {restart} starts it"
+            "{absence}: reads and writes go on until a server fails, which nobody would replace; {remedy}"
         ));
         return Ok(Status::Done);
     }
@@ -39,12 +39,12 @@ pub(super) fn status(local: &Local) -> Result<Status> {
         return refused(format!("{}; its log is {}", answer.lines.join("\n"), log.display()));
     }
     answer.lines.iter().for_each(|line| say(line));
-    Ok(Status::Done)
+    answer.complaint.map_or(Ok(Status::Done), refused)
 }
 
 /// Has `kvclient cluster` ask the ECS of this folder.
 pub(super) fn ask_ecs(local: &Local, verb: Verb) -> Result<Answer> {
-    let ecs = local.folder.address(&Name::Ecs);
+    let ecs = ecs_nodes::list(local);
     if ecs.is_none() {
         return refused("the ECS has not written its address yet");
     }
@@ -54,21 +54,25 @@ pub(super) fn ask_ecs(local: &Local, verb: Verb) -> Result<Answer> {
 
 /// Shows every process, and the ring if the ECS answers.
 pub(super) fn show(local: &Local) {
-    let status = ask::<ClusterStatus>(local, "status");
-    let names: Vec<Name> = [Name::Ecs].into_iter().chain(local.all_servers()).collect();
+    let status =
+        ecs_absence(local).is_none().then(|| ask::<ClusterStatus>(local, "status")).flatten();
+    let names = [local.folder.ecs_nodes(), local.all_servers()].concat();
     let heads = ["<server", "<address", "<pid", "<state", ">share", ">primary", ">backup"];
     let rows = names.iter().map(|name| row(local, name, status.as_ref()));
     table(&heads, rows).iter().for_each(|line| say(&format!("  {line}")));
-    if let Some(ring) = ask::<Ring>(local, "ring") {
+    if let Some(ring) = status.and_then(|_| ask::<Ring>(local, "ring")) {
         show_ring(local, &names, &ring);
     }
 }
 
 fn row(local: &Local, name: &Name, status: Option<&ClusterStatus>) -> Vec<String> {
     let process = find(&local.folder, name);
+    let leader = status.and_then(|status| status.group.as_ref()?.leader.clone());
+    let is_leader = *name != Name::Ecs && leader.is_some() && leader == local.folder.address(name);
     let state = match process {
         None => "not running",
         Some(pid) if is_paused(pid) => "paused",
+        Some(_) if is_leader => "running (leader)",
         Some(_) => "running",
     };
     let none = || "-".to_owned();
@@ -77,7 +81,7 @@ fn row(local: &Local, name: &Name, status: Option<&ClusterStatus>) -> Vec<String
     let mut row = vec![name.word(), address, pid, state.to_owned()];
     let found = status.and_then(|status| Some((status, entry(local, status, name)?)));
     match found {
-        _ if *name == Name::Ecs => {}
+        _ if name.is_ecs() => {}
         None => row.extend([none(), none(), none()]),
         Some((status, entry)) => row.extend([
             percent(entry.owned, status.slot_count.into()),
@@ -92,8 +96,8 @@ fn row(local: &Local, name: &Name, status: Option<&ClusterStatus>) -> Vec<String
 fn show_ring(local: &Local, names: &[Name], ring: &Ring) {
     let letter = |name: &Name| match name {
         Name::Server(number) => ('a'..='z').chain('A'..='Z').nth(usize::from(*number) - 1),
-        Name::Spawned(name) => name.chars().next(),
-        Name::Ecs => None,
+        Name::Spawned(_, name) => name.chars().next(),
+        Name::Ecs | Name::Node(_) => None,
     };
     let of_slot = |slot: usize| {
         let owner = ring.owner(slot)?;
@@ -101,7 +105,7 @@ fn show_ring(local: &Local, names: &[Name], ring: &Ring) {
     };
     let cells = (0..RING_WIDTH).map(|cell| cell * usize::from(ring.slot_count) / RING_WIDTH);
     let line: String = cells.map(|slot| of_slot(slot).unwrap_or('?')).collect();
-    let has_spawned = names.iter().any(|name| matches!(name, Name::Spawned(_)));
+    let has_spawned = names.iter().any(|name| matches!(name, Name::Spawned(..)));
     let more = if has_spawned { "; 1 ...: started by the ECS" } else { "" };
     say(&format!("  the ring: 00 {line} ff   (a: server 1, b: server 2 ...{more})"));
 }

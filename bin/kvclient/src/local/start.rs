@@ -6,7 +6,8 @@
 //! | `--port 0` | its last port if that is free, otherwise any |
 //! | nothing | its last port, or the one that follows from the last `up`, if that is free; otherwise any |
 //!
-//! Server 1 has place 0, server 2 place 1 and so on. The ECS has the place before them.
+//! Server 1 has place 0, server 2 place 1 and so on. The ECS has the place before them, and its further
+//! nodes the places before that. A node of several always keeps its last port, because the others look for it there.
 //!
 //! If a process does not begin to listen, or its start is interrupted, it is stopped, and only its log remains. Its flags are saved
 //! only when it runs with them, so that invalid flags are not used for the next start.
@@ -37,22 +38,23 @@ const LOG_LINE_COUNT: usize = 5;
 
 /// Starts `name` with a program in `binaries`. Returns its address.
 pub(super) fn start(local: &Local, binaries: &Path, name: &Name) -> Result<String> {
-    if *name == Name::Ecs {
-        start_ecs(local, binaries)
+    if name.is_ecs() {
+        start_ecs(local, binaries, name)
     } else {
         start_server(local, binaries, name)
     }
 }
 
-fn start_ecs(local: &Local, binaries: &Path) -> Result<String> {
+fn start_ecs(local: &Local, binaries: &Path, name: &Name) -> Result<String> {
     let home = local.folder.home(&Name::Ecs);
-    let before = local.folder.address(&Name::Ecs);
+    let before = local.folder.address(name);
     let saved = |file: &str| first_line(&home.join(file));
     // The user's flags come last and so take precedence.
     let own = saved("flags").unwrap_or_default();
     let more = local.ecs_flags.clone().or_else(|| saved("more")).unwrap_or_default();
     let words = own.split_whitespace().chain(more.split_whitespace());
-    let mut flags: Vec<OsString> = words.map(OsString::from).collect();
+    let mut flags = with_own_ports(words, name);
+    flags.extend(join_flags(local, name)?);
     if let Some(command) = saved("spawn") {
         let tls = certs::server_flags(&local.folder);
         let words: Vec<_> = [command.into_bytes()]
@@ -64,13 +66,48 @@ fn start_ecs(local: &Local, binaries: &Path) -> Result<String> {
     if !flags.iter().any(|flag| flag.to_string_lossy().starts_with("--page-port")) {
         flags.extend(["--page-port".into(), "0".into()]);
     }
-    let address = launch(local, binaries, &Name::Ecs, flags)?;
+    let address = launch(local, binaries, name, flags)?;
     write(&home.join("more"), format!("{more}\n"))?;
     match before {
         Some(before) if before != address => follow(local, binaries, &before, &address)?,
         _ => {}
     }
     Ok(address)
+}
+
+/// Returns the flags of the ECS for one node: the ports for HTTP are raised by its place.
+fn with_own_ports<'w>(words: impl Iterator<Item = &'w str>, name: &Name) -> Vec<OsString> {
+    let place = if let Name::Node(number) = name { u16::from(*number) - 1 } else { 0 };
+    let is_port = |flag: &str| matches!(flag, "--page-port" | "--metrics-port");
+    let (mut flags, mut before) = (Vec::new(), "");
+    for word in words {
+        let (flag, value) = word.split_once('=').unwrap_or((before, word));
+        let port = value.parse::<u16>().ok().filter(|port| *port > 0 && is_port(flag));
+        flags.push(match port.and_then(|port| port.checked_add(place)) {
+            Some(own) => word.replace(value, &own.to_string()).into(),
+            None => word.into(),
+        });
+        before = word;
+    }
+    flags
+}
+
+/// Returns the flags with which a node joins the others. Only the first node founds a cluster, and
+/// only while no other has data: so a node whose data was deleted replaces its former self.
+fn join_flags(local: &Local, name: &Name) -> Result<Vec<OsString>> {
+    let folder = &local.folder;
+    let mut others = folder.ecs_nodes();
+    others.retain(|other| other != name && folder.data(other).exists());
+    match folder.list(&others) {
+        list if !list.is_empty() => Ok(vec!["--join".into(), list.into()]),
+        _ if matches!(name, Name::Ecs | Name::Node(1)) || folder.data(name).exists() => {
+            Ok(Vec::new())
+        }
+        _ => refused(format!(
+            "{name} has no node to join; {} starts all",
+            local.caller.command("up")
+        )),
+    }
 }
 
 /// Returns `text` as one word of `--spawn-command`: in quotation marks.
@@ -92,13 +129,14 @@ fn follow(local: &Local, binaries: &Path, before: &str, address: &str) -> Result
 
 fn start_server(local: &Local, binaries: &Path, name: &Name) -> Result<String> {
     let folder = &local.folder;
-    let Some(ecs) = folder.address(&Name::Ecs) else {
+    let ecs = folder.list(&folder.ecs_nodes());
+    if ecs.is_empty() {
         let log = folder.log(&Name::Ecs);
         return refused(format!(
             "the ECS has not written its address; its log is {}",
             log.display()
         ));
-    };
+    }
     let own = local.flags.clone().unwrap_or_else(|| folder.flags(name));
     let standby = folder.is_marked(name, "standby").then(|| "--standby".into());
     let first = ["--bootstrap".into(), ecs.into(), "--stay".into()];
@@ -150,6 +188,9 @@ fn choose_port(
     before: Option<u16>,
     is_free: impl Fn(u16) -> bool,
 ) -> Result<u16> {
+    if let (Name::Node(_), Some(before)) = (name, before) {
+        return Ok(before);
+    }
     if let Some(asked) = asked.filter(|port| *port > 0) {
         let no_port = || Failure::Usage(format!("--port {asked} leaves no port for {name}"));
         return port_at(asked, name).ok_or_else(no_port);
@@ -163,7 +204,8 @@ fn choose_port(
 pub(super) fn port_at(first: u16, name: &Name) -> Option<u16> {
     match name {
         Name::Server(number) => first.checked_add(u16::from(*number) - 1),
-        Name::Ecs | Name::Spawned(_) => first.checked_sub(1),
+        Name::Node(number) => first.checked_sub(u16::from(*number)),
+        Name::Ecs | Name::Spawned(..) => first.checked_sub(1),
     }
     .filter(|port| *port > 0)
 }
@@ -217,6 +259,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn each_node_has_its_own_ports_for_http() {
+        for (given, expected) in [
+            (
+                "--page-port 80 --slots 64 --metrics-port=90",
+                "--page-port 82 --slots 64 --metrics-port=92",
+            ),
+            ("--page-port 0", "--page-port 0"),
+        ] {
+            let flags = with_own_ports(given.split(' '), &Name::Node(3));
+            assert_eq!(flags.join(OsStr::new(" ")), expected);
+        }
+    }
+
+    #[test]
     fn a_port_is_as_told_or_as_before_or_as_up_was_told_and_otherwise_any() {
         let (second, third) = (Name::Server(2), Name::Server(3));
         for (name, asked, of_up, before, expected) in [
@@ -227,7 +283,10 @@ mod tests {
             (&third, None, Some(0), None, Some(0)),
             (&third, Some(0), Some(7000), None, Some(0)),
             (&third, None, None, None, Some(5155)),
+            (&Name::Node(3), Some(7000), None, None, Some(6997)),
+            (&Name::Node(3), Some(7000), None, Some(9), Some(9)),
             // This port is taken.
+            (&Name::Node(3), None, None, Some(5154), Some(5154)),
             (&second, None, None, None, Some(0)),
             (&second, Some(5153), None, None, Some(5154)),
             // There is no such port.

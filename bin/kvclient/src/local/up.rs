@@ -7,13 +7,17 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::Path;
 
+use cluster::coordinator::GroupStatus;
+
 use super::caller::shown;
 use super::command_line::Wish;
 use super::folder::{Name, SERVER_COUNT_MAX, make, write, write_flags};
 use super::process::{end, find, lock};
 use super::start::{spawn_word, start};
 use super::verbs::take_in;
-use super::{Failure, Local, Result, advice, binaries, cluster_state, complain, picture, say};
+use super::{
+    Failure, Local, Result, advice, binaries, cluster_state, complain, ecs_nodes, picture, say,
+};
 use crate::exit_status::Status;
 use crate::show::count;
 
@@ -29,7 +33,8 @@ pub(super) fn run(local: &Local, wish: &Wish) -> Result<Status> {
     let folder = &local.folder;
     let before = folder.servers();
     let all_count = count_all(wish, before.len(), folder.standby_count())?;
-    let is_up = [Name::Ecs].iter().chain(&before).all(|name| find(folder, name).is_some());
+    let nodes = folder.ecs_nodes();
+    let is_up = nodes.iter().chain(&before).all(|name| find(folder, name).is_some());
     let ignored = advice::ignored_requests(local, wish);
     let say_ignored = || {
         if !ignored.is_empty() {
@@ -37,7 +42,7 @@ pub(super) fn run(local: &Local, wish: &Wish) -> Result<Status> {
         }
         ignored.iter().for_each(|note| say(&format!("  {note}")));
     };
-    if is_up && all_count <= before.len() {
+    if is_up && all_count <= before.len() && usize::from(wish.ecs.unwrap_or(1)) <= nodes.len() {
         say("already running:");
         let status = picture::status(local)?;
         say_ignored();
@@ -50,7 +55,7 @@ pub(super) fn run(local: &Local, wish: &Wish) -> Result<Status> {
     let outcome = outcome.inspect_err(|failure| take_back(local, failure, &started))?;
 
     let server_count = folder.servers().len();
-    let address = folder.address(&Name::Ecs).unwrap_or_default();
+    let address = folder.list(&folder.ecs_nodes());
     let copies = count(outcome.replica_count.min(server_count), "server");
     say(&format!(
         "Ringcask runs: {} and the ECS at {address}; each write is on {copies} before it is acknowledged.",
@@ -58,12 +63,24 @@ pub(super) fn run(local: &Local, wish: &Wish) -> Result<Status> {
     ));
     picture::show(local);
     say(&format!("Data and logs are in {}.", shown(&folder.root)));
-    if let Some(page) = page(&folder.log(&Name::Ecs)) {
-        say(&format!("{page} shows the cluster in a browser."));
-    }
+    show_pages(local, outcome.group.as_ref());
     advice::show_examples(local, &binaries);
     say_ignored();
     Ok(Status::Done)
+}
+
+/// Shows where the page is. Only the leader's shows the servers.
+fn show_pages(local: &Local, group: Option<&GroupStatus>) {
+    let (folder, leader) = (&local.folder, group.and_then(|group| group.leader.clone()));
+    let mut nodes = folder.ecs_nodes();
+    nodes.sort_by_key(|name| folder.address(name) != leader);
+    let pages: Vec<_> = nodes.iter().filter_map(|name| page(&folder.log(name))).collect();
+    if let Some((first, others)) = pages.split_first() {
+        say(&format!("{first} shows the cluster in a browser."));
+        if !others.is_empty() {
+            say(&format!("When another node leads, its page does: {}", others.join(" ")));
+        }
+    }
 }
 
 /// Returns the address of the page that an ECS with this log shows.
@@ -96,17 +113,14 @@ pub(super) fn start_all(
 ) -> Result<()> {
     let folder = &local.folder;
     let lock = lock(local)?;
-    if find(folder, &Name::Ecs).is_none() {
+    if !ecs_nodes::is_any_running(local) {
         prepare_ecs(local, binaries, wish)?;
-        start(local, binaries, &Name::Ecs)?;
-        started.push(Name::Ecs);
     }
+    (1..=wish.ecs.unwrap_or(0)).try_for_each(|number| make(&folder.home(&Name::Node(number))))?;
+    start_missing(local, binaries, &folder.ecs_nodes(), started)?;
     make_servers(local, wish)?;
     let servers = folder.servers();
-    for name in servers.iter().filter(|name| find(folder, name).is_none()) {
-        start(local, binaries, name)?;
-        started.push(name.clone());
-    }
+    start_missing(local, binaries, &servers, started)?;
     // Servers that are added later get the same.
     if let Some(port) = local.port {
         write(&folder.root.join("port"), format!("{port}\n"))?;
@@ -118,11 +132,25 @@ pub(super) fn start_all(
         write_flags(&folder.root.join("flags"), flags)?;
     }
     drop(lock);
-    let new_count = started.iter().filter(|name| **name != Name::Ecs).count();
+    let new_count = started.iter().filter(|name| !name.is_ecs()).count();
     let servers = count(servers.len(), "server");
     say(&format!(
         "the ECS and {servers} run ({new_count} started now); waiting until every slot has its copies ..."
     ));
+    Ok(())
+}
+
+/// Starts those of `names` that do not run, and adds them to `started`.
+fn start_missing(
+    local: &Local,
+    binaries: &Path,
+    names: &[Name],
+    started: &mut Vec<Name>,
+) -> Result<()> {
+    for name in names.iter().filter(|name| find(&local.folder, name).is_none()) {
+        start(local, binaries, name)?;
+        started.push(name.clone());
+    }
     Ok(())
 }
 
@@ -173,7 +201,7 @@ fn take_back(local: &Local, failure: &Failure, started: &[Name]) {
     let ended = lock(local).and_then(|_lock| {
         end(local, started)?;
         // Without their ECS nothing would restart these servers.
-        let is_ecs_new = started.contains(&Name::Ecs);
+        let is_ecs_new = !ecs_nodes::is_any_running(local) && started.iter().any(Name::is_ecs);
         let spawned = if is_ecs_new { local.running_spawned() } else { Vec::new() };
         end(local, &spawned)
     });

@@ -11,17 +11,23 @@ use super::caller::shown;
 use super::cluster_state::{self, COPIES_MAX};
 use super::folder::{Folder, Name, SERVER_COUNT_MAX, cannot, make, remove as remove_file, write};
 use super::process::{end, find, lock, signal, wait_ended};
-use super::start::start;
-use super::{Failure, Local, Result, binaries, picture, refused, say};
+use super::start::{not_running, start};
+use super::{Failure, Local, Result, binaries, ecs_nodes, picture, refused, say};
 use crate::cluster::Verb;
 
 /// The number of lines that `logs` shows, for all logs together.
 const LOG_LINE_COUNT: usize = 60;
 
-/// Checks that a process was ever started in this folder.
-fn check_known(local: &Local, name: &Name) -> Result<()> {
-    if local.folder.has(name) {
-        return Ok(());
+/// Checks that a process was ever started in this folder. Returns the name that it has there.
+fn check_known(local: &Local, name: &Name) -> Result<Name> {
+    let is_single = local.folder.ecs_nodes() == [Name::Ecs];
+    match name {
+        Name::Ecs if !is_single => {
+            return Err(Failure::Usage("the ECS has several nodes: name one, as in ecs 1".into()));
+        }
+        Name::Node(1) if is_single && local.folder.has(name) => return Ok(Name::Ecs),
+        _ if local.folder.has(name) => return Ok(name.clone()),
+        _ => {}
     }
     let (dir, status) = (shown(&local.folder.root), local.caller.command("status"));
     refused(format!("{dir} has no {name}; {status} lists what it has"))
@@ -59,13 +65,20 @@ fn send(local: &Local, name: &Name, what: Signal) -> Result<Pid> {
 
 /// Restarts a process, or starts it if it does not run.
 pub(super) fn restart(local: &Local, name: &Name) -> Result<()> {
-    check_known(local, name)?;
+    let name = &check_known(local, name)?;
     // This checks the flags before the running server is stopped.
     let binaries = binaries::find(local, false)?;
     let lock = lock(local)?;
     end(local, from_ref(name))?;
     let address = start(local, &binaries, name)?;
     drop(lock);
+    if let Some(absence) = name.is_ecs().then(|| cluster_state::ecs_absence(local)).flatten() {
+        if find(&local.folder, name).is_none() {
+            return Err(not_running(local, name, "has ended"));
+        }
+        say(&format!("{name} runs at {address}, but {absence}; {}", ecs_nodes::remedy(local)));
+        return Ok(());
+    }
     say(&format!("{name} runs at {address}; waiting until every slot has its copies ..."));
     cluster_state::wait(local, from_ref(name))?;
     picture::show(local);
@@ -75,9 +88,9 @@ pub(super) fn restart(local: &Local, name: &Name) -> Result<()> {
 /// Starts one more server, which joins the ring.
 pub(super) fn add(local: &Local) -> Result<()> {
     let folder = &local.folder;
-    if find(folder, &Name::Ecs).is_none() {
+    if let Some(absence) = cluster_state::ecs_absence(local) {
         let up = local.caller.command("up");
-        return refused(format!("the ECS does not run; {up} starts the cluster"));
+        return refused(format!("{absence}; {up} starts the cluster"));
     }
     let binaries = binaries::find(local, false)?;
     let lock = lock(local)?;
@@ -121,11 +134,9 @@ pub(super) fn remove(local: &Local, name: &Name) -> Result<()> {
             "{name} does not run, so it cannot hand over: restart it first, or leave it to the ECS, which replaces it after ten seconds"
         ));
     }
-    if find(folder, &Name::Ecs).is_none() {
-        let restart = local.caller.command("restart ecs");
-        return refused(format!(
-            "the ECS does not run, and it decides who leaves; {restart} starts it"
-        ));
+    if let Some(absence) = cluster_state::ecs_absence(local) {
+        let remedy = ecs_nodes::remedy(local);
+        return refused(format!("{absence}, and it decides who leaves; {remedy}"));
     }
     let server = folder.address(name).unwrap_or_default();
     let answer = picture::ask_ecs(local, Verb::Leave { server })?;
@@ -154,11 +165,9 @@ pub(super) fn remove(local: &Local, name: &Name) -> Result<()> {
 /// Replaces this process with `tail` to show the last lines of the logs. Returns only if that fails.
 pub(super) fn logs(local: &Local, name: Option<&Name>, follow: bool) -> Result<()> {
     let names = match name {
-        Some(name) => {
-            check_known(local, name)?;
-            vec![name.clone()]
-        }
-        None => [Name::Ecs].into_iter().chain(local.folder.servers()).collect(),
+        Some(Name::Ecs) if local.folder.has(&Name::Ecs) => local.folder.ecs_nodes(),
+        Some(name) => vec![check_known(local, name)?],
+        None => [local.folder.ecs_nodes(), local.folder.servers()].concat(),
     };
     let logs = names.iter().map(|name| local.folder.log(name));
     let logs: Vec<PathBuf> = logs.filter(|log| log.is_file()).collect();
@@ -186,11 +195,12 @@ pub(super) fn down(local: &Local) -> Result<()> {
 
 /// Stops all processes. Returns how many were running.
 pub(super) fn stop(local: &Local) -> Result<usize> {
-    if !local.folder.has(&Name::Ecs) {
+    let nodes = local.folder.ecs_nodes();
+    if !nodes.iter().any(|name| local.folder.has(name)) {
         return Ok(0);
     }
     let _lock = lock(local)?;
-    let end_ecs = || end(local, &[Name::Ecs]);
+    let end_ecs = || end(local, &nodes);
     // The ECS stops last, so that the servers do not miss it, but first if it would start servers again.
     let is_spawning = local.folder.is_marked(&Name::Ecs, "spawn");
     let first = if is_spawning { end_ecs()? } else { Vec::new() };
