@@ -285,10 +285,7 @@ impl Router {
                 continue;
             }
             let own = routed.command;
-            let shares_key = |it: &Command| {
-                it.slot == own.slot && it.key.zip(own.key).is_none_or(|(a, b)| a == b)
-                    || is_standalone
-            };
+            let shares_key = |it: &Command| is_standalone || have_one_key(it, &own);
             // Two lost writes keep their order, because a slot takes no lower number after a higher one.
             let is_overtaken = later
                 .iter()
@@ -307,11 +304,21 @@ impl Router {
                 routed.give_up();
                 continue;
             }
-            let too_early = later.iter_mut().filter(|it| shares_key(&it.command));
-            for read in
-                too_early.filter(|it| matches!(&it.state, State::Ended(it) if it.is_reading()))
-            {
-                read.state = State::Open(Refusal::Stopped);
+            let mut rest = later;
+            while let [read, behind @ ..] = rest {
+                if shares_key(&read.command)
+                    && matches!(&read.state, State::Ended(it) if it.is_reading())
+                {
+                    // It came too early. A second try may come too late.
+                    read.state = State::Open(Refusal::Stopped);
+                    let overtakes = |it: &Routed| {
+                        it.may_have_written() && have_one_key(&it.command, &read.command)
+                    };
+                    if pipelines::is_given_up(behind.iter().any(overtakes)) {
+                        read.give_up();
+                    }
+                }
+                rest = behind;
             }
         }
         run.iter().all(Routed::is_ended)
@@ -390,6 +397,11 @@ impl Router {
             actions.push(Action::WakeAt(now + CHECK_EVERY));
         }
     }
+}
+
+/// Returns whether two commands may use the same key.
+fn have_one_key(a: &Command, b: &Command) -> bool {
+    a.slot == b.slot && a.key.zip(b.key).is_none_or(|(a, b)| a == b)
 }
 
 /// Returns the commands of the first run that is not answered yet.

@@ -114,9 +114,11 @@ impl Server {
         match link {
             Link::Out(id, session) => {
                 let Some(peer) = self.peers.get_mut(&id) else { return };
-                if peer.outward.as_ref().is_some_and(|o| o.session == session) {
-                    peer.outward = None;
-                    peer.health.broken_at.get_or_insert(now);
+                if let Some(outward) = peer.outward.take_if(|it| it.session == session) {
+                    // A break gives no new time for answers that were owed before it (R16).
+                    peer.health
+                        .broken_at
+                        .get_or_insert(outward.window.oldest_sent_at().unwrap_or(now));
                     self.has_new_credit = true;
                     peer.connect_at = now + self.config.retry_every / 4;
                     self.reset_followers(id);

@@ -102,6 +102,15 @@ fn a_refused_write_is_not_tried_again_after_a_later_write_of_its_key_r30() {
 }
 
 #[test]
+fn a_read_between_two_lost_writes_of_its_key_is_not_repeated_r30() {
+    let mut played = Played::new("SET a, GET a, SET a", false);
+    let read = Reply::Updated { reply: Vec::new(), has_written: false };
+    played.round(|one| if one.id.index == 1 { read.clone() } else { Reply::Unknown });
+    assert_eq!(played.finish(done), [2], "it could see the write behind it");
+    assert_eq!(played.replies[1], (REFUSED, false));
+}
+
+#[test]
 fn a_lost_write_keeps_its_number_and_a_refused_one_gets_a_new_one_r24() {
     assert_caught(&["a lost write sent with a new number"], || {
         let mut played = Played::new("INCR a, INCR b", false);

@@ -115,6 +115,16 @@ fn primary() -> (Host, Link) {
 }
 
 #[test]
+fn a_dead_data_connection_that_breaks_at_last_does_not_delay_the_accusation_r16() {
+    let (mut host, link) = primary();
+    host.ask("k", put(b"v"));
+    assert_eq!(accused_after(&mut host, ms(2500), |host| Heard::of(C).both(host)), None);
+    host.step(Event::Closed(link));
+    let after = accused_after(&mut host, MINUTE, |host| Heard::of(C).both(host));
+    assert!(after.is_some_and(|after| after < ms(1500)), "{after:?}");
+}
+
+#[test]
 fn a_server_that_stalled_is_promoted_only_after_ten_seconds_r28() {
     assert_caught(&["a stalled server promoted at once"], || {
         let (mut host, link) = primary();
