@@ -2,6 +2,7 @@
 //!
 //! Everything that can be checked without a disk or socket is checked here and reported as wrong usage (exit 2).
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use clap::error::ErrorKind;
 use clap::{Args as ClapArgs, CommandFactory as _, Parser, Subcommand};
 use cluster::coordinator::elastic::{By, Elastic, Limits, Mode};
 use cluster::coordinator::spawn::{self, SPAWN_COUNT_MAX};
-use cluster::lines::REPLICA_COUNT_MAX;
+use cluster::lines::{REPLICA_COUNT_MAX, is_address};
 use log::LevelFilter;
 use process::flags::{long_form, parse_count, parse_level, parse_size};
 
@@ -22,7 +23,7 @@ pub(crate) const REPLICAS: usize = 3;
 /// The configuration service of a Ringcask cluster: decides who is on the ring and who holds each slot.
 ///
 /// Servers register here (`kvserver -b ADDRESS`) and receive the map. Reads and writes do not pass through the ECS
-/// and continue while it is down. It prints `listening <ip:port>` when it is ready, and logs to standard error.
+/// and continue while it is down. Start two more with --join, and any one of the three may fail. It prints `listening <ip:port>` when it is ready, and logs to standard error.
 /// SIGTERM or SIGINT ends it cleanly. Exit code: 0 done, 1 failed (one line says why), 2 wrong usage.
 #[derive(Clone, Debug, Parser)]
 #[command(
@@ -48,7 +49,7 @@ pub struct Args {
 pub enum Task {
     /// Makes a new folder from the newest map that the servers keep, when the old folder is lost
     ///
-    /// The old ECS must have ended for good. Each server is asked for its map, and the newest one is used. Ask all
+    /// The new folder is that of a single node, which others can join. The old ECS must have ended for good. Each server is asked for its map, and the newest one is used. Ask all
     /// servers of that map, because a server may know a decision that no other knows.
     Rebuild(Rebuild),
 }
@@ -63,6 +64,19 @@ pub struct Serve {
     /// TCP port to listen on; 0 lets the system choose
     #[arg(short, long, value_name = "PORT", default_value_t = 5152)]
     pub port: u16,
+
+    /// Nodes of an ECS to join instead of founding a cluster; it counts only while the folder belongs to none. Three or five nodes
+    /// decide by majority
+    #[arg(long, value_name = "HOST:PORT[,…]", value_delimiter = ',', value_parser = parse_node)]
+    pub join: Vec<String>,
+
+    /// Where other nodes, servers and clients reach this node [default: the listening address]
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_node)]
+    pub advertise: Option<String>,
+
+    /// Use a node's folder that was moved or copied: it is the newest and only copy
+    #[arg(long)]
+    pub moved: bool,
 
     /// TCP port for monitors: `/metrics` for Prometheus, `/healthz` and `/readyz` for load balancers; 0 lets the system choose
     #[arg(long, value_name = "PORT")]
@@ -233,6 +247,28 @@ impl Serve {
         Ok(Elastic { mode, limits, level_by, cool_down, move_rate })
     }
 
+    /// Returns the flags that change decisions, by name, for nodes to compare.
+    pub(crate) fn deciding_flags(&self) -> BTreeMap<String, String> {
+        let number = |number: Option<u64>| number.map(|number| number.to_string());
+        let flags = [
+            ("--slots", number(self.slots.map(u64::from))),
+            ("--replicas", self.replicas.map(|count| count.to_string())),
+            ("--min-copies", Some(self.min_copies.to_string())),
+            ("--tokens", Some(self.tokens.to_string())),
+            ("--grace-ms", Some(self.grace_ms.as_millis().to_string())),
+            ("--rejoin-grace-ms", Some(self.rejoin_grace_ms.as_millis().to_string())),
+            ("--elastic", Some(format!("{:?}", self.elastic))),
+            ("--scale-up-bytes", number(self.scale_up_bytes)),
+            ("--scale-down-bytes", number(self.scale_down_bytes)),
+            ("--level-by", Some(format!("{:?}", self.level_by))),
+            ("--cool-down-s", Some(self.cool_down_s.as_secs().to_string())),
+            ("--move-rate", Some(self.move_rate.to_string())),
+            // The command itself may well differ from machine to machine.
+            ("--spawn-command", self.spawn_command.as_ref().map(|_| String::new())),
+        ];
+        flags.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+    }
+
     /// Returns the command that starts servers, if there is one, and its limits.
     ///
     /// # Errors
@@ -251,6 +287,19 @@ impl Serve {
         };
         Ok(Some((template, settings)))
     }
+}
+
+fn parse_node(text: &str) -> Result<String, &'static str> {
+    let text = text.trim();
+    let has_port = |(host, port): (&str, &str)| {
+        !["", "0.0.0.0", "[::]"].contains(&host)
+            && !host.contains('/')
+            && port.parse::<u16>().is_ok_and(|it| it > 0)
+    };
+    let is_valid = is_address(text) && text.rsplit_once(':').is_some_and(has_port);
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or("expected ip:port or name:port at which a node can be reached")
 }
 
 fn parse_replicas(text: &str) -> Result<usize, String> {
@@ -389,6 +438,9 @@ mod tests {
                 "--elastic on --scale-up-bytes 10 --spawn-command x --spawn-max 1",
                 "--elastic on --scale-up-bytes 10 --spawn-max 1",
             ),
+            ("--join a:1,[::1]:2", "--join a:1,b"),
+            ("--advertise a:1", "--advertise 0.0.0.0:1"),
+            ("--advertise a:65535", "--advertise a:0"),
             ("-ll OFF", "-ll LOUD"),
             ("-p 65535", "-p 65536"),
             ("rebuild --from a:1,b:2 --dir x", "rebuild --dir x"),

@@ -39,6 +39,33 @@ pub enum Error {
         /// What is wrong with it.
         what: String,
     },
+    /// The folder of a node that others count on is a copy.
+    #[error(
+        "folder {dir} was copied or moved, and an old copy of a node must not vote; empty it and start with --join, or add --moved if it is the newest and only copy"
+    )]
+    Copied {
+        /// The folder.
+        dir: PathBuf,
+    },
+    /// The folder is that of a node that has not joined yet, and it is not told where.
+    #[error(
+        "the node in folder {dir} has not joined an ECS yet; start it with --join, or empty the folder to found a cluster"
+    )]
+    NotJoined {
+        /// The folder.
+        dir: PathBuf,
+    },
+    /// Other nodes would not know where to reach this one.
+    #[error(
+        "--join needs --advertise, because {address} is no address at which others reach this node"
+    )]
+    Unreachable {
+        /// The listening address.
+        address: SocketAddr,
+    },
+    /// The node cannot go on in its group.
+    #[error(transparent)]
+    Node(consensus::Stop),
     /// A flag contradicts a setting that was fixed when the folder was made.
     #[error(
         "the cluster in folder {dir} has {flag} {kept}, which stays so, but {asked} was requested; omit the flag, or choose another folder"
@@ -107,6 +134,13 @@ pub enum Error {
         /// Why, and what to do.
         why: String,
     },
+}
+
+impl Error {
+    pub(crate) fn after_panic() -> Self {
+        let what = "continue after a panic, which is in the log";
+        Self::System { what, cause: io::Error::other("the deciding machine stopped") }
+    }
 }
 
 impl From<journal::Error> for Error {

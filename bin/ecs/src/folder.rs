@@ -1,24 +1,25 @@
-//! The ECS's folder: how a cluster's decisions are stored, and read at the start.
+//! A node's folder: how it is locked, read and recognised.
 //!
 //! ```text
 //! <dir>/ecs.lock   locked by the process that uses the folder; the system unlocks it however that process ends
-//! <dir>/snapshot   checked lines: {"cluster":"<32 hexadecimal digits>"}, then the machine's snapshot (two lines)
-//! <dir>/log        checked lines: one decision each, appended and synced
+//! <dir>/snapshot   checked lines: the format RCECS2, the node, and the committed state; see `consensus::Stored`
+//! <dir>/log        checked lines: one write each, appended and synced
+//! <dir>/identity   its own inode number and time of creation, which a copy of it does not have (R38)
 //! <dir>/spawned/   processes started by `--spawn-command`: see `spawn`
 //! ```
 //!
-//! The folder holds a cluster as soon as its first `snapshot` exists. The snapshot includes the fixed settings: the
-//! cluster's number and the numbers of slots and copies. Both files are a [`journal`]. Decisions in the log that the
-//! snapshot includes are skipped. Any damage but a torn tail is an error, because a decision that was sent must not be
-//! lost: the next decision would get the same number.
+//! The folder holds a node as soon as its first `snapshot` exists. Both files are a [`journal`]. Any damage but a torn
+//! tail is an error, because a decision that was sent must not be lost: the next decision would get the same number.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
+use std::io::{self, Read as _, Write as _};
+use std::num::NonZeroU64;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
-use cluster::coordinator::{Coordinator, Entry, Settings};
-use serde::{Deserialize, Serialize};
+use cluster::Map;
+use consensus::{NodeId, State, Stored};
 
 use crate::error::Error;
 
@@ -32,29 +33,6 @@ pub(crate) struct Folder {
     dir: PathBuf,
     /// Locked while it is open.
     _lock: File,
-}
-
-/// The state of a cluster, as read from its folder.
-#[derive(Debug)]
-pub(crate) struct StoredCluster {
-    /// The cluster's number.
-    pub(crate) cluster: u128,
-    pub(crate) machine: Coordinator,
-    /// Length of the log's whole lines in bytes.
-    pub(crate) log_len: u64,
-}
-
-/// The snapshot's first line.
-#[derive(Serialize, Deserialize)]
-struct Head {
-    cluster: String,
-}
-
-/// The needed part of the machine's first line.
-#[derive(Deserialize)]
-struct Fixed {
-    slot_count: u16,
-    replica_count: usize,
 }
 
 impl Folder {
@@ -86,40 +64,73 @@ impl Folder {
         self.dir.join(name)
     }
 
-    /// Reads the stored cluster and removes a torn tail. `asked` are the flags for fixed settings, if given.
+    /// Returns the folder's content without a torn tail, and the length of the log's whole lines in bytes.
     ///
     /// # Errors
-    /// [`Error::Damaged`], [`Error::Fixed`], or [`Error::Io`].
-    pub(crate) fn read(
-        &self,
-        settings: Settings,
-        asked: (Option<u16>, Option<usize>),
-    ) -> Result<StoredCluster, Error> {
-        let (cluster, snapshot, fixed) = self.read_snapshot()?;
-        self.check_fixed("--slots", usize::from(fixed.slot_count), asked.0.map(usize::from))?;
-        self.check_fixed("--replicas", fixed.replica_count, asked.1)?;
-        let settings = Settings {
-            slot_count: fixed.slot_count,
-            replica_count: fixed.replica_count,
-            ..settings
-        };
-        let (entries, log_len) = self.read_log()?;
-        let mut line = 0;
-        let counted = entries.into_iter().inspect(|_| line += 1);
-        let machine = Coordinator::restore(settings, Some(&snapshot), counted);
-        let machine = machine.map_err(|error| {
-            let path = self.path(if line == 0 { "snapshot" } else { "log" });
-            damaged(path, line.max(2), &error)
+    /// [`Error::Damaged`] or [`Error::Io`].
+    pub(crate) fn read(&self) -> Result<(Stored, u64), Error> {
+        let snapshot = journal::read_snapshot(&self.path(JOURNAL.snapshot))?;
+        let log = journal::read_log(&self.path(journal::LOG), false)?;
+        let stored = Stored::read(&snapshot, &log.texts).map_err(|damage| {
+            let name = if damage.is_in_log { journal::LOG } else { JOURNAL.snapshot };
+            damaged(self.path(name), damage.line, &damage)
         })?;
-        Ok(StoredCluster { cluster, machine, log_len })
+        Ok((stored, log.len))
     }
 
-    /// Writes the snapshot of the cluster with this number, durably.
+    /// Makes this the folder of a new node: of a group's first, with its cluster, generation and map, or
+    /// of one that will join.
+    ///
+    /// # Errors
+    /// [`Error::Io`].
+    pub(crate) fn found(&self, first: Option<(u128, u64, Map)>) -> Result<(), Error> {
+        let id = draw_id()?;
+        // The leader puts its real address into the log.
+        let state =
+            |(cluster, generation, map)| State::first(cluster, generation, map, id, "-".into());
+        self.write_identity()?;
+        self.write_snapshot(&Stored::new(id, first.map(state)).snapshot())
+    }
+
+    /// Makes sure that no copy of a folder votes in place of the original (R38). A single node only
+    /// gets a new id. `is_moved`: the operator states that this is the only copy.
+    ///
+    /// # Errors
+    /// [`Error::Copied`] or [`Error::Io`].
+    pub(crate) fn claim(&self, stored: &mut Stored, is_moved: bool) -> Result<(), Error> {
+        let (path, mut written) = (self.path("identity"), String::new());
+        let read = File::open(&path)
+            .and_then(|mut file| file.read_to_string(&mut written).and(identity(&file)));
+        match read {
+            Ok(identity) if identity == written => return Ok(()),
+            Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
+                return Err(failed(&path, "read")(cause));
+            }
+            _ if stored.is_single() => {
+                stored.renumber(draw_id()?);
+                self.write_snapshot(&stored.snapshot())?;
+            }
+            _ if is_moved => {}
+            _ => return Err(Error::Copied { dir: self.dir.clone() }),
+        }
+        self.write_identity()
+    }
+
+    fn write_identity(&self) -> Result<(), Error> {
+        let path = self.path("identity");
+        let written = File::create(&path).and_then(|mut file| {
+            file.write_all(identity(&file)?.as_bytes())?;
+            file.sync_all()
+        });
+        written.map_err(failed(&path, "write"))
+    }
+
+    /// Replaces the snapshot durably.
     ///
     /// # Errors
     /// [`Error::Io`]. The old snapshot then remains valid.
-    pub(crate) fn write_snapshot(&self, cluster: u128, snapshot: &str) -> Result<(), Error> {
-        Ok(journal::write_snapshot(&self.dir, &with_head(cluster, snapshot), JOURNAL)?)
+    pub(crate) fn write_snapshot(&self, snapshot: &str) -> Result<(), Error> {
+        Ok(journal::write_snapshot(&self.dir, snapshot, JOURNAL)?)
     }
 
     /// Opens the journal for appending, with its log cut to `len` bytes.
@@ -129,57 +140,27 @@ impl Folder {
     pub(crate) fn open_log(&self, len: u64) -> Result<journal::Journal, Error> {
         Ok(journal::Journal::open(&self.dir, len, JOURNAL)?)
     }
-
-    fn read_snapshot(&self) -> Result<(u128, String, Fixed), Error> {
-        let path = self.path(JOURNAL.snapshot);
-        let texts = journal::read_snapshot(&path)?;
-        let [head, fixed, map] = texts.as_slice() else {
-            return Err(damaged(path, texts.len().max(1), &"it has not three lines"));
-        };
-        let head: Head =
-            serde_json::from_str(head).map_err(|error| damaged(path.clone(), 1, &error))?;
-        let cluster = u128::from_str_radix(&head.cluster, 16)
-            .map_err(|error| damaged(path.clone(), 1, &error))?;
-        let text = format!("{fixed}\n{map}\n");
-        let fixed: Fixed =
-            serde_json::from_str(fixed).map_err(|error| damaged(path.clone(), 2, &error))?;
-        if !fixed.slot_count.is_power_of_two() || fixed.slot_count > hashring::SLOT_COUNT {
-            return Err(damaged(path, 2, &"no ring has so many slots"));
-        }
-        Ok((cluster, text, fixed))
-    }
-
-    /// Returns the log's decisions, and the length of its whole lines in bytes.
-    fn read_log(&self) -> Result<(Vec<Entry>, u64), Error> {
-        let path = self.path(journal::LOG);
-        let lines = journal::read_log(&path, false)?;
-        let entries = lines.texts.iter().zip(1..).map(|(text, line)| {
-            Entry::from_line(text).map_err(|error| damaged(path.clone(), line, &error))
-        });
-        Ok((entries.collect::<Result<_, _>>()?, lines.len))
-    }
-
-    fn check_fixed(
-        &self,
-        flag: &'static str,
-        kept: usize,
-        asked: Option<usize>,
-    ) -> Result<(), Error> {
-        match asked {
-            Some(asked) if asked != kept => {
-                Err(Error::Fixed { dir: self.dir.clone(), flag, kept, asked })
-            }
-            _ => Ok(()),
-        }
-    }
 }
 
-/// Returns the text of the file `snapshot`.
-pub(crate) fn with_head(cluster: u128, snapshot: &str) -> String {
-    format!("{{\"cluster\":\"{cluster:032x}\"}}\n{snapshot}")
+/// Returns what tells a file from its copies. A new file may get a deleted one's inode number.
+fn identity(file: &File) -> io::Result<String> {
+    let facts = file.metadata()?;
+    let age = facts.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+    Ok(format!("{} {}\n", facts.ino(), age.unwrap_or_default().as_nanos()))
 }
 
-fn damaged(path: PathBuf, line: usize, what: &dyn ToString) -> Error {
+/// Draws a random number.
+pub(crate) fn draw<const LEN: usize>() -> Result<[u8; LEN], Error> {
+    let mut bytes = [0; LEN];
+    let drawn = File::open("/dev/urandom").and_then(|mut file| file.read_exact(&mut bytes));
+    drawn.map(|()| bytes).map_err(|cause| Error::System { what: "draw a random number", cause })
+}
+
+fn draw_id() -> Result<NodeId, Error> {
+    Ok(NodeId(NonZeroU64::new(u64::from_ne_bytes(draw()?)).unwrap_or(NonZeroU64::MIN)))
+}
+
+pub(crate) fn damaged(path: PathBuf, line: usize, what: &dyn ToString) -> Error {
     Error::Damaged { path, line, what: what.to_string() }
 }
 

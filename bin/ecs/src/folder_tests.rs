@@ -6,35 +6,45 @@ use journal::write_line;
 use tempfile::TempDir;
 
 use super::*;
-use crate::journal::{Journal as _, Log};
-use crate::testing::{decided, small};
+use crate::journal::Log;
+use crate::migration::migrate;
+use crate::testing::{decided, node, writes_of};
 
 const CLUSTER: u128 = 0xabc;
 
-/// Returns a folder with a short history of decisions, the bytes of its log, and the coordinator.
-fn written() -> (TempDir, Vec<u8>, Coordinator) {
+/// Returns a folder with a short history of decisions, the bytes of its log, and the map.
+fn written() -> (TempDir, Vec<u8>, Map) {
     let dir = tempfile::tempdir().unwrap();
     let folder = Folder::take(dir.path()).unwrap();
-    folder.write_snapshot(CLUSTER, &Coordinator::new(small()).snapshot()).unwrap();
-    let (machine, entries) = decided(3);
-    let empty = folder.read(small(), (None, None)).unwrap();
-    let mut log = Log::open(folder, &empty, Arc::default()).unwrap();
-    for entry in &entries {
-        log.append(&[entry]).unwrap();
-    }
+    folder.found(Some((CLUSTER, 0, Map::new(4, 2)))).unwrap();
+    let (empty, len) = folder.read().unwrap();
+    let mut log = Log::open(folder, (&empty, len), Arc::default()).unwrap();
+    let (writes, node) = writes_of(empty);
+    writes.iter().for_each(|write| assert!(!log.write(write).unwrap()));
     let bytes = fs::read(dir.path().join("log")).unwrap();
-    (dir, bytes, machine)
+    (dir, bytes, node.state().unwrap().map.clone())
 }
 
-fn read(dir: &TempDir) -> Result<StoredCluster, Error> {
+fn read(dir: &TempDir) -> Result<(Stored, u64), Error> {
     let folder = Folder::take(dir.path()).unwrap();
-    let kept = folder.read(small(), (None, None))?;
-    folder.open_log(kept.log_len).unwrap();
+    let kept = folder.read()?;
+    folder.open_log(kept.1).unwrap();
     Ok(kept)
 }
 
+/// Returns the map that a node leads with when it starts from the folder, and the length of the log.
+fn resumed(dir: &TempDir) -> (Map, usize) {
+    let (stored, len) = read(dir).unwrap();
+    let mut node = node(cluster::Time(0), stored);
+    while node.coordinator().is_none() {
+        node.step(cluster::Time(0), consensus::Event::Stored { is_long: false }, &mut Vec::new());
+    }
+    assert_eq!(node.state().unwrap().cluster, CLUSTER);
+    (node.state().unwrap().map.clone(), len.try_into().unwrap())
+}
+
 /// Returns the file and line that are reported as damaged.
-fn damage(outcome: Result<StoredCluster, Error>) -> (String, usize) {
+fn damage(outcome: Result<impl std::fmt::Debug, Error>) -> (String, usize) {
     match outcome {
         Err(Error::Damaged { path, line, .. }) => {
             (path.file_name().unwrap().to_str().unwrap().to_owned(), line)
@@ -51,9 +61,7 @@ fn line_lens(bytes: &[u8]) -> Vec<usize> {
 fn what_was_written_is_read_back() {
     let (dir, bytes, machine) = written();
     for _ in 0..2 {
-        let kept = read(&dir).unwrap();
-        assert_eq!((kept.cluster, kept.log_len), (CLUSTER, bytes.len() as u64));
-        assert_eq!(kept.machine.map(), machine.map());
+        assert_eq!(resumed(&dir), (machine.clone(), bytes.len()));
     }
 }
 
@@ -64,9 +72,12 @@ fn a_tail_torn_at_any_byte_of_the_last_line_is_cut_off() {
     let whole = bytes.len() - last_len;
     for len in whole..bytes.len() {
         fs::write(dir.path().join("log"), &bytes[..len]).unwrap();
-        let kept = read(&dir).unwrap();
-        assert_eq!(kept.log_len, whole as u64, "cut to {len}");
-        assert_eq!(kept.machine.map().version().0 + 1, machine.map().version().0);
+        let (map, log_len) = resumed(&dir);
+        assert_eq!(log_len, whole, "cut to {len}");
+        assert!(
+            (1..=2).contains(&(machine.version().0 - map.version().0)),
+            "the last write's decisions"
+        );
         assert_eq!(fs::read(dir.path().join("log")).unwrap(), bytes[..whole], "cut to {len}");
     }
     // The file grew before its bytes were written.
@@ -75,7 +86,7 @@ fn a_tail_torn_at_any_byte_of_the_last_line_is_cut_off() {
         let end = holed.len();
         holed[end - zeros..].fill(0);
         fs::write(dir.path().join("log"), &holed).unwrap();
-        assert_eq!(read(&dir).unwrap().log_len, whole as u64, "{zeros} zeros");
+        assert_eq!(read(&dir).unwrap().1, whole as u64, "{zeros} zeros");
     }
 }
 
@@ -131,26 +142,82 @@ fn every_flipped_bit_and_every_cut_of_the_snapshot_is_refused() {
 
 #[test]
 fn a_snapshot_takes_the_log_s_place_wherever_a_crash_comes() {
-    let (dir, bytes, machine) = written();
-    let folder = Folder::take(dir.path()).unwrap();
+    let (dir, bytes, map) = written();
     // A crash before the rename: the next snapshot overwrites the unfinished file.
     fs::write(dir.path().join("snapshot.new"), b"begun").unwrap();
-    drop(folder);
-    assert_eq!(read(&dir).unwrap().machine.map(), machine.map());
+    let (stored, len) = read(&dir).unwrap();
     // A crash between the rename and the emptying of the log.
-    let folder = Folder::take(dir.path()).unwrap();
-    folder.write_snapshot(CLUSTER, &machine.snapshot()).unwrap();
-    drop(folder);
-    let kept = read(&dir).unwrap();
-    assert_eq!(kept.machine.map(), machine.map());
-    assert_eq!(kept.log_len, bytes.len() as u64);
+    Folder::take(dir.path()).unwrap().write_snapshot(&stored.snapshot()).unwrap();
+    assert_eq!(resumed(&dir), (map.clone(), bytes.len()));
     // A crash after both.
-    let folder = Folder::take(dir.path()).unwrap();
-    let mut log = Log::open(folder, &kept, Arc::default()).unwrap();
-    log.cut(&machine.snapshot()).unwrap();
-    drop(log);
-    let kept = read(&dir).unwrap();
-    assert_eq!((kept.machine.map(), kept.log_len), (machine.map(), 0));
+    drop(Log::open(Folder::take(dir.path()).unwrap(), (&stored, len), Arc::default()).unwrap());
+    assert_eq!(resumed(&dir), (map, 0));
+}
+
+#[test]
+fn a_copy_of_a_folder_gets_a_new_id_or_is_refused_r38() {
+    for is_single in [true, false] {
+        let (original, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let first = is_single.then(|| (CLUSTER, 0, Map::new(4, 2)));
+        Folder::take(original.path()).unwrap().found(first).unwrap();
+        for name in ["snapshot", "identity"] {
+            fs::copy(original.path().join(name), copy.path().join(name)).unwrap();
+        }
+        let id = |dir: &TempDir, is_moved| {
+            let folder = Folder::take(dir.path()).unwrap();
+            let mut stored = folder.read().unwrap().0;
+            folder.claim(&mut stored, is_moved).map(|()| stored.id())
+        };
+        let own = id(&original, false).unwrap();
+        if is_single {
+            assert_ne!(id(&copy, false).unwrap(), own);
+        } else {
+            assert!(matches!(id(&copy, false), Err(Error::Copied { .. })));
+            assert_eq!(id(&copy, true).unwrap(), own);
+        }
+        assert_eq!(
+            id(&copy, false).unwrap(),
+            read(&copy).unwrap().0.id(),
+            "from now on it is the original"
+        );
+    }
+}
+
+/// Returns a folder in the format before RCECS2, whose snapshot includes this many of its log's decisions.
+fn old_folder(included_count: usize) -> (TempDir, Map) {
+    let (dir, (machine, entries)) = (tempfile::tempdir().unwrap(), decided(3));
+    let (mut included, mut log) = (Map::new(4, 2), Vec::new());
+    entries[..included_count].iter().for_each(|entry| entry.apply(&mut included).unwrap());
+    entries.iter().for_each(|entry| write_line(&mut log, &entry.to_line()));
+    let snapshot = format!(
+        "{{\"cluster\":\"{CLUSTER:032x}\"}}\n{}",
+        cluster::coordinator::snapshot_of(&included)
+    );
+    Folder::take(dir.path()).unwrap().write_snapshot(&snapshot).unwrap();
+    fs::write(dir.path().join("log"), log).unwrap();
+    (dir, machine.map().clone())
+}
+
+#[test]
+fn an_old_folder_is_migrated_whole_and_once() {
+    for included_count in 0..=3 {
+        let (dir, map) = old_folder(included_count);
+        migrate(&Folder::take(dir.path()).unwrap(), |_| Ok(())).unwrap();
+        migrate(&Folder::take(dir.path()).unwrap(), |_| unreachable!()).unwrap();
+        assert_eq!(resumed(&dir), (map, 0));
+    }
+}
+
+#[test]
+fn an_old_folder_with_a_gap_or_wrong_flags_stays_as_it_is() {
+    let (dir, _) = old_folder(0);
+    let (folder, path) = (Folder::take(dir.path()).unwrap(), dir.path().join("log"));
+    let (snapshot, log) = (fs::read(folder.path("snapshot")).unwrap(), fs::read(&path).unwrap());
+    assert!(migrate(&folder, |_| Err(Error::after_panic())).is_err());
+    assert_eq!(fs::read(&path).unwrap(), log);
+    fs::write(&path, &log[line_lens(&log)[0]..]).unwrap();
+    assert_eq!(damage(migrate(&folder, |_| Ok(()))), ("log".to_owned(), 1));
+    assert_eq!(fs::read(folder.path("snapshot")).unwrap(), snapshot);
 }
 
 #[test]

@@ -1,210 +1,242 @@
-//! Runs the machine under one lock. One thread at a time carries out its actions.
+//! Runs the node's state machine under one lock, and executes its actions.
 //!
 //! ```text
-//!  connections' threads, tick ──event──▶ [ machine ] ──work──▶ [ queue ] ──▶ append and sync ──▶ send, close, answer
-//!                              under the lock, no I/O              └── one thread at a time, without the lock ──┘
+//!  connections' threads, tick ──event──▶ [ node ] ──▶ lines, queued under the lock and sent after it
+//!                                         ▲     │ Store
+//!                                  Stored └─ the thread `store`: append and sync
 //! ```
 //!
-//! A thread that steps the machine appends its actions to the queue under the same lock, so the queue has the order
-//! of the decisions. If no other thread is carrying out the queue, this one does. It takes the whole queue, makes all
-//! its decisions durable with one sync, carries out the other actions in order, and looks again. Other threads leave
-//! their actions to it and return to their connections. No action is carried out before all earlier decisions are
-//! durable. Replies are queued as well, because they may reveal a decision.
-//!
-//! If a decision cannot be made durable, the queue is discarded with the connections that wait for replies, and the
-//! process ends. The machine's state is not rolled back: the next start reads it from the folder.
+//! The node holds back whatever must wait for a sync, so the host never waits under the lock. If a write
+//! fails, no waiting connection gets a reply, and the process ends.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use cluster::coordinator::spawn::{ClusterView, Spawned};
-use cluster::coordinator::{
-    Action, Answer, Command, ConnectionId, Coordinator, Event, Objection, Plan, PlannedCommand,
-    Recovery, Status, SurvivingCopies, Ticket, WholeMap,
-};
-use cluster::lines::{Welcome, write_from_ecs, write_welcome};
-use cluster::{Delta, FromEcs, Map, ServerId, Time, ToEcs, Version};
-use crossbeam_channel::Sender as Channel;
+use cluster::coordinator::spawn::Spawned;
+use cluster::coordinator::{Answer, ConnectionId, Coordinator, Objection, Ticket};
+use cluster::lines::{write_from_ecs, write_refusal, write_welcome};
+use cluster::{ServerId, Time, ToEcs};
+use consensus::{Action, Event, Message, Node, Outcome, Write};
+use crossbeam_channel::{RecvTimeoutError, Sender as Channel, bounded};
+use log::Level;
 
 use crate::clock;
 use crate::error::Error;
-use crate::journal::Journal;
+use crate::node_links::NodeLinks;
 use crate::open_ports::OpenPorts;
 use crate::refusing_servers::RefusingServers;
-use crate::server_facts::{ServerFacts, certificate_warning};
+use crate::server_facts::ServerFacts;
 use crate::server_queries::ServerQueries;
 
-/// Actions that may wait. Above this, connections are not read. It limits memory when the disk is slow: a reply can
-/// be a whole map of 1 MiB.
-const WORK_COUNT_MAX: usize = 256;
-
-/// Pause between two checks whether all decisions are durable: less than a sync takes on most disks.
-const DURABLE_CHECK_EVERY: Duration = Duration::from_millis(2);
-
-/// The machine and its queue of actions.
+/// The node, and what it is connected to.
 #[derive(Debug)]
 pub(crate) struct Host {
     pub(crate) queries: ServerQueries,
     pub(crate) open_ports: OpenPorts,
     server_facts: Mutex<BTreeMap<ServerId, ServerFacts>>,
-    core: Mutex<Core>,
     refusing_servers: Mutex<RefusingServers>,
-    /// Wakes threads that wait for room in the queue.
-    room: Condvar,
-    welcome: Welcome,
-    /// Reports that a decision could not be made durable.
+    core: Mutex<Core>,
+    links: NodeLinks,
+    /// Wakes threads that wait for the node's state to change.
+    changed: Condvar,
+    /// Reports why the node cannot go on.
     failed: Channel<Error>,
 }
 
 #[derive(Debug)]
 struct Core {
-    machine: Coordinator,
+    node: Node,
     connections: BTreeMap<ConnectionId, net::Sender>,
-    work: VecDeque<Work>,
-    /// `None` while a thread carries out the queue.
-    journal: Option<Box<dyn Journal>>,
-    next_connection: u64,
-    next_ticket: u64,
+    /// The operators that wait for an answer.
+    waiting: BTreeMap<Ticket, Channel<Outcome>>,
+    /// Numbers connections and tickets.
+    count: u64,
     /// The started processes, if `--spawn-command` is set.
     spawned: Option<Spawned>,
-    /// Whether the journal failed.
-    has_ended: bool,
+    /// To the thread that stores. `None` when the host has ended.
+    writes: Option<Channel<Write>>,
 }
 
-/// An action in the queue.
-#[derive(Debug)]
-enum Work {
-    Log(cluster::coordinator::Entry),
-    Note(String),
-    Send(net::Sender, FromEcs),
+/// What is done after the lock is released.
+enum Effect {
+    Flush(net::Sender),
     Close(net::Sender),
-    Reply(net::Ticket, Vec<u8>),
+    Log(Level, String),
+    OldFolder(ServerId, String),
+}
+
+/// Why an operator gets no answer.
+#[derive(Debug)]
+pub(crate) enum Unanswered {
+    /// Nothing was done. The text says whom to ask.
+    NotLeader(String),
+    /// The node cannot be removed.
+    Refused(&'static str),
+    /// The leadership ended during the command.
+    Deposed,
+    /// The decisions were not stored in time.
+    Late,
+    /// The process is ending.
+    Ended,
 }
 
 impl Host {
-    /// Returns a host for `machine`. `journal` must have all its decisions so far.
+    /// Returns a host for `node`. Each of its `writes` must be answered with [`Host::stored`].
     pub(crate) fn new(
-        machine: Coordinator,
-        cluster: u128,
-        journal: Box<dyn Journal>,
+        node: Node,
+        writes: Channel<Write>,
         failed: Channel<Error>,
         queries: ServerQueries,
         open_ports: OpenPorts,
     ) -> Self {
-        let map = machine.map();
-        let (slot_count, replica_count) = (map.slot_count(), map.replica_count());
-        let core = Core {
-            machine,
-            connections: BTreeMap::new(),
-            work: VecDeque::new(),
-            journal: Some(journal),
-            next_connection: 1,
-            next_ticket: 1,
-            spawned: None,
-            has_ended: false,
-        };
+        let (connections, waiting, writes) = (BTreeMap::new(), BTreeMap::new(), Some(writes));
         Self {
+            links: NodeLinks::new(queries.clone()),
             queries,
             open_ports,
             server_facts: Mutex::default(),
-            core: Mutex::new(core),
             refusing_servers: Mutex::default(),
-            room: Condvar::new(),
-            welcome: Welcome { cluster, slot_count, replica_count },
+            core: Mutex::new(Core { node, connections, waiting, count: 0, spawned: None, writes }),
+            changed: Condvar::new(),
             failed,
         }
     }
 
-    /// Registers a server's connection and sends the welcome.
-    pub(crate) fn connect(&self, sender: net::Sender) -> ConnectionId {
-        let welcome = self.welcome;
-        sender.queue(|out| write_welcome(out, &welcome));
-        let mut core = self.wait_for_queue_space();
-        let connection = ConnectionId(core.next_connection);
-        core.next_connection += 1;
+    /// Registers a server's connection. `is_legacy`: the server is older than version 0.1.4.
+    pub(crate) fn connect(&self, sender: net::Sender, is_legacy: bool) -> ConnectionId {
+        let mut core = self.lock();
+        core.count += 1;
+        let connection = ConnectionId(core.count);
         core.connections.insert(connection, sender);
-        core.step(Event::Connected(connection));
-        self.run_queue(core);
+        self.step(core, Event::Connected { connection, is_legacy });
         connection
     }
 
-    /// Handles a server's message.
-    ///
-    /// # Errors
-    /// Why the server cannot use this ECS.
-    pub(crate) fn receive(&self, connection: ConnectionId, message: ToEcs) -> Result<(), String> {
-        let mut core = self.wait_for_queue_space();
-        if let Some(objection) = core.machine.objection(&message) {
-            drop(core);
-            let why = objection.to_string();
-            if matches!(objection, Objection::OldFolder { .. }) {
-                self.note_refusal(message.server(), &why);
-                return Err(why + "; see `ecs rebuild`");
-            }
-            return Err(why);
-        }
-        core.step(Event::Received(connection, message));
-        self.run_queue(core);
-        Ok(())
-    }
-
-    /// Notes that a server refuses this ECS.
-    pub(crate) fn note_refusal(&self, server: ServerId, why: &str) {
-        let mut refusing_servers =
-            self.refusing_servers.lock().unwrap_or_else(PoisonError::into_inner);
-        if refusing_servers.note(server, why.to_owned()) {
-            log::error!("server {server} refuses this ECS: {why}; see `ecs rebuild`");
-        }
+    /// Handles a server's message. While too many replies wait, its connection is not read.
+    pub(crate) fn receive(&self, connection: ConnectionId, message: ToEcs) {
+        let is_full = |core: &mut Core| core.node.is_backlogged() && core.writes.is_some();
+        let core = self.changed.wait_while(self.lock(), is_full);
+        self.step(self.unless_poisoned(core), Event::Received(connection, message));
     }
 
     /// Notes that a server's connection has ended.
     pub(crate) fn disconnect(&self, connection: ConnectionId) {
         let mut core = self.lock();
         core.connections.remove(&connection);
-        core.step(Event::Closed(connection));
-        self.run_queue(core);
+        self.step(core, Event::Closed(connection));
     }
 
-    /// Tells the machine the time.
+    /// Handles another node's message.
+    pub(crate) fn receive_from_node(&self, message: Message) {
+        self.links.note_heard(message.address());
+        self.handle(Event::FromNode(Box::new(message)));
+    }
+
+    /// Tells the node the time.
     pub(crate) fn tick(&self) {
-        let mut core = self.lock();
-        if core.work.len() < WORK_COUNT_MAX {
-            core.step(Event::Tick);
-            self.run_queue(core);
+        self.links.close_idle();
+        self.handle(Event::Tick);
+    }
+
+    /// Reports the outcome of a write: whether the log is long now, or why it failed.
+    pub(crate) fn stored(&self, outcome: Result<bool, Error>) {
+        match outcome {
+            Ok(is_long) => self.handle(Event::Stored { is_long }),
+            Err(error) => self.fail(&mut self.lock(), error),
         }
     }
 
-    /// Carries out an operator's command. `reply` makes the reply from the machine's answer and the number of slots
-    /// that no server serves after it.
+    /// Steps the node.
+    pub(crate) fn handle(&self, event: Event) {
+        self.step(self.lock(), event);
+    }
+
+    /// Returns what `see` finds in the node. It may show decisions that are not committed.
+    pub(crate) fn peek<T>(&self, see: impl FnOnce(&Node, Time) -> T) -> T {
+        see(&self.lock().node, clock::now())
+    }
+
+    /// Like [`peek`](Self::peek), for the coordinator. `None` if this node does not lead.
+    pub(crate) fn peek_leader<T>(&self, see: impl FnOnce(&Coordinator, Time) -> T) -> Option<T> {
+        self.peek(|node, now| node.coordinator().map(|coordinator| see(coordinator, now)))
+    }
+
+    /// Returns what `see` finds in the leader, once all of that is committed and the node has proved
+    /// that it led (R37).
+    pub(crate) fn look<T>(
+        &self,
+        wait_max: Duration,
+        see: impl FnOnce(&Node, &Coordinator, Time) -> T,
+    ) -> Result<T, Unanswered> {
+        let core = self.lock();
+        let seen = core.node.coordinator().map(|it| see(&core.node, it, clock::now()));
+        self.ask(core, wait_max, Event::Confirm)?;
+        seen.ok_or_else(|| self.not_leader())
+    }
+
+    /// Executes an operator's command, and waits for its answer.
     pub(crate) fn command(
         &self,
-        place: net::Ticket,
+        wait_max: Duration,
         event: impl FnOnce(Ticket) -> Event,
-        reply: impl FnOnce(Answer, usize) -> Vec<u8>,
-    ) {
-        let mut core = self.wait_for_queue_space();
-        let ticket = Ticket(core.next_ticket);
-        core.next_ticket += 1;
-        if let Some(answer) = core.step(event(ticket)) {
-            let unserved_count = core.machine.unserved_count(clock::now());
-            core.queue(Work::Reply(place, reply(answer, unserved_count)));
+    ) -> Result<Answer, Unanswered> {
+        self.ask(self.lock(), wait_max, event)
+    }
+
+    fn ask(
+        &self,
+        mut core: MutexGuard<'_, Core>,
+        wait_max: Duration,
+        event: impl FnOnce(Ticket) -> Event,
+    ) -> Result<Answer, Unanswered> {
+        if core.writes.is_none() {
+            return Err(Unanswered::Ended);
         }
-        self.run_queue(core);
+        // Questions that were given up stay queued, so they must not pile up behind a hung disk.
+        if core.node.is_backlogged() && core.node.sync_age(clock::now()) > wait_max {
+            return Err(Unanswered::Late);
+        }
+        core.count += 1;
+        let (ticket, (answer, answered)) = (Ticket(core.count), bounded(1));
+        core.waiting.insert(ticket, answer);
+        self.step(core, event(ticket));
+        match answered.recv_timeout(wait_max) {
+            Ok(Outcome::Answered(answer)) => Ok(answer),
+            Ok(Outcome::Refused(why)) => Err(Unanswered::Refused(why)),
+            Ok(Outcome::NotLeader) => Err(self.not_leader()),
+            Ok(Outcome::Unknown) => Err(Unanswered::Deposed),
+            Err(RecvTimeoutError::Timeout) => Err(Unanswered::Late),
+            Err(RecvTimeoutError::Disconnected) => Err(Unanswered::Ended),
+        }
     }
 
-    /// Queues a reply made with [`Host::read_map`] after the decisions that it may reveal.
-    pub(crate) fn reply(&self, place: net::Ticket, reply: Vec<u8>) {
-        let mut core = self.wait_for_queue_space();
-        core.queue(Work::Reply(place, reply));
-        self.run_queue(core);
+    /// Returns the redirection of a node that does not lead.
+    pub(crate) fn not_leader(&self) -> Unanswered {
+        Unanswered::NotLeader(self.peek(|node, now| {
+            let nodes = node.addresses().join(",");
+            match node.leader_address(now).filter(|_| node.coordinator().is_none()) {
+                Some(leader) => format!("not the leader; ask {leader}; the nodes are {nodes}"),
+                None => format!("no leader; the nodes are {nodes}"),
+            }
+        }))
     }
 
-    /// Returns the result of `see` for the map. It must be sent with [`Host::reply`], after the decisions that it shows.
-    pub(crate) fn read_map<T>(&self, see: impl FnOnce(&Map) -> T) -> T {
-        see(self.lock().machine.map())
+    /// Waits until this node leads or has ended, at most for `wait_max`.
+    pub(crate) fn wait_to_lead(&self, wait_max: Duration) {
+        let is_early = |core: &mut Core| core.node.coordinator().is_none() && core.writes.is_some();
+        drop(self.changed.wait_timeout_while(self.lock(), wait_max, is_early));
+    }
+
+    /// Notes that a server refuses this ECS.
+    pub(crate) fn note_refusal(&self, server: ServerId, why: &str) {
+        if self.refusing_servers().note(server, why.to_owned()) {
+            log::error!("server {server} refuses this ECS: {why}; see `ecs rebuild`");
+        }
+    }
+
+    pub(crate) fn refusing_servers(&self) -> MutexGuard<'_, RefusingServers> {
+        self.refusing_servers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns what the connected servers last answered.
@@ -212,249 +244,121 @@ impl Host {
         self.server_facts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the state of the cluster. It must be sent with [`Host::reply`].
-    pub(crate) fn status(&self) -> Status {
-        self.status_of(self.lock())
-    }
-
-    fn status_of(&self, core: MutexGuard<'_, Core>) -> Status {
-        let mut status = core.machine.status(clock::now(), self.welcome.cluster);
-        status.spawned.clone_from(&core.spawned);
-        drop(core);
-        self.refusing_servers.lock().unwrap_or_else(PoisonError::into_inner).tell(&mut status);
-        status.program = Some(process::VERSION.to_owned());
-        let facts = self.server_facts();
-        for server in &mut status.servers {
-            let Some(facts) = facts.get(&server.id) else { continue };
-            server.program.clone_from(&facts.program);
-            status.hints.extend_from_slice(&facts.warnings);
-        }
-        let expiry = self.open_ports.security.certificate().map(|terms| terms.expires_at_s());
-        status.hints.extend(certificate_warning("the ECS", expiry));
-        status.hints.extend(self.open_ports.warning());
-        status
-    }
-
-    /// Returns the state of the cluster when all decisions so far are durable, so that it reveals none that could be lost. `None` if they
-    /// do not become durable within `wait_max`.
-    pub(crate) fn durable_status(&self, wait_max: Duration) -> Option<Status> {
-        let until = Instant::now() + wait_max;
-        loop {
-            let core = self.lock();
-            if core.work.is_empty() && core.journal.is_some() {
-                return Some(self.status_of(core));
-            }
-            drop(core);
-            if Instant::now() > until {
-                return None;
-            }
-            thread::sleep(DURABLE_CHECK_EVERY);
-        }
-    }
-
-    /// Returns what a command would change. It must be sent with [`Host::reply`].
-    pub(crate) fn plan(&self, wish: PlannedCommand) -> Plan {
-        let core = self.lock();
-        let mut plan = core.machine.plan(clock::now(), wish);
-        plan.spawned.clone_from(&core.spawned);
-        plan
-    }
-
-    /// Returns what would happen to slots whose members are all lost. It must be sent with [`Host::reply`].
-    pub(crate) fn recovery(&self, surviving: &SurvivingCopies) -> Recovery {
-        self.lock().machine.recovery(clock::now(), surviving)
-    }
-
-    /// Returns the connected servers with their addresses.
-    pub(crate) fn connected_servers(&self) -> Vec<(ServerId, String)> {
-        self.lock().machine.witnesses(clock::now())
-    }
-
-    /// Returns whether the machine needs to know the free space of the servers.
-    pub(crate) fn needs_free_space(&self) -> bool {
-        self.lock().machine.wants_room(clock::now())
-    }
-
-    /// Passes on the free bytes on each server's disk.
-    pub(crate) fn report_free_space(&self, room: BTreeMap<ServerId, u64>) {
-        let mut core = self.wait_for_queue_space();
-        core.step(Event::Room(room));
-        self.run_queue(core);
-    }
-
-    /// Returns the facts that decide which processes to start and end.
-    pub(crate) fn spawn_view(&self) -> ClusterView {
-        self.lock().machine.spawn_view(clock::now())
+    /// Returns the started processes, if `--spawn-command` is set.
+    pub(crate) fn spawned(&self) -> Option<Spawned> {
+        self.lock().spawned.clone()
     }
 
     /// Sets the started processes, for the status, and their servers.
     pub(crate) fn set_spawned(&self, spawned: Spawned, servers: BTreeSet<ServerId>) {
         let mut core = self.lock();
         core.spawned = Some(spawned);
-        core.machine.set_spawned(servers);
+        core.node.set_spawned(servers);
     }
 
-    /// Asks the machine to release a server that holds nothing. Returns whether it does.
-    pub(crate) fn retire(&self, server: ServerId) -> bool {
-        let mut core = self.wait_for_queue_space();
-        let ticket = Ticket(core.next_ticket);
-        core.next_ticket += 1;
-        let answer = core.step(Event::Command(ticket, Command::Retire(server)));
-        self.run_queue(core);
-        matches!(answer, Some(Answer::Done | Answer::Already))
+    /// Stops the node, and cuts off all who wait for it.
+    pub(crate) fn end(&self) {
+        self.end_core(&mut self.lock());
     }
 
-    /// Returns the whole map. It must be sent with [`Host::reply`].
-    pub(crate) fn whole_map(&self) -> WholeMap {
-        self.read_map(|map| WholeMap::new(self.welcome.cluster, map))
+    fn end_core(&self, core: &mut Core) {
+        core.writes = None;
+        core.waiting.clear();
+        self.links.close_all();
+        self.changed.notify_all();
     }
 
-    /// Waits until the queue has room, or the host has failed.
-    fn wait_for_queue_space(&self) -> MutexGuard<'_, Core> {
-        let mut core = self.lock();
-        while core.work.len() >= WORK_COUNT_MAX && !core.has_ended {
-            core = self.room.wait(core).unwrap_or_else(PoisonError::into_inner);
-        }
-        core
-    }
-
-    /// Carries out the queue, unless another thread is doing that.
-    fn run_queue<'a>(&'a self, mut core: MutexGuard<'a, Core>) {
-        let Some(mut journal) = core.journal.take() else { return };
-        let mut pushes = Pushes::default();
-        while !core.work.is_empty() && !core.has_ended {
-            let batch = std::mem::take(&mut core.work);
-            self.room.notify_all();
-            drop(core);
-            let outcome = catch_panic(|| carry_out(batch, &mut *journal, &mut pushes));
-            core = self.lock();
-            if outcome.is_ok() && journal.is_long() {
-                let snapshot = core.machine.snapshot();
-                drop(core);
-                let outcome = catch_panic(|| journal.cut(&snapshot));
-                core = self.lock();
-                self.end_on_error(&mut core, outcome);
-            } else {
-                self.end_on_error(&mut core, outcome);
-            }
-        }
-        core.journal = Some(journal);
-    }
-
-    fn end_on_error(&self, core: &mut Core, outcome: Result<(), Error>) {
-        let Err(error) = outcome else { return };
-        core.has_ended = true;
-        core.work.clear();
-        self.room.notify_all();
+    fn fail(&self, core: &mut Core, error: Error) {
+        self.end_core(core);
         // Only the first of several failures is reported.
         self.failed.try_send(error).unwrap_or_default();
     }
 
-    /// After a panic in the machine its state is unknown, so no more decisions are made.
+    fn step(&self, mut core: MutexGuard<'_, Core>, event: Event) {
+        if core.writes.is_none() {
+            return;
+        }
+        let (mut actions, mut effects) = (Vec::new(), Vec::new());
+        core.node.step(clock::now(), event, &mut actions);
+        actions.into_iter().for_each(|action| self.execute(&mut core, action, &mut effects));
+        drop(core);
+        self.changed.notify_all();
+        for effect in effects {
+            match effect {
+                Effect::Flush(sender) => sender.flush(),
+                Effect::Close(sender) => sender.close(),
+                Effect::Log(level, text) => log::log!(level, "{text}"),
+                Effect::OldFolder(server, why) => self.note_refusal(server, &why),
+            }
+        }
+    }
+
+    fn execute(&self, core: &mut Core, action: Action, effects: &mut Vec<Effect>) {
+        match action {
+            Action::Store(write) => drop(core.writes.as_ref().map(|writes| writes.send(write))),
+            Action::ToNode(address, message) => {
+                effects.extend(self.links.queue(&address, message.to_line()).map(Effect::Flush));
+            }
+            Action::Welcome(to, welcome) => {
+                effects.extend(core.send(to, |out| write_welcome(out, &welcome)))
+            }
+            Action::Announce(to, announcement) => {
+                effects.extend(core.send(to, |out| announcement.write(out)))
+            }
+            Action::ToServer(to, message) => {
+                effects.extend(core.send(to, |out| write_from_ecs(out, &message)))
+            }
+            Action::Refuse(to, why) => effects.extend(core.refuse(to, why)),
+            Action::Object(to, server, why @ Objection::OldFolder { .. }) => {
+                effects.push(Effect::OldFolder(server, why.to_string()));
+                effects.extend(core.refuse(to, &format!("{why}; see `ecs rebuild`")));
+            }
+            Action::Object(to, _, why) => effects.extend(core.refuse(to, &why.to_string())),
+            Action::Close(connection) => effects.extend(core.close(connection)),
+            Action::Answer(ticket, outcome) => {
+                drop(core.waiting.remove(&ticket).map(|it| it.send(outcome)))
+            }
+            Action::Decided(entry) => {
+                effects.push(Effect::Log(
+                    Level::Info,
+                    format!("map {}: {}", entry.delta.to, entry.why),
+                ));
+            }
+            Action::Note(note) => effects.push(Effect::Log(Level::Info, note)),
+            Action::Warn(warning) => effects.push(Effect::Log(Level::Warn, warning)),
+            Action::Stop(why) => self.fail(core, Error::Node(why)),
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, Core> {
-        self.core.lock().unwrap_or_else(|poisoned| {
+        self.unless_poisoned(self.core.lock())
+    }
+
+    /// After a panic in the node its state is unknown, so no more decisions are made.
+    fn unless_poisoned<'a>(
+        &self,
+        locked: std::sync::LockResult<MutexGuard<'a, Core>>,
+    ) -> MutexGuard<'a, Core> {
+        locked.unwrap_or_else(|poisoned| {
             let mut core = poisoned.into_inner();
-            self.end_on_error(&mut core, Err(panic_error()));
+            self.fail(&mut core, Error::after_panic());
             core
         })
     }
 }
 
 impl Core {
-    /// Steps the machine and queues its actions. Returns its answer to a command.
-    fn step(&mut self, event: Event) -> Option<Answer> {
-        if self.has_ended {
-            return None;
-        }
-        let (now, mut actions, mut answer): (Time, _, _) = (clock::now(), Vec::new(), None);
-        self.machine.step(now, event, &mut actions);
-        for action in actions {
-            let work = match action {
-                Action::Log(entry) => Some(Work::Log(entry)),
-                Action::Send(connection, message) => {
-                    self.connections.get(&connection).map(|to| Work::Send(to.clone(), message))
-                }
-                Action::Note(note) => Some(Work::Note(note)),
-                Action::Close(connection) => self.connections.remove(&connection).map(Work::Close),
-                Action::Answer(_, given) => {
-                    answer = Some(given);
-                    None
-                }
-            };
-            self.work.extend(work);
-        }
-        answer
+    fn send(&self, to: ConnectionId, write: impl FnOnce(&mut Vec<u8>)) -> Option<Effect> {
+        let sender = self.connections.get(&to)?;
+        sender.queue(write).then(|| Effect::Flush(sender.clone()))
     }
 
-    /// Queues an action. After a failure it is dropped, which closes the connection that waits for it.
-    fn queue(&mut self, work: Work) {
-        if !self.has_ended {
-            self.work.push_back(work);
-        }
+    fn refuse(&mut self, to: ConnectionId, why: &str) -> impl Iterator<Item = Effect> + use<> {
+        self.send(to, |out| write_refusal(out, why)).into_iter().chain(self.close(to))
     }
-}
 
-/// Turns a panic into an error, so that the thread always returns the journal.
-fn catch_panic(work: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
-    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err(panic_error()))
-}
-
-fn panic_error() -> Error {
-    let what = "continue after a panic, which is in the log";
-    Error::System { what, cause: std::io::Error::other("the deciding machine stopped") }
-}
-
-/// Makes the decisions of `batch` durable, then carries out the other actions in order.
-fn carry_out(
-    batch: VecDeque<Work>,
-    journal: &mut dyn Journal,
-    pushes: &mut Pushes,
-) -> Result<(), Error> {
-    let entries: Vec<_> = batch
-        .iter()
-        .filter_map(|work| match work {
-            Work::Log(entry) => Some(entry),
-            Work::Note(_) | Work::Send(..) | Work::Close(_) | Work::Reply(..) => None,
-        })
-        .collect();
-    if !entries.is_empty() {
-        journal.append(&entries)?;
-    }
-    for work in batch {
-        match work {
-            Work::Note(note) => log::info!("{note}"),
-            Work::Log(entry) => log::info!("map {}: {}", entry.delta.to, entry.why),
-            Work::Send(to, FromEcs::Push(delta)) => {
-                to.queue(|out| out.extend_from_slice(pushes.line(delta)));
-                to.flush();
-            }
-            Work::Send(to, message) => {
-                to.queue(|out| write_from_ecs(out, &message));
-                to.flush();
-            }
-            Work::Close(connection) => connection.close(),
-            Work::Reply(place, reply) => place.complete(reply),
-        }
-    }
-    Ok(())
-}
-
-/// The latest line with a map change. It is reused, because most servers get the same one.
-#[derive(Debug, Default)]
-struct Pushes {
-    of: Option<(Version, Version)>,
-    line: Vec<u8>,
-}
-
-impl Pushes {
-    fn line(&mut self, delta: Delta) -> &[u8] {
-        let of = Some((delta.from, delta.to));
-        if self.of != of {
-            self.line.clear();
-            write_from_ecs(&mut self.line, &FromEcs::Push(delta));
-            self.of = of;
-        }
-        &self.line
+    fn close(&mut self, connection: ConnectionId) -> Option<Effect> {
+        self.connections.remove(&connection).map(Effect::Close)
     }
 }
 

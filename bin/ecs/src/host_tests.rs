@@ -5,45 +5,22 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::coordinator::Entry;
+use consensus::{NodeId, State, Stored};
 use crossbeam_channel::{Receiver, bounded, unbounded};
 use net::{Listener, Server};
 
 use super::*;
 use crate::service::{Service, config};
-use crate::testing::small;
+use crate::testing::node;
 
 /// Far above the duration of any step.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// A journal that reports how many decisions it gets, and waits for the test's outcome.
-#[derive(Debug)]
-struct Held {
-    given: Channel<usize>,
-    told: Receiver<Result<(), Error>>,
-}
-
-impl Journal for Held {
-    fn append(&mut self, entries: &[&Entry]) -> Result<(), Error> {
-        self.given.send(entries.len()).unwrap();
-        // The test drops the channel to cause this panic.
-        self.told.recv().expect("the test is silent")
-    }
-
-    fn is_long(&self) -> bool {
-        false
-    }
-
-    fn cut(&mut self, _: &str) -> Result<(), Error> {
-        Ok(())
-    }
-}
 
 struct Fixture {
     server: Server,
     host: Arc<Host>,
     given: Receiver<usize>,
-    tell: Channel<Result<(), Error>>,
+    tell: Channel<Result<bool, Error>>,
     failed: Receiver<Error>,
 }
 
@@ -51,10 +28,24 @@ fn start() -> Fixture {
     let (giving, given) = unbounded();
     let (tell, told) = unbounded();
     let (failing, failed) = bounded(1);
-    let journal = Box::new(Held { given: giving, told });
+    let (id, (writing, writes)) = (NodeId(std::num::NonZeroU64::MIN), unbounded());
+    let state = State::first(7, 0, cluster::Map::new(4, 2), id, "127.0.0.1:1".into());
+    let node = node(clock::now(), Stored::new(id, Some(state)));
     let (queries, open_ports) = Default::default();
-    let host =
-        Arc::new(Host::new(Coordinator::new(small()), 7, journal, failing, queries, open_ports));
+    let host = Arc::new(Host::new(node, writing, failing, queries, open_ports));
+    // It reports how many decisions a write has, and waits for the test's outcome.
+    let write = move |write: &Write| match format!("{write:?}").matches("decision").count() {
+        0 => Ok(false),
+        count => {
+            giving.send(count).unwrap();
+            // The test drops the channel to cause this panic.
+            told.recv().expect("the test is silent")
+        }
+    };
+    let of_store = Arc::clone(&host);
+    std::thread::spawn(move || crate::journal::store(&of_store, &writes, write));
+    host.tick();
+    host.wait_to_lead(ANSWER_TIMEOUT);
     let listener = Listener::bind("127.0.0.1", 0, config(100)).unwrap();
     let service = Service { host: Arc::clone(&host), secret: None, security: Arc::default() };
     let server = listener.start(Arc::new(service)).unwrap();
@@ -114,16 +105,18 @@ fn nobody_is_told_before_it_is_durable_and_those_who_wait_share_a_sync() {
     for (index, line) in (2..).zip(&mut others) {
         register(line, index);
     }
-    wait_until("both registered", || fixture.host.read_map(|map| map.servers().len()) == 3);
+    wait_until("both registered", || {
+        fixture.host.peek_leader(|it, _| it.map().servers().len()) == Some(3)
+    });
     let mut operator = fixture.line("status\n");
     assert!(has_nothing(&mut first) && has_nothing(&mut others[0]) && has_nothing(&mut others[1]));
     assert!(has_nothing(&mut operator), "a question may show what is not durable yet");
-    fixture.tell.send(Ok(())).unwrap();
-    assert!(read(&mut first).starts_with("registered 1 1 {\"from\":0,\"to\":1,"));
+    fixture.tell.send(Ok(false)).unwrap();
     let together = fixture.given.recv_timeout(ANSWER_TIMEOUT).unwrap();
     assert!(together >= 2, "{together} decisions in the second sync");
-    assert!(has_nothing(&mut first) && has_nothing(&mut others[0]));
-    fixture.tell.send(Ok(())).unwrap();
+    assert!(has_nothing(&mut others[0]));
+    fixture.tell.send(Ok(false)).unwrap();
+    assert!(read(&mut first).starts_with("registered 1 1 {\"from\":0,\"to\":1,"));
     // The status may have been queued after that sync, and then need not wait.
     for line in &mut others {
         assert!(read(line).starts_with("registered 1 1 "));

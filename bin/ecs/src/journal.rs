@@ -1,101 +1,104 @@
-//! Makes decisions durable, behind a small trait, so that a log on several machines could replace the file.
-//!
-//! Many decisions share one sync if many wait.
+//! Makes a node's writes durable.
 //!
 //! | the disk … | then |
 //! |---|---|
-//! | is full | the append is repeated every [`FULL_RETRY`]; until it succeeds, nothing is sent |
-//! | fails otherwise | the ECS ends, because the disk's contents are unknown; the next start reads them |
+//! | is full | the write is repeated every [`FULL_RETRY`]; until it succeeds, the node sends nothing |
+//! | fails otherwise | the node ends, because the disk's contents are unknown; the next start reads them |
 
 use std::fs::File;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
 use std::time::Duration;
-use std::{fmt, thread};
 
-use cluster::coordinator::Entry;
+use consensus::{Stored, Write};
+use crossbeam_channel::Receiver;
 use journal::LogFile;
 
 use crate::error::Error;
-use crate::folder::{Folder, StoredCluster, with_head};
+use crate::folder::Folder;
+use crate::host::Host;
 
 /// Pause between two attempts on a full disk.
 const FULL_RETRY: Duration = Duration::from_millis(250);
-
-/// Makes decisions durable.
-pub(crate) trait Journal: Send + fmt::Debug {
-    /// Makes `entries` durable, in order, before it returns.
-    ///
-    /// # Errors
-    /// The entries may not be durable, and must not be revealed.
-    fn append(&mut self, entries: &[&Entry]) -> Result<(), Error>;
-
-    /// Returns whether a snapshot is due.
-    fn is_long(&self) -> bool;
-
-    /// Replaces the log by a snapshot that includes all appended entries.
-    ///
-    /// # Errors
-    /// Like [`Journal::append`].
-    fn cut(&mut self, snapshot: &str) -> Result<(), Error>;
-}
 
 /// The log in the ECS's folder.
 #[derive(Debug)]
 pub(crate) struct Log<F> {
     /// Stays locked.
     folder: Folder,
-    cluster: u128,
     files: journal::Journal<F>,
     /// Stops waiting for a full disk.
     is_ending: Arc<AtomicBool>,
 }
 
 impl Log<File> {
-    /// Opens the log of `folder`, from which `stored` was read, and makes sure that all of that is on the disk.
+    /// Opens the log of `folder`, from whose first `len` bytes `stored` was read, and makes sure that
+    /// all of that is on the disk.
     ///
     /// # Errors
     /// [`Error::Io`].
     pub(crate) fn open(
         folder: Folder,
-        stored: &StoredCluster,
+        (stored, len): (&Stored, u64),
         is_ending: Arc<AtomicBool>,
     ) -> Result<Self, Error> {
-        let (mut files, cluster) = (folder.open_log(stored.log_len)?, stored.cluster);
-        files.rewrite(|| with_head(cluster, &stored.machine.snapshot()))?;
-        Ok(Self { folder, cluster, files, is_ending })
+        let mut files = folder.open_log(len)?;
+        files.rewrite(|| stored.snapshot())?;
+        Ok(Self { folder, files, is_ending })
     }
 }
 
-impl<F: LogFile + Send + fmt::Debug> Journal for Log<F> {
-    fn append(&mut self, entries: &[&Entry]) -> Result<(), Error> {
-        let texts: Vec<String> = entries.iter().map(|entry| entry.to_line()).collect();
+impl<F: LogFile> Log<F> {
+    /// Makes a write durable, and returns whether a snapshot is due.
+    ///
+    /// # Errors
+    /// The write may not be durable.
+    pub(crate) fn write(&mut self, write: &Write) -> Result<bool, Error> {
         let mut is_told = false;
-        while let Err(error) = self.files.append(&texts) {
-            if !error.is_full() || self.is_ending.load(Ordering::Relaxed) {
-                return Err(error.into());
-            }
+        while let Some(why) = self.try_write(write)? {
             if !std::mem::replace(&mut is_told, true) {
-                log::error!("{error}; nothing is decided until there is room");
+                log::error!("{why}; nothing is decided until there is room");
             }
             thread::park_timeout(FULL_RETRY);
         }
         if is_told {
             log::info!("{}: there is room again", self.folder.path(journal::LOG).display());
         }
-        Ok(())
+        Ok(self.files.is_long())
     }
 
-    fn is_long(&self) -> bool {
-        self.files.is_long()
-    }
-
-    fn cut(&mut self, snapshot: &str) -> Result<(), Error> {
+    /// Returns why the write must be repeated, if it must.
+    fn try_write(&mut self, write: &Write) -> Result<Option<journal::Error>, Error> {
         let len = self.files.log_len();
-        if self.files.compact(&with_head(self.cluster, snapshot))? {
-            log::info!("wrote a snapshot and emptied the log of {len} bytes");
+        let written = match write {
+            Write::Append(line) => self.files.append(std::slice::from_ref(line)),
+            Write::Replace(snapshot) => self.files.replace(snapshot),
+            Write::Compact(snapshot) => self.files.compact(snapshot).map(|is_done| {
+                if is_done {
+                    log::info!("wrote a snapshot and emptied the log of {len} bytes");
+                }
+            }),
+        };
+        match written {
+            Err(error) if !error.is_full() || self.is_ending.load(Ordering::Relaxed) => {
+                Err(error.into())
+            }
+            written => Ok(written.err()),
         }
-        Ok(())
+    }
+}
+
+/// Executes the host's writes until it has ended. A panic ends the host too.
+pub(crate) fn store(
+    host: &Host,
+    writes: &Receiver<Write>,
+    mut write: impl FnMut(&Write) -> Result<bool, Error>,
+) {
+    for next in writes {
+        let outcome = catch_unwind(AssertUnwindSafe(|| write(&next)));
+        host.stored(outcome.unwrap_or_else(|_| Err(Error::after_panic())));
     }
 }
 

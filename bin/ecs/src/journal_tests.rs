@@ -8,7 +8,6 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::folder::JOURNAL;
-use crate::testing::decided;
 
 /// A file on a simulated disk.
 #[derive(Clone, Debug, Default)]
@@ -58,74 +57,83 @@ fn log() -> (TempDir, Disk, Log<Disk>) {
     let dir = tempfile::tempdir().unwrap();
     let folder = Folder::take(dir.path()).unwrap();
     let disk = Disk::default();
-    let options =
-        journal::Options { log_len_max: lines(&decided(3).1[..1]).len() as u64, ..JOURNAL };
+    let options = journal::Options { log_len_max: lines(&["a"]).len() as u64, ..JOURNAL };
     let files = journal::Journal::with_file(dir.path(), disk.clone(), 0, options);
-    let log = Log { folder, cluster: 1, files, is_ending: Arc::default() };
+    let log = Log { folder, files, is_ending: Arc::default() };
     (dir, disk, log)
 }
 
-/// Returns the log lines of these decisions.
-fn lines(entries: &[Entry]) -> Vec<u8> {
+/// Returns the log lines of these texts.
+fn lines(texts: &[&str]) -> Vec<u8> {
     let mut lines = Vec::new();
-    entries.iter().for_each(|entry| write_line(&mut lines, &entry.to_line()));
+    texts.iter().for_each(|text| write_line(&mut lines, text));
     lines
 }
 
+fn append(text: &str) -> Write {
+    Write::Append(text.to_owned())
+}
+
 #[test]
-fn decisions_together_share_one_sync_and_are_durable_when_it_returns() {
+fn a_write_is_durable_when_it_returns() {
     let (_dir, disk, mut log) = log();
-    let (_, entries) = decided(3);
-    log.append(&entries.iter().collect::<Vec<_>>()).unwrap();
+    log.write(&append("a")).unwrap();
     let state = disk.0.lock().unwrap();
-    assert_eq!(state.bytes, lines(&entries));
+    assert_eq!(state.bytes, lines(&["a"]));
     assert_eq!(state.synced_len, state.bytes.len());
 }
 
 #[test]
 fn a_full_disk_is_waited_for_and_leaves_no_half_lines() {
     let (_dir, disk, mut log) = log();
-    let (_, entries) = decided(2);
-    log.append(&[&entries[0]]).unwrap();
+    log.write(&append("a")).unwrap();
     disk.0.lock().unwrap().full_count = 2;
-    log.append(&[&entries[1]]).unwrap();
-    assert_eq!(disk.0.lock().unwrap().bytes, lines(&entries[..2]));
+    log.write(&append("b")).unwrap();
+    assert_eq!(disk.0.lock().unwrap().bytes, lines(&["a", "b"]));
 }
 
 #[test]
 fn waiting_for_a_full_disk_ends_with_the_program() {
     let (_dir, disk, mut log) = log();
-    let (_, entries) = decided(1);
     disk.0.lock().unwrap().full_count = usize::MAX;
     log.is_ending.store(true, Ordering::Relaxed);
-    let error = log.append(&[&entries[0]]).unwrap_err();
+    let error = log.write(&append("a")).unwrap_err();
     assert!(error.to_string().contains("cannot write"), "{error}");
 }
 
 #[test]
 fn a_failed_write_or_sync_is_an_error_and_never_tried_again() {
-    let (_, entries) = decided(1);
     for is_sync in [false, true] {
         let (_dir, disk, mut log) = log();
         disk.0.lock().unwrap().is_failing_sync = is_sync;
         disk.0.lock().unwrap().is_failing_write = !is_sync;
-        let error = log.append(&[&entries[0]]).unwrap_err();
+        let error = log.write(&append("a")).unwrap_err();
         assert!(error.to_string().contains("the disk is gone"), "{error}");
         assert_eq!(disk.0.lock().unwrap().synced_len, 0);
     }
 }
 
 #[test]
-fn the_log_is_long_past_its_limit_and_short_after_the_cut() {
+fn the_log_is_long_past_its_limit_and_short_after_a_snapshot() {
+    for snapshot in [Write::Compact, Write::Replace] {
+        let (dir, disk, mut log) = log();
+        assert!(!log.write(&append("a")).unwrap());
+        assert!(log.write(&append("b")).unwrap());
+        assert!(!log.write(&snapshot("a\nb\n".into())).unwrap());
+        assert!(disk.0.lock().unwrap().bytes.is_empty());
+        assert_eq!(fs::read(dir.path().join("snapshot")).unwrap(), lines(&["a", "b"]));
+    }
+}
+
+#[test]
+fn on_a_full_disk_a_compaction_is_left_out_and_the_leaders_snapshot_is_not() {
     let (dir, disk, mut log) = log();
-    let (machine, entries) = decided(3);
-    log.append(&[&entries[0]]).unwrap();
-    assert!(!log.is_long());
-    log.append(&[&entries[1]]).unwrap();
-    assert!(log.is_long());
-    log.cut(&machine.snapshot()).unwrap();
-    assert!(!log.is_long());
-    assert!(disk.0.lock().unwrap().bytes.is_empty());
-    let snapshot = fs::read_to_string(dir.path().join("snapshot")).unwrap();
-    assert_eq!(snapshot.lines().count(), 3);
+    log.write(&append("a")).unwrap();
+    let fill = || std::os::unix::fs::symlink("/dev/full", dir.path().join("snapshot.new")).unwrap();
+    fill();
+    log.write(&Write::Compact("a\n".into())).unwrap();
+    assert_eq!(disk.0.lock().unwrap().bytes, lines(&["a"]));
+    fill();
+    log.write(&Write::Replace("b\n".into())).unwrap();
+    assert_eq!(fs::read(dir.path().join("snapshot")).unwrap(), lines(&["b"]));
 }

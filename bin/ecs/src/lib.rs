@@ -1,18 +1,20 @@
-//! `ecs`: the configuration service. It runs the state machine of `crates/cluster`, which makes all decisions.
+//! `ecs`: the configuration service. It runs one node of `crates/consensus`, whose leader makes all decisions.
 //!
 //! ```text
-//!   net (sockets, threads) ──lines──▶ service ─┬─ servers ────▶ host (machine) ──▶ journal (log, synced) ──▶ lines
-//!                                              └─ operators ──▶ verbs ─┘
+//!   net (sockets, threads) ──lines──▶ service ─┬─ servers ────▶ host (node) ─┬─▶ journal (log, synced)
+//!                                              ├─ nodes ─────────▶│        └─▶ lines, node_links
+//!                                              └─ operators ──▶ verbs
 //! ```
 //!
 //! | module | |
 //! |---|---|
 //! | `args` | the command line |
 //! | `running` | start and stop, without the process around them |
-//! | `folder` | the folder's files and how they are read |
+//! | `folder`, `migration` | the folder's files and how they are read; those of older versions |
 //! | `journal` | makes decisions durable |
-//! | `host` | runs the machine and carries out its actions |
-//! | `service`, `verbs`, `reply` | connections and operators' commands |
+//! | `host` | runs the node and executes its actions |
+//! | `node_links` | connections to the other nodes |
+//! | `service`, `verbs`, `reply`, `status` | connections and operators' commands |
 //! | `monitoring`, `metrics` | what monitors see |
 //! | `page` | what people see in a browser |
 //! | `refusing_servers` | servers that refuse this ECS |
@@ -23,7 +25,7 @@
 //! | `rebuild` | makes a new folder from the servers' maps |
 //! | `server_queries` | sends requests to servers |
 //!
-//! Only one ECS runs at a time; several would have to agree in the journal. Without users, everyone who can reach the port can give orders.
+//! Without users, everyone who can reach the port can give orders.
 
 mod args;
 mod clock;
@@ -32,7 +34,9 @@ mod folder;
 mod host;
 mod journal;
 mod metrics;
+mod migration;
 mod monitoring;
+mod node_links;
 mod open_ports;
 mod page;
 mod rebuild;
@@ -45,6 +49,7 @@ mod server_queries;
 mod server_survey;
 mod service;
 mod spawn;
+mod status;
 #[cfg(test)]
 mod testing;
 mod verbs;
@@ -83,7 +88,13 @@ fn serve(args: &Serve) -> Result<(), Error> {
             }
             Ok(())
         }
-        recv(running.failed()) -> error => error.map_or(Ok(()), Err),
+        recv(running.failed()) -> error => match error {
+            Ok(Error::Node(why @ consensus::Stop::Removed)) => {
+                log::info!("{why}");
+                Ok(())
+            }
+            error => error.map_or(Ok(()), Err),
+        },
     };
     signals.begin_shutdown();
     running.stop();

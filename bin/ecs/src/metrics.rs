@@ -2,9 +2,11 @@
 //!
 //! They have the figures of the command `status`. Those of each server are labelled with its id and address.
 
+use std::time::Duration;
+
 use access::Security;
 use cluster::Standing;
-use cluster::coordinator::{ServerStatus, Status};
+use cluster::coordinator::{GroupStatus, NodeRole, NodeStatus, ServerStatus, Status};
 use net::MetricsText;
 
 /// A figure of a server.
@@ -45,6 +47,22 @@ const SERVERS: [OfServer; 7] = [
         "ringcask_cluster_server_operations_per_second",
         |server| server.operations_a_second,
         "Operations a second that the server answers as primary, averaged over about a minute.",
+    ),
+];
+
+/// A figure of a node.
+type OfNode = (&'static str, fn(&NodeStatus) -> u64, &'static str);
+
+const NODES: [OfNode; 2] = [
+    (
+        "ringcask_cluster_ecs_node_seen",
+        |node| node.is_seen.into(),
+        "1 while the leader hears the node.",
+    ),
+    (
+        "ringcask_cluster_ecs_node_lag_entries",
+        |node| node.lag.unwrap_or(0),
+        "Committed entries that the node lacks.",
     ),
 ];
 
@@ -106,9 +124,77 @@ fn own_metrics(cluster: &str, security: &Security) -> MetricsText {
     text
 }
 
-/// Returns the metrics.
-pub(crate) fn metrics(status: &Status, security: &Security) -> String {
-    let mut text = own_metrics(&status.cluster, security);
+/// Returns the metrics of a node. `status` is the leader's.
+pub(crate) fn metrics(
+    cluster: &str,
+    group: &GroupStatus,
+    status: Option<&Status>,
+    security: &Security,
+) -> String {
+    let mut text = own_metrics(cluster, security);
+    for (name, value, help) in [
+        ("ringcask_ecs_is_leader", status.is_some().into(), "1 while this node leads."),
+        (
+            "ringcask_ecs_has_leader",
+            group.leader.is_some().into(),
+            "1 while this node is in contact with a leader.",
+        ),
+        ("ringcask_ecs_term", group.term, "Raft's term."),
+        (
+            "ringcask_ecs_commit_index",
+            group.commit_index,
+            "The newest entry that this node knows to be committed.",
+        ),
+        (
+            "ringcask_ecs_elections_total",
+            group.election_count,
+            "Changes of leader that this node has seen.",
+        ),
+    ] {
+        text.metric(name, help);
+        text.sample(&[], value);
+    }
+    text.metric("ringcask_ecs_sync_seconds", "This node's slowest sync of the last ten seconds.");
+    text.sample(&[], Duration::from_micros(group.sync_us).as_secs_f64());
+    if let Some(status) = status {
+        add_group(&mut text, group);
+        add_cluster(&mut text, status);
+    }
+    text.into_text()
+}
+
+/// Adds what the leader knows of all nodes.
+fn add_group(text: &mut MetricsText, group: &GroupStatus) {
+    let voter_count = group.nodes.iter().filter(|node| node.role != NodeRole::Learner).count();
+    for (name, count, help) in [
+        ("ringcask_cluster_ecs_voters", voter_count, "Nodes of the ECS that vote."),
+        (
+            "ringcask_cluster_ecs_spare_voters",
+            group.spare_count,
+            "Voters that can still be lost before decisions stop.",
+        ),
+        (
+            "ringcask_cluster_ecs_differing_flags",
+            group.differing_flags.len(),
+            "Flags whose values differ between nodes.",
+        ),
+    ] {
+        text.metric(name, help);
+        text.sample(&[], count);
+    }
+    for (name, value, help) in NODES {
+        text.metric(name, help);
+        for node in &group.nodes {
+            let role = format!("{:?}", node.role).to_lowercase();
+            text.sample(
+                &[("node", &node.id), ("address", &node.address), ("role", &role)],
+                value(node),
+            );
+        }
+    }
+}
+
+fn add_cluster(text: &mut MetricsText, status: &Status) {
     for (name, value, help) in [
         ("ringcask_cluster_map_version", status.version.0, "Version of the cluster's map."),
         ("ringcask_cluster_slots", status.slot_count.into(), "Slots that the ring is cut into."),
@@ -158,5 +244,4 @@ pub(crate) fn metrics(status: &Status, security: &Security) -> String {
             text.sample(&[("server", &id), ("address", &server.address)], value(server));
         }
     }
-    text.into_text()
 }

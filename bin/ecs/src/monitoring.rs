@@ -2,18 +2,19 @@
 //!
 //! | path | |
 //! |---|---|
-//! | `/metrics` | the state of the cluster, for Prometheus |
+//! | `/metrics` | the node's state for Prometheus, and on the leader the cluster's |
 //! | `/healthz` | 200 while the process runs |
-//! | `/readyz` | 200 while it can decide; otherwise 503 and why not |
+//! | `/readyz` | 200 while it can store and is in contact with a leader; otherwise 503 and why not |
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::coordinator::Status;
+use cluster::coordinator::{GroupStatus, Status};
 use net::{HttpReply, METRICS_TYPE, Site};
 
-use crate::host::Host;
+use crate::host::{Host, Unanswered};
 use crate::metrics::metrics;
+use crate::status::status;
 
 /// How long a reply waits until all decisions are on disk: longer than a working disk takes, and less than monitors wait.
 const DURABLE_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -24,25 +25,37 @@ pub(crate) struct Monitoring(pub(crate) Arc<Host>);
 
 impl Site for Monitoring {
     fn get(&self, path: &str) -> Option<HttpReply> {
+        let host = &self.0;
         match path {
             "/healthz" => Some(HttpReply::text("ok")),
-            "/metrics" => Some(reply_with_status(&self.0, |status| {
-                HttpReply::new(METRICS_TYPE, metrics(&status, &self.0.open_ports.security))
+            "/metrics" => Some(reply_with_status(host, |group, status| {
+                let cluster = host.peek(|node, _| node.state().map(|state| state.cluster));
+                let cluster = cluster.map(|cluster| format!("{cluster:032x}")).unwrap_or_default();
+                let text = metrics(&cluster, &group, status.as_ref(), &host.open_ports.security);
+                HttpReply::new(METRICS_TYPE, text)
             })),
-            "/readyz" => Some(reply_with_status(&self.0, |_| HttpReply::text("ok"))),
+            "/readyz" => Some(reply_with_status(host, |group, _| match group.leader {
+                Some(_) => HttpReply::text("ok"),
+                None => HttpReply::unavailable("this node of the ECS is in contact with no leader"),
+            })),
             _ => None,
         }
     }
 }
 
-/// Returns the reply that `reply` makes of the state of the cluster, or the reason why nobody may see it now.
-pub(crate) fn reply_with_status(host: &Host, reply: impl FnOnce(Status) -> HttpReply) -> HttpReply {
-    host.durable_status(DURABLE_WAIT_MAX).map_or_else(
-        || {
-            HttpReply::unavailable(
-                "the ECS cannot store its decisions: look at its disk and its log",
-            )
-        },
-        reply,
-    )
+/// Returns the reply that `reply` makes of the state of the group and, on the leader, of the cluster. If
+/// the node cannot store, it says that instead.
+pub(crate) fn reply_with_status(
+    host: &Host,
+    reply: impl FnOnce(GroupStatus, Option<Status>) -> HttpReply,
+) -> HttpReply {
+    let status = status(host, DURABLE_WAIT_MAX);
+    let (group, sync_age) = host.peek(|node, now| (node.status(now), node.sync_age(now)));
+    match status {
+        Ok(status) => reply(status.group.clone().unwrap_or(group), Some(status)),
+        Err(Unanswered::NotLeader(_)) if sync_age < DURABLE_WAIT_MAX => reply(group, None),
+        Err(_) => HttpReply::unavailable(
+            "the ECS cannot store its decisions: look at its disk and its log",
+        ),
+    }
 }

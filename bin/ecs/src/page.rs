@@ -1,7 +1,8 @@
 //! The page that the ECS shows to people (`--page-port`).
 //!
 //! It is one page with its style and script, and loads nothing from elsewhere. The script asks for `/status.json` every two seconds: the
-//! reply to `status`, with each server's free disk and present rate of requests. Nothing can be changed through this port.
+//! reply to `status`, with each server's free disk and present rate of requests. A follower shows only the group.
+//! Nothing can be changed through this port.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +30,11 @@ struct Shown {
 
 impl Page {
     fn status(&self) -> HttpReply {
-        reply_with_status(&self.0, |status| {
+        reply_with_status(&self.0, |group, status| {
+            let Some(status) = status else {
+                let json = serde_json::json!({ "group": group }).to_string();
+                return HttpReply::new("application/json", json);
+            };
             let all = self.0.server_facts();
             let facts = all.iter().map(|(id, facts)| (id.to_string(), facts));
             let free = facts.clone().filter_map(|(id, facts)| Some((id, facts.free_len?)));

@@ -10,13 +10,13 @@
 //! reports it as closed. So a server that is still connected to an ECS is asked again until it is not, or until
 //! [`END_WAIT_MAX`]: then the old ECS is alive, and no folder is made. After that, no server can receive a newer map.
 //!
-//! The servers then find an ECS of the same cluster with a map that they have already. An old ECS that is alive but
-//! cut off from all servers cannot be detected here.
+//! An old ECS may be alive but cut off. So each server then promises to ignore it (R40), and is asked once more. The
+//! servers find an ECS of the same cluster and the next generation, with a map that they have already.
 
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-use cluster::coordinator::{WholeMap, snapshot_of};
+use cluster::coordinator::WholeMap;
 use cluster::lines::REPLICA_COUNT_MAX;
 use cluster::lines::Secret;
 use cluster::{Map, ServerId, Standing, Version};
@@ -70,19 +70,22 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
             }
         }
     }
-    let (cluster, map) = newest(&maps)?;
-    check_asked(&map, &maps, args.accept_loss)?;
+    // Promises cannot be taken back, so they come after all checks that can be made without them.
+    check_asked(&newest(&maps)?.1, &maps, args.accept_loss)?;
     let folder = Folder::take(&args.dir)?;
     if folder.is_founded() {
         return Err(Error::Exists { dir: args.dir.clone() });
     }
-    if let Err(error) = folder.write_snapshot(cluster, &snapshot_of(&map)) {
-        if !is_there {
-            // The reason for the failed write matters more than a failed removal.
-            std::fs::remove_dir_all(&args.dir).unwrap_or_default();
-        }
-        return Err(error);
+    let made = take_promises(&queries, &mut maps).and_then(|generation| {
+        let (cluster, map) = newest(&maps)?;
+        check_asked(&map, &maps, args.accept_loss)?;
+        folder.found(Some((cluster, generation, map.clone()))).map(|()| (cluster, map))
+    });
+    if made.is_err() && !is_there {
+        // The reason for the failure matters more than a failed removal.
+        std::fs::remove_dir_all(&args.dir).unwrap_or_default();
     }
+    let (cluster, map) = made?;
     say(
         out,
         &format!(
@@ -94,6 +97,23 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
         ),
     );
     Ok(())
+}
+
+/// Has every server that can promise to ignore the old group, and replaces its map by the one that it
+/// has then. Returns the new group's generation.
+fn take_promises(queries: &ServerQueries, maps: &mut [(&str, WholeMap)]) -> Result<u64, Error> {
+    let generation =
+        maps.iter().filter_map(|(_, map)| map.generation).max().unwrap_or(0).saturating_add(1);
+    for (address, map) in maps.iter_mut().filter(|(_, map)| map.generation.is_some()) {
+        let promised =
+            queries.promise(address, generation).and_then(|()| queries.json(address, "map"));
+        *map = promised.map_err(|why| Error::Rebuild {
+            why: format!(
+                "{address}: {why}; some servers now ignore the old ECS, so run `ecs rebuild` again"
+            ),
+        })?;
+    }
+    Ok(generation)
 }
 
 /// Reports progress. Errors are ignored, because only the folder matters.

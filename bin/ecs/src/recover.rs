@@ -10,45 +10,49 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::coordinator::{Answer, Event, SurvivingCopies};
 use cluster::{Map, ServerId};
-use net::Replies;
 
 use crate::host::Host;
-use crate::reply::{find_server, json_reply, printable, reply_now, reply_when_durable};
+use crate::reply::{Reply, WAIT_MAX, find_server, json_reply, printable};
 
 /// Without this word nothing is changed.
 const CONSENT: &str = "lose_data";
 
 /// Answers the verb, with its arguments.
-pub(crate) fn answer(host: &Host, words: &[&str], replies: &mut Replies) {
+pub(crate) fn answer(host: &Host, words: &[&str]) -> Reply {
     let (number, lost) = match words {
         [CONSENT, number, lost @ ..] => (Some(*number), lost),
-        [CONSENT] => {
-            return reply_now(replies, "recover_error say the number that `recover` gave, too");
-        }
+        [CONSENT] => return Ok("recover_error say the number that `recover` gave, too".into()),
         lost => (None, lost),
     };
-    let lost = match host.read_map(|map| find_servers(map, lost)) {
-        Ok(lost) => lost,
-        Err(why) => return reply_now(replies, &format!("recover_error {why}")),
+    let found = host.look(WAIT_MAX, |node, coordinator, now| {
+        (find_servers(coordinator.map(), lost), coordinator.witnesses(now), node.status(now).term)
+    })?;
+    let (surviving, term) = match found {
+        (Ok(lost), servers, term) => {
+            (SurvivingCopies { lost, copies: copies(host, servers) }, term)
+        }
+        (Err(why), ..) => return Ok(format!("recover_error {why}")),
     };
-    let surviving = SurvivingCopies { lost, copies: copies(host) };
-    let recovery = host.recovery(&surviving);
-    let Some(number) = number else {
-        return reply_when_durable(host, replies, json_reply("recover", &recovery));
-    };
-    if let Some(why) = recovery.refusal {
-        return reply_now(replies, &format!("recover_error {why}"));
+    let (recovery, later_term) =
+        host.look(WAIT_MAX, |node, it, now| (it.recovery(now, &surviving), node.status(now).term))?;
+    if later_term != term {
+        // Another leader may have moved copies since the servers were asked.
+        return Err(host.not_leader());
     }
-    let event = |ticket| Event::Recover(ticket, surviving, number.to_owned());
-    host.command(replies.reserve(), event, |answer, _| {
-        let reply = match answer {
-            Answer::Done | Answer::Already => "recover_success",
-            Answer::NoServer | Answer::NotNow => {
-                "recover_error something has changed since you were shown what would happen: look again"
-            }
-        };
-        format!("{reply}\r\n").into_bytes()
-    });
+    let Some(number) = number else { return Ok(json_reply("recover", &recovery)) };
+    if let Some(why) = recovery.refusal {
+        return Ok(format!("recover_error {why}"));
+    }
+    let event = |ticket| {
+        consensus::Event::Coordinator(Event::Recover(ticket, surviving, number.to_owned()))
+    };
+    Ok(match host.command(WAIT_MAX, event)? {
+        Answer::Done | Answer::Already => "recover_success",
+        Answer::NoServer | Answer::NotNow => {
+            "recover_error something has changed since you were shown what would happen: look again"
+        }
+    }
+    .to_owned())
 }
 
 fn find_servers(map: &Map, names: &[&str]) -> Result<BTreeSet<ServerId>, String> {
@@ -57,9 +61,12 @@ fn find_servers(map: &Map, names: &[&str]) -> Result<BTreeSet<ServerId>, String>
     names.iter().map(find).collect()
 }
 
-/// Returns the copies of every connected server that answers.
-fn copies(host: &Host) -> BTreeMap<ServerId, Vec<cluster::SlotCopy>> {
-    let told = host.connected_servers().into_iter().filter_map(|(id, address)| {
+/// Returns the copies of each of these servers that answers.
+fn copies(
+    host: &Host,
+    servers: Vec<(ServerId, String)>,
+) -> BTreeMap<ServerId, Vec<cluster::SlotCopy>> {
+    let told = servers.into_iter().filter_map(|(id, address)| {
         match host.queries.json(&address, "copies") {
             Ok(copies) => Some((id, copies)),
             Err(why) => {

@@ -1,26 +1,21 @@
 //! Helpers for replies to operators: lines, JSON, and servers named by id or address.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use cluster::{Map, ServerId};
-use net::Replies;
 use serde::Serialize;
 
-use crate::host::Host;
+use crate::host::Unanswered;
+
+/// How long an operator waits for decisions to be committed: longer than any client does.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Bytes of a word that a reply repeats.
 const ECHO_LEN_MAX: usize = 64;
 
-/// Replies at once.
-pub(crate) fn reply_now(replies: &mut Replies, text: &str) {
-    replies.buffer().extend_from_slice(text.as_bytes());
-    replies.buffer().extend_from_slice(b"\r\n");
-}
-
-/// Replies as soon as all decisions that the reply may reveal are durable.
-pub(crate) fn reply_when_durable(host: &Host, replies: &mut Replies, reply: Vec<u8>) {
-    host.reply(replies.reserve(), reply);
-}
+/// A reply without its line end, or why there is none.
+pub(crate) type Reply = Result<String, Unanswered>;
 
 /// Returns the server called `name`: an id, an unambiguous beginning of one, or an address.
 pub(crate) fn find_server(map: &Map, name: &str) -> Result<ServerId, String> {
@@ -40,14 +35,13 @@ pub(crate) fn find_server(map: &Map, name: &str) -> Result<ServerId, String> {
     }
 }
 
-pub(crate) fn json_reply(verb: &str, value: &impl Serialize) -> Vec<u8> {
-    let mut reply = format!("{verb}_success ").into_bytes();
-    if let Err(error) = serde_json::to_writer(&mut reply, value) {
-        // Our own types can always be written as JSON.
-        reply = format!("{verb}_error {error}").into_bytes();
-    }
-    reply.extend_from_slice(b"\r\n");
-    reply
+pub(crate) fn json_reply(verb: &str, value: &impl Serialize) -> String {
+    // Our own types can always be written as JSON.
+    let json = serde_json::to_string(value);
+    json.map_or_else(
+        |error| format!("{verb}_error {error}"),
+        |json| format!("{verb}_success {json}"),
+    )
 }
 
 /// Returns a word in a form that is safe in a reply: printable, and not too long.

@@ -1,10 +1,9 @@
 //! Starts and stops the ECS, without the process around it.
 //!
 //! Start: it binds the address first, so that a busy port is found before any file is read or made. Then it locks the
-//! folder, reads it or founds a cluster, accepts connections, and starts the timer. Stop: it waits for connections to
-//! end, then stops the timer.
+//! folder, reads it or makes a new node, starts the timer, and accepts connections. Stop: it ends the node, and waits for
+//! connections and threads.
 
-use std::io::Read as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,27 +11,30 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use access::Security;
-use cluster::coordinator::{Coordinator, Settings};
+use cluster::Map;
+use cluster::coordinator::Settings;
 use cluster::lines::Secret;
-use crossbeam_channel::{Receiver, Sender, bounded};
+use consensus::{Node, Stored};
+use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
 use net::{HttpServer, Listener, Server, Site};
 use process::read_secret;
 
 use crate::args::{REPLICAS, Serve};
 use crate::error::Error;
-use crate::folder::{Folder, StoredCluster};
+use crate::folder::{Folder, draw};
 use crate::host::Host;
-use crate::journal::Log;
+use crate::journal::{Log, store};
+use crate::migration::migrate;
 use crate::monitoring::Monitoring;
 use crate::open_ports::OpenPorts;
 use crate::page::Page;
 use crate::server_queries::ServerQueries;
-use crate::server_survey;
 use crate::service::{self, Service};
 use crate::spawn::Spawning;
+use crate::{clock, server_survey};
 
-/// How often the machine gets the time: half of the interval that it requires.
-const TICK_EVERY: Duration = Duration::from_millis(50);
+/// How long the start of a single node waits until it leads. That takes one sync, unless its disk is full.
+const ELECTION_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// How long the first server of a new cluster waits for others. This suffices for servers that are started together,
 /// and is short for a single one.
@@ -47,13 +49,13 @@ pub struct Running {
     server: Server,
     /// The ports for monitors and browsers.
     sites: Vec<HttpServer>,
-    ticks: JoinHandle<()>,
+    /// The timer, and the thread that stores, which unlocks the folder when it ends.
+    threads: [JoinHandle<()>; 2],
     /// Dropping it stops the timer.
     end_ticks: Sender<()>,
     spawning: Option<Spawning>,
     is_ending: Arc<AtomicBool>,
     failed: Receiver<Error>,
-    /// Unlocks the folder at the very end.
     host: Arc<Host>,
 }
 
@@ -76,33 +78,33 @@ impl Running {
         }
         security.warn_if_open(address);
         let listener = listener.with_tls(security.acceptor());
+        let settings = node_settings(args, address)?;
         let folder = Folder::take(&args.dir)?;
-        let stored = open_cluster(&folder, args)?;
+        let (stored, log_len) = open_node(&folder, args)?;
         let is_ending = Arc::new(AtomicBool::new(false));
-        let journal = Log::open(folder, &stored, Arc::clone(&is_ending))?;
-        let StoredCluster { cluster, machine, .. } = stored;
-        log::info!(
-            "cluster {cluster:032x}: map {}, {} servers, {} slots, {} copies of each, folder {}",
-            machine.map().version(),
-            machine.map().servers().len(),
-            machine.map().slot_count(),
-            machine.map().replica_count(),
-            args.dir.display()
-        );
-        let (failing, failed) = bounded(1);
+        let mut log = Log::open(folder, (&stored, log_len), Arc::clone(&is_ending))?;
+        let is_alone = stored.state().is_some_and(|state| state.members.voters.len() == 1);
+        let node = Node::new(clock::now(), settings, stored);
+        let ((failing, failed), (writing, writes)) = (bounded(1), unbounded());
         let queries = ServerQueries { tls: security.connector(), secret: secret.clone() };
         let open_ports = OpenPorts::new(address, &security);
-        let host = Host::new(machine, cluster, Box::new(journal), failing, queries, open_ports);
-        let host = Arc::new(host);
-        server_survey::start(&host)?;
+        let host = Arc::new(Host::new(node, writing, failing, queries, open_ports));
         let (end_ticks, ending) = bounded(0);
-        let of_ticks = Arc::clone(&host);
-        let ticks = thread::Builder::new().name("tick".into()).spawn(move || {
-            while ending.recv_timeout(TICK_EVERY).is_err_and(|error| error.is_timeout()) {
-                of_ticks.tick();
+        let storing =
+            start_thread("store", &host, move |host| store(host, &writes, |it| log.write(it)))?;
+        let ticks = start_thread("tick", &host, move |host| {
+            while ending.recv_timeout(Node::TICK).is_err_and(|error| error.is_timeout()) {
+                host.tick();
             }
-        });
-        let ticks = ticks.map_err(|cause| Error::System { what: "start a thread", cause })?;
+            // If the start fails, this frees the folder.
+            host.end();
+        })?;
+        let threads = [storing, ticks];
+        if is_alone {
+            host.tick();
+            host.wait_to_lead(ELECTION_WAIT_MAX);
+        }
+        server_survey::start(&host)?;
         // Checked with the command line.
         let spawning = args.spawning().unwrap_or_default();
         let start = |how| Spawning::start(how, &args.dir, address, Arc::clone(&host));
@@ -111,7 +113,7 @@ impl Running {
         let service = Service { host: Arc::clone(&host), secret, security };
         let server = listener.start(Arc::new(service)).map_err(Error::Net)?;
         log::info!("listening on {address}");
-        Ok(Self { server, sites, ticks, end_ticks, spawning, is_ending, failed, host })
+        Ok(Self { server, sites, threads, end_ticks, spawning, is_ending, failed, host })
     }
 
     /// Returns the listening address.
@@ -128,8 +130,9 @@ impl Running {
 
     /// Stops the ECS. Everything that it sent is durable already.
     pub fn stop(self) {
-        let Self { server, sites, ticks, end_ticks, spawning, is_ending, failed: _, host } = self;
+        let Self { server, sites, threads, end_ticks, spawning, is_ending, failed: _, host } = self;
         is_ending.store(true, Ordering::Relaxed);
+        host.end();
         drop(sites);
         if let Some(spawning) = spawning {
             spawning.stop();
@@ -139,10 +142,9 @@ impl Running {
             log::info!("closed {left} connections that did not end in time");
         }
         drop(end_ticks);
-        if ticks.join().is_err() {
+        if threads.map(JoinHandle::join).iter().any(Result::is_err) {
             log::error!("the timer thread panicked");
         }
-        drop(host);
     }
 }
 
@@ -172,48 +174,101 @@ fn start_sites(
     Ok(sites)
 }
 
-/// Reads the cluster's state from the folder, or founds a new cluster in an empty one.
-fn open_cluster(folder: &Folder, args: &Serve) -> Result<StoredCluster, Error> {
-    let settings = Settings {
+fn start_thread(
+    name: &str,
+    host: &Arc<Host>,
+    work: impl FnOnce(&Host) + Send + 'static,
+) -> Result<JoinHandle<()>, Error> {
+    let host = Arc::clone(host);
+    let started = thread::Builder::new().name(name.into()).spawn(move || work(&host));
+    started.map_err(|cause| Error::System { what: "start a thread", cause })
+}
+
+/// Returns the settings of the node that listens on `address`.
+fn node_settings(args: &Serve, address: SocketAddr) -> Result<consensus::Settings, Error> {
+    if !args.join.is_empty() && args.advertise.is_none() && address.ip().is_unspecified() {
+        return Err(Error::Unreachable { address });
+    }
+    let coordinator = Settings {
         gather_max: GATHER_MAX,
         token_count: usize::from(args.tokens),
         grace: args.grace_ms,
         rejoin_grace: args.rejoin_grace_ms,
-        slot_count: args.slots.unwrap_or(hashring::SLOT_COUNT),
-        replica_count: args.replicas.unwrap_or(REPLICAS),
         min_copies: args.min_copies,
         // Checked with the command line.
         elastic: args.elastic().unwrap_or_default(),
         ..Settings::default()
     };
-    if !folder.is_founded() {
-        let path = folder.path("log");
-        if path.exists() {
-            let what = "it is there, but the snapshot that it follows is not".to_owned();
-            return Err(Error::Damaged { path, line: 1, what });
-        }
-        check_copies(args.min_copies, settings.replica_count)?;
-        let cluster = draw_number()?;
-        folder.write_snapshot(cluster, &Coordinator::new(settings.clone()).snapshot())?;
-        log::info!("founded cluster {cluster:032x} in {}", args.dir.display());
-    }
-    let cluster_state = folder.read(settings, (args.slots, args.replicas))?;
-    check_copies(args.min_copies, cluster_state.machine.map().replica_count())?;
-    Ok(cluster_state)
+    Ok(consensus::Settings {
+        coordinator,
+        address: args.advertise.clone().unwrap_or_else(|| address.to_string()),
+        join: args.join.clone(),
+        flags: args.deciding_flags(),
+        program: process::VERSION.to_owned(),
+        seed: u64::from_ne_bytes(draw()?),
+    })
 }
 
-/// Refuses a `--min-copies` above the number of copies, because no write would ever be accepted.
-fn check_copies(asked: usize, replica_count: usize) -> Result<(), Error> {
-    if asked > replica_count {
-        return Err(Error::MinCopies { asked, replica_count });
+/// Reads the folder, after it has made a new node in an empty one. Also returns the length of the log.
+fn open_node(folder: &Folder, args: &Serve) -> Result<(Stored, u64), Error> {
+    let log = folder.path(journal::LOG);
+    if folder.is_founded() {
+        migrate(folder, |map| check_flags(args, map))?;
+    } else if log.exists() {
+        let what = "it is there, but the snapshot that it follows is not".to_owned();
+        return Err(Error::Damaged { path: log, line: 1, what });
+    } else if args.join.is_empty() {
+        let map =
+            Map::new(args.slots.unwrap_or(hashring::SLOT_COUNT), args.replicas.unwrap_or(REPLICAS));
+        check_flags(args, &map)?;
+        let cluster = u128::from_ne_bytes(draw()?);
+        folder.found(Some((cluster, 0, map)))?;
+        log::info!("founded cluster {cluster:032x} in {}", args.dir.display());
+    } else {
+        folder.found(None)?;
+    }
+    let (mut stored, log_len) = folder.read()?;
+    match stored.state() {
+        Some(state) => check_flags(args, &state.map)?,
+        None if args.join.is_empty() => return Err(Error::NotJoined { dir: args.dir.clone() }),
+        None => {}
+    }
+    folder.claim(&mut stored, args.moved)?;
+    log_start(&stored, args);
+    Ok((stored, log_len))
+}
+
+fn log_start(stored: &Stored, args: &Serve) {
+    let (id, dir) = (stored.id(), args.dir.display());
+    let Some(consensus::State { cluster, map, .. }) = stored.state() else {
+        return log::info!("node {id} asks to join the ECS at {}", args.join.join(","));
+    };
+    log::info!(
+        "cluster {cluster:032x}: map {}, {} servers, {} slots, {} copies of each, folder {dir}",
+        map.version(),
+        map.servers().len(),
+        map.slot_count(),
+        map.replica_count(),
+    );
+    if stored.is_single() && !args.join.is_empty() {
+        log::warn!("--join is ignored, because folder {dir} has a cluster of its own");
+    }
+}
+
+/// Refuses flags that contradict the fixed settings, and a `--min-copies` that no write could meet.
+fn check_flags(args: &Serve, map: &Map) -> Result<(), Error> {
+    let (slot_count, replica_count) = (usize::from(map.slot_count()), map.replica_count());
+    let fixed = [
+        ("--slots", slot_count, args.slots.map(usize::from)),
+        ("--replicas", replica_count, args.replicas),
+    ];
+    for (flag, kept, asked) in fixed {
+        if let Some(asked) = asked.filter(|asked| *asked != kept) {
+            return Err(Error::Fixed { dir: args.dir.clone(), flag, kept, asked });
+        }
+    }
+    if args.min_copies > replica_count {
+        return Err(Error::MinCopies { asked: args.min_copies, replica_count });
     }
     Ok(())
-}
-
-/// Draws a random number for a new cluster.
-fn draw_number() -> Result<u128, Error> {
-    let mut bytes = [0; 16];
-    let drawn = std::fs::File::open("/dev/urandom").and_then(|mut f| f.read_exact(&mut bytes));
-    drawn.map_err(|cause| Error::System { what: "draw a random number", cause })?;
-    Ok(u128::from_ne_bytes(bytes))
 }

@@ -37,9 +37,15 @@ impl ServerQueries {
         Some(std::iter::from_fn(|| words.next().zip(words.next())).collect())
     }
 
+    /// Has the server at `address` promise to ignore the ECS's groups below a generation.
+    pub(crate) fn promise(&self, address: &str, generation: u64) -> Result<(), String> {
+        self.text(address, &format!("promise {generation}")).map(drop)
+    }
+
     fn text(&self, address: &str, verb: &str) -> Result<String, String> {
         let success = |answer: &str| {
-            let (word, text) = answer.split_once(' ')?;
+            let (word, text) = answer.split_once(' ').unwrap_or((answer, ""));
+            let verb = verb.split(' ').next()?;
             word.eq_ignore_ascii_case(&format!("{verb}_success")).then(|| text.to_owned())
         };
         // A server without users refuses a login, so the first try has none.

@@ -1,4 +1,4 @@
-//! Asks all connected servers for their `info`, in a thread of its own, so that a slow one delays no decision.
+//! The leader asks all connected servers for their `info`, in a thread of its own, so that a slow one delays no decision.
 //!
 //! Servers do not report these facts themselves, because an older ECS would refuse the line, and older
 //! servers without authentication would stay unnoticed.
@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use cluster::coordinator::{Coordinator, Event};
 use cluster::{Incarnation, ServerId};
 
 use crate::error::Error;
@@ -33,8 +34,9 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
     let mut reported_at = Instant::now();
     let mut look = move || {
         thread::sleep(LOOK_EVERY);
-        let (runs, needs_space) =
-            host.upgrade().map(|host| (connected_runs(&host), host.needs_free_space()))?;
+        let (runs, needs_space) = host.upgrade().map(|host| {
+            (connected_runs(&host), host.peek_leader(Coordinator::wants_room) == Some(true))
+        })?;
         // While a disk is full, the state machine needs the present free space of all servers.
         let is_report_due = needs_space && reported_at.elapsed() >= ASK_EVERY_MIN;
         let every = ASK_EVERY_MIN.max(ASK_STEP * u32::try_from(runs.len()).unwrap_or(u32::MAX));
@@ -50,7 +52,7 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
         let host = host.upgrade()?;
         if is_report_due {
             reported_at = Instant::now();
-            host.report_free_space(free);
+            host.handle(consensus::Event::Coordinator(Event::Room(free)));
         }
         let open = answers.iter().filter(|(_, facts)| facts.is_open);
         host.open_ports.set_servers(open.map(|((_, _, address), _)| address.clone()).collect());
@@ -64,10 +66,10 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
 }
 
 fn connected_runs(host: &Host) -> Vec<Run> {
-    let servers = host.connected_servers().into_iter();
-    host.read_map(|map| {
-        servers
-            .filter_map(|(id, address)| Some((id, map.servers().get(&id)?.incarnation, address)))
-            .collect()
-    })
+    let runs = host.peek_leader(|coordinator, now| {
+        let run =
+            |(id, address)| Some((id, coordinator.map().servers().get(&id)?.incarnation, address));
+        coordinator.witnesses(now).into_iter().filter_map(run).collect()
+    });
+    runs.unwrap_or_default()
 }

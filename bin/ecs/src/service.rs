@@ -1,12 +1,12 @@
-//! Connections of servers, operators and clients. The first line shows which kind it is.
+//! Connections of servers, other nodes, operators and clients. The first line shows which kind it is.
 //!
-//! | | a server | an operator, a client |
-//! |---|---|---|
-//! | first line | `server 1 <id> [<secret>]` | anything else |
-//! | lines | [`TO_ECS_LEN_MAX`] | [`LINE_LEN_MAX`] |
-//! | may be silent | [`SERVER_IDLE`] | [`IDLE`] |
-//! | places | [`RESERVED_COUNT`] besides all others | `--max-connections` |
-//! | after an invalid line | `error <why>`, and the connection closes | `error <why>`, and it continues |
+//! | | a server | another node | an operator, a client |
+//! |---|---|---|---|
+//! | first line | `follow 1 <id> [<secret>]`, or `server …` | `node 1 [<secret>]` | anything else |
+//! | lines | [`TO_ECS_LEN_MAX`] | [`MESSAGE_LEN_MAX`] | [`LINE_LEN_MAX`] |
+//! | may be silent | [`SERVER_IDLE`] | the same | [`IDLE`] |
+//! | places | [`RESERVED_COUNT`] besides all others | the same | `--max-connections` |
+//! | after an invalid line | `error <why>`, and the connection closes | the same | `error <why>`, and it continues |
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,8 +15,10 @@ use access::{Login, Security};
 use cluster::ServerId;
 use cluster::coordinator::ConnectionId;
 use cluster::lines::{
-    Fault, LineError, Opening, Secret, TO_ECS_LEN_MAX, read_opening, read_to_ecs, write_refusal,
+    Fault, GroupOpening, LineError, Opening, Secret, TO_ECS_LEN_MAX, read_opening, read_to_ecs,
+    write_refusal,
 };
+use consensus::{MESSAGE_LEN_MAX, Message};
 use net::{Next, Peer, Refusal, Replies, refuse_http};
 
 use crate::host::Host;
@@ -28,7 +30,7 @@ const LINE_LEN_MAX: usize = 4096;
 /// How long an operator's or client's connection may be idle.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// How long a server may be silent. It sends something at least once a second, so the connection is dead after that.
+/// How long a server or node may be silent. It sends something every second, or renews the connection every 20 s.
 const SERVER_IDLE: Duration = Duration::from_secs(30);
 
 /// How long a line may take from its first byte to its end.
@@ -37,7 +39,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a peer may read nothing of a reply.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Places for servers only, whatever the number of other connections: enough for 1,000 servers.
+/// Places for servers and nodes only, whatever the number of other connections: enough for 1,000 servers.
 const RESERVED_COUNT: usize = 1024;
 
 /// Outstanding replies of one connection. An operator sends one command after the other, and a map is a megabyte.
@@ -74,6 +76,13 @@ enum Kind {
     New,
     Operator,
     Server(ConnectionId, ServerId),
+    Node,
+}
+
+/// Who has sent a first line with the right secret.
+enum Member {
+    Server { id: ServerId, is_legacy: bool },
+    Node,
 }
 
 /// Returns the settings of the listener.
@@ -106,8 +115,7 @@ impl net::Service for Service {
     }
 
     fn is_privileged(&self, line: &[u8]) -> bool {
-        read_server_opening(trimmed(line), self.secret.as_ref())
-            .is_some_and(|server| server.is_ok())
+        read_member(trimmed(line), self.secret.as_ref()).is_some_and(|member| member.is_ok())
     }
 
     fn refusal(&self, refusal: Refusal) -> Vec<u8> {
@@ -121,8 +129,8 @@ impl net::Session for Session {
     fn handle(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
             let line = trimmed(line.strip_suffix(b"\n").unwrap_or(line));
-            let is_server = matches!(self.kind, Kind::Server(..));
-            if !is_server && refuse_http(line, NOT_HTTP, replies.buffer()) {
+            let is_member = matches!(self.kind, Kind::Server(..) | Kind::Node);
+            if !is_member && refuse_http(line, NOT_HTTP, replies.buffer()) {
                 return Next::Close;
             }
             let next = match self.kind {
@@ -133,6 +141,7 @@ impl net::Session for Session {
                 Kind::Server(connection, server) => {
                     self.handle_server_line(connection, server, line, replies)
                 }
+                Kind::Node => self.handle_node_line(line, replies),
             };
             if next == Next::Close || replies.is_dead() {
                 return Next::Close;
@@ -145,19 +154,25 @@ impl net::Session for Session {
 impl Session {
     /// Handles the first line.
     fn handle_first_line(&mut self, line: &[u8], replies: &mut Replies) -> Next {
-        match read_server_opening(line, self.secret.as_ref()) {
+        match read_member(line, self.secret.as_ref()) {
             None => {
                 self.kind = Kind::Operator;
                 verbs::answer(&self.host, &mut self.login, self.peer.local, line, replies)
             }
             Some(Err(why)) => {
-                log::warn!("{}: refused a server: {why}", self.peer.remote);
+                log::warn!("{}: refused a server or node: {why}", self.peer.remote);
                 refuse(&why, replies)
             }
-            Some(Ok(server)) => {
+            Some(Ok(Member::Node)) => {
+                replies.limit_lines(MESSAGE_LEN_MAX);
+                replies.limit_idle(Some(SERVER_IDLE));
+                self.kind = Kind::Node;
+                Next::Continue
+            }
+            Some(Ok(Member::Server { id: server, is_legacy })) => {
                 replies.limit_lines(TO_ECS_LEN_MAX);
                 replies.limit_idle(Some(SERVER_IDLE));
-                let connection = self.host.connect(replies.sender());
+                let connection = self.host.connect(replies.sender(), is_legacy);
                 log::debug!("{}: server {server}", self.peer.remote);
                 self.kind = Kind::Server(connection, server);
                 Next::Continue
@@ -189,10 +204,21 @@ impl Session {
             log::warn!("{}: server {server} sent a message as {from}", self.peer.remote);
             return refuse("you opened this connection as another server", replies);
         }
-        match self.host.receive(connection, message) {
-            Ok(()) => Next::Continue,
-            Err(why) => refuse(&why, replies),
+        self.host.receive(connection, message);
+        Next::Continue
+    }
+
+    /// Handles a further line of another node.
+    fn handle_node_line(&self, line: &[u8], replies: &mut Replies) -> Next {
+        match Message::from_line(line) {
+            Ok(message) => self.host.receive_from_node(message),
+            Err(why) => {
+                let why: String = why.chars().filter(|c| !c.is_control()).take(200).collect();
+                log::warn!("{}: invalid message from a node: {why}", self.peer.remote);
+                return refuse(&why, replies);
+            }
         }
+        Next::Continue
     }
 }
 
@@ -204,21 +230,27 @@ impl Drop for Session {
     }
 }
 
-/// Returns the server that a first line names, or why it is refused; `None` if the line is not from a server.
-fn read_server_opening(line: &[u8], secret: Option<&Secret>) -> Option<Result<ServerId, String>> {
-    Some(match read_opening(line)? {
-        Ok(Opening::Server { from, secret: said }) => {
-            let is_right = secret.is_none_or(|secret| said.as_ref() == Some(secret));
-            if is_right { Ok(from) } else { Err("wrong secret".to_owned()) }
-        }
-        Ok(
-            Opening::Peer { .. }
-            | Opening::Gossip { .. }
-            | Opening::Heartbeats { .. }
-            | Opening::Redis { .. },
-        ) => Err("this is the ECS, not a server".to_owned()),
-        Err(error) => Err(error.to_string()),
-    })
+/// Returns who has sent a first line, or why it is refused; `None` if the line is from neither a server nor a node.
+fn read_member(line: &[u8], secret: Option<&Secret>) -> Option<Result<Member, String>> {
+    let read = match GroupOpening::read(line) {
+        Some(opening) => opening.map(|opening| match opening {
+            GroupOpening::Node { secret } => (Member::Node, secret),
+            GroupOpening::Follow { from, secret } => {
+                (Member::Server { id: from, is_legacy: false }, secret)
+            }
+        }),
+        None => match read_opening(line)? {
+            Ok(Opening::Server { from, secret }) => {
+                Ok((Member::Server { id: from, is_legacy: true }, secret))
+            }
+            Ok(_) => return Some(Err("this is the ECS, not a server".to_owned())),
+            Err(error) => Err(error),
+        },
+    };
+    Some(read.map_err(|error| error.to_string()).and_then(|(member, said)| {
+        let is_right = secret.is_none_or(|secret| said.as_ref() == Some(secret));
+        if is_right { Ok(member) } else { Err("wrong secret".to_owned()) }
+    }))
 }
 
 fn refuse(why: &str, replies: &mut Replies) -> Next {

@@ -1,7 +1,8 @@
-//! Helpers for this crate's tests: the first decisions of a cluster.
+//! Helpers for this crate's tests: the first decisions of a cluster, and the writes that a node makes of them.
 
 use cluster::coordinator::{Action, ConnectionId, Coordinator, Entry, Event, Settings};
 use cluster::{ServerId, Time, ToEcs, Version};
+use consensus::{Node, Stored, Write};
 
 /// Settings of a small cluster.
 pub(crate) fn small() -> Settings {
@@ -36,4 +37,35 @@ pub(crate) fn decided(server_count: u64) -> (Coordinator, Vec<Entry>) {
         }));
     }
     (machine, entries)
+}
+
+/// Returns a node of a small cluster.
+pub(crate) fn node(now: Time, stored: Stored) -> Node {
+    let (address, (join, flags, program, seed)) = ("127.0.0.1:1".into(), Default::default());
+    Node::new(
+        now,
+        consensus::Settings { coordinator: small(), address, join, flags, program, seed },
+        stored,
+    )
+}
+
+/// Returns the writes of a single node at which three servers register, and the node.
+pub(crate) fn writes_of(stored: Stored) -> (Vec<Write>, Node) {
+    let (mut node, mut writes) = (node(Time(0), stored), Vec::new());
+    let registrations = (1..=3).flat_map(|number| {
+        let connection = ConnectionId(number);
+        let received = consensus::Event::Received(connection, register(number.into(), number));
+        [consensus::Event::Connected { connection, is_legacy: false }, received]
+    });
+    for event in [consensus::Event::Tick].into_iter().chain(registrations) {
+        let mut actions = Vec::new();
+        node.step(Time(0), event, &mut actions);
+        while let Some(action) = actions.pop() {
+            if let consensus::Action::Store(write) = action {
+                writes.push(write);
+                node.step(Time(0), consensus::Event::Stored { is_long: false }, &mut actions);
+            }
+        }
+    }
+    (writes, node)
 }

@@ -1,22 +1,23 @@
 //! The commands of operators and clients: one line, one reply. `docs/PROTOCOL.md` has a table of the verbs.
 //!
-//! Replies end in CR LF. Long ones are one line of JSON. A server is named by its id, by an unambiguous beginning of
-//! it, or by its address.
+//! Replies end in CR LF. Long ones are one line of JSON. A server or node is named by its id, by an unambiguous
+//! beginning of it, or by its address. A node that does not lead answers with the leader's address, and never forwards.
 
 use std::net::SocketAddr;
 
 use access::{Login, LoginError, Need};
 use cluster::coordinator::elastic::By;
-use cluster::coordinator::{Answer, Command, Event, PlannedCommand};
+use cluster::coordinator::{Answer, Command, Event, PlannedCommand, WholeMap};
 use cluster::{Map, ServerId, SlotId};
 use hashring::arcs_by;
 use net::{Next, Replies};
 use protocol::{AUTH_SUCCESS, Credentials, Range, write_ranges};
 use serde::Serialize;
 
-use crate::host::Host;
+use crate::host::{Host, Unanswered};
 use crate::recover;
-use crate::reply::{find_server, json_reply, printable, reply_now, reply_when_durable};
+use crate::reply::{Reply, WAIT_MAX, find_server, json_reply, printable};
+use crate::status::status;
 
 /// Answers one line that arrived at the address `at`.
 pub(crate) fn answer(
@@ -30,45 +31,62 @@ pub(crate) fn answer(
     let mut words = text.split(' ');
     let verb = words.next().unwrap_or_default().to_ascii_lowercase();
     let words: Vec<_> = words.collect();
-    if let Some((reply, next)) = check_access(login, &verb, line, replies) {
-        reply_now(replies, &reply);
-        replies.end_reply();
-        return next;
-    }
-    match (verb.as_str(), words.as_slice()) {
-        ("status", []) => reply_when_durable(host, replies, json_reply("status", &host.status())),
-        ("ring", []) => {
-            reply_when_durable(host, replies, json_reply("ring", &host.read_map(Ring::of)))
+    let (reply, next) = match check_access(login, &verb, line, replies) {
+        Some(refusal) => refusal,
+        None if verb == "quit" && words.is_empty() => return Next::Close,
+        None => match execute(host, at, &verb, &words).or_else(excuse) {
+            Ok(reply) => (reply, Next::Continue),
+            Err(()) => return Next::Close,
+        },
+    };
+    replies.buffer().extend_from_slice(reply.as_bytes());
+    replies.buffer().extend_from_slice(b"\r\n");
+    replies.end_reply();
+    next
+}
+
+fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
+    Ok(match (verb, words) {
+        ("status", []) => json_reply(verb, &status(host, WAIT_MAX)?),
+        ("ring", []) => json_reply(verb, &host.look(WAIT_MAX, |_, it, _| Ring::of(it.map()))?),
+        ("map", []) => {
+            let map = host.look(WAIT_MAX, |node, coordinator, _| {
+                WholeMap::new(node.state().map_or(0, |state| state.cluster), coordinator.map())
+            });
+            json_reply(verb, &map?)
         }
-        ("map", []) => reply_when_durable(host, replies, json_reply("map", &host.whole_map())),
-        ("plan", wish) => plan(host, wish, replies),
-        ("keyrange", []) => reply_when_durable(host, replies, ranges(host, "keyrange", false)),
-        ("keyrange_read", []) => {
-            reply_when_durable(host, replies, ranges(host, "keyrange_read", true))
-        }
-        ("join", [server]) => command(host, ("join", server), Command::Join, replies),
-        ("leave", [server]) => command(host, ("leave", server), Command::Leave, replies),
+        ("nodes", []) => json_reply(verb, &host.peek(consensus::Node::status)),
+        ("plan", wish) => plan(host, wish)?,
+        ("keyrange" | "keyrange_read", []) => ranges(host, verb)?,
+        ("join", [server]) => command(host, verb, server, Command::Join)?,
+        ("leave", [server]) => command(host, verb, server, Command::Leave)?,
         ("force_complete", [server, "lose_data"]) => {
-            force_complete(host, server, replies);
+            command(host, verb, server, Command::ForceComplete)?
         }
-        ("recover", words) => recover::answer(host, words, replies),
+        ("remove_node", [node]) => remove_node(host, node)?,
+        ("recover", words) => recover::answer(host, words)?,
         ("rebalance", by) => match parse_level_by(by) {
-            Some(by) => {
-                let event = move |ticket| Event::Command(ticket, Command::Rebalance(by));
-                host.command(replies.reserve(), event, |answer, _| {
-                    outcome("rebalance", "", answer)
-                });
-            }
-            None => reply_now(replies, &usage_error("rebalance")),
+            Some(by) => outcome(verb, "", decide(host, Command::Rebalance(by))?),
+            None => usage_error(verb),
         },
         // Servers answer this too, so a client needs only one address of either kind.
-        ("ecs", []) => reply_now(replies, &format!("ecs_success {at}")),
-        ("ping", []) => reply_now(replies, "pong"),
-        ("quit", []) => return Next::Close,
-        _ => reply_now(replies, &usage_error(&verb)),
-    }
-    replies.end_reply();
-    Next::Continue
+        ("ecs", []) => format!("ecs_success {at}"),
+        ("ping", []) => "pong".to_owned(),
+        _ => usage_error(verb),
+    })
+}
+
+/// Returns the reply in place of an answer, or nothing if the connection is to be cut off.
+fn excuse(why: Unanswered) -> Result<String, ()> {
+    Ok(match why {
+        Unanswered::NotLeader(whom) => format!("error {whom}"),
+        Unanswered::Refused(why) => format!("error {why}"),
+        Unanswered::Deposed => {
+            "error unknown outcome: the leader has changed; look at the status".into()
+        }
+        Unanswered::Late => "error unknown outcome: the ECS cannot store its decisions".into(),
+        Unanswered::Ended => return Err(()),
+    })
 }
 
 /// Returns the reply to an `auth`, or to a line for which the connection lacks the right. Every user may look, and admins may change.
@@ -90,7 +108,9 @@ fn check_access(
     }
     let need = match verb {
         "ping" | "quit" => return None,
-        "status" | "ring" | "plan" | "map" | "keyrange" | "keyrange_read" | "ecs" => Need::Login,
+        "status" | "ring" | "plan" | "map" | "keyrange" | "keyrange_read" | "ecs" | "nodes" => {
+            Need::Login
+        }
         _ => Need::Admin,
     };
     login.check(need).err().map(|denial| (format!("error {denial}"), Next::Continue))
@@ -113,14 +133,16 @@ fn usage_error(verb: &str) -> String {
         }
         "join" | "leave" => "<server>",
         "plan" => "[join <server> | leave <server> | rebalance [bytes | ops]]",
+        "remove_node" => "<node>",
         "rebalance" => "[bytes | ops]",
         "recover" => "[lose_data <number>] [<server> ...]",
         "force_complete" => "<server> lose_data (acknowledged writes may be lost)",
-        "status" | "ring" | "map" | "keyrange" | "keyrange_read" | "ecs" | "ping" | "quit" => "",
+        "status" | "ring" | "map" | "keyrange" | "keyrange_read" | "ecs" | "nodes" | "ping"
+        | "quit" => "",
         _ => {
             return format!(
                 "error unknown verb {}: status, ring, plan, map, join, leave, rebalance, recover, force_complete, keyrange, \
-                 keyrange_read, ecs, ping, quit",
+                 keyrange_read, nodes, remove_node, ecs, ping, quit",
                 printable(verb)
             );
         }
@@ -128,75 +150,76 @@ fn usage_error(verb: &str) -> String {
     format!("error usage: {verb} {usage}").trim_end().to_owned()
 }
 
-fn command(
-    host: &Host,
-    (verb, server): (&'static str, &str),
-    what: fn(ServerId) -> Command,
-    replies: &mut Replies,
-) {
-    match host.read_map(|map| find_server(map, server)) {
-        Ok(id) => {
-            let place = replies.reserve();
-            let event = |ticket| Event::Command(ticket, what(id));
-            host.command(place, event, move |answer, _| outcome(verb, &id.to_string(), answer));
-        }
-        Err(why) => reply_now(replies, &format!("{verb}_error {} {why}", printable(server))),
-    }
+/// Has the coordinator execute a command.
+pub(crate) fn decide(host: &Host, command: Command) -> Result<Answer, Unanswered> {
+    host.command(WAIT_MAX, |ticket| consensus::Event::Coordinator(Event::Command(ticket, command)))
 }
 
-/// Makes a server serve the slots that it held last. It is an error if none of them is unserved.
-fn force_complete(host: &Host, server: &str, replies: &mut Replies) {
-    let verb = "force_complete";
-    let id = match host.read_map(|map| find_server(map, server)) {
-        Ok(id) => id,
-        Err(why) => {
-            return reply_now(replies, &format!("{verb}_error {} {why}", printable(server)));
-        }
+/// Executes a command about a server.
+fn command(host: &Host, verb: &str, server: &str, what: fn(ServerId) -> Command) -> Reply {
+    let found =
+        host.look(WAIT_MAX, |_, it, now| (find_server(it.map(), server), it.unserved_count(now)))?;
+    let (id, unserved_count) = match found {
+        (Ok(id), unserved_count) => (id, unserved_count),
+        (Err(why), _) => return Ok(format!("{verb}_error {} {why}", printable(server))),
     };
-    let place = replies.reserve();
-    let event = |ticket| Event::Command(ticket, Command::ForceComplete(id));
-    host.command(place, event, move |answer, unserved_count| {
-        match (answer, unserved_count) {
-            (Answer::Already, 1..) => format!(
-                "{verb}_error {id} it held none of the {unserved_count} slots that nobody serves: see `kvclient cluster recover`\r\n"
-            )
-            .into_bytes(),
-            _ => outcome(verb, &id.to_string(), answer),
-        }
-    });
+    Ok(match (what(id), decide(host, what(id))?) {
+        (Command::ForceComplete(_), Answer::Already) if unserved_count > 0 => format!(
+            "{verb}_error {id} it held none of the {unserved_count} slots that nobody serves: see `kvclient cluster recover`"
+        ),
+        (_, answer) => outcome(verb, &id.to_string(), answer),
+    })
 }
 
-fn plan(host: &Host, wish: &[&str], replies: &mut Replies) {
-    let wish = match wish {
-        [] => Ok(PlannedCommand::Nothing),
-        ["rebalance", by @ ..] => match parse_level_by(by) {
-            Some(by) => Ok(PlannedCommand::Rebalance(by)),
-            None => return reply_now(replies, &usage_error("plan")),
+fn remove_node(host: &Host, name: &str) -> Reply {
+    let found: Vec<_> = host.look(WAIT_MAX, |node, _, _| {
+        let nodes = node.state().into_iter().flat_map(|state| &state.members.addresses);
+        let named = nodes
+            .filter(|(id, at)| *at == name || !name.is_empty() && id.to_string().starts_with(name));
+        named.map(|(id, _)| *id).collect()
+    })?;
+    let why = match *found {
+        [id] => match host.command(WAIT_MAX, |ticket| consensus::Event::Remove(ticket, id)) {
+            Err(Unanswered::Refused(why)) => why,
+            outcome => return outcome.map(|_| format!("remove_node_success {id}")),
         },
-        ["join", server] => host.read_map(|map| find_server(map, server)).map(PlannedCommand::Join),
-        ["leave", server] => {
-            host.read_map(|map| find_server(map, server)).map(PlannedCommand::Leave)
-        }
-        _ => return reply_now(replies, &usage_error("plan")),
+        [] => "no such node",
+        [..] => "more than one node is called so; give its id",
     };
-    match wish {
-        Ok(wish) => reply_when_durable(host, replies, json_reply("plan", &host.plan(wish))),
-        Err(why) => reply_now(replies, &format!("plan_error {why}")),
-    }
+    Ok(format!("remove_node_error {} {why}", printable(name)))
+}
+
+fn plan(host: &Host, words: &[&str]) -> Reply {
+    let wish = |map: &Map| match words {
+        [] => Some(Ok(PlannedCommand::Nothing)),
+        ["rebalance", by @ ..] => parse_level_by(by).map(PlannedCommand::Rebalance).map(Ok),
+        ["join", server] => Some(find_server(map, server).map(PlannedCommand::Join)),
+        ["leave", server] => Some(find_server(map, server).map(PlannedCommand::Leave)),
+        _ => None,
+    };
+    let plan =
+        host.look(WAIT_MAX, |_, it, now| Some(wish(it.map())?.map(|wish| it.plan(now, wish))))?;
+    Ok(match plan {
+        Some(Ok(plan)) => {
+            json_reply("plan", &cluster::coordinator::Plan { spawned: host.spawned(), ..plan })
+        }
+        Some(Err(why)) => format!("plan_error {why}"),
+        None => usage_error("plan"),
+    })
 }
 
 /// Returns the reply to a command about `server`.
-fn outcome(verb: &str, server: &str, answer: Answer) -> Vec<u8> {
+fn outcome(verb: &str, server: &str, answer: Answer) -> String {
     let about = if server.is_empty() { String::new() } else { format!(" {server}") };
     let why = match (answer, verb) {
         (Answer::Done | Answer::Already, _) => {
-            return format!("{verb}_success{about}\r\n").into_bytes();
+            return format!("{verb}_success{about}");
         }
         (Answer::NoServer, _) => "no such server",
         (Answer::NotNow, "leave") => "nobody who is there would be left on the ring",
         (Answer::NotNow, _) => "it is not seen: start it first",
     };
-    format!("{verb}_error{about} {why}\r\n").into_bytes()
+    format!("{verb}_error{about} {why}")
 }
 
 /// The ring in the reply to operators.
@@ -240,13 +263,13 @@ impl Ring {
     }
 }
 
-/// Returns which server serves which keys, in the format of a server's reply.
-fn ranges(host: &Host, verb: &str, has_members: bool) -> Vec<u8> {
-    let ranges = host.read_map(|map| {
-        let members = |slot: SlotId| -> Vec<ServerId> {
-            let count = if has_members { usize::MAX } else { 1 };
-            map.slot(slot).members().take(count).collect()
-        };
+/// Returns which server serves which keys, in the format of a server's reply. Any node answers from the
+/// committed map: a client that gets an old one is redirected by the servers.
+fn ranges(host: &Host, verb: &str) -> Reply {
+    let count = if verb == "keyrange" { 1 } else { usize::MAX };
+    let ranges = host.peek(|node, _| {
+        let map = &node.state()?.map;
+        let members = |slot: SlotId| map.slot(slot).members().take(count).collect::<Vec<_>>();
         let mut ranges = Vec::new();
         for (arc, servers) in arcs_by(map.slot_count(), members) {
             let addresses = servers.iter().filter_map(|id| map.servers().get(id));
@@ -254,7 +277,7 @@ fn ranges(host: &Host, verb: &str, has_members: bool) -> Vec<u8> {
                 addresses.filter_map(|server| server.address.parse::<SocketAddr>().ok());
             ranges.extend(addresses.map(|server| Range { arc, server }));
         }
-        write_ranges(&ranges)
+        Some(write_ranges(&ranges))
     });
-    format!("{verb}_success {ranges}\r\n").into_bytes()
+    ranges.map(|ranges| format!("{verb}_success {ranges}")).ok_or_else(|| host.not_leader())
 }

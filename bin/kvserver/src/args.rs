@@ -59,8 +59,9 @@ pub struct Args {
           value_parser = PathBufValueParser::new().map(full_path))]
     pub dir: PathBuf,
 
-    /// Address of the configuration service (ECS), `ip:port` or `name:port`: the server is one of its cluster [default: a cluster of one]
-    #[arg(short, long, value_name = "IP:PORT")]
+    /// Address of the configuration service (ECS), `ip:port` or `name:port`, or those of its nodes with commas: the server is one of
+    /// its cluster [default: a cluster of one]
+    #[arg(short, long, value_name = "IP:PORT[,…]")]
     pub bootstrap: Option<EcsAddress>,
 
     /// Start as a standby: join the ring only when an operator asks for it (`kvclient cluster join`)

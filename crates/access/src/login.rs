@@ -163,6 +163,12 @@ impl Login {
         }))
     }
 
+    /// Returns whether the connection has logged in with the cluster's secret, as the ECS does.
+    #[must_use]
+    pub fn is_cluster(&self) -> bool {
+        self.user.as_ref().is_some_and(|user| user.name == crate::CLUSTER_USER)
+    }
+
     /// Returns whether the connection may read `key`.
     #[must_use]
     pub fn may_read(&self, key: &[u8]) -> bool {

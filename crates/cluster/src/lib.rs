@@ -8,6 +8,7 @@
 //!   Heartbeats::beat(now, vitals)                      one kvserver: signs of life, beside the Server
 //!   Router::step(now, event, view, actions)            one client connection: order, forwarding, retries
 //!   Coordinator::step(now, event, actions)             the ECS
+//!   LeaderSearch::step(now, event, actions)            one kvserver: which node of the ECS it speaks to
 //!   Gossip::step(now, event, actions)                  one kvserver: live servers, newer maps, and loads
 //! ```
 //!
@@ -23,7 +24,7 @@
 //! Everything is deterministic: no code iterates over a hash map, and random numbers come from a given seed. So a simulated run can be
 //! repeated from its seed. With the feature `mutants`, tests break one rule at a time and check that the simulator notices.
 //!
-//! Not supported: consensus among several coordinators. All decisions go through the coordinator's log, so it could be added there.
+//! The coordinator knows nothing of the ECS's nodes. The crate `consensus` replicates its decisions.
 
 #[macro_use]
 mod mutants;
@@ -41,6 +42,7 @@ mod gossip_settings;
 mod heartbeats;
 mod json_ids;
 mod json_map;
+pub mod leader_search;
 mod lease;
 pub mod lines;
 mod listed;
@@ -81,7 +83,7 @@ pub use message::{
     SyncTimes, Terms, ToEcs, Vitals,
 };
 #[cfg(feature = "mutants")]
-pub use mutants::{ELASTIC_MUTANTS, GOSSIP_MUTANTS, MUTANTS, Planted};
+pub use mutants::{ELASTIC_MUTANTS, GOSSIP_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, is_planted};
 pub use permit::{PermitSnapshot, Permits};
 pub use server::{Identity, Role, Server, SlotStatus, Waits};
 pub use slot_copies::SlotCopy;

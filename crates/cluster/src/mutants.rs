@@ -170,6 +170,29 @@ mod planted {
         ("ends a process that holds slots", "each slot has its copies"),
     ];
 
+    /// Every defect of the ECS's group that can be planted, with the rule that it breaks.
+    pub const GROUP_MUTANTS: &[(&str, &str)] = &[
+        ("told before it is committed", "R33"),
+        ("an answer passes a decision", "R33"),
+        ("the coordinator starts before its log is applied", "R34"),
+        ("the coordinator outlives its leadership", "R34"),
+        ("no failure timeout after an election", "R34"),
+        ("the coordinator's memory not replicated", "R34"),
+        ("sent before it is synced", "R35"),
+        ("a snapshot without term and vote", "R35"),
+        ("a snapshot of the coordinator's map", "R35"),
+        ("connections outlive a leadership", "R36"),
+        ("a server turns back to an older leader", "R36"),
+        ("a follower announces that it leads", "R36"),
+        ("an operator answered without proof", "R37"),
+        ("an earlier proof reused", "R37"),
+        ("an empty folder takes a lost node's id", "R38"),
+        ("an old copy of a folder votes", "R38"),
+        ("a change of nodes applied before its commit is stored", "R39"),
+        ("an old group followed", "R40"),
+        ("the old leader kept after a promise", "R40"),
+    ];
+
     thread_local! {
         static PLANTED: Cell<Option<&'static str>> = const { Cell::new(None) };
     }
@@ -179,7 +202,7 @@ mod planted {
     pub struct Planted(());
 
     impl Planted {
-        /// Plants one of [`MUTANTS`], [`GOSSIP_MUTANTS`] or [`ELASTIC_MUTANTS`].
+        /// Plants one of [`MUTANTS`], [`GOSSIP_MUTANTS`], [`GROUP_MUTANTS`] or [`ELASTIC_MUTANTS`].
         ///
         /// # Panics
         /// If there is no such defect.
@@ -198,11 +221,13 @@ mod planted {
     }
 
     fn is_known(name: &str) -> bool {
-        MUTANTS.iter().chain(GOSSIP_MUTANTS).chain(ELASTIC_MUTANTS).any(|(known, _)| *known == name)
+        let all = MUTANTS.iter().chain(GOSSIP_MUTANTS).chain(GROUP_MUTANTS).chain(ELASTIC_MUTANTS);
+        all.into_iter().any(|(known, _)| *known == name)
     }
 
-    #[allow(dead_code, reason = "a crate without a planted defect is complete")]
-    pub(crate) fn is_planted(name: &'static str) -> bool {
+    /// Returns whether this thread has planted the defect.
+    #[must_use]
+    pub fn is_planted(name: &'static str) -> bool {
         // Looked for in the list only where one is planted: else this would take a tenth of the tests' time.
         PLANTED.get().is_some_and(|planted| {
             debug_assert!(is_known(name), "no mutant {name:?}");
@@ -212,7 +237,4 @@ mod planted {
 }
 
 #[cfg(feature = "mutants")]
-#[allow(unused_imports, reason = "a crate without a planted defect is complete")]
-pub(crate) use planted::is_planted;
-#[cfg(feature = "mutants")]
-pub use planted::{ELASTIC_MUTANTS, GOSSIP_MUTANTS, MUTANTS, Planted};
+pub use planted::{ELASTIC_MUTANTS, GOSSIP_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, is_planted};

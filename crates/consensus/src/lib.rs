@@ -1,1 +1,65 @@
-//! The replicated ECS.
+//! The replicated ECS: nodes that agree on the coordinator's decisions by Raft. A single ECS is a
+//! group of one.
+//!
+//! [`Node::step`] is a state machine without I/O. Only the leader runs a
+//! [`Coordinator`](cluster::coordinator::Coordinator). The log holds its decisions, and servers hear
+//! of one when a majority has it on disk.
+//!
+//! ```text
+//!   servers, operators ──▶ coordinator ──decisions──▶ Raft ◀──▶ other nodes
+//!           ▲                   │ replies               │ Store, then Stored
+//!           └──── in order ── queue ◀──committed── state (map, nodes)
+//! ```
+//!
+//! | module | |
+//! |---|---|
+//! | `node`, `event` | the state machine, and what goes in and out |
+//! | `ready` | drives the crate `raft`: time, messages, syncs, committed entries |
+//! | `leader` | one leadership: the coordinator, and its output that waits |
+//! | `servers` | connections of servers |
+//! | `greetings`, `reconfigure` | how nodes find each other; who joins, votes and leaves |
+//! | `members`, `state` | what the log changes |
+//! | `log`, `stored` | the log in memory, and in the folder (RCECS2) |
+//! | `message` | lines between nodes, and the checks that keep nonsense from `raft` |
+//! | `status` | what operators see |
+//!
+//! The rules are R33 to R40 of `docs/DESIGN.md`. Raft is from Ongaro's thesis (2014), as TiKV's crate
+//! implements it.
+
+/// Returns whether a test has planted this defect; see `cluster::GROUP_MUTANTS`.
+macro_rules! mutant {
+    ($name:literal) => {
+        $crate::is_planted($name)
+    };
+}
+
+mod error;
+mod event;
+mod greetings;
+mod leader;
+mod log;
+mod members;
+mod message;
+mod node;
+mod ready;
+mod reconfigure;
+mod servers;
+mod state;
+mod status;
+mod stored;
+
+#[cfg(feature = "mutants")]
+use cluster::is_planted;
+
+pub use error::{Damage, Stop};
+pub use event::{Action, Event, Outcome, Settings, Write};
+pub use members::{Members, NodeId};
+pub use message::{MESSAGE_LEN_MAX, Message};
+pub use node::Node;
+pub use state::State;
+pub use stored::{FORMAT, Stored};
+
+#[cfg(not(feature = "mutants"))]
+const fn is_planted(_: &str) -> bool {
+    false
+}

@@ -145,19 +145,26 @@ impl<F: LogFile> Journal<F> {
     /// # Errors
     /// [`Error::Io`]. Nothing is lost.
     pub fn compact(&mut self, snapshot: &str) -> Result<bool, Error> {
-        match write_snapshot(&self.dir, snapshot, self.options) {
+        match self.replace(snapshot) {
             Err(error) if error.is_full() => {
                 log::warn!("{error}; keeping the old log");
                 self.due_len = self.len.saturating_add(self.options.log_len_max);
-                return Ok(false);
+                Ok(false)
             }
-            written => written?,
+            replaced => replaced.map(|()| true),
         }
+    }
+
+    /// Replaces the snapshot by the lines of `snapshot`, and empties the log.
+    ///
+    /// # Errors
+    /// [`Error::Io`], also on a full disk. Nothing is lost.
+    pub fn replace(&mut self, snapshot: &str) -> Result<(), Error> {
+        write_snapshot(&self.dir, snapshot, self.options)?;
         let path = self.dir.join(LOG);
         self.file.truncate(0).map_err(failed(&path, "cut"))?;
         (self.len, self.due_len, self.has_tail) = (0, self.options.log_len_max, false);
-        (self.options.sync)(&|| self.file.sync()).map_err(failed(&path, "sync"))?;
-        Ok(true)
+        (self.options.sync)(&|| self.file.sync()).map_err(failed(&path, "sync"))
     }
 }
 

@@ -1,4 +1,4 @@
-//! The address of the ECS: `ip:port` or `name:port`.
+//! The addresses of the ECS's nodes: `ip:port` or `name:port`, separated by commas.
 //!
 //! A name is resolved again for each attempt to connect. Containers and machines start in any order, so the name may
 //! not exist yet, and a restarted ECS may have another address.
@@ -8,7 +8,7 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::str::FromStr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The ECS's address. Clones share the address at which it was last reached.
+/// The ECS's addresses. Clones share the address at which its leader was last reached.
 #[derive(Clone, Debug)]
 pub struct EcsAddress {
     given: Arc<str>,
@@ -21,6 +21,11 @@ impl EcsAddress {
     #[must_use]
     pub fn as_given(&self) -> &str {
         &self.given
+    }
+
+    /// Returns each node's address.
+    pub fn nodes(&self) -> impl Iterator<Item = &str> {
+        self.given.split(',').map(str::trim)
     }
 
     /// Stores the address at which the ECS was reached.
@@ -40,11 +45,12 @@ impl FromStr for EcsAddress {
             let is_host = !name.is_empty() && !has_stranger;
             (is_host || without_zone.parse::<Ipv6Addr>().is_ok()) && port.parse::<u16>().is_ok()
         };
-        if text.parse::<SocketAddr>().is_ok() || text.rsplit_once(':').is_some_and(is_name) {
-            Ok(Self { given: text.into(), found: Arc::default() })
-        } else {
-            Err("expected ip:port or name:port")
-        }
+        let is_address = |text: &str| {
+            text.parse::<SocketAddr>().is_ok() || text.rsplit_once(':').is_some_and(is_name)
+        };
+        let address = Self { given: text.into(), found: Arc::default() };
+        let is_valid = address.nodes().all(is_address);
+        is_valid.then_some(address).ok_or("expected ip:port or name:port, or several with commas")
     }
 }
 
@@ -53,7 +59,7 @@ impl fmt::Display for EcsAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self.found.lock().unwrap_or_else(PoisonError::into_inner) {
             Some(found) => found.fmt(f),
-            None => f.write_str(&self.given),
+            None => f.write_str(self.nodes().next().unwrap_or_default()),
         }
     }
 }
@@ -74,7 +80,20 @@ mod tests {
         ] {
             assert_eq!(good.parse::<EcsAddress>().unwrap().to_string(), good);
         }
-        for bad in ["", "ecs", ":5100", "ecs:", "ecs:65536", "a:b:1", "http://ecs:5100", "e s:1"] {
+        let list: EcsAddress = "a:1, [::1]:2".parse().unwrap();
+        assert!(list.nodes().eq(["a:1", "[::1]:2"]));
+        for bad in [
+            "",
+            "a:1,",
+            "a:1,b",
+            "ecs",
+            ":5100",
+            "ecs:",
+            "ecs:65536",
+            "a:b:1",
+            "http://ecs:5100",
+            "e s:1",
+        ] {
             assert!(bad.parse::<EcsAddress>().is_err(), "{bad}");
         }
     }

@@ -1,148 +1,260 @@
-//! The connection to the ECS. If it ends, the server connects again, for as long as it runs.
+//! The connections to the nodes of the ECS. [`LeaderSearch`] decides which to make and which to use.
 //!
 //! ```text
-//! dial ─▶ `server 1 <me> [<secret>]` ─▶ ◀─ `welcome <cluster> <slots> <replicas>` ─▶ EcsConnected ─▶ register or request …
+//! dial ─▶ `follow 1 <me> [<secret>]` ─▶ ◀─ `welcome …` ◀─ `group …` ─▶ EcsConnected ─▶ register or request …
 //! ```
 //!
-//! Reads and writes continue without the ECS (P4). A server that has a map ignores the ECS of another cluster; a server without a
-//! map stops.
+//! The search is stepped under the server's lock, so no message of a former leader gets in after a
+//! change (R36). Reads and writes continue without the ECS (P4). A server that has a map ignores the
+//! ECS of another cluster; a server without a map stops.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
 
-use cluster::lines::{
-    FROM_ECS_LEN_MAX, Fault, Opening, Secret, Welcome, read_from_ecs, read_welcome, write_opening,
-    write_refusal,
-};
-use cluster::{Event, ServerId, Version};
-use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use cluster::leader_search::{Action, Event as SearchEvent, KnownGroup, LeaderSearch, LinkId};
+use cluster::lines::{Announcement, Fault, read_from_ecs, read_welcome, write_refusal};
+use cluster::{Event, Version};
 use net::{Next, Peer, Refusal, Replies};
 
+use crate::clock;
 use crate::ecs_address::EcsAddress;
 use crate::ecs_outage::EcsOutage;
+use crate::ecs_welcome::{dial, send_opening};
 use crate::host::{End, Node};
+use crate::machine::Core;
+use crate::metadata::{MetadataError, lock_metadata, with_freed_space};
 use crate::peers::refusal_line;
-
-/// Time limit for connecting to the ECS.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// How long the ECS may take to send its welcome.
-pub(crate) const WELCOME_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The ECS, as this server knows it.
 #[derive(Debug)]
 pub(crate) struct EcsConnector {
     pub(crate) address: EcsAddress,
     pub(crate) outage: EcsOutage,
-    pub(crate) is_dialing: AtomicBool,
-    /// A connection without a welcome so far, and its start.
-    pub(crate) awaiting_welcome: Mutex<Option<(Instant, net::Sender)>>,
 }
 
 impl EcsConnector {
-    pub(crate) fn new(address: EcsAddress) -> Self {
-        let outage = EcsOutage::new(address.clone());
-        let (is_dialing, awaiting_welcome) = (AtomicBool::new(false), Mutex::default());
-        Self { address, outage, is_dialing, awaiting_welcome }
+    pub(crate) fn new(address: EcsAddress) -> Arc<Self> {
+        Arc::new(Self { address, outage: EcsOutage::default() })
+    }
+}
+
+/// The search, and the connections that stand.
+#[derive(Debug)]
+pub(crate) struct EcsLinks {
+    search: LeaderSearch,
+    open: BTreeMap<LinkId, OpenLink>,
+}
+
+#[derive(Debug)]
+struct OpenLink {
+    sender: net::Sender,
+    address: String,
+    remote: SocketAddr,
+    has_announced: bool,
+}
+
+/// What remains to be done after the lock is released.
+enum Chore {
+    Dial(LinkId, String, bool),
+    Close(OpenLink),
+    Dismiss(OpenLink, u64),
+    Store,
+}
+
+impl EcsLinks {
+    pub(crate) fn new(address: &EcsAddress, known: KnownGroup) -> Self {
+        let given = address.nodes().map(str::to_owned).collect();
+        Self { search: LeaderSearch::new(given, known), open: BTreeMap::new() }
     }
 
-    /// Closes a connection if the welcome takes too long.
-    pub(crate) fn close_silent_connection(&self) {
-        let mut awaiting_welcome = self.awaiting_welcome();
-        if awaiting_welcome.as_ref().is_some_and(|(since, _)| since.elapsed() >= WELCOME_TIMEOUT)
-            && let Some((_, sender)) = awaiting_welcome.take()
-        {
-            self.outage.log_silent();
-            sender.close();
-        }
+    /// Returns the generation below which groups are ignored.
+    pub(crate) fn generation(&self) -> u64 {
+        self.search.known().generation
     }
 
-    /// Returns whether there is a connection to an ECS that has not sent its welcome.
+    /// Returns the nodes that the leader has named, with commas; `-` for a single ECS.
+    pub(crate) fn nodes(&self) -> String {
+        let addresses = &self.search.known().addresses;
+        if addresses.is_empty() { "-".to_owned() } else { addresses.join(",") }
+    }
+
+    /// Returns whether a node has accepted a connection, and has not said whether it leads.
     pub(crate) fn is_awaiting_welcome(&self) -> bool {
-        self.awaiting_welcome().is_some()
+        self.open.values().any(|link| !link.has_announced)
     }
 
-    pub(crate) fn awaiting_welcome(&self) -> MutexGuard<'_, Option<(Instant, net::Sender)>> {
-        self.awaiting_welcome.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Returns the senders of all connections.
+    pub(crate) fn into_senders(self) -> impl Iterator<Item = net::Sender> {
+        self.open.into_values().map(|link| link.sender)
+    }
+}
+
+impl Core {
+    /// Steps the search, and tells the state machine of a change of leader.
+    fn search_leader(&mut self, event: SearchEvent, address: &EcsAddress) -> Vec<Chore> {
+        let Some(mut links) = self.ecs_links.take() else { return Vec::new() };
+        let (mut actions, mut chores) = (Vec::new(), Vec::new());
+        match &event {
+            SearchEvent::Announced(id, _) => {
+                links.open.entry(*id).and_modify(|link| link.has_announced = true);
+            }
+            SearchEvent::Closed(id) | SearchEvent::Refused(id) | SearchEvent::Misunderstood(id) => {
+                drop(links.open.remove(id))
+            }
+            SearchEvent::Tick | SearchEvent::Promise(_) => {}
+        }
+        links.search.step(clock::now(), event, &mut actions);
+        for action in actions {
+            let generation = links.generation();
+            match action {
+                Action::Dial { link, address, is_legacy } => {
+                    chores.push(Chore::Dial(link, address, is_legacy));
+                }
+                Action::Close(id) => chores.extend(links.open.remove(&id).map(Chore::Close)),
+                Action::Dismiss(id) => {
+                    chores.extend(links.open.remove(&id).map(|it| Chore::Dismiss(it, generation)));
+                }
+                Action::Store => chores.push(Chore::Store),
+                Action::Follow(id) => {
+                    let link = links.open.get(&id).inspect(|link| address.note(link.remote));
+                    self.ecs = link.map(|link| link.sender.clone());
+                    self.step(Event::EcsConnected);
+                }
+                Action::Unfollow => {
+                    self.ecs = None;
+                    self.step(Event::EcsClosed);
+                }
+            }
+        }
+        self.ecs_links = Some(links);
+        chores
     }
 }
 
 impl Node {
-    /// Connects to the ECS, unless a connection exists or is being made.
-    pub(crate) fn connect_to_ecs(self: &Arc<Self>, ecs: &Arc<EcsConnector>) {
-        if self.is_ending() || ecs.is_dialing.swap(true, Ordering::AcqRel) {
-            return;
-        }
-        let service = Arc::new(EcsService { node: Arc::clone(self), ecs: Arc::clone(ecs) });
-        let of_failure = Arc::clone(ecs);
-        let failed = move |error: std::io::Error| {
-            of_failure.outage.log_unreachable(&error);
-            of_failure.is_dialing.store(false, Ordering::Release);
-        };
-        let (address, tls) = (ecs.address.as_given(), self.tls.clone());
-        if let Err(error) = net::dial(address, tls, &config(), CONNECT_TIMEOUT, service, failed) {
-            ecs.outage.log_unreachable(&error);
-            ecs.is_dialing.store(false, Ordering::Release);
+    /// Makes and replaces the connections that are due.
+    pub(crate) fn tick_ecs(self: &Arc<Self>) {
+        self.tell_search(SearchEvent::Tick);
+    }
+
+    /// Promises durably to ignore every group of the ECS below this generation (R40).
+    ///
+    /// # Errors
+    /// [`MetadataError`] if the promise cannot be stored.
+    pub fn promise(self: &Arc<Self>, generation: u64) -> Result<(), MetadataError> {
+        self.step_search(SearchEvent::Promise(generation))
+    }
+
+    fn tell_search(self: &Arc<Self>, event: SearchEvent) {
+        if let Err(error) = self.step_search(event) {
+            log::warn!("{error}");
         }
     }
 
-    /// Handles an ECS of another cluster. A server without a map stops. A server with a map continues without an ECS
-    /// (P4: reads and writes do not need it), because the ECS's folder may only be missing a mount. It tells the ECS,
-    /// whose status then shows this.
-    fn refuse_other_cluster(&self, ecs: &EcsConnector, coordinator: &net::Sender) {
-        let version = self.inspect(|core| core.machine.map().version());
-        if version == Version(0) {
-            return self.ends.send(End::OtherCluster).unwrap_or_default();
+    fn step_search(self: &Arc<Self>, event: SearchEvent) -> Result<(), MetadataError> {
+        let Some(ecs) = &self.ecs else { return Ok(()) };
+        let (mut chores, mut must_store) = (Vec::new(), false);
+        self.run_without_sync(|core| chores = core.search_leader(event, &ecs.address));
+        for chore in chores {
+            match chore {
+                Chore::Dial(link, address, is_legacy) => {
+                    self.dial_ecs(ecs, link, address, is_legacy)
+                }
+                Chore::Close(link) => {
+                    if !link.has_announced {
+                        ecs.outage.log_silent(&link.address);
+                    }
+                    link.sender.close();
+                }
+                Chore::Dismiss(link, generation) => {
+                    let why =
+                        format!("`ecs rebuild` has replaced this ECS by generation {generation}");
+                    refuse(&link.sender, &why);
+                    ecs.outage.log_replaced(&link.address);
+                }
+                Chore::Store => must_store = true,
+            }
         }
-        let cluster = self.welcome.cluster;
-        let why = format!("the server belongs to cluster {cluster:032x} and has its map {version}");
-        coordinator.queue(|line| write_refusal(line, &why));
-        coordinator.flush();
-        ecs.outage.log_other_cluster();
+        if must_store { self.store_known_group() } else { Ok(()) }
+    }
+
+    fn store_known_group(&self) -> Result<(), MetadataError> {
+        let Some(metadata) = &self.metadata else { return Ok(()) };
+        loop {
+            let Some(known) = self.known_group() else { return Ok(()) };
+            with_freed_space(&self.store, || lock_metadata(metadata).store_group(&known))?;
+            // Another thread may have stored a newer one in between.
+            if self.known_group().is_none_or(|newest| newest == known) {
+                return Ok(());
+            }
+        }
+    }
+
+    fn known_group(&self) -> Option<KnownGroup> {
+        self.inspect(|core| core.ecs_links.as_ref().map(|links| links.search.known().clone()))
+    }
+
+    fn dial_ecs(
+        self: &Arc<Self>,
+        ecs: &Arc<EcsConnector>,
+        id: LinkId,
+        address: String,
+        is_legacy: bool,
+    ) {
+        let (node, ecs) = (Arc::clone(self), Arc::clone(ecs));
+        let link = Link { node, ecs, id, address, is_legacy };
+        let of_failure = link.clone();
+        dial(&link.address.clone(), self.tls.clone(), link, move |error| {
+            of_failure.ecs.outage.log_unreachable(&of_failure.address, &error);
+            of_failure.node.tell_search(SearchEvent::Closed(id));
+        });
     }
 }
 
-fn config() -> net::Config {
-    net::Config { line_len_max: FROM_ECS_LEN_MAX, ..net::Config::default() }
+/// Tells a node why this server does not use it. The node closes the connection, and its status shows the reason.
+fn refuse(sender: &net::Sender, why: &str) {
+    sender.queue(|line| write_refusal(line, why));
+    sender.flush();
 }
 
-fn opening(from: ServerId, secret: Option<Secret>) -> impl FnOnce(&mut Vec<u8>) {
-    move |line| write_opening(line, &Opening::Server { from, secret })
-}
-
-#[derive(Debug)]
-struct EcsService {
+/// A connection that was asked for.
+#[derive(Clone, Debug)]
+struct Link {
     node: Arc<Node>,
     ecs: Arc<EcsConnector>,
+    id: LinkId,
+    address: String,
+    is_legacy: bool,
 }
 
 #[derive(Debug)]
 struct EcsSession {
-    node: Arc<Node>,
-    ecs: Arc<EcsConnector>,
+    link: Link,
     sender: net::Sender,
     has_welcome: bool,
-    /// Whether it sent a message after its welcome.
-    has_message: bool,
+    /// Makes the event that tells how the connection has ended.
+    ending: fn(LinkId) -> SearchEvent,
 }
 
-impl net::Service for EcsService {
+impl net::Service for Link {
     type Session = EcsSession;
 
     fn open(&self, peer: &Peer, replies: &mut Replies) -> EcsSession {
-        self.ecs.address.note(peer.remote);
-        let (node, sender) = (Arc::clone(&self.node), replies.sender());
-        sender.queue(opening(node.id, node.secret.clone()));
-        sender.flush();
-        *self.ecs.awaiting_welcome() = Some((Instant::now(), sender.clone()));
-        EcsSession {
-            node,
-            ecs: Arc::clone(&self.ecs),
-            sender,
-            has_welcome: false,
-            has_message: false,
+        let (sender, address) = (replies.sender(), self.address.clone());
+        let open =
+            OpenLink { sender: sender.clone(), address, remote: peer.remote, has_announced: false };
+        let mut is_wanted = false;
+        self.node.run_without_sync(|core| {
+            if let Some(links) = core.ecs_links.as_mut().filter(|it| it.search.has_link(self.id)) {
+                is_wanted = links.open.insert(self.id, open).is_none();
+            }
+        });
+        match is_wanted {
+            true => send_opening(&sender, self.node.id, self.node.secret.clone(), self.is_legacy),
+            false => sender.close(),
         }
+        EcsSession { link: self.clone(), sender, has_welcome: false, ending: SearchEvent::Closed }
     }
 
     fn refusal(&self, refusal: Refusal) -> Vec<u8> {
@@ -168,141 +280,73 @@ impl net::Session for EcsSession {
 
 impl EcsSession {
     fn handle_welcome(&mut self, line: &[u8]) -> Next {
+        let Link { node, ecs, id, address, is_legacy } = &self.link;
         match read_welcome(line) {
-            Ok(welcome) if welcome == self.node.welcome => {
+            Ok(welcome) if welcome == node.welcome => {
                 self.has_welcome = true;
-                self.node.run(|core| {
-                    core.ecs = Some(self.sender.clone());
-                    core.step(Event::EcsConnected);
-                });
-                // Clear this last, so that there is always a sign of the connection.
-                *self.ecs.awaiting_welcome() = None;
-                Next::Continue
+                if *is_legacy {
+                    node.tell_search(SearchEvent::Announced(*id, Announcement::LEGACY));
+                }
+                return Next::Continue;
             }
-            Ok(_) => {
-                self.node.refuse_other_cluster(&self.ecs, &self.sender);
-                Next::Close
+            // The first refusal may only mean that the ECS is older than the opening.
+            Err(_) if !is_legacy => {
+                self.ending = SearchEvent::Misunderstood;
+                return Next::Close;
             }
-            Err(error) => {
-                self.ecs.outage.log_refused(&error);
-                Next::Close
-            }
+            Ok(_) => self.refuse_other_cluster(),
+            Err(error) => ecs.outage.log_refused(address, &error),
         }
+        self.ending = SearchEvent::Refused;
+        Next::Close
+    }
+
+    /// Handles an ECS of another cluster. A server without a map stops. A server with a map continues without an ECS
+    /// (P4: reads and writes do not need it), because the ECS's folder may only be missing a mount.
+    fn refuse_other_cluster(&self) {
+        let Link { node, ecs, address, .. } = &self.link;
+        let version = node.inspect(|core| core.machine.map().version());
+        if version == Version(0) {
+            return node.ends.send(End::OtherCluster).unwrap_or_default();
+        }
+        let cluster = node.welcome.cluster;
+        let why = format!("the server belongs to cluster {cluster:032x} and has its map {version}");
+        refuse(&self.sender, &why);
+        ecs.outage.log_other_cluster(address);
     }
 
     fn handle_message(&mut self, line: &[u8]) -> Next {
+        let Link { node, ecs, id, address, .. } = &self.link;
+        if let Some(announcement) = Announcement::read(line) {
+            if !announcement.is_leader {
+                ecs.outage.log_connected(address);
+            }
+            node.tell_search(SearchEvent::Announced(*id, announcement));
+            return Next::Continue;
+        }
         match read_from_ecs(line) {
             Ok(message) => {
-                if !std::mem::replace(&mut self.has_message, true) {
-                    self.ecs.outage.log_connected();
-                }
-                self.node.handle(Event::FromEcs(message));
-                Next::Continue
+                ecs.outage.log_connected(address);
+                node.run(|core| {
+                    let followed = core.ecs_links.as_ref().and_then(|it| it.search.followed());
+                    if followed == Some(*id) {
+                        core.step(Event::FromEcs(message));
+                    }
+                });
+                return Next::Continue;
             }
             Err(error) if matches!(error.fault, Fault::Refused { .. }) => {
-                self.has_message = true;
-                self.ecs.outage.log_refused(&error);
-                Next::Close
+                self.ending = SearchEvent::Refused;
+                ecs.outage.log_refused(address, &error);
             }
-            Err(error) => {
-                log::warn!("invalid message from the ECS: {error}");
-                Next::Close
-            }
+            Err(error) => log::warn!("invalid message from the ECS: {error}"),
         }
+        Next::Close
     }
 }
 
 impl Drop for EcsSession {
     fn drop(&mut self) {
-        if self.has_welcome && !self.has_message && !self.node.is_ending() {
-            self.ecs.outage.log_refused(&"it closes the connection without an answer");
-        }
-        if self.has_welcome {
-            self.node.run(|core| {
-                core.ecs = None;
-                core.step(Event::EcsClosed);
-            });
-        }
-        *self.ecs.awaiting_welcome() = None;
-        self.ecs.is_dialing.store(false, Ordering::Release);
-    }
-}
-
-/// Asks the ECS for its welcome only, for a server without stored metadata. `None` if it cannot be reached or answers
-/// otherwise; `outage` logs the reason.
-pub(crate) fn ask_welcome(
-    address: &EcsAddress,
-    from: ServerId,
-    secret: Option<Secret>,
-    tls: Option<tls::Connector>,
-    outage: &Arc<EcsOutage>,
-) -> Option<Welcome> {
-    let (answer, answers) = bounded(1);
-    let is_reached = Arc::new(AtomicBool::new(false));
-    let service = Arc::new(WelcomeService {
-        from,
-        secret,
-        answer,
-        outage: Arc::clone(outage),
-        is_reached: Arc::clone(&is_reached),
-    });
-    let of_failure = Arc::clone(outage);
-    let failed = move |error: std::io::Error| of_failure.log_unreachable(&error);
-    if let Err(error) =
-        net::dial(address.as_given(), tls, &config(), CONNECT_TIMEOUT, service, failed)
-    {
-        outage.log_unreachable(&error);
-    }
-    let answer = answers.recv_timeout(WELCOME_TIMEOUT);
-    if answer == Err(RecvTimeoutError::Timeout) {
-        match is_reached.load(Ordering::Relaxed) {
-            true => outage.log_silent(),
-            false => outage.log_unreachable(&"its name is still being looked up"),
-        }
-    }
-    answer.ok()
-}
-
-/// Requests the welcome.
-#[derive(Debug)]
-struct WelcomeService {
-    from: ServerId,
-    secret: Option<Secret>,
-    answer: Sender<Welcome>,
-    outage: Arc<EcsOutage>,
-    is_reached: Arc<AtomicBool>,
-}
-
-/// Passes on the welcome.
-#[derive(Debug)]
-struct WelcomeSession {
-    answer: Sender<Welcome>,
-    outage: Arc<EcsOutage>,
-}
-
-impl net::Service for WelcomeService {
-    type Session = WelcomeSession;
-
-    fn open(&self, _: &Peer, replies: &mut Replies) -> WelcomeSession {
-        self.is_reached.store(true, Ordering::Relaxed);
-        let sender = replies.sender();
-        sender.queue(opening(self.from, self.secret.clone()));
-        sender.flush();
-        WelcomeSession { answer: self.answer.clone(), outage: Arc::clone(&self.outage) }
-    }
-
-    fn refusal(&self, refusal: Refusal) -> Vec<u8> {
-        refusal_line(&refusal.to_string())
-    }
-}
-
-impl net::Session for WelcomeSession {
-    fn handle(&mut self, lines: &[u8], _: &mut Replies) -> Next {
-        let line = lines.split(|byte| *byte == b'\n').next().unwrap_or_default();
-        match read_welcome(line) {
-            Ok(welcome) => self.answer.try_send(welcome).unwrap_or_default(),
-            Err(error) => self.outage.log_refused(&error),
-        }
-        Next::Close
+        self.link.node.tell_search((self.ending)(self.link.id));
     }
 }

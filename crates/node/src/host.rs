@@ -23,7 +23,7 @@ use protocol::Limits;
 
 use crate::batch::Batch;
 use crate::clock;
-use crate::ecs_connection::EcsConnector;
+use crate::ecs_connection::{EcsConnector, EcsLinks};
 use crate::gossip::GossipState;
 use crate::heartbeats::HeartbeatState;
 use crate::inbox::Inbox;
@@ -335,7 +335,8 @@ impl Node {
         self.links.end_all();
         let mut core = self.lock();
         let links = std::mem::take(&mut core.links);
-        let ecs = core.ecs.take();
+        core.ecs = None;
+        let ecs = core.ecs_links.take().into_iter().flat_map(EcsLinks::into_senders);
         drop(core);
         let of_heartbeats = std::mem::take(&mut self.heartbeats.lock().senders);
         for sender in links.into_values().chain(of_heartbeats.into_values()).chain(ecs) {

@@ -23,7 +23,7 @@
 //! | `metadata` | stores the map and the cluster's number |
 //! | `accept` | tells the connections of other servers apart |
 //! | `peers`, `heartbeats`, `gossip` | serve them |
-//! | `ecs_connection`, `ecs_address`, `standalone` | the ECS, and that of a server without one |
+//! | `ecs_connection`, `ecs_welcome`, `ecs_address`, `standalone` | the ECS, and that of a server without one |
 //! | `ecs_outage`, `unreachable_peers`, `accept_watch` | notice and log problems |
 //! | `queries` | answers questions about the cluster |
 //! | `clock`, `wall_clock` | the clock of leases, and the time of day |
@@ -36,6 +36,7 @@ mod clock;
 mod ecs_address;
 mod ecs_connection;
 mod ecs_outage;
+mod ecs_welcome;
 mod gossip;
 mod heartbeats;
 mod host;

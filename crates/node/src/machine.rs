@@ -24,6 +24,7 @@ use crossbeam_channel::Sender;
 
 use crate::batch::{Batch, Outcome};
 use crate::clock;
+use crate::ecs_connection::EcsLinks;
 use crate::heartbeats::HeartbeatState;
 use crate::inbox::TURN_MAX;
 use crate::operations::{Answers, OpenOperations, Operation, Queued, Task};
@@ -46,8 +47,10 @@ pub(crate) struct Core {
     pub(crate) links: BTreeMap<Link, net::Sender>,
     heartbeats: Arc<HeartbeatState>,
     pub(crate) turns: Arc<Turns>,
-    /// The connection to the ECS.
+    /// The connection to the ECS's leader.
     pub(crate) ecs: Option<net::Sender>,
+    /// The connections to all nodes of the ECS. `None` for a standalone server, and at the end.
+    pub(crate) ecs_links: Option<EcsLinks>,
     /// The ECS of a standalone server.
     standalone_ecs: Option<StandaloneEcs>,
     unsynced_replies: Option<Arc<UnsyncedReplies>>,
@@ -131,6 +134,7 @@ impl Core {
             heartbeats,
             turns: Arc::default(),
             ecs: None,
+            ecs_links: None,
             standalone_ecs: is_standalone.then(|| StandaloneEcs::new(clock::now())),
             sync,
             durable_position: 0,

@@ -4,6 +4,7 @@
 //! <dir>/cluster/about   one line of JSON: the cluster's number and shape, and how the last run ended
 //! <dir>/cluster/map     <crc32 of the rest, 8 hexadecimal digits> <the whole map as one Delta, JSON>
 //! <dir>/cluster/log     the same for each change since, a line each
+//! <dir>/cluster/ecs     one line of JSON: the ECS's generation and nodes. A single ECS that was never rebuilt needs none
 //! ```
 //!
 //! `map` and `log` are a [`journal`], and `about` is replaced as a whole. Each change is synced before it is in force (R9: a server
@@ -24,6 +25,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::{fs, io};
 
 use bitcask::Store;
+use cluster::leader_search::KnownGroup;
 use cluster::lines::Welcome;
 use cluster::{Delta, Map, Version};
 use journal::Journal;
@@ -317,6 +319,32 @@ impl Metadata {
             log::warn!("{error}");
         }
         Ok(())
+    }
+
+    /// Reads what is stored of the ECS.
+    ///
+    /// # Errors
+    /// [`MetadataError`].
+    pub(crate) fn known_group(&self) -> Result<KnownGroup, MetadataError> {
+        let path = self.dir.join("ecs");
+        match fs::read(&path) {
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| MetadataError::Damaged {
+                path,
+                line: 1,
+                what: error.to_string(),
+            }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(KnownGroup::default()),
+            Err(cause) => Err(MetadataError::Io { path, cause }),
+        }
+    }
+
+    /// Stores the ECS's generation and nodes durably.
+    ///
+    /// # Errors
+    /// `Io`.
+    pub(crate) fn store_group(&self, known: &KnownGroup) -> Result<(), MetadataError> {
+        let line = json_of(known) + "\n";
+        Ok(journal::replace_file(&self.dir, "ecs", line.as_bytes(), timed)?)
     }
 
     fn write_about(&self) -> Result<(), MetadataError> {

@@ -69,11 +69,12 @@ impl Node {
 
     /// Appends the newest map that this server has received, as one line.
     pub fn write_map(&self, out: &mut Vec<u8>) {
-        // Check in the order in which a connection passes through the two states, so that none is missed.
-        let is_awaiting_welcome = self.ecs.as_ref().is_some_and(|ecs| ecs.is_awaiting_welcome());
-        let (map, has_ecs) = self.inspect(|core| (core.machine.newest_heard(), core.ecs.is_some()));
-        let map = WholeMap::new(self.welcome.cluster, &map);
-        let map = WholeMap { has_ecs: has_ecs || is_awaiting_welcome, ..map };
+        let (map, has_ecs, generation) = self.inspect(|core| {
+            let links = core.ecs_links.as_ref();
+            let has_ecs = core.ecs.is_some() || links.is_some_and(|it| it.is_awaiting_welcome());
+            (core.machine.newest_heard(), has_ecs, links.map(|links| links.generation()))
+        });
+        let map = WholeMap { has_ecs, generation, ..WholeMap::new(self.welcome.cluster, &map) };
         out.extend_from_slice(b"map_success ");
         // Our own types can always be written as JSON.
         out.extend_from_slice(&serde_json::to_vec(&map).unwrap_or_default());
@@ -152,6 +153,10 @@ impl Node {
             pair("incarnation", machine.incarnation().to_string()),
             pair("map_version", machine.map().version().to_string()),
             pair("ecs", self.ecs_address().unwrap_or_default()),
+            pair(
+                "ecs_nodes",
+                core.ecs_links.as_ref().map(|links| links.nodes()).unwrap_or_default(),
+            ),
             pair("ecs_connected", if core.ecs.is_some() { "yes" } else { "no" }.into()),
             pair("links", core.links.len().to_string()),
             pair("replication_bytes", replication_len.to_string()),

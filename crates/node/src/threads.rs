@@ -17,7 +17,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bitcask::{Recovery, SlotId, Store, SyncPolicy};
 use cluster::lines::Secret;
@@ -29,9 +29,9 @@ use protocol::Limits;
 use crate::accept_watch::AcceptWatch;
 use crate::clock;
 use crate::ecs_address::EcsAddress;
-use crate::ecs_connection::EcsConnector;
-use crate::ecs_connection::ask_welcome;
+use crate::ecs_connection::{EcsConnector, EcsLinks};
 use crate::ecs_outage::EcsOutage;
+use crate::ecs_welcome::ask_welcome;
 use crate::gossip::GossipState;
 use crate::heartbeats::HeartbeatState;
 use crate::host::{End, Node, Ranges};
@@ -111,10 +111,10 @@ impl Start {
         }
         log::info!("asking the ECS at {} which cluster this is", ecs.as_given());
         let id = ServerId(self.store.server_id());
-        let outage = Arc::new(EcsOutage::new(ecs.clone()));
+        let outage = Arc::new(EcsOutage::default());
         while !is_ending.load(Ordering::Relaxed) {
-            let secret = self.secret.clone();
-            if let Some(welcome) = ask_welcome(ecs, id, secret, self.tls.clone(), &outage) {
+            let (secret, tls) = (self.secret.as_ref(), self.tls.as_ref());
+            if let Some(welcome) = ask_welcome(ecs, id, secret, tls, &outage) {
                 return with_freed_space(&self.store, || Metadata::create(&self.dir, &welcome))
                     .map(Some);
             }
@@ -139,6 +139,7 @@ impl Start {
         let welcome = metadata.as_ref().map_or_else(standalone::welcome, Metadata::welcome);
         let map = metadata.as_ref().map(|metadata| metadata.map().clone());
         let map = map.unwrap_or_else(|| Map::new(welcome.slot_count, welcome.replica_count));
+        let known = metadata.as_ref().map(Metadata::known_group).transpose()?.unwrap_or_default();
         let metadata = metadata.map(|metadata| Arc::new(Mutex::new(metadata)));
         if !is_standalone {
             log::info!("server {id} at {}, map {}", self.address, map.version());
@@ -162,7 +163,8 @@ impl Start {
         let (pages, tickets) = bounded(PAGE_COUNT_MAX);
         let ((inbox, calls), is_strict) = (Inbox::new(), self.has_strict_pipelines);
         let (unsynced, shared) = (unsynced_replies.clone(), Arc::clone(&heartbeats));
-        let core = Core::new(machine, storage, sync, keeper, is_standalone, unsynced, shared);
+        let mut core = Core::new(machine, storage, sync, keeper, is_standalone, unsynced, shared);
+        core.ecs_links = self.ecs_address.as_ref().map(|address| EcsLinks::new(address, known));
         let node = Arc::new(Node {
             inbox,
             has_sole_copies: AtomicBool::new(false),
@@ -185,7 +187,7 @@ impl Start {
             welcome,
             metadata: metadata.clone(),
             gossip: GossipState::default(),
-            ecs: self.ecs_address.map(|address| Arc::new(EcsConnector::new(address))),
+            ecs: self.ecs_address.map(|address| EcsConnector::new(address)),
             unreachable_peers: UnreachablePeers::default(),
             pages,
             ends,
@@ -315,7 +317,6 @@ fn tick(
     mut accept_watch: AcceptWatch,
     (beacons, stopped): (&Receiver<()>, &Receiver<()>),
 ) {
-    let mut ecs_at = Instant::now();
     let mut unreported_loss =
         metadata.filter(|metadata| lock_metadata(metadata).about.has_unreported_loss);
     let mut was_failed = false;
@@ -329,7 +330,7 @@ fn tick(
                 continue;
             }
         }
-        let (mut is_away, mut is_registered) = (false, false);
+        let mut is_registered = false;
         let has_failed = node.store.poison_cause().is_some();
         if has_failed && !was_failed {
             // A sync or merge in the background may have found it.
@@ -352,18 +353,10 @@ fn tick(
             if core.machine.is_all_well(clock::now()) {
                 node.well_at.store(clock::now().0, Ordering::Relaxed);
             }
-            is_away = core.ecs.is_none();
             is_registered = core.machine.incarnation().0 > 0;
         });
         was_failed = has_failed;
-        if let Some(ecs) = &node.ecs
-            && is_away
-            && ecs_at <= Instant::now()
-        {
-            ecs_at = Instant::now() + ecs.outage.retry_delay();
-            ecs.close_silent_connection();
-            node.connect_to_ecs(ecs);
-        }
+        node.tick_ecs();
         if let Some(metadata) = unreported_loss
             && is_registered
             && !has_failed

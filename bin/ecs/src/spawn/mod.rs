@@ -25,7 +25,9 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use cluster::ServerId;
 use cluster::coordinator::spawn::{Order, ProcessEvent, Settings, Spawner};
+use cluster::coordinator::{Answer, Command, Coordinator};
 use crossbeam_channel::{Receiver, Sender, bounded};
 
 use template::Template;
@@ -33,6 +35,7 @@ use template::Template;
 use crate::clock;
 use crate::error::Error;
 use crate::host::Host;
+use crate::verbs::decide;
 use processes::Processes;
 
 /// How often the processes are checked.
@@ -83,12 +86,15 @@ fn run(host: &Host, mut processes: Processes, mut spawner: Spawner, ending: &Rec
     let mut events = processes.find();
     loop {
         events.extend(processes.check());
-        let orders = spawner.step(clock::now(), std::mem::take(&mut events), &host.spawn_view());
-        for order in orders {
-            events.extend(carry_out(host, &mut processes, order));
+        // Only the leader orders. What happens to a follower's processes waits until it leads.
+        let view = host.peek_leader(Coordinator::spawn_view);
+        if let Some(view) = &view {
+            for order in spawner.step(clock::now(), std::mem::take(&mut events), view) {
+                events.extend(carry_out(host, &mut processes, order));
+            }
         }
         host.set_spawned(spawner.status(clock::now()), spawner.servers());
-        let wait = if events.is_empty() { LOOK_EVERY } else { Duration::ZERO };
+        let wait = if events.is_empty() || view.is_none() { LOOK_EVERY } else { Duration::ZERO };
         if !ending.recv_timeout(wait).is_err_and(|error| error.is_timeout()) {
             return;
         }
@@ -102,7 +108,7 @@ fn carry_out(host: &Host, processes: &mut Processes, order: Order) -> Option<Pro
             Ok(pid) => ProcessEvent::Started { number, pid },
             Err(why) => ProcessEvent::Refused { number, why },
         }),
-        Order::End { number, server: Some(server) } if !host.retire(server) => {
+        Order::End { number, server: Some(server) } if !retire(host, server) => {
             Some(ProcessEvent::Kept { number })
         }
         Order::End { number, .. } => {
@@ -122,6 +128,11 @@ fn carry_out(host: &Host, processes: &mut Processes, order: Order) -> Option<Pro
             None
         }
     }
+}
+
+/// Asks the coordinator to release a server that holds nothing. Returns whether it does.
+fn retire(host: &Host, server: ServerId) -> bool {
+    matches!(decide(host, Command::Retire(server)), Ok(Answer::Done | Answer::Already))
 }
 
 /// Returns the address at which processes of this machine reach the ECS that listens on `address`.

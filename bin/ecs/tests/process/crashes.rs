@@ -104,12 +104,11 @@ fn a_torn_tail_is_cut_off_with_a_warning_and_damage_ends_the_start() {
     ecs.signal(rustix::process::Signal::TERM);
     let (code, told) = ecs.end();
     assert_eq!(code, Some(0));
-    assert!(
-        told.contains("WARN")
-            && told.contains("removed 28 bytes of an unfinished write after line 1"),
-        "{told}"
-    );
-    assert!(std::fs::read(&path).unwrap().is_empty(), "what it said is in the snapshot");
+    let line_count = whole.iter().filter(|byte| **byte == b'\n').count();
+    let warning = format!("removed 28 bytes of an unfinished write after line {line_count}");
+    assert!(told.contains("WARN") && told.contains(&warning), "{told}");
+    let log = std::fs::read_to_string(&path).unwrap();
+    assert!(!log.contains("delta"), "what it said is in the snapshot");
 
     let mut spoilt = whole;
     spoilt[20] ^= 1;
@@ -126,9 +125,9 @@ fn a_torn_tail_is_cut_off_with_a_warning_and_damage_ends_the_start() {
 fn a_disk_that_fails_ends_it_with_an_error_and_nobody_is_told_what_is_not_durable() {
     let folder = tempfile::tempdir().unwrap();
     start_for_one(folder.path()).kill();
-    // The log may have 512 or 1,024 bytes; the first registration has more.
+    // The log may have 1,024 or 2,048 bytes; the first registration has more.
     let limited = format!(
-        "trap '' XFSZ; ulimit -f 1; exec {} -p 0 -d {}",
+        "trap '' XFSZ; ulimit -f 2; exec {} -p 0 -d {}",
         command().get_program().to_str().unwrap(),
         folder.path().display()
     );

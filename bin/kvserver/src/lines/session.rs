@@ -33,6 +33,9 @@ const RECORD_LEN_KEPT: usize = 16 * 1024;
 /// The request for the newest map; `ecs rebuild` uses it.
 const MAP_VERB: &[u8] = b"map";
 
+/// The request to ignore the ECS's groups below a generation; `ecs rebuild` uses it.
+const PROMISE_VERB: &[u8] = b"promise ";
+
 /// The request for this server's view of the others; operators use it while the ECS is down.
 const MEMBERS_VERB: &[u8] = b"members";
 
@@ -163,6 +166,14 @@ impl LineSession {
             }
             return Next::Continue;
         }
+        if let Some(generation) = line.strip_prefix(PROMISE_VERB).filter(|_| !verbs.is_empty()) {
+            self.submit(requests, replies);
+            match self.promise(generation) {
+                Ok(()) => replies.buffer().extend_from_slice(b"promise_success\r\n"),
+                Err(why) => permissions::error(why).encode_into(common.dialect, replies.buffer()),
+            }
+            return Next::Continue;
+        }
         if self.login.has_users()
             && let Ok(request) = &request
             && let Some(refusal) = permissions::refusal(&self.login, request, common.dialect)
@@ -200,6 +211,15 @@ impl LineSession {
             }
         }
         Next::Continue
+    }
+
+    /// Executes the request `promise <generation>`.
+    fn promise(&self, generation: &[u8]) -> Result<(), String> {
+        let need = if self.login.is_cluster() { Need::Login } else { Need::Admin };
+        self.login.check(need).map_err(|denial| denial.to_string())?;
+        let generation = str::from_utf8(generation).ok().and_then(|it| it.parse::<u32>().ok());
+        let generation = generation.ok_or("usage: promise <generation>")?;
+        self.node.promise(generation.into()).map_err(|error| error.to_string())
     }
 
     /// Answers the reads, or adds them to the requests for the state machine.

@@ -7,8 +7,7 @@
 //! | on the ring, and full for [`FULL_FOR`] | the others can hold all copies and have [room](Coordinator::fits) for its share | standby, and hands over its slots |
 //! | taken off the ring because it was full, and now empty | its disk is not full, and has room for its share | on the ring |
 //!
-//! Servers do not report their free space with their requests. The host asks them for it, and only while it is [needed](Coordinator::wants_room). A
-//! restart of the ECS forgets which servers were taken off. They then wait on standby for `join`.
+//! Servers do not report their free space with their requests. The host asks them for it, and only while it is [needed](Coordinator::wants_room).
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -43,6 +43,18 @@ impl Entry {
     pub fn from_line(line: &str) -> Result<Self, Error> {
         parse("a log's entry", line)
     }
+
+    /// Applies the entry to the map that it follows.
+    ///
+    /// # Errors
+    /// If it follows another map, or breaks a rule. The map is then unchanged.
+    pub fn apply(&self, map: &mut Map) -> Result<(), Error> {
+        let (expected, found) = (map.version().next(), self.delta.to);
+        if (self.delta.from, found) != (map.version(), expected) {
+            return Err(Error::Order { expected, found });
+        }
+        take(map, &self.delta)
+    }
 }
 
 /// Returns the snapshot of a map. If a coordinator has lost its own, [`Coordinator::restore`](super::Coordinator::restore) can start

@@ -27,11 +27,12 @@
 //! | `spawn` | server processes that the host starts and stops |
 //! | `draft`, `check`, `journal` | a decision that is being prepared, the rules it must keep, and its line in the log |
 //! | `status`, `group_status` | what operators see |
+//! | `memory` | what is durable besides the map |
 //! | `outgoing` | sends replies and new maps at the end of a step |
 //! | `peers`, `ring_planner` | connections and loads, which a restart forgets |
 //!
-//! Only the map is durable. Everything else (connections, request numbers, loads, the ages of learners) starts anew when the ECS
-//! restarts.
+//! Only the map and the [`Memory`] are durable. Everything else (connections, request numbers, loads, the ages of learners) starts
+//! anew after each election.
 //!
 //! Based on PacificA's configuration manager (Lin et al., 2008, section 2.2).
 
@@ -48,6 +49,7 @@ mod full_disks;
 mod group_status;
 mod journal;
 mod learners;
+mod memory;
 mod moves;
 mod outgoing;
 mod peers;
@@ -67,6 +69,7 @@ pub use event::{
 };
 pub use group_status::{GroupStatus, NodeRole, NodeStatus};
 pub use journal::snapshot_of;
+pub use memory::Memory;
 pub use moves::Moves;
 pub use recover::{Holder, Recovery};
 pub use register::Objection;

@@ -240,6 +240,9 @@ pub struct WholeMap {
     /// it a newer map that it has not read yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_ecs: bool,
+    /// The newest generation of the ECS that the server knows. Servers before version 0.1.4 know none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generation: Option<u64>,
 }
 
 impl WholeMap {
@@ -251,6 +254,7 @@ impl WholeMap {
             replica_count: map.replica_count(),
             delta: map.since(Version(0)),
             has_ecs: false,
+            generation: None,
         }
     }
 }

@@ -64,6 +64,7 @@
 //! | from the coordinator | [`FromEcs`](crate::FromEcs) |
 //! |---|---|
 //! | `welcome <cluster> <slots> <replicas>`, always first | [`Welcome`] |
+//! | `group <json>`, only after the opening `follow` | [`Announcement`] |
 //! | `registered <life> <incarnation> <json>` | `Registered` |
 //! | `answer <number> <json>` | `Answer` |
 //! | `push <json>` | `Push` |
@@ -79,6 +80,7 @@
 //! Not supported: compression and binary numbers. A line has about 75 bytes besides key and value, and costs less than the system
 //! call that sends it.
 
+mod announcement;
 mod beacon;
 mod delta;
 mod ecs_lines;
@@ -94,6 +96,7 @@ mod text;
 mod welcome;
 mod words;
 
+pub use announcement::{Announcement, Leadership, NODE_COUNT_MAX, is_address};
 pub use ecs_lines::{read_from_ecs, read_to_ecs, write_from_ecs, write_to_ecs};
 pub use error::{Fault, LineError};
 pub use gossip_lines::{GossipLine, read_gossip, write_gossip};
@@ -102,7 +105,9 @@ pub use limits::{
     GOSSIP_LEN_MAX, LEASE_COUNT_MAX, LOAD_COUNT_MAX, OPENING_LEN_MAX, RECORD_COUNT_MAX,
     RECORDS_LEN_MAX, SECRET_LEN_MAX, TO_ECS_LEN_MAX, TOLD_LEN_MAX, message_len_max,
 };
-pub use opening::{Opening, PROTOCOL_VERSION, Secret, read_opening, write_opening, write_refusal};
+pub use opening::{
+    GroupOpening, Opening, PROTOCOL_VERSION, Secret, read_opening, write_opening, write_refusal,
+};
 pub use peer_lines::{write_message, write_message_unescaped};
 pub use reader::{Consumed, Reader};
 pub use welcome::{REPLICA_COUNT_MAX, Welcome, read_welcome, write_welcome};

@@ -6,6 +6,8 @@
 //! heartbeats 1 <server> <to> [<secret>]  from a server to another: both state their terms, then send heartbeats
 //! redis 1 <server> <to> [<secret>]     from a server to another, to pass on commands of Redis clients, in Redis's protocol
 //! server 1 <server> [<secret>]         from a server to the coordinator: registrations and requests follow
+//! follow 1 <server> [<secret>]         the same, from a server that waits until the node announces that it leads
+//! node 1 [<secret>]                    from a node of the ECS to another
 //! ```
 //!
 //! `1` is the version of the protocol. No client request begins with `peer`, `gossip`, `heartbeats`, `redis` or `server`, so clients and servers can use
@@ -77,6 +79,52 @@ pub enum Opening {
     },
 }
 
+/// A first line that only an ECS of version 0.1.4 or later knows. An older one refuses it as an
+/// operator's unknown command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum GroupOpening {
+    /// From a server that follows the leader.
+    Follow {
+        /// The sender.
+        from: ServerId,
+        /// The shared secret, if any.
+        secret: Option<Secret>,
+    },
+    /// From another node.
+    Node {
+        /// The shared secret, if any.
+        secret: Option<Secret>,
+    },
+}
+
+impl GroupOpening {
+    /// Appends it as a line with its end (LF).
+    pub fn write(&self, out: &mut Vec<u8>) {
+        let (verb, from, secret): (&[u8], _, _) = match self {
+            Self::Follow { from, secret } => (b"follow", Some(*from), secret),
+            Self::Node { secret } => (b"node", None, secret),
+        };
+        write_words(out, verb, from, secret.as_ref());
+    }
+
+    /// Parses the first line of a connection, without its end. Returns `None` if it is of another kind.
+    ///
+    /// # Errors
+    /// As [`read_opening`].
+    #[must_use]
+    pub fn read(line: &[u8]) -> Option<Result<Self, LineError>> {
+        let mut words = Words::new(line);
+        let verb = words.word("opening").ok()?;
+        matches!(verb, b"follow" | b"node").then(|| {
+            check_version(&mut words)?;
+            Ok(match verb {
+                b"node" => Self::Node { secret: read_secret(words)? },
+                _ => Self::Follow { from: words.server("server")?, secret: read_secret(words)? },
+            })
+        })
+    }
+}
+
 /// The secret that servers and coordinator share, 1 to [`SECRET_LEN_MAX`] bytes. It is never printed, and comparing takes the same
 /// time wherever the first difference is.
 #[derive(Clone)]
@@ -120,12 +168,18 @@ pub fn write_opening(out: &mut Vec<u8>, opening: &Opening) {
         Opening::Redis { from, to, secret } => (b"redis", from, Some(to), secret),
         Opening::Server { from, secret } => (b"server", from, None, secret),
     };
+    write_words(out, verb, std::iter::once(from).chain(to).copied(), secret.as_ref());
+}
+
+fn write_words(
+    out: &mut Vec<u8>,
+    verb: &[u8],
+    servers: impl IntoIterator<Item = ServerId>,
+    secret: Option<&Secret>,
+) {
     out.extend_from_slice(verb);
     text::number(out, PROTOCOL_VERSION);
-    text::server(out, *from);
-    if let Some(to) = to {
-        text::server(out, *to);
-    }
+    servers.into_iter().for_each(|server| text::server(out, server));
     if let Some(secret) = secret {
         text::token(out, &secret.0);
     }

@@ -1,0 +1,200 @@
+//! The connections on which this node sends to the others. Each node dials every other, so nothing is
+//! answered on them but a refusal. A message for a node that cannot be reached is dropped: Raft repeats it.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use cluster::lines::GroupOpening;
+use net::{Next, Peer, Refusal, Replies};
+
+use crate::server_queries::ServerQueries;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Pause between two attempts: less than an election takes.
+const RETRY: Duration = Duration::from_millis(100);
+
+/// The same after a refusal, which the other node logs each time.
+const RETRY_REFUSED: Duration = Duration::from_secs(2);
+
+/// How long a node may be silent before its connection is replaced. After a partition, TCP would take
+/// many seconds to try again.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+
+/// How long an address that is not used is remembered.
+const UNUSED_MAX: Duration = Duration::from_secs(10);
+
+/// The connections by address. Clones share them.
+#[derive(Clone, Debug)]
+pub(crate) struct NodeLinks {
+    /// The certificates and the secret.
+    access: ServerQueries,
+    links: Arc<Mutex<BTreeMap<String, Link>>>,
+}
+
+#[derive(Debug)]
+struct Link {
+    state: State,
+    used_at: Instant,
+    /// When the connection was made, or the node was last heard.
+    heard_at: Instant,
+    /// The last problem that was logged.
+    problem: Option<String>,
+}
+
+#[derive(Debug)]
+enum State {
+    /// The next attempt is due at this time.
+    Closed(Instant),
+    /// It has the newest message, to be sent first.
+    Dialling(String),
+    Open(net::Sender),
+}
+
+impl NodeLinks {
+    pub(crate) fn new(access: ServerQueries) -> Self {
+        Self { access, links: Arc::default() }
+    }
+
+    /// Queues a line for a node, and returns the connection to flush. Without one, it begins to connect.
+    pub(crate) fn queue(&self, address: &str, line: String) -> Option<net::Sender> {
+        let (mut links, now) = (self.lock(), Instant::now());
+        let new = || Link { state: State::Closed(now), used_at: now, heard_at: now, problem: None };
+        let link = links.entry(address.to_owned()).or_insert_with(new);
+        link.used_at = now;
+        match &link.state {
+            State::Open(sender) => return queue_line(sender, &line).then(|| sender.clone()),
+            State::Closed(due) if *due > now => {}
+            State::Closed(_) if !self.dial(address) => link.state = State::Closed(now + RETRY),
+            State::Closed(_) | State::Dialling(_) => link.state = State::Dialling(line),
+        }
+        None
+    }
+
+    /// Notes that a message came from this address.
+    pub(crate) fn note_heard(&self, address: &str) {
+        if let Some(link) = self.lock().get_mut(address) {
+            link.heard_at = Instant::now();
+            if link.problem.take().is_some() {
+                log::info!("connected to the node at {address}");
+            }
+        }
+    }
+
+    /// Closes the connections to silent nodes, and forgets unused addresses.
+    pub(crate) fn close_idle(&self) {
+        self.lock().retain(|_, link| {
+            let is_unused = link.used_at.elapsed() >= UNUSED_MAX;
+            match &link.state {
+                State::Open(sender) if is_unused || link.heard_at.elapsed() >= SILENCE_MAX => {
+                    sender.close()
+                }
+                State::Closed(_) => return !is_unused,
+                State::Open(_) | State::Dialling(_) => {}
+            }
+            true
+        });
+    }
+
+    pub(crate) fn close_all(&self) {
+        for link in std::mem::take(&mut *self.lock()).into_values() {
+            if let State::Open(sender) = link.state {
+                sender.close();
+            }
+        }
+    }
+
+    /// Begins to connect. Returns whether a thread does that.
+    fn dial(&self, address: &str) -> bool {
+        let dial = Dial { links: self.clone(), address: address.to_owned() };
+        let of_failure = dial.clone();
+        let failed = move |error| of_failure.end(RETRY, Some(&error));
+        let (config, tls) =
+            (net::Config { idle_timeout: None, ..net::Config::default() }, self.access.tls.clone());
+        net::dial(address, tls, &config, CONNECT_TIMEOUT, Arc::new(dial), failed).is_ok()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Link>> {
+        self.links.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn queue_line(sender: &net::Sender, line: &str) -> bool {
+    sender.queue(|out| {
+        out.extend_from_slice(line.as_bytes());
+        out.push(b'\n');
+    })
+}
+
+/// One attempt to connect.
+#[derive(Clone, Debug)]
+struct Dial {
+    links: NodeLinks,
+    address: String,
+}
+
+/// A connection that stands.
+#[derive(Debug)]
+struct Session {
+    dial: Dial,
+    refusal: Option<String>,
+}
+
+impl Dial {
+    fn end(&self, pause: Duration, problem: Option<&dyn Display>) {
+        let mut links = self.links.lock();
+        let Some(link) = links.get_mut(&self.address) else { return };
+        link.state = State::Closed(Instant::now() + pause);
+        let Some(problem) = problem.map(ToString::to_string) else { return };
+        if link.problem.replace(problem.clone()).is_none_or(|before| before != problem) {
+            drop(links);
+            log::warn!("cannot reach the node at {}: {problem}; retrying", self.address);
+        }
+    }
+}
+
+impl net::Service for Dial {
+    type Session = Session;
+
+    fn open(&self, _: &Peer, replies: &mut Replies) -> Session {
+        let (sender, secret) = (replies.sender(), self.links.access.secret.clone());
+        sender.queue(|out| GroupOpening::Node { secret }.write(out));
+        match self.links.lock().get_mut(&self.address) {
+            Some(link) => {
+                link.heard_at = Instant::now();
+                if let State::Dialling(line) =
+                    std::mem::replace(&mut link.state, State::Open(sender.clone()))
+                {
+                    queue_line(&sender, &line);
+                }
+            }
+            None => sender.close(),
+        }
+        sender.flush();
+        Session { dial: self.clone(), refusal: None }
+    }
+
+    fn refusal(&self, _: Refusal) -> Vec<u8> {
+        Vec::new()
+    }
+}
+
+impl net::Session for Session {
+    fn handle(&mut self, lines: &[u8], _: &mut Replies) -> Next {
+        let text = String::from_utf8_lossy(lines);
+        let line = text.chars().take_while(|c| !c.is_control()).take(200);
+        self.refusal = Some(format!("it answers `{}`", line.collect::<String>()));
+        Next::Close
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        match &self.refusal {
+            Some(refusal) => self.dial.end(RETRY_REFUSED, Some(refusal)),
+            None => self.dial.end(RETRY, None),
+        }
+    }
+}

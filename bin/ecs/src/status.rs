@@ -1,0 +1,30 @@
+//! The state of the cluster for operators and monitors: the coordinator's, and what only the host knows.
+
+use std::time::Duration;
+
+use cluster::coordinator::Status;
+
+use crate::host::{Host, Unanswered};
+use crate::server_facts::certificate_warning;
+
+/// Returns the state of the cluster, if this node leads.
+pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswered> {
+    let (mut status, group) = host.look(wait_max, |node, coordinator, now| {
+        (coordinator.status(now, node.state().map_or(0, |it| it.cluster)), node.status(now))
+    })?;
+    status.spawned = host.spawned();
+    host.refusing_servers().tell(&mut status);
+    status.program = Some(process::VERSION.to_owned());
+    status.hints.extend_from_slice(&group.hints);
+    status.group = Some(group);
+    let facts = host.server_facts();
+    for server in &mut status.servers {
+        let Some(facts) = facts.get(&server.id) else { continue };
+        server.program.clone_from(&facts.program);
+        status.hints.extend_from_slice(&facts.warnings);
+    }
+    let expiry = host.open_ports.security.certificate().map(|terms| terms.expires_at_s());
+    status.hints.extend(certificate_warning("the ECS", expiry));
+    status.hints.extend(host.open_ports.warning());
+    Ok(status)
+}

@@ -1,0 +1,48 @@
+//! What one coordinator leaves to the next besides the map (R34).
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::coordinator_machine::Coordinator;
+use super::event::Settings;
+use crate::json_ids;
+use crate::map::Map;
+use crate::types::{ServerId, SlotId, Time};
+
+/// The facts that an election or a restart must not lose.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Memory {
+    /// Servers that are off the ring because their disks were full.
+    #[serde(with = "json_ids::list")]
+    pub removed_when_full: Vec<ServerId>,
+    /// Slots whose copies are being merged after `recover`.
+    pub merging: BTreeSet<u16>,
+}
+
+impl Coordinator {
+    /// Returns a coordinator that goes on from another one's map and memory. Its timers start anew.
+    #[must_use]
+    pub fn resume(now: Time, settings: Settings, map: Map, memory: &Memory) -> Self {
+        let (slot_count, replica_count) = (map.slot_count(), map.replica_count());
+        let mut coordinator =
+            Self::with_map(Settings { slot_count, replica_count, ..settings }, map);
+        coordinator.removed_when_full.extend(&memory.removed_when_full);
+        let merging = memory.merging.iter().filter_map(|index| SlotId::new(*index));
+        coordinator.recovered_at.extend(merging.map(|slot| (slot, now)));
+        if mutant!("no failure timeout after an election") {
+            coordinator.started_at = Some(Time(0));
+        }
+        coordinator
+    }
+
+    /// Returns what the next coordinator must know.
+    #[must_use]
+    pub fn memory(&self, now: Time) -> Memory {
+        let merging = self.recovered_at.keys().filter(|slot| self.is_merging(now, **slot));
+        Memory {
+            removed_when_full: self.removed_when_full.iter().copied().collect(),
+            merging: merging.map(|slot| slot.index()).collect(),
+        }
+    }
+}

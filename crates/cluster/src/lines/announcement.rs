@@ -1,0 +1,83 @@
+//! What a node of the ECS tells a server after the welcome, and again whenever it changes.
+//!
+//! ```text
+//! group {"leadership":{"generation":0,"term":7},"is_leader":true,"addresses":["10.0.0.1:5152",…]}
+//! ```
+
+use serde::{Deserialize, Serialize};
+
+use super::limits::ADDRESS_LEN_MAX;
+
+/// The most nodes of an ECS: five voters, and two learners that are to replace some.
+pub const NODE_COUNT_MAX: usize = 7;
+
+/// Orders the leaders of all times. The generation counts before the term.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Leadership {
+    /// How often the ECS was rebuilt from the servers' maps.
+    pub generation: u64,
+    /// Raft's term.
+    pub term: u64,
+}
+
+/// A node's word on its group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Announcement {
+    /// The node's generation and term.
+    pub leadership: Leadership,
+    /// Whether the node leads. It closes the connection when that ends (R36).
+    pub is_leader: bool,
+    /// The addresses of all nodes. Empty if there is only this one.
+    pub addresses: Vec<String>,
+}
+
+impl Announcement {
+    /// What the welcome of an ECS before version 0.1.4 implies.
+    pub const LEGACY: Self = Self {
+        leadership: Leadership { generation: 0, term: 0 },
+        is_leader: true,
+        addresses: Vec::new(),
+    };
+
+    /// Appends it as a line with its end (LF).
+    pub fn write(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(b"group ");
+        // Our own types can always be written as JSON.
+        out.extend(serde_json::to_vec(self).unwrap_or_default());
+        out.push(b'\n');
+    }
+
+    /// Parses a line without its end. Returns `None` if it is no valid announcement.
+    #[must_use]
+    pub fn read(line: &[u8]) -> Option<Self> {
+        let read: Self = serde_json::from_slice(line.strip_prefix(b"group ")?).ok()?;
+        let has_addresses = read.addresses.iter().all(|address| is_address(address));
+        (has_addresses && read.addresses.len() <= NODE_COUNT_MAX).then_some(read)
+    }
+}
+
+/// Returns whether a text can stand for a node's address in a list and in a line of a log.
+#[must_use]
+pub fn is_address(text: &str) -> bool {
+    (1..=ADDRESS_LEN_MAX).contains(&text.len())
+        && text.bytes().all(|byte| byte.is_ascii_graphic() && !b",;".contains(&byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_announcement_is_read_back_up_to_its_limits() {
+        let read_back = |addresses: Vec<String>| {
+            let (sent, mut line) = (Announcement { addresses, ..Announcement::LEGACY }, Vec::new());
+            sent.write(&mut line);
+            Announcement::read(line.strip_suffix(b"\n").unwrap()) == Some(sent)
+        };
+        assert!(read_back(vec!["a".repeat(ADDRESS_LEN_MAX); NODE_COUNT_MAX]));
+        assert!(!read_back(vec!["a:1".into(); NODE_COUNT_MAX + 1]));
+        for bad in [&"a".repeat(ADDRESS_LEN_MAX + 1), "", "a b:1", "a:1,b:1", "a\n:1"] {
+            assert!(!read_back(vec![bad.into()]), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Why a node cannot start, or must end.
+
+/// Why a node ends.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Stop {
+    /// An operator has removed it, or another node has replaced it.
+    #[error("this node was removed from the ECS; to join again, it needs an empty folder")]
+    Removed,
+    /// The leader does not let it join.
+    #[error("the ECS refuses this node: {0}")]
+    Refused(String),
+    /// The leader knows that this node had stored more than it has.
+    #[error(
+        "the folder has lost entries: it ends at {stored}, and the leader knows of {known}. It may be an old copy; empty it, and start with --join"
+    )]
+    OldFolder {
+        /// The last index in the folder.
+        stored: u64,
+        /// The index that the node had confirmed.
+        known: u64,
+    },
+    /// A committed entry cannot be applied.
+    #[error("entry {index} of the ECS's log is invalid: {why}; see `ecs rebuild`")]
+    Entry {
+        /// The entry.
+        index: u64,
+        /// What is wrong with it.
+        why: String,
+    },
+}
+
+/// A line of the folder that makes no sense, though its checksum is right.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{what}")]
+pub struct Damage {
+    /// Whether the line is in the log, not in the snapshot.
+    pub is_in_log: bool,
+    /// The line, from 1.
+    pub line: usize,
+    /// What is wrong with it.
+    pub what: String,
+}

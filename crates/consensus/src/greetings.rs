@@ -1,0 +1,197 @@
+//! How nodes find and hear each other.
+//!
+//! Each node says hello to all others twice a second. That shows who is alive and with which flags, and
+//! keeps connections between followers ready for an election.
+//!
+//! | a hello from | is answered by | with |
+//! |---|---|---|
+//! | a node without a group | the leader | a place as a learner (`reconfigure`), or a refusal |
+//! | the same | a follower | the addresses of all nodes |
+//! | a node that was removed | any node | that news |
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use cluster::Time;
+use cluster::lines::NODE_COUNT_MAX;
+
+use crate::error::Stop;
+use crate::event::Action;
+use crate::members::NodeId;
+use crate::message::{Body, Hello, Message, group_of};
+use crate::node::Node;
+
+const HELLO_EVERY: Duration = Duration::from_millis(500);
+
+/// The silence after which a node counts as away: three hellos.
+const UNSEEN_AFTER: Duration = Duration::from_millis(1500);
+
+/// The most other nodes that are remembered, and the most addresses that a new node asks.
+const PEER_COUNT_MAX: usize = 4 * NODE_COUNT_MAX;
+
+/// Pause between two warnings about invalid messages.
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+/// Another node that was heard.
+pub(crate) struct Peer {
+    pub(crate) address: String,
+    pub(crate) heard_at: Time,
+    pub(crate) hello: Option<Hello>,
+    /// Whether it has no group, and may join.
+    pub(crate) wants_to_join: bool,
+}
+
+impl Node {
+    /// Says hello, if that is due.
+    pub(crate) fn greet(&mut self) {
+        if self.greeted_at.is_some_and(|at| self.now.since(at) < HELLO_EVERY) {
+            return;
+        }
+        self.greeted_at = Some(self.now);
+        let (program, flags) = (self.settings.program.clone(), self.settings.flags.clone());
+        let hello = Body::Hello(Hello { program, flags });
+        if let Some(members) = self.members() {
+            let others: Vec<_> =
+                members.addresses.keys().copied().filter(|id| *id != self.id).collect();
+            return others.into_iter().for_each(|id| self.send(id, hello.clone()));
+        }
+        for address in self.seeds.clone() {
+            self.send_to(address, None, hello.clone());
+        }
+    }
+
+    /// Sends a message to the address that a node last gave, or else to that of the log.
+    pub(crate) fn send(&mut self, to: NodeId, body: Body) {
+        if let Some(address) = self.address_of(to) {
+            self.send_to(address.to_owned(), Some(to), body);
+        }
+    }
+
+    fn address_of(&self, id: NodeId) -> Option<&str> {
+        let listed = self.members().and_then(|members| members.addresses.get(&id));
+        let told = self.peers.get(&id).filter(|_| self.is_seen(self.now, id) || listed.is_none());
+        told.map(|peer| &peer.address).or(listed).map(String::as_str)
+    }
+
+    fn send_to(&mut self, receiver: String, to: Option<NodeId>, body: Body) {
+        let (group, address) = (self.state().map(group_of), self.settings.address.clone());
+        let message = Message { group, from: self.id, address, to, body };
+        self.actions.push(Action::ToNode(receiver, Box::new(message)));
+    }
+
+    pub(crate) fn receive(&mut self, message: Message) {
+        let Message { group, from, address, to, body } = message;
+        if let Some(lost) = to.filter(|to| *to != self.id && self.state().is_none())
+            && mutant!("an empty folder takes a lost node's id")
+        {
+            (self.id, self.raft) = (lost, crate::ready::new_raft(lost, Default::default()));
+        }
+        if from == self.id || to.is_some_and(|to| to != self.id) {
+            return;
+        }
+        let own_group = self.state().map(group_of);
+        if group.is_some() && own_group.is_some() && group != own_group {
+            return self
+                .warn(&format!("the node at {address} is of another cluster or generation"));
+        }
+        if !self.note_peer(from, &address) {
+            return;
+        }
+        match (body, group) {
+            (Body::Hello(hello), group) => self.answer_hello(from, hello, group.is_none()),
+            // Before its first snapshot, a learner only rejects entries.
+            (Body::Raft(message), group) => {
+                match message.checked((from, self.id), &group.or(own_group).unwrap_or_default()) {
+                    Ok(message) => self.enqueue(message),
+                    Err(why) => {
+                        self.warn(&format!("invalid message from the node at {address}: {why}"))
+                    }
+                }
+            }
+            (Body::Nodes(addresses), _) if self.seeds.len() < PEER_COUNT_MAX => {
+                self.seeds.extend(addresses)
+            }
+            (Body::Refused(why), _) if own_group.is_none() => self.stop(Stop::Refused(why)),
+            (Body::Removed, Some(_)) if to.is_some() => self.stop(Stop::Removed),
+            (Body::Nodes(_) | Body::Refused(_) | Body::Removed, _) => {}
+        }
+    }
+
+    /// Notes a sign of life. Returns whether there is room to remember the node.
+    fn note_peer(&mut self, id: NodeId, address: &str) -> bool {
+        let now = self.now;
+        if let Some(peer) = self.peers.get_mut(&id) {
+            address.clone_into(&mut peer.address);
+            peer.heard_at = now;
+            return true;
+        }
+        let members = self.raft.store().state.as_ref().map(|state| &state.members);
+        let is_member = |id: NodeId| members.is_some_and(|members| members.contains(id));
+        self.peers.retain(|id, peer| is_member(*id) || now.since(peer.heard_at) < UNSEEN_AFTER);
+        let has_room = is_member(id) || self.peers.len() < PEER_COUNT_MAX;
+        let peer =
+            Peer { address: address.into(), heard_at: now, hello: None, wants_to_join: false };
+        self.peers.extend(has_room.then_some((id, peer)));
+        has_room
+    }
+
+    fn answer_hello(&mut self, from: NodeId, hello: Hello, is_new: bool) {
+        let answer = self.members().and_then(|members| match () {
+            () if members.removed.contains(&from) => Some(Body::Removed),
+            () if members.contains(from) || !is_new => None,
+            () if self.leader.is_some() => self.refusal(&hello).map(Body::Refused),
+            () => Some(Body::Nodes(self.addresses())),
+        });
+        if let Some(peer) = self.peers.get_mut(&from) {
+            (peer.hello, peer.wants_to_join) = (Some(hello), is_new && answer.is_none());
+        }
+        answer.into_iter().for_each(|answer| self.send(from, answer));
+    }
+
+    /// Returns why a node may not join.
+    fn refusal(&self, hello: &Hello) -> Option<String> {
+        let state = self.state()?;
+        let flag = |name| hello.flags.get(name).and_then(|value| value.parse::<usize>().ok());
+        let (slot_count, replica_count) =
+            (state.map.slot_count().into(), state.map.replica_count());
+        for (name, fixed) in [("--slots", slot_count), ("--replicas", replica_count)] {
+            if let Some(asked) = flag(name).filter(|asked| *asked != fixed) {
+                return Some(format!("the cluster has {name} {fixed}, not {asked}; omit the flag"));
+            }
+        }
+        let own = self.settings.address.parse::<SocketAddr>();
+        let learners_seen = state.members.learners().all(|id| self.is_seen(self.now, id));
+        Some(match () {
+            () if flag("--min-copies") > Some(replica_count) => {
+                format!("--min-copies is more than the cluster's --replicas {replica_count}")
+            }
+            () if own.is_ok_and(|own| own.ip().is_unspecified()) => {
+                "the leader listens on all addresses; restart it with --advertise".into()
+            }
+            () if state.members.addresses.len() >= NODE_COUNT_MAX && learners_seen => {
+                format!("it has {NODE_COUNT_MAX} nodes, which is the limit; remove one first")
+            }
+            () => return None,
+        })
+    }
+
+    /// Returns whether a node was heard lately. One that syncs is silent meanwhile.
+    pub(crate) fn is_seen(&self, now: Time, id: NodeId) -> bool {
+        let silence_max = UNSEEN_AFTER + 3 * self.timers.sync(now).min(UNSEEN_AFTER);
+        id == self.id || self.peers.get(&id).is_some_and(|it| now.since(it.heard_at) < silence_max)
+    }
+
+    /// Returns the addresses of all nodes, in order and each once. Before it has joined, those that it asks.
+    #[must_use]
+    pub fn addresses(&self) -> Vec<String> {
+        let listed = self.members().map(|members| members.addresses.values().cloned().collect());
+        listed.unwrap_or_else(|| self.seeds.clone()).into_iter().collect()
+    }
+
+    pub(crate) fn warn(&mut self, what: &str) {
+        if self.warned_at.is_none_or(|at| self.now.since(at) >= WARN_EVERY) {
+            self.warned_at = Some(self.now);
+            self.actions.push(Action::Warn(what.to_owned()));
+        }
+    }
+}

@@ -1,0 +1,246 @@
+//! One leadership: the coordinator, and its output that waits.
+//!
+//! The coordinator starts from the committed state when the leader has applied its whole log, and ends
+//! with the leadership (R34). It runs ahead of the log.
+//!
+//! | output | waits for |
+//! |---|---|
+//! | to a server | all earlier decisions to be committed (R33) |
+//! | to an operator | that, and a *proof*: a majority's answer to a heartbeat sent after the question (R37) |
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use cluster::Time;
+use cluster::coordinator::{self, Answer, Coordinator, Memory, Ticket};
+use raft::{ReadState, StateRole};
+
+use crate::event::{Action, Outcome};
+use crate::node::Node;
+use crate::reconfigure::Removal;
+use crate::state::{Change, json};
+
+/// How often the coordinator gets the time: half of the interval that it requires.
+const COORDINATOR_TICK: Duration = Duration::from_millis(50);
+
+/// How long a proof may take before another is asked for. Its heartbeats may be lost.
+const PROOF_MAX: Duration = Duration::from_millis(100);
+
+/// Actions that may wait. It limits memory when the disks are slow: a reply can be a whole map of 1 MiB.
+const WAITING_COUNT_MAX: usize = 256;
+
+pub(crate) struct Leader {
+    pub(crate) coordinator: Coordinator,
+    term: u64,
+    pub(crate) since: Time,
+    ticked_at: Time,
+    /// The coordinator's memory, as it was last proposed.
+    memory: Memory,
+    /// Actions for servers, each with the index that must be committed first.
+    queue: VecDeque<(u64, Action)>,
+    unproven: VecDeque<Unproven>,
+    /// The number of the last proof that was asked for, and when.
+    asked: (u64, Time),
+    /// The number of the last proof that came.
+    proven: u64,
+    pub(crate) removal: Option<Removal>,
+    /// When a server of an older version was last connected.
+    pub(crate) legacy_seen_at: Option<Time>,
+}
+
+/// An action that waits for an index and a proof.
+struct Unproven {
+    index: u64,
+    proof: u64,
+    action: Action,
+    /// What is done instead if the leadership ends first.
+    otherwise: Action,
+}
+
+impl Node {
+    /// Returns whether so much waits that the host should hold back servers and operators.
+    #[must_use]
+    pub fn is_backlogged(&self) -> bool {
+        self.leader
+            .as_ref()
+            .is_some_and(|it| it.queue.len() + it.unproven.len() >= WAITING_COUNT_MAX)
+    }
+
+    /// Starts the coordinator if this node leads, and the fate of all earlier decisions is known.
+    pub(crate) fn begin_leadership(&mut self) {
+        let raft = &self.raft.raft;
+        let Some(state) = self.state().filter(|_| self.leader.is_none()) else { return };
+        let is_applied = state.index == raft.raft_log.last_index()
+            || mutant!("the coordinator starts before its log is applied");
+        if raft.state != StateRole::Leader || raft.lead_transferee.is_some() || !is_applied {
+            return;
+        }
+        let (now, memory) = (self.now, state.memory.clone());
+        let settings = self.settings.coordinator.clone();
+        self.leader = Some(Leader {
+            coordinator: Coordinator::resume(now, settings, state.map.clone(), &memory),
+            term: raft.term,
+            since: now,
+            ticked_at: now,
+            memory,
+            queue: VecDeque::new(),
+            unproven: VecDeque::new(),
+            // An earlier coordinator of this term has used lower numbers.
+            asked: (now.0, now),
+            proven: now.0,
+            removal: None,
+            legacy_seen_at: None,
+        });
+        self.coordinate(coordinator::Event::Tick);
+        for connection in self.servers.keys().copied().collect::<Vec<_>>() {
+            self.coordinate(coordinator::Event::Connected(connection));
+        }
+        self.announce();
+    }
+
+    /// Ends the coordinator if the node no longer leads in its term, or is handing the leadership over.
+    pub(crate) fn check_leadership(&mut self) {
+        let raft = &self.raft.raft;
+        let leads = raft.state == StateRole::Leader && raft.lead_transferee.is_none();
+        let has_ended = self.leader.as_ref().is_some_and(|it| !leads || it.term != raft.term);
+        if has_ended && !mutant!("the coordinator outlives its leadership") {
+            self.actions.push(Action::Note("this node no longer leads".into()));
+            self.end_leadership();
+        }
+    }
+
+    pub(crate) fn end_leadership(&mut self) {
+        let Some(leader) = self.leader.take() else { return };
+        let closes = leader.queue.into_iter().filter(|(_, it)| matches!(it, Action::Close(_)));
+        self.actions.extend(closes.map(|(_, close)| close));
+        self.actions.extend(leader.unproven.into_iter().map(|waiting| waiting.otherwise));
+        self.actions.extend(leader.removal.map(Removal::give_up));
+        if !mutant!("connections outlive a leadership") {
+            self.actions.extend(std::mem::take(&mut self.servers).into_keys().map(Action::Close));
+        }
+    }
+
+    pub(crate) fn tick_coordinator(&mut self) {
+        let (now, is_backlogged) = (self.now, self.is_backlogged());
+        let Some(leader) = &mut self.leader else { return };
+        if self.servers.values().any(|is_legacy| *is_legacy) {
+            leader.legacy_seen_at = Some(now);
+        }
+        if now.since(leader.ticked_at) >= COORDINATOR_TICK && !is_backlogged {
+            leader.ticked_at = now;
+            self.coordinate(coordinator::Event::Tick);
+        }
+    }
+
+    /// Steps the coordinator, proposes its decisions and queues the rest.
+    pub(crate) fn coordinate(&mut self, event: coordinator::Event) {
+        let Some(leader) = &mut self.leader else {
+            if let coordinator::Event::Command(ticket, _)
+            | coordinator::Event::Recover(ticket, ..) = event
+            {
+                self.actions.push(Action::Answer(ticket, Outcome::NotLeader));
+            }
+            return;
+        };
+        let mut actions = Vec::new();
+        leader.coordinator.step(self.now, event, &mut actions);
+        let memory = leader.coordinator.memory(self.now);
+        if memory != leader.memory && !mutant!("the coordinator's memory not replicated") {
+            // It goes first, so that no decision is committed without it.
+            leader.memory.clone_from(&memory);
+            self.propose(&Change::Memory(memory));
+        }
+        let has_decided = actions.iter().any(|it| matches!(it, coordinator::Action::Log(_)));
+        for action in actions {
+            match action {
+                coordinator::Action::Log(entry) => self.propose(&Change::Decision(entry)),
+                coordinator::Action::Send(to, message)
+                    if mutant!("told before it is committed")
+                        || mutant!("an answer passes a decision") && !has_decided =>
+                {
+                    self.actions.push(Action::ToServer(to, message));
+                }
+                coordinator::Action::Send(to, message) => self.queue(Action::ToServer(to, message)),
+                coordinator::Action::Close(connection) => {
+                    self.servers.remove(&connection);
+                    self.queue(Action::Close(connection));
+                }
+                coordinator::Action::Note(note) => self.queue(Action::Note(note)),
+                coordinator::Action::Answer(ticket, answer) => {
+                    let answer = Action::Answer(ticket, Outcome::Answered(answer));
+                    self.queue_unproven(answer, Action::Answer(ticket, Outcome::Unknown));
+                }
+            }
+        }
+    }
+
+    /// Appends a change to the log.
+    pub(crate) fn propose(&mut self, change: &Change) {
+        // A follower's `raft` would forward it.
+        assert_eq!(self.raft.raft.state, StateRole::Leader, "only the leader proposes");
+        let text = json(change).into_bytes();
+        let proposed = match (change, self.members()) {
+            (Change::Nodes(change), Some(members)) => {
+                let change = members.raft_change(change);
+                self.raft.propose_conf_change(text, change)
+            }
+            _ => self.raft.propose(text, Vec::new()),
+        };
+        assert_eq!(proposed, Ok(()), "a leader that hands nothing over takes every proposal");
+    }
+
+    pub(crate) fn confirm(&mut self, ticket: Ticket) {
+        let done = Action::Answer(ticket, Outcome::Answered(Answer::Done));
+        self.queue_unproven(done, Action::Answer(ticket, Outcome::NotLeader));
+    }
+
+    fn queue(&mut self, action: Action) {
+        let index = self.raft.raft.raft_log.last_index();
+        if let Some(leader) = &mut self.leader {
+            leader.queue.push_back((index, action));
+        }
+    }
+
+    /// Queues an action until this node has proved that it led at this moment.
+    pub(crate) fn queue_unproven(&mut self, action: Action, otherwise: Action) {
+        let Some(leader) = &mut self.leader else { return self.actions.push(otherwise) };
+        let proof = match () {
+            () if mutant!("an operator answered without proof") => 0,
+            () if mutant!("an earlier proof reused") && leader.asked.0 > leader.since.0 => {
+                leader.asked.0
+            }
+            () => leader.asked.0 + 1,
+        };
+        let index = self.raft.raft.raft_log.last_index();
+        leader.unproven.push_back(Unproven { index, proof, action, otherwise });
+    }
+
+    /// Asks for a proof if one is needed. Each has a new number, or a late reply to an earlier one would do.
+    pub(crate) fn ask_for_proof(&mut self) {
+        let Some(leader) = &mut self.leader else { return };
+        let (asked, at) = leader.asked;
+        let is_needed = leader.unproven.back().is_some_and(|last| last.proof > leader.proven);
+        if is_needed && (asked == leader.proven || self.now.since(at) >= PROOF_MAX) {
+            leader.asked = (asked + 1, self.now);
+            self.raft.read_index((asked + 1).to_be_bytes().to_vec());
+        }
+    }
+
+    pub(crate) fn note_proofs(&mut self, proofs: &[ReadState]) {
+        let Some(leader) = &mut self.leader else { return };
+        let numbers =
+            proofs.iter().filter_map(|proof| proof.request_ctx.as_slice().try_into().ok());
+        leader.proven = numbers.map(u64::from_be_bytes).fold(leader.proven, u64::max);
+    }
+
+    /// Releases the actions that need wait no longer.
+    pub(crate) fn release(&mut self) {
+        let applied = self.raft.store().applied();
+        let Some(leader) = &mut self.leader else { return };
+        let count = leader.queue.iter().take_while(|(index, _)| *index <= applied).count();
+        self.actions.extend(leader.queue.drain(..count).map(|(_, action)| action));
+        let is_due = |it: &&Unproven| it.index <= applied && it.proof <= leader.proven;
+        let count = leader.unproven.iter().take_while(is_due).count();
+        self.actions.extend(leader.unproven.drain(..count).map(|waiting| waiting.action));
+    }
+}

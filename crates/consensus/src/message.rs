@@ -1,0 +1,245 @@
+//! Messages between nodes: one line of JSON each.
+//!
+//! ```text
+//! {"group":["<cluster>",0],"from":7,"address":"10.0.0.1:5152","to":9,"body":{"raft":{"kind":"heartbeat","term":3,…}}}
+//! ```
+//!
+//! A message names its receiver, because addresses change hands (R38). The crate `raft` panics on
+//! messages that no node would send, so [`RaftMessage::checked`] refuses them first (P7: bad input gets an error).
+
+use std::collections::BTreeMap;
+
+use cluster::lines::{DELTA_LEN_MAX, NODE_COUNT_MAX, is_address};
+use raft::eraftpb::{self, MessageType};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use crate::log::{Entry, raft_snapshot};
+use crate::members::NodeId;
+use crate::state::{NUMBER_MAX, State, json};
+
+/// The longest line: a whole map, and room for the rest.
+pub const MESSAGE_LEN_MAX: usize = DELTA_LEN_MAX + (1 << 20);
+
+/// The most bytes of a hello's texts, or of a refusal's.
+const TEXT_LEN_MAX: usize = 2048;
+
+/// A message from one node to another.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Message {
+    /// The sender's cluster and generation, once it has joined.
+    pub(crate) group: Option<(String, u64)>,
+    pub(crate) from: NodeId,
+    /// Where the sender is reached.
+    pub(crate) address: String,
+    /// `None` in a hello to an address.
+    pub(crate) to: Option<NodeId>,
+    pub(crate) body: Body,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Body {
+    Raft(RaftMessage),
+    /// A sign of life. From a node without a group, it asks to join.
+    Hello(Hello),
+    /// A follower's answer to a node that wants to join: all addresses.
+    Nodes(Vec<String>),
+    /// The leader's answer to a node that may not join.
+    Refused(String),
+    /// The answer to the hello of a node that was removed.
+    Removed,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Hello {
+    pub(crate) program: String,
+    pub(crate) flags: BTreeMap<String, String>,
+}
+
+/// The messages of `raft` that nodes exchange. Proposals and reads are never forwarded (R34).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Kind {
+    Append,
+    AppendReply,
+    Heartbeat,
+    HeartbeatReply,
+    Vote,
+    VoteReply,
+    PreVote,
+    PreVoteReply,
+    Snapshot,
+    TimeoutNow,
+}
+
+const KINDS: [(Kind, MessageType); 10] = [
+    (Kind::Append, MessageType::MsgAppend),
+    (Kind::AppendReply, MessageType::MsgAppendResponse),
+    (Kind::Heartbeat, MessageType::MsgHeartbeat),
+    (Kind::HeartbeatReply, MessageType::MsgHeartbeatResponse),
+    (Kind::Vote, MessageType::MsgRequestVote),
+    (Kind::VoteReply, MessageType::MsgRequestVoteResponse),
+    (Kind::PreVote, MessageType::MsgRequestPreVote),
+    (Kind::PreVoteReply, MessageType::MsgRequestPreVoteResponse),
+    (Kind::Snapshot, MessageType::MsgSnapshot),
+    (Kind::TimeoutNow, MessageType::MsgTimeoutNow),
+];
+
+/// A message of `raft`, with the names of its fields.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct RaftMessage {
+    kind: Kind,
+    term: u64,
+    log_term: u64,
+    index: u64,
+    commit: u64,
+    commit_term: u64,
+    reject: bool,
+    reject_hint: u64,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    context: Vec<u8>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    entries: Vec<Entry>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    snapshot: Option<Box<RawValue>>,
+}
+
+impl Message {
+    /// Returns the sender's address.
+    #[must_use]
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Returns it as a line without its end.
+    #[must_use]
+    pub fn to_line(&self) -> String {
+        json(self)
+    }
+
+    /// Parses a line without its end.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn from_line(line: &[u8]) -> Result<Self, String> {
+        let message: Self = serde_json::from_slice(line).map_err(|error| error.to_string())?;
+        let is_valid = match &message.body {
+            Body::Hello(Hello { program, flags }) => {
+                are_short(flags.keys().chain(flags.values()).chain([program]))
+            }
+            Body::Nodes(all) => all.len() <= NODE_COUNT_MAX && all.iter().all(|it| is_address(it)),
+            Body::Refused(why) => are_short([why].into_iter()),
+            Body::Raft(_) | Body::Removed => true,
+        };
+        if !is_valid || !is_address(&message.address) {
+            return Err("a text is too long, or not printable".into());
+        }
+        Ok(message)
+    }
+
+    /// Returns what it promises its receiver to have on disk: a term, and the entries up to an index.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn promised(&self) -> Option<(u64, u64)> {
+        let Body::Raft(message) = &self.body else { return None };
+        match message.kind {
+            Kind::AppendReply if !message.reject => Some((message.term, message.index)),
+            Kind::Vote | Kind::VoteReply => Some((message.term, 0)),
+            _ => None,
+        }
+    }
+}
+
+fn are_short<'a>(mut texts: impl Iterator<Item = &'a String>) -> bool {
+    let mut len = 0;
+    texts.all(|text| {
+        len += text.len() + 1;
+        len <= TEXT_LEN_MAX && !text.contains(char::is_control)
+    })
+}
+
+impl RaftMessage {
+    /// Returns a message of `raft` in this form, unless it is of a kind that stays within a node.
+    pub(crate) fn of(message: &eraftpb::Message) -> Option<Self> {
+        let (kind, _) = KINDS.into_iter().find(|(_, raw)| *raw == message.msg_type)?;
+        let snapshot = message.snapshot.as_ref();
+        Some(Self {
+            kind,
+            term: message.term,
+            log_term: message.log_term,
+            index: message.index,
+            commit: message.commit,
+            commit_term: message.commit_term,
+            reject: message.reject,
+            reject_hint: message.reject_hint,
+            context: message.context.to_vec(),
+            entries: message.entries.iter().map(Entry::from).collect(),
+            snapshot: snapshot.and_then(|snapshot| serde_json::from_slice(&snapshot.data).ok()),
+        })
+    }
+
+    /// Returns the message for `raft`. A snapshot must be of `group`.
+    ///
+    /// # Errors
+    /// Why no node would send it.
+    pub(crate) fn checked(
+        self,
+        (from, to): (NodeId, NodeId),
+        group: &(String, u64),
+    ) -> Result<eraftpb::Message, String> {
+        let Self { kind, term, log_term, index, commit, commit_term, reject, reject_hint, .. } =
+            self;
+        let numbers = [term, log_term, index, commit, commit_term, reject_hint];
+        if term == 0 || numbers.iter().any(|it| *it > NUMBER_MAX) || self.context.len() > 32 {
+            return Err("a number is out of range".into());
+        }
+        let (_, msg_type) = KINDS.into_iter().find(|(it, _)| *it == kind).ok_or("no such kind")?;
+        let mut message = eraftpb::Message {
+            msg_type,
+            from: from.raw(),
+            to: to.raw(),
+            term,
+            log_term,
+            index,
+            commit,
+            commit_term,
+            reject,
+            reject_hint,
+            context: self.context.clone().into(),
+            ..eraftpb::Message::default()
+        };
+        match kind {
+            Kind::Append => message.entries = self.checked_entries()?.into(),
+            Kind::Snapshot => message.set_snapshot(self.checked_snapshot(group)?),
+            _ => {}
+        }
+        Ok(message)
+    }
+
+    fn checked_entries(&self) -> Result<Vec<eraftpb::Entry>, String> {
+        let mut last = (self.index, self.log_term);
+        let are_in_order = self.entries.iter().all(|entry| {
+            let before = std::mem::replace(&mut last, (entry.index, entry.term));
+            entry.index == before.0 + 1 && entry.term >= before.1
+        });
+        if !are_in_order || self.index == 0 || self.log_term == 0 || last.1 > self.term {
+            return Err("its entries are out of order".into());
+        }
+        self.entries.iter().map(eraftpb::Entry::try_from).collect()
+    }
+
+    fn checked_snapshot(&self, group: &(String, u64)) -> Result<eraftpb::Snapshot, String> {
+        let text = self.snapshot.as_deref().map_or("", RawValue::get);
+        let state: State = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        if state.term > self.term || group_of(&state) != *group {
+            return Err("its snapshot is of another group or a later term".into());
+        }
+        Ok(raft_snapshot(&state, text.to_owned()))
+    }
+}
+
+/// Returns how messages name the group of a state.
+pub(crate) fn group_of(state: &State) -> (String, u64) {
+    (format!("{:032x}", state.cluster), state.generation)
+}

@@ -1,0 +1,221 @@
+//! Nodes in virtual time. Messages and syncs take none, unless a test says so.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::num::NonZeroU64;
+use std::time::Duration;
+
+use cluster::coordinator::{self, ConnectionId, Ticket};
+use cluster::{Epoch, Map, Planted, ServerId, Time, ToEcs, Version};
+use consensus::{
+    Action, Event, Message, Node, NodeId, Outcome, Settings, State, Stop, Stored, Write,
+};
+
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
+
+/// A folder: the lines of its snapshot and of its log.
+pub(crate) type Folder = (Vec<String>, Vec<String>);
+
+#[derive(Default)]
+pub(crate) struct Machine {
+    pub(crate) node: Option<Node>,
+    pub(crate) folder: Folder,
+    pub(crate) flags: BTreeMap<String, String>,
+    pub(crate) stop: Option<Stop>,
+    writing: Option<(Write, Time)>,
+}
+
+/// Machine 3 has the address `n3`.
+#[derive(Default)]
+pub(crate) struct Bench {
+    pub(crate) machines: BTreeMap<usize, Machine>,
+    pub(crate) now: Time,
+    pub(crate) sync_time: Duration,
+    /// Machines whose messages are lost, in both directions.
+    pub(crate) cut: BTreeSet<usize>,
+    pub(crate) messages: VecDeque<(usize, Message)>,
+    pub(crate) answers: BTreeMap<Ticket, Outcome>,
+    /// What was done with servers' connections.
+    pub(crate) to_servers: Vec<Action>,
+    count: u64,
+}
+
+/// Asserts that a story ends well, and badly with the defect.
+pub(crate) fn assert_needs(defect: &'static str, ends_well: impl Fn() -> bool) {
+    assert!(ends_well(), "without a defect");
+    let _planted = Planted::new(defect);
+    assert!(!ends_well(), "{defect}");
+}
+
+impl Bench {
+    /// Returns a group in which all of these nodes vote. Machine 0 leads.
+    pub(crate) fn of(size: usize) -> Self {
+        Self::from(size, |_| ())
+    }
+
+    /// The same, with a first state that `edit` has changed.
+    pub(crate) fn from(size: usize, edit: impl FnOnce(&mut State)) -> Self {
+        let (mut bench, id) = (Self::default(), NodeId(NonZeroU64::MAX));
+        let mut state = State::first(7, 0, Map::new(4, 2), id, "n0".into());
+        edit(&mut state);
+        bench
+            .machines
+            .entry(0)
+            .or_default()
+            .keep(Write::Replace(Stored::new(id, Some(state)).snapshot()));
+        (0..size).for_each(|machine| bench.start(machine));
+        bench.wait(SECOND);
+        assert_eq!(bench.voters(0).len(), size);
+        bench
+    }
+
+    /// Starts a machine from its folder. With an empty one it joins.
+    pub(crate) fn start(&mut self, at: usize) {
+        self.count += 1;
+        let (machine, id) =
+            (self.machines.entry(at).or_default(), NodeId(self.count.try_into().unwrap()));
+        if machine.folder.0.is_empty() {
+            machine.keep(Write::Replace(Stored::new(id, None).snapshot()));
+        }
+        let settings = Settings {
+            coordinator: coordinator::Settings::default(),
+            address: format!("n{at}"),
+            join: vec![format!("n{}", usize::from(at == 0))],
+            flags: machine.flags.clone(),
+            program: "test".into(),
+            seed: self.count,
+        };
+        let stored = Stored::read(&machine.folder.0, &machine.folder.1).unwrap();
+        (machine.node, machine.stop, machine.writing) =
+            (Some(Node::new(self.now, settings, stored)), None, None);
+    }
+
+    pub(crate) fn machine(&mut self, at: usize) -> &mut Machine {
+        self.machines.entry(at).or_default()
+    }
+
+    pub(crate) fn node(&self, at: usize) -> &Node {
+        self.machines[&at].node.as_ref().unwrap()
+    }
+
+    /// Returns the voters' addresses, as a machine knows them.
+    pub(crate) fn voters(&self, at: usize) -> Vec<&str> {
+        let members = &self.node(at).state().unwrap().members;
+        let mut voters: Vec<_> =
+            members.voters.iter().map(|id| members.addresses[id].as_str()).collect();
+        voters.sort_unstable();
+        voters
+    }
+
+    /// Returns the machine that leads and is not cut off.
+    pub(crate) fn leader(&self) -> Option<usize> {
+        let leads =
+            |machine: &Machine| machine.node.as_ref().is_some_and(|it| it.coordinator().is_some());
+        self.machines.iter().find(|(at, it)| leads(it) && !self.cut.contains(at)).map(|(at, _)| *at)
+    }
+
+    /// Gives a machine an event with a new ticket.
+    pub(crate) fn ask(&mut self, at: usize, event: impl FnOnce(Ticket) -> Event) -> Ticket {
+        self.count += 1;
+        let ticket = Ticket(self.count);
+        self.step(at, event(ticket));
+        ticket
+    }
+
+    /// Has the leader remove a machine's node, and returns the answer.
+    pub(crate) fn remove(&mut self, at: usize, id: NodeId) -> Outcome {
+        let ticket = self.ask(at, |ticket| Event::Remove(ticket, id));
+        self.wait(SECOND);
+        self.answers[&ticket]
+    }
+
+    pub(crate) fn connect(&mut self, at: usize, is_legacy: bool) -> ConnectionId {
+        self.count += 1;
+        let connection = ConnectionId(self.count);
+        self.step(at, Event::Connected { connection, is_legacy });
+        connection
+    }
+
+    /// A new process of a server registers at a machine.
+    pub(crate) fn register(&mut self, at: usize, server: u128) {
+        let connection = self.connect(at, false);
+        let message = ToEcs::Register {
+            server: ServerId(server),
+            address: format!("s{server}:1"),
+            life: self.count,
+            is_complete: true,
+            is_standby: false,
+            version: Version(0),
+            brings: Epoch(0),
+        };
+        self.step(at, Event::Received(connection, message));
+    }
+
+    pub(crate) fn step(&mut self, at: usize, event: Event) {
+        let (mut actions, Some(machine)) = (Vec::new(), self.machines.get_mut(&at)) else { return };
+        if let Some(node) = &mut machine.node {
+            node.step(self.now, event, &mut actions);
+        }
+        for action in actions {
+            match action {
+                Action::Store(write) => machine.writing = Some((write, self.now + self.sync_time)),
+                Action::ToNode(to, message) => {
+                    let to = to.strip_prefix('n').and_then(|number| number.parse().ok());
+                    let to = to.filter(|to| !self.cut.contains(to) && !self.cut.contains(&at));
+                    self.messages.extend(to.map(|to| (to, *message)));
+                }
+                Action::Answer(ticket, outcome) => {
+                    assert_eq!(self.answers.insert(ticket, outcome), None)
+                }
+                Action::Stop(why) => (machine.node, machine.stop) = (None, Some(why)),
+                Action::Decided(_) | Action::Note(_) | Action::Warn(_) => {}
+                action => self.to_servers.push(action),
+            }
+        }
+    }
+
+    /// Finishes the writes that are due, and delivers one message. Returns whether there was anything to do.
+    pub(crate) fn advance(&mut self) -> bool {
+        let now = self.now;
+        let due = self.machines.iter_mut().find_map(|(at, machine)| {
+            let (write, _) = machine.writing.take_if(|(_, due)| *due <= now)?;
+            machine.keep(write);
+            Some((*at, Event::Stored { is_long: machine.folder.1.len() > 20 }))
+        });
+        let next = due
+            .or_else(|| self.messages.pop_front().map(|(to, it)| (to, Event::FromNode(it.into()))));
+        next.map(|(at, event)| self.step(at, event)).is_some()
+    }
+
+    /// Lets one tick pass, without delivering anything.
+    pub(crate) fn tick(&mut self) {
+        self.now = self.now + Node::TICK;
+        self.machines
+            .keys()
+            .copied()
+            .collect::<Vec<_>>()
+            .into_iter()
+            .for_each(|at| self.step(at, Event::Tick));
+    }
+
+    pub(crate) fn wait(&mut self, time: Duration) {
+        let until = self.now + time;
+        loop {
+            while self.advance() {}
+            if self.now >= until {
+                return;
+            }
+            self.tick();
+        }
+    }
+}
+
+impl Machine {
+    fn keep(&mut self, write: Write) {
+        match write {
+            Write::Append(line) => self.folder.1.push(line),
+            Write::Replace(text) | Write::Compact(text) => {
+                self.folder = (text.lines().map(str::to_owned).collect(), Vec::new());
+            }
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Elections, and what a leader tells whom.
+
+use std::time::Duration;
+
+use cluster::coordinator::{self, Answer, Command, elastic::By};
+use consensus::{Action, Event, Outcome};
+
+use crate::bench::{Bench, SECOND, assert_needs};
+
+fn told_count(bench: &Bench) -> usize {
+    bench.to_servers.iter().filter(|action| matches!(action, Action::ToServer(..))).count()
+}
+
+#[test]
+fn without_a_majority_nothing_is_told_and_decisions_resume_with_it_r33() {
+    assert_needs("told before it is committed", || {
+        let mut bench = Bench::of(3);
+        bench.cut.extend([1, 2]);
+        bench.register(0, 1);
+        let event =
+            |it| Event::Coordinator(coordinator::Event::Command(it, Command::Rebalance(By::Bytes)));
+        let command = bench.ask(0, event);
+        bench.wait(2 * SECOND);
+        assert_eq!((bench.leader(), bench.answers[&command]), (None, Outcome::Unknown));
+        let was_silent = told_count(&bench) == 0;
+        bench.cut.remove(&1);
+        bench.wait(2 * SECOND);
+        bench.register(bench.leader().unwrap(), 2);
+        bench.wait(Duration::ZERO);
+        was_silent && told_count(&bench) == 1
+    });
+}
+
+#[test]
+fn the_next_coordinator_goes_on_with_the_memory_of_the_last_r34() {
+    assert_needs("the coordinator's memory not replicated", || {
+        let mut bench = Bench::from(3, |state| state.memory.merging.extend([2]));
+        bench.wait(7 * SECOND);
+        bench.machine(0).node = None;
+        bench.wait(9 * SECOND);
+        let leader = bench.node(bench.leader().unwrap()).coordinator().unwrap();
+        assert_eq!(leader.memory(bench.now).merging, [2].into(), "its ten seconds have begun anew");
+        bench.wait(3 * SECOND);
+        [1, 2].iter().all(|at| bench.node(*at).state().unwrap().memory.merging.is_empty())
+    });
+}
+
+#[test]
+fn a_new_leader_gives_servers_time_to_find_it_r34() {
+    assert_needs("no failure timeout after an election", || {
+        let mut bench = Bench::of(3);
+        bench.register(0, 1);
+        bench.wait(20 * SECOND);
+        bench.machine(0).node = None;
+        while bench.leader().is_none() {
+            bench.wait(SECOND / 40);
+        }
+        bench.node(bench.leader().unwrap()).coordinator().unwrap().status(bench.now, 7).is_starting
+    });
+}
+
+#[test]
+fn a_leadership_ends_with_the_connections_of_its_servers_r36() {
+    assert_needs("connections outlive a leadership", || {
+        let mut bench = Bench::of(3);
+        let connection = bench.connect(0, false);
+        bench.cut.insert(0);
+        bench.wait(SECOND);
+        bench
+            .to_servers
+            .iter()
+            .any(|action| matches!(action, Action::Close(it) if *it == connection))
+    });
+}
+
+#[test]
+fn replies_to_an_earlier_heartbeat_prove_nothing_r37() {
+    assert_needs("an earlier proof reused", || {
+        let mut bench = Bench::of(3);
+        let first = bench.ask(0, Event::Confirm);
+        while bench.messages.iter().any(|(to, _)| *to != 0) {
+            bench.advance();
+        }
+        let late = std::mem::take(&mut bench.messages);
+        bench.cut.insert(0);
+        let second = bench.ask(0, Event::Confirm);
+        bench.messages = late;
+        bench.wait(SECOND);
+        assert_eq!(bench.answers[&first], Outcome::Answered(Answer::Done));
+        bench.answers[&second] == Outcome::NotLeader
+    });
+}
+
+#[test]
+fn a_node_that_comes_back_does_not_depose_the_leader() {
+    let mut bench = Bench::of(3);
+    bench.cut.insert(2);
+    bench.wait(10 * SECOND);
+    assert_eq!(bench.node(0).status(bench.now).spare_count, 0);
+    bench.cut.clear();
+    bench.wait(2 * SECOND);
+    let status = bench.node(0).status(bench.now);
+    assert_eq!((bench.leader(), status.election_count, status.spare_count), (Some(0), 0, 1));
+}
+
+#[test]
+fn nodes_whose_syncs_outlast_an_election_still_elect_and_decide() {
+    let mut bench = Bench::of(3);
+    bench.sync_time = Duration::from_millis(800);
+    bench.machine(0).node = None;
+    bench.wait(20 * SECOND);
+    bench.register(bench.leader().unwrap(), 1);
+    bench.wait(20 * SECOND);
+    assert!([1, 2].iter().all(|at| bench.node(*at).state().unwrap().map.servers().len() == 1));
+}
+
+#[test]
+fn a_node_that_was_away_for_thousands_of_decisions_catches_up_from_short_logs() {
+    let mut bench = Bench::of(3);
+    bench.machine(2).node = None;
+    for count in 0..3000 {
+        bench.register(0, count % 3);
+        bench.wait(Duration::ZERO);
+        assert!(!bench.node(0).is_backlogged());
+    }
+    bench.start(2);
+    bench.wait(SECOND);
+    assert_eq!(bench.node(2).state(), bench.node(0).state());
+    assert!(bench.machines.values().all(|machine| machine.folder.1.len() <= 21));
+}
+
+#[test]
+fn replies_behind_a_hung_disk_are_limited() {
+    let mut bench = Bench::of(1);
+    bench.sync_time = SECOND;
+    let count = (1..1000).find(|_| {
+        bench.register(0, 1);
+        bench.node(0).is_backlogged()
+    });
+    assert!(count.is_some_and(|count| count > 100), "{count:?}");
+    bench.wait(3 * SECOND);
+    assert!(!bench.node(0).is_backlogged());
+}

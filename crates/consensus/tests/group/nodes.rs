@@ -1,0 +1,144 @@
+//! Nodes join, vote, are replaced and leave.
+
+use cluster::coordinator::Answer;
+use consensus::{Action, Event, Outcome, Stop, Stored};
+
+use crate::bench::{Bench, SECOND, assert_needs};
+
+const DONE: Outcome = Outcome::Answered(Answer::Done);
+
+fn hints(bench: &Bench) -> String {
+    bench.node(0).status(bench.now).hints.join("\n")
+}
+
+#[test]
+fn learners_vote_in_pairs_up_to_five_and_an_eighth_node_is_refused_r39() {
+    let mut bench = Bench::of(1);
+    for (at, voter_count) in (1..).zip([1, 3, 3, 5, 5, 5, 5]) {
+        bench.start(at);
+        bench.wait(SECOND);
+        assert_eq!(bench.voters(0).len(), voter_count, "with node {at}");
+    }
+    assert_eq!(bench.node(0).addresses().len(), 7);
+    assert!(matches!(&bench.machine(7).stop, Some(Stop::Refused(why)) if why.contains("limit")));
+}
+
+#[test]
+fn a_change_of_nodes_is_in_every_folder_that_has_applied_it_r39() {
+    assert_needs("a change of nodes applied before its commit is stored", || {
+        let bench = Bench::of(3);
+        bench.machines.iter().all(|(at, machine)| {
+            let stored = Stored::read(&machine.folder.0, &machine.folder.1).unwrap();
+            stored.state().unwrap().members == bench.node(*at).state().unwrap().members
+        })
+    });
+}
+
+#[test]
+fn an_empty_folder_is_another_node_which_replaces_the_one_at_its_address_r38() {
+    assert_needs("an empty folder takes a lost node's id", || {
+        let mut bench = Bench::of(3);
+        let lost = bench.node(2).id();
+        bench.machine(2).folder = Default::default();
+        bench.start(2);
+        bench.register(0, 1);
+        bench.wait(3 * SECOND);
+        let members = &bench.node(0).state().unwrap().members;
+        bench.voters(0) == ["n0", "n1", "n2"] && members.removed == [lost]
+    });
+}
+
+#[test]
+fn an_old_copy_of_a_folder_ends_when_the_leader_knows_better_r38() {
+    assert_needs("an old copy of a folder votes", || {
+        let mut bench = Bench::of(3);
+        let copy = bench.machine(2).folder.clone();
+        bench.register(0, 1);
+        bench.wait(SECOND);
+        bench.machine(2).folder = copy;
+        bench.start(2);
+        bench.wait(SECOND);
+        matches!(bench.machine(2).stop, Some(Stop::OldFolder { .. }))
+    });
+}
+
+#[test]
+fn a_removed_node_ends_also_if_it_was_away_and_a_spare_takes_its_vote() {
+    let mut bench = Bench::of(3);
+    bench.start(3);
+    let id = bench.node(2).id();
+    bench.machine(2).node = None;
+    bench.wait(2 * SECOND);
+    assert_eq!((bench.remove(0, id), bench.voters(0)), (DONE, vec!["n0", "n1", "n3"]));
+    // It has never heard of the next leader.
+    bench.machine(0).node = None;
+    bench.start(2);
+    bench.wait(SECOND);
+    assert_eq!(bench.machine(2).stop, Some(Stop::Removed));
+}
+
+#[test]
+fn a_leader_hands_over_before_it_is_removed_and_the_last_voter_stays() {
+    let mut bench = Bench::of(3);
+    for voter_count in [2, 1] {
+        let old = bench.leader().unwrap();
+        let id = bench.node(old).id();
+        assert_eq!(bench.remove(old, id), Outcome::NotLeader);
+        let new = bench.leader().unwrap();
+        assert_eq!((bench.remove(new, id), bench.voters(new).len()), (DONE, voter_count));
+        assert_eq!(bench.machine(old).stop, Some(Stop::Removed));
+    }
+    let last = bench.leader().unwrap();
+    assert!(matches!(bench.remove(last, bench.node(last).id()), Outcome::Refused(_)));
+}
+
+#[test]
+fn a_removal_that_would_leave_no_majority_is_refused() {
+    let mut bench = Bench::of(3);
+    bench.machine(2).node = None;
+    bench.wait(2 * SECOND);
+    assert!(hints(&bench).contains("n2 is away") && hints(&bench).contains("one more loss"));
+    assert!(matches!(bench.remove(0, bench.node(1).id()), Outcome::Refused(_)));
+    assert_eq!(bench.voters(0).len(), 3);
+}
+
+#[test]
+fn a_node_that_moves_with_its_folder_is_found_at_its_new_address() {
+    let mut bench = Bench::of(3);
+    bench.machine(5).folder = bench.machines.remove(&2).unwrap().folder;
+    bench.start(5);
+    bench.wait(SECOND);
+    assert_eq!(bench.voters(1), ["n0", "n1", "n5"]);
+}
+
+#[test]
+fn a_single_node_does_not_grow_while_it_has_older_servers_and_refuses_them_afterwards() {
+    let mut bench = Bench::of(1);
+    let old = bench.connect(0, true);
+    (1..3).for_each(|at| bench.start(at));
+    bench.wait(5 * SECOND);
+    assert!(bench.voters(0).len() == 1 && hints(&bench).contains("upgrade"));
+    bench.step(0, Event::Closed(old));
+    bench.wait(SECOND);
+    assert_eq!(bench.voters(0).len(), 1, "it may only be reconnecting");
+    bench.wait(SECOND);
+    assert_eq!((bench.voters(0).len(), hints(&bench).as_str()), (3, ""));
+    bench.connect(0, true);
+    assert!(matches!(bench.to_servers.last(), Some(Action::Refuse(..))));
+}
+
+#[test]
+fn a_flag_that_contradicts_the_cluster_is_refused_and_another_difference_is_named() {
+    let mut bench = Bench::of(3);
+    for (at, name, value) in
+        [(3, "--replicas", "3"), (4, "--min-copies", "3"), (5, "--min-copies", "2")]
+    {
+        bench.machine(at).flags.insert(name.into(), value.into());
+        bench.start(at);
+        bench.wait(SECOND);
+        let is_refused =
+            matches!(&bench.machine(at).stop, Some(Stop::Refused(why)) if why.contains(name));
+        assert_eq!(is_refused, at < 5, "{name} {value}");
+    }
+    assert_eq!(bench.node(0).status(bench.now).differing_flags, ["--min-copies"]);
+}
