@@ -60,8 +60,8 @@ impl World {
             return;
         }
         let others: Vec<usize> = (0..self.servers.len()).filter(|other| *other != heir).collect();
-        let ecs = self.ecs_node();
-        let first = others.iter().flat_map(|other| [(heir, *other), (ecs, *other)]).collect();
+        let senders = || [heir].into_iter().chain(self.ecs_nodes());
+        let first = others.iter().flat_map(|other| senders().map(|from| (from, *other))).collect();
         let then = others.iter().map(|other| (*other, heir)).collect();
         self.block_for(format!("ambush of s{}", heir + 1), first, DEAF_FOR);
         let until = self.now + WATCHED_FOR;

@@ -117,7 +117,10 @@ impl World {
         tell!(self, "operator → ecs  {command:?}");
         self.ecs.ticket += 1;
         let ticket = Ticket(self.ecs.ticket);
-        self.step_ecs(Event::Command(ticket, command));
+        match self.group {
+            Some(_) => self.command_group(Event::Command(ticket, command)),
+            None => self.step_ecs(Event::Command(ticket, command)),
+        }
     }
 
     /// The coordinator's tick.
@@ -214,7 +217,7 @@ impl World {
     }
 
     /// An entry is durable.
-    fn log(&mut self, entry: Entry) {
+    pub fn log(&mut self, entry: Entry) {
         tell!(self, "ecs logs  {}: {}", entry.why, crate::words::delta(&entry.delta));
         self.tally.elastic += u64::from(entry.why.starts_with("elastic"));
         self.strike_at_change(&entry);

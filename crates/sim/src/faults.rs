@@ -26,6 +26,8 @@ pub enum Active {
     SlowNet,
     /// A server's disk is slow.
     SlowDisk(usize),
+    /// The disk of a node of the ECS is slow.
+    SlowEcsDisk(usize),
     /// A server's disk is full.
     FullDisk(usize),
     /// A server's disk stands still.
@@ -142,6 +144,7 @@ impl World {
                 self.phase(what, Active::FullDisk(node), 300 * MS, 5 * SECOND);
             }
             Kind::FailDisk => self.fail_disk(node),
+            Kind::EcsCrash if self.group.is_some() => self.strike_group(),
             Kind::EcsCrash => self.down_ecs(),
             Kind::Leave => self.change_ring(node),
             Kind::Rebalance => {
@@ -177,6 +180,7 @@ impl World {
             }
             Active::SlowNet => self.net.slow -= 1,
             Active::SlowDisk(node) => self.servers[node].slow_disk -= 1,
+            Active::SlowEcsDisk(machine) => self.group().machines[machine].slow_disk -= 1,
             Active::Hung(node) => self.unhang(node),
             Active::Stuck => {}
             Active::Choked(node) => self.net.unchoke(node, self.now, &mut self.queue),
@@ -190,7 +194,7 @@ impl World {
     }
 
     /// Kills a server in its next step, or at once.
-    fn down(&mut self, node: usize, crash: Crash) {
+    pub fn down(&mut self, node: usize, crash: Crash) {
         if self.servers[node].machine.is_none() {
             return;
         }
@@ -208,7 +212,9 @@ impl World {
             let after = self.faults.span(100 * MS, 3 * SECOND);
             self.crash(node, Crash::Power, Some(after));
         }
-        if self.faults.rng.bool() {
+        if self.group.is_some() {
+            self.crash_group();
+        } else if self.faults.rng.bool() {
             self.crash_ecs();
             let after = self.faults.span(100 * MS, 3 * SECOND);
             self.queue.push(self.now + after, What::EcsStart { boot: self.ecs.boot });
@@ -229,8 +235,19 @@ impl World {
         self.queue.push(self.now + after, What::EcsStart { boot: self.ecs.boot });
     }
 
+    /// Draws a server, or a place of the ECS.
+    fn any_party(&mut self) -> usize {
+        let parties = self.parties();
+        parties[self.faults.rng.usize(0..parties.len())]
+    }
+
     fn pause(&mut self) {
-        let node = self.faults.rng.usize(0..=self.servers.len());
+        let node = self.any_party();
+        self.pause_node(node);
+    }
+
+    /// Makes a process stand still for a drawn time.
+    pub fn pause_node(&mut self, node: usize) {
         let span = self.faults.span(100 * MS, 3 * SECOND);
         self.note(format!("{} stands still for {} ms", self.node_name(node), span / MS));
         let until = &mut self.faults.paused_until[node];
@@ -239,6 +256,9 @@ impl World {
 
     /// Returns a node's name in the story.
     pub fn node_name(&self, node: usize) -> String {
+        if let Some(machine) = self.group.as_ref().and_then(|it| node.checked_sub(it.first_node)) {
+            return crate::group::address(machine);
+        }
         match node.checked_sub(self.servers.len()) {
             None => format!("s{}", node + 1),
             Some(0) => "ecs".to_owned(),
@@ -248,6 +268,12 @@ impl World {
 
     fn partition(&mut self) {
         let count = self.servers.len();
+        if self.group.is_some() && self.faults.rng.bool() {
+            let (a, b) = (self.any_party(), self.faults.rng.usize(self.ecs_nodes()));
+            return if a != b {
+                self.separate(vec![(a, b)])
+            };
+        }
         let a = self.faults.rng.usize(0..count);
         let others = count + 1 + self.clients.len();
         // Servers mostly; now and then the coordinator or a client.
@@ -262,22 +288,28 @@ impl World {
     }
 
     fn isolate(&mut self) {
-        let a = self.faults.rng.usize(0..=self.servers.len());
-        let others = self.servers.len() + 1;
-        self.separate((0..others).filter(|b| *b != a).map(|b| (a, b)).collect());
+        let node = self.any_party();
+        self.cut_off(node);
+    }
+
+    fn cut_off(&mut self, a: usize) {
+        self.separate(self.parties().into_iter().filter(|b| *b != a).map(|b| (a, b)).collect());
     }
 
     /// Draws for each server, and the coordinator, on which side it is.
     fn split(&mut self) {
-        let count = self.servers.len() + 1;
+        let parties = self.parties();
+        let count = parties.len();
         let sides: Vec<bool> = (0..count).map(|_| self.faults.rng.bool()).collect();
         let across = |a: usize| {
-            let others = (a + 1..count).filter(|b| sides[a] != sides[*b]).map(move |b| (a, b));
+            let others =
+                (a + 1..count).filter(|b| sides[a] != sides[*b]).map(|b| (parties[a], parties[b]));
             others.collect::<Vec<_>>()
         };
         let pairs: Vec<_> = (0..count).flat_map(across).collect();
         if !pairs.is_empty() {
-            let left = (0..count).filter(|node| sides[*node]).map(|node| self.node_name(node));
+            let left =
+                (0..count).filter(|node| sides[*node]).map(|node| self.node_name(parties[node]));
             let left: Vec<String> = left.collect();
             self.note(format!("the next cut parts {} from the rest", left.join(", ")));
             self.separate(pairs);
@@ -293,7 +325,7 @@ impl World {
     pub fn is_calm(&self) -> bool {
         self.faults.active.iter().flatten().all(|active| matches!(active, Active::WrongClock(_)))
             && self.faults.paused_until.iter().all(|until| *until <= self.now)
-            && self.ecs.machine.is_some()
+            && self.group.as_ref().map_or(self.ecs.machine.is_some(), crate::group::Group::is_well)
             && !self.ecs.is_dying
             && self.servers.iter().all(|host| host.is_well())
     }
@@ -317,11 +349,10 @@ impl World {
         }
         let id = holders[self.faults.rng.usize(0..holders.len())];
         let Some(a) = self.servers.iter().position(|host| host.id == id) else { return };
-        let others = self.servers.len() + 1;
-        self.separate((0..others).filter(|b| *b != a).map(|b| (a, b)).collect());
+        self.cut_off(a);
     }
 
-    fn separate(&mut self, pairs: Vec<(usize, usize)>) {
+    pub fn separate(&mut self, pairs: Vec<(usize, usize)>) {
         let way = self.faults.rng.u8(0..4);
         let mut ways = Vec::new();
         for (a, b) in &pairs {
@@ -477,7 +508,10 @@ impl World {
             self.start(node);
         }
         self.ecs.is_dying = false;
-        self.start_ecs();
+        match self.group {
+            Some(_) => self.heal_group(),
+            None => self.start_ecs(),
+        }
         self.healed_at = self.now;
         self.deadline = self.now + self.plan.heal_max;
         self.queue.push(self.now + SECOND, What::StopClients);

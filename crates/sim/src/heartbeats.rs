@@ -156,7 +156,9 @@ impl World {
                 }
                 host.beats.state.receive(now, link, message);
             }
-            Parcel::ToEcs(_) | Parcel::FromEcs(_) => unreachable!("this is between servers"),
+            Parcel::ToEcs(_) | Parcel::FromEcs(_) | Parcel::Announce(_) => {
+                unreachable!("this is between servers")
+            }
         }
     }
 

@@ -561,7 +561,7 @@ impl World {
                 return Some(format!("slot {}: {text}", id.index()));
             }
         }
-        self.unheard()
+        self.unheard().or_else(|| self.unfinished_group())
     }
 
     /// Returns how the members of a slot differ.

@@ -48,6 +48,8 @@ pub mod gather;
 #[cfg(feature = "simulator")]
 pub mod gossip;
 #[cfg(feature = "simulator")]
+pub mod group;
+#[cfg(feature = "simulator")]
 pub mod hang;
 #[cfg(feature = "simulator")]
 pub mod heartbeats;

@@ -130,6 +130,9 @@ impl World {
         if c.purpose == Purpose::Heartbeats {
             return self.receive_on_heartbeats(conn, end, parcel);
         }
+        if c.session.is_none() && self.group.is_some() {
+            return self.receive_from_node(conn, parcel);
+        }
         let (node, opener) = (c.nodes[end], c.nodes[0]);
         let event = match parcel {
             Parcel::Peer(message) => {
@@ -161,7 +164,7 @@ impl World {
                 tell!(self, "s{} ◀ ecs  {}", node + 1, crate::words::from_ecs(&message));
                 Event::FromEcs(message)
             }
-            Parcel::Open | Parcel::ToEcs(_) => return,
+            Parcel::Open | Parcel::ToEcs(_) | Parcel::Announce(_) => return,
         };
         self.step(node, event);
     }
@@ -177,7 +180,9 @@ impl World {
             return;
         }
         let Some(session) = session else {
-            if self.servers[node].ecs_conn == Some(conn) {
+            if self.group.is_some() {
+                self.lose_link(node, conn);
+            } else if self.servers[node].ecs_conn == Some(conn) {
                 self.servers[node].ecs_conn = None;
                 let again = self.net_rng.u64(50 * MS..=200 * MS);
                 self.queue.push(self.now + again, What::EcsConnect { node, boot });

@@ -12,6 +12,7 @@
 
 use std::collections::VecDeque;
 
+use cluster::lines::Announcement;
 use cluster::{FromEcs, Message, Record, Session, SlotMessage, ToEcs};
 use fastrand::Rng;
 
@@ -28,6 +29,8 @@ pub enum Parcel {
     ToEcs(ToEcs),
     /// From the coordinator.
     FromEcs(FromEcs),
+    /// From a node of the replicated ECS.
+    Announce(Announcement),
 }
 
 /// What a connection is for.

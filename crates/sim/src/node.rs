@@ -62,6 +62,8 @@ pub struct Host {
     pub links: Vec<(Link, usize)>,
     /// Its connection to the coordinator.
     pub ecs_conn: Option<usize>,
+    /// Its connections to the nodes of a replicated ECS.
+    pub ecs_links: crate::group::links::EcsLinks,
     /// Where it listens in this life.
     pub address: String,
     /// Whether the next life waits in standby.
@@ -124,6 +126,7 @@ impl Host {
             persisted_at: 0,
             links: Vec::new(),
             ecs_conn: None,
+            ecs_links: Default::default(),
             address: String::new(),
             is_standby,
             owes: false,
@@ -259,7 +262,7 @@ impl World {
         host.persists.clear();
         host.persisted_at = 0;
         host.links.clear();
-        host.ecs_conn = None;
+        (host.ecs_conn, host.ecs_links.search) = (None, None);
         host.reads = Reads::default();
         host.pages.clear();
         (host.is_syncing, host.sync_begun, host.writes_back) = (false, 0, false);
@@ -420,6 +423,9 @@ impl World {
         if !self.is_alive(node, boot) || self.servers[node].ecs_conn.is_some() {
             return;
         }
+        if self.group.is_some() {
+            return self.begin_search(node);
+        }
         let ecs = self.ecs_node();
         if self.ecs.machine.is_none() || self.net.is_cut(node, ecs) {
             let again = self.net_rng.u64(50 * MS..=200 * MS);
@@ -438,6 +444,9 @@ impl World {
         let boot = self.servers[node].boot;
         let Some(conn) = self.servers[node].ecs_conn.take() else { return };
         self.net.close(conn, 0, self.now, &mut self.queue);
+        if self.group.is_some() {
+            return self.lose_link(node, conn);
+        }
         let again = self.net_rng.u64(50 * MS..=200 * MS);
         self.queue.push(self.now + again, What::EcsConnect { node, boot });
     }

@@ -7,6 +7,7 @@ use cluster::coordinator::Settings;
 use cluster::coordinator::elastic::{Elastic, Limits, Mode};
 use fastrand::Rng;
 
+use crate::group::GroupPlan;
 use crate::queue::{MS, Nanos, SECOND};
 use crate::strain::Strain;
 
@@ -137,6 +138,8 @@ pub struct Plan {
     pub config: Config,
     /// The coordinator's settings.
     pub settings: Settings,
+    /// The nodes of the ECS. `None`: a bare coordinator with a log.
+    pub group: Option<GroupPlan>,
     /// How long a tide of loads takes from ebb to ebb, where the coordinator grows and shrinks by itself.
     pub tide: Option<Nanos>,
     /// Whether pairs of keys are changed together.
@@ -217,6 +220,7 @@ impl Plan {
                 push_count_max,
                 ..Settings::default()
             },
+            group: None,
             tide: None,
             has_pairs: false,
             has_pipelines: false,
@@ -231,6 +235,33 @@ impl Plan {
         match seed.is_multiple_of(20) {
             true => Self::loaded(seed),
             false => Self { has_pipelines: seed.is_multiple_of(3), ..Self::new(seed) },
+        }
+    }
+
+    /// Returns the plan of a seed with a replicated ECS. About a third of its faults aim at the nodes, and in
+    /// every tenth plan all do.
+    pub fn with_group(seed: u64) -> Self {
+        let is_only_victim = seed.is_multiple_of(10);
+        let plan = if is_only_victim { Self::calm(seed) } else { Self::new(seed) };
+        let mut rng = plan.rng(31);
+        let group = GroupPlan {
+            size: [1, 3, 3, 3, 3, 5, 5][rng.usize(0..7)],
+            log_count_max: [2, 10, 1_000][rng.usize(0..3)],
+            has_rebuild: !is_only_victim && rng.u8(0..8) == 0,
+            is_only_victim,
+        };
+        let weight = plan.kinds.iter().map(|(_, weight)| weight).sum::<u32>() / 2 + 1;
+        let kinds = plan.kinds.iter().copied().chain([(Kind::EcsCrash, weight)]).collect();
+        let slots = plan.slots.min(8);
+        Self {
+            group: Some(group),
+            kinds,
+            slots,
+            settings: Settings { slot_count: slots, ..plan.settings },
+            clients: plan.clients.min(3),
+            fault_every: rng.u64(200..=700) * MS,
+            faulty_for: rng.u64(8..=16) * SECOND,
+            ..plan
         }
     }
 

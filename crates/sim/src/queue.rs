@@ -30,6 +30,8 @@ pub enum What {
     Letter { index: usize },
     /// The coordinator is told that time has passed.
     EcsTick { boot: u32 },
+    /// Something of the replicated ECS.
+    Group(crate::group::Happening),
     /// The first message on its way to this end arrives.
     Deliver { conn: usize, end: usize, turn: u32 },
     /// This end learns that the connection is gone.

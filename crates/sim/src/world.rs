@@ -12,7 +12,7 @@
 //! | `node` `gather` `gossip` `disk` `engine` | the host of a server and of its gossip, its storage |
 //! | `links` `heartbeats` | its connections with other servers, its heartbeats and its clock |
 //! | `load` | what is no fault and must remove nobody: bandwidth, long steps, slow disks, crowds |
-//! | `ecs` | the coordinator's host |
+//! | `ecs` `group` | the coordinator's host, or in its place the nodes of a replicated ECS |
 //! | `asks` `client` `pairs` | the clients' host, the clients, and who changes two keys at once |
 //! | `pipelines` | connections whose commands any server forwards |
 //! | `network` `faults` `ambush` `hang` | what goes wrong |
@@ -34,6 +34,7 @@ use crate::client::{Client, ClientAction, ClientEvent, Mix};
 use crate::ecs::EcsHost;
 use crate::faults::Faults;
 use crate::gossip::Letter;
+use crate::group::{Group, Happening, SIZE_MAX};
 use crate::history::History;
 use crate::invariants::SlotTruth;
 use crate::links::Asked;
@@ -74,6 +75,8 @@ pub struct World {
     pub servers: Vec<Host>,
     /// The coordinator.
     pub ecs: EcsHost,
+    /// The nodes of a replicated ECS. With them, `ecs` only keeps the committed map.
+    pub group: Option<Group>,
     /// The clients.
     pub clients: Vec<Client>,
     /// What the clients are like.
@@ -131,7 +134,8 @@ impl World {
     /// Makes a world in which nothing has happened yet.
     pub fn new(plan: &Plan) -> Self {
         let count = plan.servers + plan.standbys;
-        let node_count = count + 1 + plan.clients + READER_COUNT + 1;
+        let first_machine = count + 1 + plan.clients + READER_COUNT + 1;
+        let node_count = first_machine + plan.group.as_ref().map_or(0, |_| 2 * SIZE_MAX);
         let map = Map::new(plan.slots, plan.settings.replica_count);
         let host = |node: usize| {
             let rng = plan.rng(100 + node as u64);
@@ -153,6 +157,10 @@ impl World {
             gossip_rng: plan.rng(7),
             servers: (0..count).map(host).collect(),
             ecs: EcsHost::new(plan.settings.clone(), plan.rng(3)),
+            group: plan
+                .group
+                .clone()
+                .map(|it| Group::new(it, first_machine, map.clone(), plan.rng(30))),
             clients: (0..plan.clients).map(client).collect(),
             mix,
             is_reading: false,
@@ -185,9 +193,27 @@ impl World {
         self.servers.len()
     }
 
+    /// Returns the places of the ECS: of the coordinator, or of all machines of its group.
+    pub fn ecs_nodes(&self) -> std::ops::Range<usize> {
+        match &self.group {
+            Some(group) => {
+                group.first_node + group.current().start..group.first_node + group.current().end
+            }
+            None => self.ecs_node()..self.ecs_node() + 1,
+        }
+    }
+
+    /// Returns the places of the servers and the ECS.
+    pub fn parties(&self) -> Vec<usize> {
+        (0..self.servers.len()).chain(self.ecs_nodes()).collect()
+    }
+
     /// Plans the beginning.
     pub fn begin(&mut self) {
-        self.queue.push(0, What::EcsStart { boot: 0 });
+        match self.group {
+            Some(_) => self.begin_group(),
+            None => self.queue.push(0, What::EcsStart { boot: 0 }),
+        }
         self.begin_load();
         self.begin_pipelines();
         for node in 0..self.servers.len() {
@@ -223,7 +249,13 @@ impl World {
             | What::PageDone { node, .. }
             | What::Gathered { node, .. }
             | What::EcsConnect { node, .. }
+            | What::Group(Happening::LinkClosed { node, .. })
             | What::TellMap { node, .. } => Some(node),
+            What::Group(
+                Happening::Tick { machine, .. }
+                | Happening::Stored { machine, .. }
+                | Happening::Message { machine, .. },
+            ) => self.group.as_ref().map(|group| group.first_node + machine),
             What::EcsTick { .. } => Some(self.ecs_node()),
             What::Deliver { conn, end, .. } | What::Closed { conn, end } => {
                 Some(self.net.conns[conn].nodes[end])
@@ -256,7 +288,11 @@ impl World {
             }
         }
         match what {
-            What::Tick { node, boot } => self.tick(node, boot),
+            What::Tick { node, boot } => {
+                self.tick(node, boot);
+                self.step_search(node, cluster::leader_search::Event::Tick);
+            }
+            What::Group(happening) => self.happen_in_group(happening),
             What::Beat { node, boot } => self.beat(node, boot),
             What::Hear { node, boot } => self.hear(node, boot),
             What::Turn { node, boot } if self.is_alive(node, boot) => {
@@ -311,6 +347,9 @@ impl World {
         let Some(parcel) = self.net.arrive(conn, end, turn) else { return };
         let c = &self.net.conns[conn];
         let (node, boot) = (c.nodes[end], c.boots[end]);
+        if node > self.ecs_node() {
+            return self.receive_from_server(conn, Some(parcel));
+        }
         if node != self.ecs_node() {
             if self.is_alive(node, boot) {
                 self.receive(conn, end, parcel);
@@ -331,12 +370,15 @@ impl World {
                 crate::tell!(self, "ecs ◀ s{from}  {}", crate::words::to_ecs(&message));
                 self.step_ecs(EcsEvent::Received(id, message));
             }
-            Parcel::Peer(_) | Parcel::FromEcs(_) => {}
+            Parcel::Peer(_) | Parcel::FromEcs(_) | Parcel::Announce(_) => {}
         }
     }
 
     fn closed(&mut self, conn: usize, end: usize) {
         let c = &mut self.net.conns[conn];
+        if c.nodes[end] > self.servers.len() {
+            return self.receive_from_server(conn, None);
+        }
         if c.nodes[end] != self.servers.len() {
             return self.learn_closed(conn, end);
         }

@@ -48,6 +48,10 @@ pub struct Args {
     #[arg(long = "elastic", global = true)]
     pub is_elastic: bool,
 
+    /// Run an ECS of one, three or five nodes in place of the bare coordinator
+    #[arg(long = "ecs", global = true, conflicts_with = "is_elastic")]
+    pub has_group: bool,
+
     /// Have pairs of keys change together
     #[arg(long = "pairs", global = true)]
     pub has_pairs: bool,

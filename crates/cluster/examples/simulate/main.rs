@@ -4,6 +4,7 @@
 //! cargo run --release -p cluster --example simulate -- --seeds 1..1000       live through seeds, on all processors
 //! … -- --seed 7 --trace                                                      one seed, told as a story
 //! … -- --seed 7 --history FILE                                               what its clients saw, as JSON lines
+//! … -- --ecs --fresh 1000                                                    with a replicated ECS
 //! … -- mutants                                                               after how many seeds each planted defect is found
 //! … -- measure                                                               how long a failover takes
 //! … -- check FILE                                                            the checks, on a history from anywhere
@@ -103,6 +104,7 @@ fn clusters_keep_their_promises_with_new_seeds() {
         "--fresh 100 --file ../sim/past.txt --storage bitcask",
         "--fresh 200 --elastic",
         "--fresh 100 --pairs",
+        "--fresh 500 --ecs",
     ] {
         let args = Args::parse_from(["simulate"].into_iter().chain(flags.split(' ')));
         assert_eq!(seeds::run(&args), Ok(true), "{flags}");

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use cluster::{MUTANTS, Planted};
+use cluster::{GROUP_MUTANTS, MUTANTS, Planted};
 
 use crate::args::Args;
 use crate::seeds::{bar, kind_of, plan, timed};
@@ -31,7 +31,8 @@ enum End {
 /// Tries all defects, or those whose names contain one of the words, and prints a table in markdown.
 pub fn run(args: &Args, words: &[String], seeds_max: u64) -> Outcome {
     let is_asked = |name: &str| words.is_empty() || words.iter().any(|word| name.contains(&**word));
-    let jobs: Vec<_> = MUTANTS.iter().filter(|(name, _)| is_asked(name)).collect();
+    let known = if args.has_group { GROUP_MUTANTS } else { MUTANTS };
+    let jobs: Vec<_> = known.iter().filter(|(name, _)| is_asked(name)).collect();
     if jobs.is_empty() {
         return Err("no such mutant".to_owned());
     }
@@ -45,7 +46,7 @@ pub fn run(args: &Args, words: &[String], seeds_max: u64) -> Outcome {
         true
     });
     bar.finish_and_clear();
-    all.sort_by_key(|found| MUTANTS.iter().position(|(name, _)| *name == found.name));
+    all.sort_by_key(|found| known.iter().position(|(name, _)| *name == found.name));
     say("| planted | rule | seed | seeds tried | s | seen as |\n|---|---|---|---|---|---|");
     all.iter().for_each(|found| say(&line(found)));
     let caught = all.iter().filter(|found| matches!(found.end, End::Caught(..))).count();

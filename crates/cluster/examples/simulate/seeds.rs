@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
-use cluster::{MUTANTS, Planted};
+use cluster::{GROUP_MUTANTS, MUTANTS, Planted};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::args::{Args, Storage};
@@ -63,13 +63,17 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
         Storage::Model => Under::Model,
         Storage::Bitcask => Under::Engine,
     };
-    let plan = if args.is_elastic { Plan::elastic(seed) } else { Plan::any(seed) };
+    let plan = match (args.is_elastic, args.has_group) {
+        (true, _) => Plan::elastic(seed),
+        (_, true) => Plan::with_group(seed),
+        _ => Plan::any(seed),
+    };
     Plan { storage, has_pairs: args.has_pairs && !plan.strain.is_load_alone, ..plan }
 }
 
 /// Returns the name as the crate knows it.
 fn known_mutant(name: &str) -> Result<&'static str, String> {
-    let known = MUTANTS.iter().map(|(known, _)| *known);
+    let known = MUTANTS.iter().chain(GROUP_MUTANTS).map(|(known, _)| *known);
     known.clone().find(|known| *known == name).ok_or_else(|| {
         let names: Vec<_> = known.collect();
         format!("no mutant {name:?}; there are:\n  {}", names.join("\n  "))
@@ -132,8 +136,9 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     };
     say(&format!("seed {seed} FAILED: {violation}"));
     let pairs = if args.has_pairs { " --pairs" } else { "" };
+    let ecs = if args.has_group { " --ecs" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{ecs} --trace\n"
     ));
 }
 
