@@ -36,8 +36,9 @@ groups:
             A server is gone and is not replaced, usually because the ECS is down too; or this server is cut off; or too few copies
             are left for --min-copies. Start the ECS and the missing servers. `kvclient cluster status` says more.
 
+      # Only the ECS's leader has the cluster's metrics. Without `instance`, an alert outlasts a change of leader.
       - alert: RingcaskSlotsUnserved
-        expr: ringcask_cluster_slots_unserved > 0
+        expr: max without (instance) (ringcask_cluster_slots_unserved) > 0
         for: 30s
         labels:
           severity: critical
@@ -48,7 +49,7 @@ groups:
             `kvclient cluster status` names them.
 
       - alert: RingcaskCopiesMissing
-        expr: ringcask_cluster_slots_short_of_copies > 0
+        expr: max without (instance) (ringcask_cluster_slots_short_of_copies) > 0
         for: 15m
         labels:
           severity: warning
@@ -57,6 +58,61 @@ groups:
           description: >-
             Copying takes longer than usual, or there are fewer servers than copies. `kvclient cluster status` says which server is
             missing. Start it again, or a new one.
+
+      # It is critical because, without a leader, the two alerts above cannot fire.
+      - alert: RingcaskEcsNoLeader
+        expr: max without (instance) (ringcask_ecs_has_leader) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "the ECS has no leader"
+          description: >-
+            Reads and writes go on, but no failed server is replaced. More than half of the voters must run and reach each other.
+            `kvclient cluster nodes` names them: start the missing ones again on their folders.
+
+      - alert: RingcaskEcsNodeMissing
+        expr: max without (instance, role) (ringcask_cluster_ecs_node_seen) == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the leader of the ECS does not hear the node at {{ $labels.address }}"
+          description: >-
+            Start it again on its folder, or check the network. If its folder is lost, start it at the same address on an empty
+            one, with --join.
+
+      - alert: RingcaskEcsNoSpareVoter
+        expr: max without (instance) (ringcask_cluster_ecs_spare_voters == 0 and ringcask_cluster_ecs_voters > 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the loss of one more voter stops the decisions of the ECS"
+          description: >-
+            Stop no further node. Start the missing ones, or add one with --join. `kvclient cluster nodes` says more.
+
+      # Restarting five nodes in turn causes at most five elections.
+      - alert: RingcaskEcsElectsOften
+        expr: max without (instance) (increase(ringcask_ecs_elections_total[15m])) > 6
+        labels:
+          severity: warning
+        annotations:
+          summary: "the leader of the ECS keeps changing"
+          description: >-
+            Look for a slow disk (`ringcask_ecs_sync_seconds`), an overloaded machine, or a network that loses packets between
+            the nodes.
+
+      - alert: RingcaskEcsFlagsDiffer
+        expr: max without (instance) (ringcask_cluster_ecs_differing_flags) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the nodes of the ECS run with different flags"
+          description: >-
+            The leader's flags count, so an election would change how the cluster behaves. `kvclient cluster status` names the
+            flags. Restart the nodes with the same ones, one at a time.
 
       - alert: RingcaskDiskFailed
         expr: ringcask_disk_failed == 1 or ringcask_damaged_files > 0

@@ -4,7 +4,7 @@ use crate::harness::prometheus::Prometheus;
 use crate::harness::resp::Resp;
 use crate::harness::secrets::Secrets;
 use crate::harness::shim::Shim;
-use crate::harness::{Cluster, Server, Setup, eventually, figure};
+use crate::harness::{Cluster, Launch, Server, Setup, eventually, figure};
 use cluster::Standing;
 use std::fs;
 
@@ -15,7 +15,7 @@ fn setup(count: usize) -> Setup {
 }
 
 fn watch(cluster: &Cluster) -> Option<Prometheus> {
-    let prometheus = Prometheus::watch(cluster.servers.iter().chain([&cluster.ecs]), None)?;
+    let prometheus = Prometheus::watch(cluster.servers.iter().chain(cluster.nodes()), None)?;
     prometheus.expect(&[]);
     Some(prometheus)
 }
@@ -50,6 +50,28 @@ fn a_server_that_is_lost_with_the_ecs_is_an_outage_that_the_others_report() {
         cluster.servers[0].kill();
         prometheus.expect(&["ProcessDown", "WritesFail!"]);
     }
+}
+
+#[test]
+fn one_lost_node_of_three_is_a_warning_and_two_are_critical() {
+    let mut cluster = setup(3).with_nodes(3).start();
+    let Some(prometheus) = watch(&cluster) else { return };
+    let first = cluster.leader();
+    cluster.node_mut(first).kill();
+    prometheus.expect(&["ProcessDown", "EcsNodeMissing", "EcsNoSpareVoter"]);
+    let second = cluster.follower();
+    cluster.node_mut(second).kill();
+    prometheus.expect(&["ProcessDown", "EcsNoLeader!"]);
+}
+
+#[test]
+fn a_node_with_other_flags_is_a_warning() {
+    let cluster = setup(3).start();
+    let Some(prometheus) = watch(&cluster) else { return };
+    let address = cluster.ecs.address().to_string();
+    let _learner =
+        Launch::new(&["--join", &address, "--rejoin-grace-ms", "1234"]).of("ecs").start();
+    prometheus.expect(&["EcsFlagsDiffer"]);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::harness::{
     Cluster, Ended, Launch, Server, Setup, eventually, eventually_some, has_command, run, run_fed,
     skip,
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
@@ -104,6 +104,11 @@ fn each_alert_comes_when_it_should_and_not_before() {
         ("RingcaskWritesFail", "ringcask_slots_unavailable", "0x60 7x60"),
         ("RingcaskSlotsUnserved", "ringcask_cluster_slots_unserved", "0x60 7x60"),
         ("RingcaskCopiesMissing", "ringcask_cluster_slots_short_of_copies", "0x60 7x60"),
+        ("RingcaskEcsNoLeader", "ringcask_ecs_has_leader", "1x60 0x60"),
+        ("RingcaskEcsNodeMissing", "ringcask_cluster_ecs_node_seen", "1x60 0x60"),
+        ("RingcaskEcsNoSpareVoter", "ringcask_cluster_ecs_spare_voters", "1x60 0x60"),
+        ("RingcaskEcsElectsOften", "ringcask_ecs_elections_total", "0x50 5x9 5+1x60"),
+        ("RingcaskEcsFlagsDiffer", "ringcask_cluster_ecs_differing_flags", "0x60 1x60"),
         ("RingcaskDiskFailed", "ringcask_disk_failed", "0x60 1x60"),
         ("RingcaskDiskFull", "ringcask_disk_full", "0x60 1x60"),
         ("RingcaskDiskFillsUp", "ringcask_disk_free_bytes", "1000000-2000x60 880000-10000x60"),
@@ -128,6 +133,7 @@ fn each_alert_comes_when_it_should_and_not_before() {
         let test = format!(
             "rule_files: [{}]\nevaluation_interval: 1m\ntests:\n  - interval: 1m\n    input_series:\n      - series: '{series}'\n        \
              values: '{values}'\n      - series: '{slow},le=\"+Inf\"}}'\n        values: '0x60 0+600x60'\n      \
+             - series: 'ringcask_cluster_ecs_voters'\n        values: '3x120'\n      \
              - series: 'ringcask_requests_total{{instance=\"a\"}}'\n        values: '0+600x120'\n    promql_expr_test:\n      \
              - expr: count(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}}) or vector(0)\n        eval_time: 59m\n        \
              exp_samples: [{{value: 0}}]\n      - expr: count(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}}) or vector(0)\n        \
@@ -138,6 +144,30 @@ fn each_alert_comes_when_it_should_and_not_before() {
         fs::write(&path, test).unwrap();
         promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();
     }
+}
+
+#[test]
+fn an_alert_about_the_cluster_outlasts_a_change_of_leader() {
+    if !has_promtool() {
+        return;
+    }
+    let series = |instance: &str, values: &str| {
+        let name = format!("ringcask_cluster_slots_short_of_copies{{instance='{instance}'}}");
+        json!({ "series": name, "values": values })
+    };
+    let firing = "count(ALERTS{alertname='RingcaskCopiesMissing',alertstate='firing'})";
+    let test = json!({
+        "rule_files": [top().join("docs/alerts.yml")],
+        "tests": [{
+            "interval": "1m",
+            "input_series": [series("a", "7x9 stale"), series("b", "_x10 7x9")],
+            "promql_expr_test": [{ "expr": firing, "eval_time": "16m", "exp_samples": [{ "value": 1 }] }],
+        }],
+    });
+    let folder = TempDir::new_in(scratch()).unwrap();
+    let path = folder.path().join("test.yml");
+    fs::write(&path, test.to_string()).unwrap();
+    promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();
 }
 
 #[test]

@@ -107,6 +107,45 @@ fn the_page_fits_a_phone_obeys_the_keyboard_and_shows_names_as_text() {
 }
 
 #[test]
+fn a_page_lists_the_nodes_and_that_of_a_follower_says_who_leads() {
+    let mut cluster = Setup::of(3).with_nodes(3).with_ecs(&PAGE).start();
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let page = |index| format!("http://{}/", site_of(cluster.node(index), "browsers"));
+    let pages = [0, 1, 2].map(page);
+    let Some(mut browser) = Browser::open(&pages[follower]) else { return };
+    // On a busy machine the leader can change at any time.
+    eventually("a follower names the leader", || {
+        let address = cluster.node(cluster.leader()).address().to_string();
+        let verdict = browser.value("document.querySelector('#verdict')?.textContent ?? ''");
+        verdict.as_str().is_some_and(|text| text.contains(&address) || text.contains("All is well"))
+    });
+    browser.wait_until("document.querySelectorAll('#nodes tr').length === 3");
+    browser.look(360, "dark");
+    browser.take_picture("page-follower.png");
+    assert_eq!(browser.value("document.documentElement.scrollWidth"), 360);
+
+    cluster.node_mut(leader).kill();
+    let next = cluster.leader();
+    browser.order("Page.navigate", json!({ "url": pages[next] }));
+    browser.wait_until("document.title.startsWith('All data is served, 1 node of the ECS silent')");
+    browser.wait_until("document.querySelector('#notes').textContent.includes('One more loss')");
+    browser.look(1200, "light");
+    browser.take_picture("page-leader.png");
+
+    let last = cluster.follower();
+    cluster.node_mut(last).kill();
+    browser.wait_until("document.title.startsWith('This node sees no leader')");
+    assert_eq!(browser.value("document.querySelector('#state').hidden"), true);
+
+    let text = "<img src=x>";
+    let node =
+        json!({ "address": text, "role": text, "is_seen": true, "lag": null, "program": text });
+    let status = json!({ "group": { "leader": text, "nodes": [node], "hints": [text] } });
+    let count = "document.querySelector('main').textContent.split('<img').length - 1";
+    assert_eq!(browser.value(&format!("show({status}); {count}")), 5);
+}
+
+#[test]
 fn nothing_can_be_changed_through_the_page() {
     let cluster = Setup::of(1).with_ecs(&PAGE).start();
     let site = site_of(&cluster.ecs, "browsers");

@@ -5,6 +5,7 @@
 const REFRESH_MS = 2000;
 const ANSWER_MS = 8000;
 const HEADS = ['Server', 'State', 'Share', 'Data', 'Free disk', 'Requests/s', 'Slots'];
+const NODE_HEADS = ['Node', 'State', 'Role', 'Decisions behind', 'Version'];
 // Class and advice of each state of a server.
 const STATES = {
   'serving': ['good', ''],
@@ -70,7 +71,16 @@ function verdict({ slots, servers, slot_count: all, replica_count: copies, ...st
   const served = `All ${count(all, 'slot')} have their ${copies === 1 ? 'copy' : `${copies} copies`}.`;
   const troubled = servers.filter((server) => ['bad', 'warn'].includes(STATES[stateOf(server)][0]));
   if (troubled.length > 0) return ['warn', `All data is served, ${count(troubled.length, 'server')} in trouble`, served];
+  const silent = status.group?.nodes.filter((node) => !node.is_seen) ?? [];
+  if (silent.length > 0) return ['warn', `All data is served, ${count(silent.length, 'node')} of the ECS silent`, served];
   return ['good', 'All is well', served];
+}
+
+// Returns the same for a node that does not lead, and so knows nothing of the servers.
+function followerVerdict({ leader, nodes }) {
+  if (nodes.length === 0) return ['rest', 'This node has not joined the ECS yet', 'It keeps trying the addresses of --join.'];
+  if (leader) return ['rest', 'Another node leads the ECS', `The page of the node at ${leader} shows the servers.`];
+  return ['bad', 'This node sees no leader', 'Reads and writes go on, but without a leader no failed server is replaced.'];
 }
 
 function drawRing(servers, all) {
@@ -103,17 +113,39 @@ function percent(part, all) {
   return `${(100 * part / all).toLocaleString('en', { maximumFractionDigits: 1 })} %`;
 }
 
+function silenceOf({ is_seen, silent_ms }) {
+  return is_seen || silent_ms === null ? '' : ` for ${count(Math.round(silent_ms / 1000), 'second')}`;
+}
+
+function rowOf(heads, cells, attributes) {
+  const made = cells.map((cell, index) => make('td', { role: 'cell', 'data-head': heads[index] }, make('span', {}, cell)));
+  return make('tr', { role: 'row', ...attributes }, ...made);
+}
+
 function row(server, all, free) {
   const [kind, advice] = STATES[server.state];
-  const silence = server.is_seen || server.silent_ms === null ? '' : ` for ${count(Math.round(server.silent_ms / 1000), 'second')}`;
+  const silence = silenceOf(server);
   const state = make('span', {}, make('span', { class: `state ${kind}` }, server.state + (server.state === 'silent' ? silence : '')));
   if (advice) state.append(make('small', {}, advice));
   const cells = [
     `${server.label}. ${server.name}`, state, percent(server.owned, all), bytes(server.bytes),
     free === undefined ? 'unknown' : bytes(free), number(server.rate), number(server.primary + server.backup),
   ];
-  const made = cells.map((cell, index) => make('td', { role: 'cell', 'data-head': HEADS[index] }, make('span', {}, cell)));
-  return make('tr', { role: 'row', 'data-state': server.state }, ...made);
+  return rowOf(HEADS, cells, { 'data-state': server.state });
+}
+
+function nodeRow(node, group) {
+  const state = make('span', { class: `state ${node.is_seen ? 'good' : 'bad'}` }, node.is_seen ? 'answers' : `silent${silenceOf(node)}`);
+  const name = node.id === group.node ? `${node.address} (this node)` : node.address;
+  const cells = [name, state, node.role, node.lag === null ? 'unknown' : number(node.lag), node.program ?? 'unknown'];
+  return rowOf(NODE_HEADS, cells, { 'data-role': node.role });
+}
+
+// Shows the nodes of the ECS, with `notes` below them.
+function showGroup(group, notes) {
+  find('nodes').replaceChildren(...group.nodes.map((node) => nodeRow(node, group)));
+  find('notes').replaceChildren(...notes.map(hintOf));
+  find('group').classList.remove('old');
 }
 
 function moveOf(move, names) {
@@ -132,6 +164,23 @@ function hintOf(hint) {
 }
 
 function show(status) {
+  const { group } = status;
+  const isLeader = 'servers' in status;
+  find('state').hidden = !isLeader;
+  find('group').hidden = (group?.nodes.length ?? 0) < (isLeader ? 2 : 1);
+  if (!isLeader) {
+    say(...followerVerdict(group));
+    find('about').textContent = '';
+    showGroup(group, group.hints);
+    return;
+  }
+  showCluster(status);
+  if (!group) return;
+  const spare = group.spare_count;
+  showGroup(group, [spare > 0 ? `The ECS can lose ${count(spare, 'voter')} and still decide.` : 'One more loss stops decisions.']);
+}
+
+function showCluster(status) {
   const all = status.slot_count;
   const hasLeft = (one) => one.standing.toLowerCase() === 'leaving' && !one.is_seen && one.primary + one.backup + one.learner === 0;
   const servers = status.servers.filter((server) => !hasLeft(server))
@@ -149,7 +198,6 @@ function show(status) {
   find('moves').replaceChildren(...status.moves.map((move) => moveOf(move, names)));
   find('copying').hidden = status.moves.length === 0;
   find('servers').replaceChildren(...servers.map((server) => row(server, all, status.free_disk_bytes[server.id])));
-  find('state').hidden = false;
   find('state').classList.remove('old');
 }
 
@@ -171,14 +219,17 @@ async function refresh() {
     if (reply.ok) show(await reply.json());
     else fail(await reply.text());
   } catch {
-    fail('Reads and writes go on without it. Start it again on its folder.');
+    fail(find('group').hidden ? 'Reads and writes go on without it. Start it again on its folder.'
+      : 'Open the page of another node, and start this one again on its folder.');
   }
 }
 
 function fail(why) {
-  const isShown = !find('state').hidden;
-  say('bad', 'The ECS does not answer', why + (isShown ? ' Below is what it said last.' : ''));
-  find('state').classList.add('old');
+  const parts = [find('state'), find('group')];
+  const isShown = parts.some((part) => !part.hidden);
+  const who = find('group').hidden ? 'The ECS' : 'This node of the ECS';
+  say('bad', `${who} does not answer`, why + (isShown ? ' Below is what it said last.' : ''));
+  parts.forEach((part) => part.classList.add('old'));
 }
 
 async function keepRefreshing() {
@@ -186,7 +237,9 @@ async function keepRefreshing() {
   setTimeout(keepRefreshing, REFRESH_MS);
 }
 
-find('heads').append(...HEADS.map((head) => make('th', { role: 'columnheader', scope: 'col' }, head)));
+for (const [id, heads] of [['heads', HEADS], ['node-heads', NODE_HEADS]]) {
+  find(id).append(...heads.map((head) => make('th', { role: 'columnheader', scope: 'col' }, head)));
+}
 find('pause').addEventListener('click', () => {
   isPaused = !isPaused;
   find('pause').textContent = isPaused ? 'Resume' : 'Pause';
