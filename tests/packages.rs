@@ -34,6 +34,21 @@ for name in main b c; do
 done
 "#;
 
+/// Two more nodes, with the flags of the example in `ecs.conf`, join the service and leave again.
+const NODES: &str = r#"
+example=$(dpkg-deb --fsys-tarfile ringcask_VERSION-1_amd64.deb | tar -xO ./etc/ringcask/ecs.conf | grep '^# FLAGS=.*--join')
+for host in 127.0.0.2 127.0.0.3; do
+    flags=$(cut -d '"' -f 2 <<<"$example" | sed "s/10.0.0.4/127.0.0.1/; s/10.0.0.5/$host/")
+    ecs --dir "/run/$host" $flags >"/var/log/ringcask-$host.log" 2>&1 &
+done
+run 'until kvclient cluster nodes | grep "leads 3 voters"; do sleep 0.1; done'
+run 'sudo systemctl restart ringcask-ecs'
+run 'until kvclient cluster status | grep "can lose 1"; do sleep 0.1; done'
+run 'kvclient cluster remove-node 127.0.0.3:5152'
+run 'kvclient cluster remove-node 127.0.0.2:5152'
+run 'until [ "$(pgrep -cx ecs)" = 1 ]; do sleep 0.1; done'
+"#;
+
 /// What must hold after the installation.
 const INSTALLED: &str = r#"
 same 'owner and mode of the data' "$(stat -c '%U %G %a' /var/lib/ringcask/main)" 'ringcask ringcask 750'
@@ -182,6 +197,7 @@ fn the_debian_package_serves_alone_and_in_a_cluster_and_keeps_data_when_it_is_up
         CLUSTER,
         &documented("A cluster"),
         "run 'sudo systemctl start ringcask-server@b ringcask-server@c'\n",
+        NODES,
         UPGRADED,
         REMOVED,
     ];
@@ -282,7 +298,7 @@ fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has
         mount --bind /dev /image/dev
         mount -t proc proc /image/proc\n";
     let services = services(&compose);
-    assert_eq!(services.len(), 4, "{services:?}");
+    assert_eq!(services.len(), 6, "{services:?}");
     for (index, (name, _)) in services.iter().enumerate() {
         script += &format!("echo 127.0.0.{} {name} >>/image/etc/hosts\n", index + 2);
     }
@@ -317,9 +333,10 @@ fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has
             && compose.matches("build:").count() == 1
     );
     script += &format!(
-        "for checked in ecs:5152 server2:5153; do run \"{run_as_user} kvclient -s $checked ping\" pong; done
-        run 'curl --fail -H Host:127.0.0.1:8152 127.0.0.2:8152/status.json' replica_count
-        run 'curl --fail 127.0.0.2:9152/metrics 127.0.0.3:9153/metrics' ringcask_keys
+        "for checked in ecs:5152 ecs3:5152 server2:5153; do run \"{run_as_user} kvclient -s $checked ping\" pong; done
+        run 'until {exec} kvclient cluster nodes | grep \"leads 3 voters\"; do sleep 0.1; done'
+        run 'curl --fail -H Host:127.0.0.1:8152 127.0.0.{{2,3,4}}:8152/status.json' replica_count
+        run 'curl --fail 127.0.0.2:9152/metrics 127.0.0.5:9153/metrics' ringcask_keys
         run '{run_as_user} kvclient -a 10.9.0.2 cluster health --wait 50' standalone
         run '{run_as_user} kvclient -a 10.9.0.2 put from outside' stored\n"
     );
@@ -340,7 +357,7 @@ fn every_package_of_the_workspace_can_be_packaged() {
     };
     let version = env!("CARGO_PKG_VERSION");
     let locks = read(&format!(
-        "for one in kv*-{version}.crate; do tar -xOf $one --wildcards '*/Cargo.lock'; done"
+        "for one in ecs-{version}.crate kv*-{version}.crate; do tar -xOf $one --wildcards '*/Cargo.lock'; done"
     ));
     let libraries = fs::read_dir(top().join("crates")).unwrap().map(|it| it.unwrap().file_name());
     // Only tests use the simulator.
