@@ -316,7 +316,9 @@ impl Host {
             Action::Object(to, _, why) => effects.extend(core.refuse(to, &why.to_string())),
             Action::Close(connection) => effects.extend(core.close(connection)),
             Action::Answer(ticket, outcome) => {
-                drop(core.waiting.remove(&ticket).map(|it| it.send(outcome)))
+                // The operator may have stopped waiting.
+                let waiting = core.waiting.remove(&ticket);
+                waiting.into_iter().for_each(|it| it.send(outcome).unwrap_or_default());
             }
             Action::Decided(entry) => {
                 effects.push(Effect::Log(

@@ -192,6 +192,10 @@ impl LeaderSearch {
             actions.push(Action::Dismiss(id));
             return self.forget(id, RETRY_REFUSED, actions);
         }
+        if self.followed == Some(id) && (leadership != self.newest || !is_leader) {
+            // No node says that: it closes the link when its leadership ends.
+            return self.close(id, actions);
+        }
         if is_leader && self.may_turn_to(link, leadership, addresses.is_empty()) {
             self.followed.into_iter().for_each(|old| self.close(old, actions));
             (self.followed, self.newest) = (Some(id), leadership);

@@ -61,6 +61,13 @@ fn a_server_turns_to_a_newer_leader_at_once_and_never_back_r36() {
 }
 
 #[test]
+fn a_link_that_changes_its_leadership_is_closed_r36() {
+    let mut it = Fixture::of(&["a"]);
+    it.lead(A, (0, 2), &[]);
+    assert_eq!(it.lead(A, (0, 3), &[]), [Action::Close(A), Action::Unfollow]);
+}
+
+#[test]
 fn a_single_node_whose_folder_was_restored_is_followed_in_a_lower_term() {
     for (before, is_followed) in [(&[][..], true), (&["a", "b"][..], false)] {
         let mut it = Fixture::of(&["a", "b"]);

@@ -26,6 +26,10 @@ const COORDINATOR_TICK: Duration = Duration::from_millis(50);
 /// How long a proof may take before another is asked for. Its heartbeats may be lost.
 const PROOF_MAX: Duration = Duration::from_millis(100);
 
+/// How long a write may hold up a leader that others can replace, beyond its usual syncs. They have
+/// elected another by then.
+const SYNC_MAX: Duration = Duration::from_secs(2);
+
 /// Actions that may wait. It limits memory when the disks are slow: a reply can be a whole map of 1 MiB.
 const WAITING_COUNT_MAX: usize = 256;
 
@@ -121,6 +125,13 @@ impl Node {
     }
 
     pub(crate) fn tick_coordinator(&mut self) {
+        let has_rivals = self.members().is_some_and(|members| !members.has_single_voter());
+        let sync_max = SYNC_MAX + 3 * self.timers.sync(self.now);
+        if has_rivals && self.leader.is_some() && self.sync_age(self.now) > sync_max {
+            // `raft` stands still meanwhile, and would not hear of its successor.
+            self.actions.push(Action::Warn("this node gives up the lead: its disk hangs".into()));
+            self.end_leadership();
+        }
         let (now, is_backlogged) = (self.now, self.is_backlogged());
         let Some(leader) = &mut self.leader else { return };
         if self.servers.values().any(|is_legacy| *is_legacy) {

@@ -103,6 +103,13 @@ impl Node {
     }
 
     fn hints(&self, now: Time, members: &Members, status: &GroupStatus) -> Vec<String> {
+        let (voters, count) = (&members.voters, members.voters.len());
+        let seen_count = voters.iter().filter(|id| self.is_seen(now, **id)).count();
+        if seen_count <= count / 2 {
+            return vec![format!(
+                "decisions have stopped: this node hears {seen_count} of {count} voters. Start the others, or see `ecs rebuild` if their folders are lost"
+            )];
+        }
         let away = status.nodes.iter().filter(|node| !node.is_seen).map(|NodeStatus { id, address, .. }| {
             format!("the ECS's node at {address} is away: start it, or remove it with `kvclient cluster remove-node {id}`")
         });

@@ -187,7 +187,7 @@ impl Start {
             welcome,
             metadata: metadata.clone(),
             gossip: GossipState::default(),
-            ecs: self.ecs_address.map(|address| EcsConnector::new(address)),
+            ecs: self.ecs_address.map(EcsConnector::new),
             unreachable_peers: UnreachablePeers::default(),
             pages,
             ends,

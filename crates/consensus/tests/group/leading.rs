@@ -22,6 +22,7 @@ fn without_a_majority_nothing_is_told_and_decisions_resume_with_it_r33() {
         let command = bench.ask(0, event);
         bench.wait(2 * SECOND);
         assert_eq!((bench.leader(), bench.answers[&command]), (None, Outcome::Unknown));
+        assert!(bench.node(0).status(bench.now).hints[0].contains("hears 1 of 3 voters"));
         let was_silent = told_count(&bench) == 0;
         bench.cut.remove(&1);
         bench.wait(2 * SECOND);
@@ -71,6 +72,29 @@ fn a_leadership_ends_with_the_connections_of_its_servers_r36() {
             .iter()
             .any(|action| matches!(action, Action::Close(it) if *it == connection))
     });
+}
+
+#[test]
+fn a_leader_that_is_cut_off_shows_operators_nothing_r37() {
+    assert_needs("an operator answered without proof", || {
+        let mut bench = Bench::of(3);
+        bench.cut.insert(0);
+        let question = bench.ask(0, Event::Confirm);
+        bench.wait(SECOND);
+        bench.answers[&question] == Outcome::NotLeader
+    });
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_is_replaced_and_sends_operators_on() {
+    let mut bench = Bench::of(3);
+    bench.sync_time = 60 * SECOND;
+    bench.register(0, 1);
+    bench.sync_time = Duration::ZERO;
+    let question = bench.ask(0, Event::Confirm);
+    bench.wait(3 * SECOND);
+    assert_eq!(bench.answers[&question], Outcome::NotLeader);
+    assert!(bench.leader().is_some_and(|leader| leader != 0));
 }
 
 #[test]

@@ -1,1 +1,61 @@
-//! Planted.
+//! Clusters with a replicated ECS keep their promises, and each of its planted defects is found. The table
+//! is what `simulate mutants --ecs` prints.
+
+use cluster::{GROUP_MUTANTS, Planted};
+
+use crate::plan::Plan;
+use crate::run;
+
+/// Each defect, with the first seed from 1 on that finds it.
+const FOUND_BY: &[(&str, u64)] = &[
+    ("told before it is committed", 1),
+    ("an answer passes a decision", 1),
+    ("the coordinator starts before its log is applied", 1),
+    ("the coordinator outlives its leadership", 1),
+    ("no failure timeout after an election", 20),
+    ("sent before it is synced", 2),
+    ("a snapshot without term and vote", 4),
+    ("a snapshot of the coordinator's map", 1),
+    ("a server turns back to an older leader", 17),
+    ("a follower announces that it leads", 1),
+    ("an empty folder takes a lost node's id", 12),
+    ("an old group followed", 67),
+    ("the old leader kept after a promise", 67),
+];
+
+/// Those that the tests of `consensus` find.
+const FOUND_BY_HAND: &[&str] = &[
+    "the coordinator's memory not replicated",
+    "connections outlive a leadership",
+    "an operator answered without proof",
+    "an earlier proof reused",
+    "an old copy of a folder votes",
+    "a change of nodes applied before its commit is stored",
+];
+
+fn violation(seed: u64) -> Option<String> {
+    run::run(&Plan::with_group(seed)).violation.map(|violation| violation.what)
+}
+
+#[test]
+fn clusters_with_a_replicated_ecs_keep_their_promises_r35() {
+    (1..=40).for_each(|seed| assert_eq!(violation(seed), None, "--ecs --seed {seed}"));
+}
+
+#[test]
+fn every_planted_defect_of_the_ecs_is_found_by_a_seed_that_passes_without_it() {
+    for (name, rule) in GROUP_MUTANTS.iter().filter(|(name, _)| !FOUND_BY_HAND.contains(name)) {
+        let (_, seed) = FOUND_BY.iter().find(|(found, _)| found == name).expect(name);
+        assert_eq!(violation(*seed), None, "seed {seed} without {name:?}");
+        let _planted = Planted::new(name);
+        assert!(violation(*seed).is_some(), "{name:?}, against {rule}, passes seed {seed}");
+    }
+}
+
+#[test]
+fn a_seed_with_a_replicated_ecs_tells_the_same_story_each_time() {
+    for seed in 1..=5 {
+        let story = || run::run(&Plan { is_traced: true, ..Plan::with_group(seed) }).trace;
+        assert!(story() == story(), "seed {seed}");
+    }
+}
