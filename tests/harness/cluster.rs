@@ -26,6 +26,7 @@ const ECS_PORTS: std::ops::Range<u16> = 10_000..32_000;
 #[derive(Clone, Debug)]
 pub(crate) struct Setup {
     ecs: Launch,
+    node_count: usize,
     server: Vec<String>,
     wrappers: Vec<Launch>,
     config: Config,
@@ -37,6 +38,7 @@ impl Setup {
         let ecs = Launch::new(&["--slots", &SLOT_COUNT.to_string()]).of("ecs");
         Self {
             ecs,
+            node_count: 1,
             server: vec!["--stay".to_owned()],
             wrappers: vec![Launch::new(&[]); count],
             config: Config::default(),
@@ -59,6 +61,11 @@ impl Setup {
     pub(crate) fn with_ecs(mut self, flags: &[&str]) -> Self {
         self.ecs = self.ecs.with_flags(flags.iter().map(|&flag| flag.to_owned()));
         self
+    }
+
+    /// Makes the ECS a group of `node_count` voters.
+    pub(crate) fn with_nodes(self, node_count: usize) -> Self {
+        Self { node_count, ..self }
     }
 
     /// Keeps the ECS's decisions in `dir`, which may hold a cluster's already.
@@ -105,17 +112,20 @@ impl Setup {
         cluster
     }
 
-    /// Starts the cluster and waits for nothing but its processes.
+    /// Starts the cluster and waits for nothing but its processes and the ECS's voters.
     pub(crate) fn start_only(self) -> Cluster {
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
-        let ecs = self.ecs.at(address).start();
         let mut cluster = Cluster {
-            ecs,
-            ecs_address: address,
+            ecs_flags: self.ecs.flags().to_vec(),
+            ecs: self.ecs.at(free_address()).start(),
+            joined: Vec::new(),
             flags: self.server,
             servers: Vec::new(),
             config: self.config,
         };
+        if self.node_count > 1 {
+            while cluster.start_node() + 1 < self.node_count {}
+            cluster.wait_for_group(self.node_count, 0);
+        }
         for launch in self.wrappers {
             cluster.start_server(launch);
         }
@@ -126,9 +136,11 @@ impl Setup {
 /// A cluster that runs.
 #[derive(Debug)]
 pub(crate) struct Cluster {
-    /// The configuration service.
+    /// The configuration service, or its first node.
     pub(crate) ecs: Server,
-    ecs_address: SocketAddr,
+    /// Its other nodes.
+    pub(super) joined: Vec<Server>,
+    pub(super) ecs_flags: Vec<String>,
     flags: Vec<String>,
     /// The servers; some may have been killed.
     pub(crate) servers: Vec<Server>,
@@ -154,8 +166,7 @@ impl Cluster {
     }
 
     fn server_flags(&self) -> impl Iterator<Item = String> + use<> {
-        let address = self.ecs_address.to_string();
-        ["--bootstrap".to_owned(), address].into_iter().chain(self.flags.clone())
+        ["--bootstrap".to_owned(), self.node_addresses()].into_iter().chain(self.flags.clone())
     }
 
     /// Has servers that are started from now on leave the ring when they are told to end.
@@ -190,9 +201,14 @@ impl Cluster {
         Coordinator::new(process.address().to_string(), config).ask(line).expect("it answers")
     }
 
+    /// Sends a line to the ECS. A single one must answer at once.
+    fn ask_ecs(&self, line: &str) -> String {
+        if self.joined.is_empty() { self.ask(&self.ecs, line) } else { self.ask_leader(line) }
+    }
+
     /// Returns what the ECS says of the cluster.
     pub(crate) fn status(&self) -> Status {
-        let reply = self.ask(&self.ecs, "status");
+        let reply = self.ask_ecs("status");
         let json = reply.strip_prefix("status_success ").unwrap_or_else(|| panic!("{reply}"));
         serde_json::from_str(json).unwrap_or_else(|e| panic!("{e}: {json}"))
     }
@@ -237,14 +253,15 @@ impl Cluster {
 
     /// Has the ECS take the order `order`, of the server at `index`, which may have ended.
     pub(crate) fn order(&self, order: &str, address: SocketAddr) {
-        let reply = self.ecs.ask(&format!("{order} {address}"));
+        let reply = self.ask_ecs(&format!("{order} {address}"));
         assert!(reply.starts_with(&format!("{order}_success")), "{reply}");
     }
 
     /// Returns the indices of the servers that may serve `key`, its primary first.
     pub(crate) fn members(&self, key: &str) -> Vec<usize> {
         let token = hashring::Token::of_key(key.as_bytes());
-        let mut asker = Client::new(vec![self.ecs_address.to_string()], Config::default());
+        let nodes = self.nodes().map(|node| node.given_address().to_string());
+        let mut asker = Client::new(nodes.collect::<Vec<_>>(), Config::default());
         let ranges = asker.keyrange_read().expect("the ECS knows the ring");
         let found = ranges.iter().filter(|range| range.arc.contains(token));
         found.filter_map(|range| self.index_of(range.server)).collect()
@@ -277,6 +294,11 @@ impl Cluster {
             is_it(&said)
         });
     }
+}
+
+/// Returns an address of this machine with a [`free_port`].
+pub(crate) fn free_address() -> SocketAddr {
+    SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()))
 }
 
 /// Returns a port that is free, of those that no connection gets by itself.

@@ -8,6 +8,7 @@
 //! | [`copies`] | what servers hold, read from their folders |
 //! | [`crowd`] | clients that know what they must see, while something befalls a cluster: [`Crowd`] |
 //! | [`disk`] | small file systems that can be filled or cut off |
+//! | [`group`] | the nodes of a cluster's ECS |
 //! | [`http`] | what a program shows to monitors and browsers |
 //! | [`info`] | figures out of the reply to `info`: [`figure`] |
 //! | [`keeper`] | the promise that no process is left behind, even by a test run that is killed |
@@ -29,6 +30,7 @@ pub(crate) mod cluster;
 pub(crate) mod copies;
 pub(crate) mod crowd;
 pub(crate) mod disk;
+mod group;
 pub(crate) mod http;
 mod info;
 pub(crate) mod keeper;

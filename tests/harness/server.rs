@@ -58,6 +58,11 @@ impl Launch {
         self
     }
 
+    /// Returns its flags besides address, port and folder.
+    pub(crate) fn flags(&self) -> &[String] {
+        &self.flags
+    }
+
     /// Has it listen at `address`.
     pub(crate) fn at(mut self, address: SocketAddr) -> Self {
         self.at = address;
@@ -134,6 +139,11 @@ impl Refused {
     /// Asks it to end, and returns how it did.
     pub(crate) fn terminate(&mut self) -> ExitStatus {
         self.group.signal(Signal::TERM);
+        self.ended()
+    }
+
+    /// Waits until it ends.
+    pub(crate) fn ended(&mut self) -> ExitStatus {
         eventually_some("it ends", || self.group.ended())
     }
 
@@ -179,6 +189,11 @@ impl Server {
         self.running.as_ref().expect("the server runs").1
     }
 
+    /// Returns the address of [`Launch::at`], also while it does not run.
+    pub(crate) fn given_address(&self) -> SocketAddr {
+        self.launch.at
+    }
+
     /// Connects to it.
     pub(crate) fn connect(&self) -> Line {
         Line::connect(self.address())
@@ -192,6 +207,11 @@ impl Server {
     /// Returns whether it was started and neither killed nor awaited since.
     pub(crate) fn is_running(&self) -> bool {
         self.running.is_some()
+    }
+
+    /// Returns whether it is stopped, as by [`pause`](Self::pause).
+    pub(crate) fn is_paused(&self) -> bool {
+        is_stopped(Path::new(&format!("/proc/{}", self.pid().as_raw_pid())))
     }
 
     /// Returns the folder of its data.
