@@ -15,14 +15,14 @@ use std::time::Duration;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Values that fill the store, and the bytes of each: 6 MiB on each of three servers, 4.5 MiB on each of four.
-const VALUE_COUNT: usize = 96;
+pub(crate) const VALUE_COUNT: usize = 96;
 const VALUE_LEN: usize = 64 << 10;
 
 /// Settings of the ECS: 5 MiB are too much for a server.
 const ELASTIC: [&str; 6] = ["--elastic", "on", "--scale-up-bytes", "5242880", "--cool-down-s", "1"];
 
 /// Waits until so many servers share the slots; no slot may have fewer copies than it shall meanwhile.
-fn wait_until_serving(cluster: &Cluster, count: usize) -> Status {
+pub(crate) fn wait_until_serving(cluster: &Cluster, count: usize) -> Status {
     let mut status = cluster.status();
     eventually(&format!("{count} servers share the slots"), || {
         status = cluster.status();
@@ -70,23 +70,23 @@ fn a_cluster_grows_onto_a_standby_and_back_without_an_error_p6() {
 }
 
 /// A cluster whose ECS starts servers by a command.
-fn spawning(command: &str) -> Setup {
+pub(crate) fn spawning(command: &str) -> Setup {
     let more = ["--spawn-command", command, "--spawn-max", "1", "--spawn-timeout-s", "20"];
     Setup::of(3).with_ecs(&ELASTIC).with_ecs(&more)
 }
 
 /// What an ECS started, which is killed when the test ends, however it does.
-struct Left(PathBuf);
+pub(crate) struct Left(Vec<PathBuf>);
 
 impl Left {
-    fn of(cluster: &Cluster) -> Self {
-        Self(cluster.ecs.dir().join("spawned"))
+    pub(crate) fn of(cluster: &Cluster) -> Self {
+        Self(cluster.nodes().map(|node| node.dir().join("spawned")).collect())
     }
 }
 
 impl Drop for Left {
     fn drop(&mut self) {
-        for folder in std::fs::read_dir(&self.0).into_iter().flatten().flatten() {
+        for folder in self.0.iter().flat_map(std::fs::read_dir).flatten().flatten() {
             let text = std::fs::read_to_string(folder.path().join("pid")).unwrap_or_default();
             let pid =
                 text.lines().next().and_then(|line| line.parse().ok()).and_then(Pid::from_raw);
@@ -98,7 +98,7 @@ impl Drop for Left {
 }
 
 /// Returns what the ECS started, and sees to it that none outlives the test run.
-fn spawned(cluster: &Cluster, seen: &mut BTreeSet<u32>) -> Spawned {
+pub(crate) fn spawned(cluster: &Cluster, seen: &mut BTreeSet<u32>) -> Spawned {
     let spawned = cluster.status().spawned.expect("it may start some");
     let pids = spawned.processes.iter().map(|process| process.pid);
     for pid in pids.filter(|pid| *pid > 0) {
@@ -109,7 +109,12 @@ fn spawned(cluster: &Cluster, seen: &mut BTreeSet<u32>) -> Spawned {
     spawned
 }
 
-fn fill(cluster: &Cluster, count: usize) {
+/// Takes back what [`spawned`] told the keeper.
+pub(crate) fn forget(seen: BTreeSet<u32>) {
+    seen.into_iter().for_each(|pid| keeper::forget(Item::Group(pid)));
+}
+
+pub(crate) fn fill(cluster: &Cluster, count: usize) {
     let mut client = cluster.client(PATIENCE);
     for n in 0..count {
         assert!(client.put(format!("large{n}").as_bytes(), &[b'v'; VALUE_LEN]).is_done());
@@ -161,7 +166,7 @@ fn an_ecs_that_lacks_a_server_starts_one_and_ends_it_when_it_was_drained() {
     let gone = status.servers.iter().find(|server| server.owned == 0).expect("it was registered");
     let left: Vec<_> = status.servers.iter().filter(|server| server.owned > 0).collect();
     assert!(left.iter().all(|server| cluster.addresses().contains(&server.address)), "{gone:?}");
-    seen.into_iter().for_each(|pid| keeper::forget(Item::Group(pid)));
+    forget(seen);
     let log = cluster.ecs.log();
     assert!(log.contains("elastic: retire"), "{log}");
 }
@@ -186,7 +191,7 @@ fn a_command_that_fails_is_told_and_tried_again_later_and_the_ecs_minds_its_work
         let is_early = log().contains("--spawn-command cannot be run");
         assert_eq!(is_early, command.starts_with("no-"), "what can be known early is: {}", log());
         assert_eq!(cluster.ecs.ask("ping"), "pong");
-        seen.into_iter().for_each(|pid| keeper::forget(Item::Group(pid)));
+        forget(seen);
     }
 }
 
