@@ -79,19 +79,47 @@ fn a_released_server_s_folder_opens_with_every_value_and_version() {
     }
 }
 
+/// Starts a cluster on a copy of a released one's folders.
+fn cluster_on(copy: &Path) -> Cluster {
+    let mut setup = Setup::of(3).with_ecs_on(&copy.join("ecs"));
+    for index in 0..3 {
+        let folder = copy.join(format!("server{}", index + 1));
+        setup = setup.with_launch(index, Launch::new(&[]).on(&folder));
+    }
+    setup.start()
+}
+
 #[test]
 fn a_released_cluster_s_folders_open_with_every_value_version_and_time_to_live() {
     for folder in folders("cluster") {
         let copy = copy_of(&folder);
         let server = |n: usize| copy.path().join(format!("server{n}"));
-        let mut setup = Setup::of(3).with_ecs_on(&copy.path().join("ecs"));
-        for index in 0..3 {
-            setup = setup.with_launch(index, Launch::new(&[]).on(&server(index + 1)));
-        }
-        let mut cluster = setup.start();
+        let mut cluster = cluster_on(copy.path());
         assert_replies(&folder, cluster.running());
         assert_equal(&mut cluster);
         (1..=3).for_each(|n| assert_lives_long(&server(n), b"session"));
+    }
+}
+
+#[test]
+fn a_released_ecs_s_folder_opens_as_a_group_of_one_and_grows_to_three_while_clients_write() {
+    // How a folder was left matters only for its opening, which the test above covers.
+    for folder in folders("cluster").iter().filter(|it| it.ends_with("killed/cluster")) {
+        let copy = copy_of(folder);
+        assert_serves_while(&mut cluster_on(copy.path()), DEADLINE, |cluster, progress| {
+            cluster.wait_for_group(1, 0);
+            progress.wait_for(50);
+            cluster.start_node();
+            cluster.start_node();
+            cluster.wait_for_group(3, 0);
+            // Writes go on only if the new nodes decide.
+            cluster.ecs.kill();
+            cluster.servers[0].kill();
+            progress.wait_for(50);
+            cluster.servers[0].start_again();
+            cluster.wait_until_level();
+            assert_replies(folder, cluster.running());
+        });
     }
 }
 
@@ -206,13 +234,29 @@ impl Counting {
     }
 }
 
+/// Waits until the ECS says that old servers keep it from growing, and asserts that it has one voter.
+fn assert_old_servers_hold_back(cluster: &Cluster) {
+    cluster.wait_for_group(1, 2);
+    eventually("the status says why", || {
+        cluster.status().hints.iter().any(|hint| hint.contains("does not grow"))
+    });
+    assert_eq!(cluster.wait_for_group(1, 2).spare_count, 0);
+}
+
 /// Upgrades the cluster server by server while line clients write and read, the ECS at `ecs_turn`. Calls `after_each` with each turn.
+/// Two more nodes are started as soon as the ECS is upgraded, and get votes when the last server is.
 fn upgrade(cluster: &mut Cluster, ecs_turn: usize, after_each: impl Fn(&Cluster, usize)) {
     assert_serves_while(cluster, Duration::from_secs(5), |cluster, progress| {
         for turn in 0..=3 {
             if turn == ecs_turn {
                 cluster.ecs.kill();
                 cluster.ecs.upgrade();
+                cluster.wait_until_level();
+                cluster.start_node();
+                cluster.start_node();
+            }
+            if (ecs_turn..3).contains(&turn) {
+                assert_old_servers_hold_back(cluster);
             }
             if let Some(server) = cluster.servers.get_mut(turn) {
                 progress.wait_for(100);
@@ -222,6 +266,9 @@ fn upgrade(cluster: &mut Cluster, ecs_turn: usize, after_each: impl Fn(&Cluster,
             cluster.wait_until_level();
             after_each(cluster, turn);
         }
+        cluster.wait_for_group(3, 0);
+        // The servers were given only this node's address.
+        cluster.ecs.kill();
         cluster.start_server(Launch::new(&[]));
         cluster.wait_until_level();
         progress.wait_for(100);
