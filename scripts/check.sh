@@ -31,7 +31,7 @@ RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))} run cargo test --works
 # Private items are documented too, so a link to one leads somewhere.
 RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" run cargo doc --workspace --no-deps --document-private-items --quiet
 if command -v shellcheck >/dev/null; then
-    run shellcheck scripts/*.sh scripts/package/debian/p* tests/clients/*.sh tests/packages/* .ci/run
+    run shellcheck scripts/*.sh scripts/package/debian/p* tests/*.sh tests/clients/*.sh tests/packages/* .ci/run
 else
     echo "SKIPPED: shellcheck is not installed"
 fi
