@@ -19,6 +19,9 @@ pub(crate) struct Args {
     /// Servers, 3 to 5: three at least stay on the ring
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u8).range(3..=5))]
     pub(crate) servers: u8,
+    /// Nodes of the ECS: 1, 3 or 5
+    #[arg(long, default_value_t = 3, value_parser = node_count)]
+    pub(crate) ecs: u8,
     /// Client threads
     #[arg(long, default_value_t = 12, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) clients: u32,
@@ -66,6 +69,10 @@ pub(crate) struct Args {
     color: Option<String>,
     #[arg(hide = true)]
     names: Vec<String>,
+}
+
+fn node_count(text: &str) -> Result<u8, &'static str> {
+    text.parse().ok().filter(|count| [1, 3, 5].contains(count)).ok_or("1, 3 or 5 nodes have votes")
 }
 
 /// Reads the command line; ends the program if it is wrong, or asks for help.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use client::{Config, Coordinator};
-use cluster::coordinator::{ServerStatus, Status, WholeMap};
+use cluster::coordinator::{NodeRole, NodeStatus, ServerStatus, Status, WholeMap};
 
 use crate::network::{Network, Place};
 use crate::node::Node;
@@ -33,8 +33,8 @@ const WHOLE_MAX: Duration = Duration::from_secs(60);
 pub(crate) struct Cluster {
     /// The machines' network.
     pub(crate) network: Network,
-    /// The coordinator.
-    pub(crate) ecs: Node,
+    /// The nodes of the ECS, the first with the number 1.
+    pub(crate) ecs: Vec<Node>,
     /// The servers, the first with the number 1.
     pub(crate) servers: Vec<Node>,
     /// Numbers of the servers that were last asked to be on the ring.
@@ -62,18 +62,25 @@ pub(crate) enum Movement {
 }
 
 impl Cluster {
-    /// Starts an ECS and `count` servers below `top`, from the folder `binaries`; does not wait for their slots.
-    pub(crate) fn start(top: &Path, binaries: &Path, count: u8) -> Self {
-        let network = Network::new(count);
+    /// Starts `node_count` nodes and `count` servers below `top`, from the folder `binaries`; does not wait for their slots.
+    pub(crate) fn start(top: &Path, binaries: &Path, count: u8, node_count: u8) -> Self {
+        let network = Network::new(count, node_count);
         let secret = top.join("secret");
         fs::write(&secret, "a secret of the fault suite\n").expect("a file can be written");
         let secret = secret.to_string_lossy().into_owned();
         let grace = REJOIN_GRACE.as_millis().to_string();
         let flags = ["--slots", SLOTS, "--secret-file", &secret, "--rejoin-grace-ms", &grace];
-        let mut ecs = Node::new(top, Place::Ecs, binaries.join("ecs"), &flags);
-        ecs.start();
-        ecs.wait_until_it_listens();
-        let bootstrap = Place::Ecs.address();
+        let first = Place::Ecs(1).address();
+        let node = |number| {
+            let join: &[&str] = if number == 1 { &[] } else { &["--join", &first] };
+            let flags = [&flags, join].concat();
+            let mut node = Node::new(top, Place::Ecs(number), binaries.join("ecs"), &flags);
+            node.start();
+            node.wait_until_it_listens();
+            node
+        };
+        let ecs: Vec<Node> = (1..=node_count).map(node).collect();
+        let bootstrap = listed(&ecs);
         let reserve = RESERVE_LEN.to_string();
         let flags = [
             "--bootstrap",
@@ -102,7 +109,7 @@ impl Cluster {
     /// Returns the process at `place`.
     pub(crate) fn node(&mut self, place: Place) -> &mut Node {
         match place {
-            Place::Ecs => &mut self.ecs,
+            Place::Ecs(number) => &mut self.ecs[usize::from(number) - 1],
             Place::Server(number) => &mut self.servers[usize::from(number) - 1],
             Place::Clients => unreachable!("clients are threads of this program"),
         }
@@ -113,22 +120,41 @@ impl Cluster {
         self.servers.iter().map(|server| server.place.address()).collect()
     }
 
+    /// Returns the places of the ECS's nodes.
+    pub(crate) fn ecs_places(&self) -> Vec<Place> {
+        self.ecs.iter().map(|node| node.place).collect()
+    }
+
+    /// Returns their addresses, with commas between them.
+    pub(crate) fn ecs_addresses(&self) -> String {
+        listed(&self.ecs)
+    }
+
+    /// Returns the place of the node that leads, if one answers.
+    pub(crate) fn leader(&self) -> Option<Place> {
+        let leader = self.status()?.group?.leader?;
+        self.ecs_places().into_iter().find(|place| place.address() == leader)
+    }
+
     /// Returns what the ECS says of the cluster, if it answers.
     pub(crate) fn status(&self) -> Option<Status> {
-        status()
+        status(&self.ecs_addresses())
     }
 
     /// Returns the whole map.
     pub(crate) fn map(&self) -> Option<WholeMap> {
-        serde_json::from_str(ask("map")?.strip_prefix("map_success ")?).ok()
+        let reply = ask(&self.ecs_addresses(), "map")?;
+        serde_json::from_str(reply.strip_prefix("map_success ")?).ok()
     }
 
-    /// Starts the ECS again, with these flags besides.
+    /// Starts all nodes of the ECS again, with these flags besides.
     pub(crate) fn restart_ecs(&mut self, more_flags: &[&str]) {
-        self.ecs.kill();
-        self.ecs.more_flags = more_flags.iter().map(|&flag| flag.to_owned()).collect();
-        self.ecs.start();
-        self.ecs.wait_until_it_listens();
+        self.ecs.iter_mut().for_each(Node::kill);
+        for node in &mut self.ecs {
+            node.more_flags = more_flags.iter().map(|&flag| flag.to_owned()).collect();
+            node.start();
+        }
+        self.ecs.iter().for_each(Node::wait_until_it_listens);
     }
 
     /// Waits until nothing is missing.
@@ -149,9 +175,14 @@ impl Cluster {
         }
     }
 
-    /// Returns what is missing until every slot has its ideal members, and every server asked for is on the ring.
+    /// Returns what is missing until every node votes, every slot has its ideal members, and every server asked for is on the ring.
     fn lacks(&mut self) -> Option<String> {
         let Some(status) = self.status() else { return Some("the ECS does not answer".to_owned()) };
+        let nodes = &status.group.as_ref().expect("the status has the nodes").nodes;
+        let votes = |node: &&NodeStatus| node.is_seen && node.role != NodeRole::Learner;
+        if nodes.iter().filter(votes).count() != self.ecs.len() {
+            return Some(format!("the nodes of the ECS are {nodes:?}"));
+        }
         let owners = owners(&status);
         if let Some(leaver) =
             self.leavers().find(|node| node.is_running() && !owners.contains(&node.place.number()))
@@ -220,7 +251,7 @@ impl Cluster {
             }
             Movement::Rebalance => "rebalance".to_owned(),
         };
-        let reply = ask(&line).expect("the ECS answers");
+        let reply = ask(&self.ecs_addresses(), &line).expect("the ECS answers");
         assert!(reply.contains("_success"), "{line}: {reply}");
     }
 
@@ -260,7 +291,7 @@ impl Cluster {
                 node.forget();
             }
         }
-        let nodes = self.servers.iter_mut().chain([&mut self.ecs]);
+        let nodes = self.servers.iter_mut().chain(&mut self.ecs);
         for node in nodes {
             if let Some(status) = node.ended() {
                 return Some(format!(
@@ -275,7 +306,7 @@ impl Cluster {
 
     /// Returns the panics that the logs tell of.
     pub(crate) fn panics(&self) -> Vec<String> {
-        let nodes = self.servers.iter().chain([&self.ecs]);
+        let nodes = self.servers.iter().chain(&self.ecs);
         let told = nodes.flat_map(|node| {
             let log = node.log();
             let lines: Vec<String> =
@@ -287,7 +318,7 @@ impl Cluster {
 
     /// Copies logs and data into `folder`.
     pub(crate) fn keep_files(&self, folder: &Path) {
-        for node in self.servers.iter().chain([&self.ecs]) {
+        for node in self.servers.iter().chain(&self.ecs) {
             let path: PathBuf = folder.join(format!("{}.log", node.place));
             fs::write(path, node.log()).expect("a log can be kept");
             let data = folder.join(node.place.to_string());
@@ -297,14 +328,18 @@ impl Cluster {
     }
 }
 
-/// Returns what the ECS says of the cluster, if it answers.
-pub(crate) fn status() -> Option<Status> {
-    serde_json::from_str(ask("status")?.strip_prefix("status_success ")?).ok()
+fn listed(nodes: &[Node]) -> String {
+    nodes.iter().map(|node| node.place.address()).collect::<Vec<_>>().join(",")
 }
 
-fn ask(line: &str) -> Option<String> {
+/// Returns what the ECS at the addresses `ecs` says of the cluster, if it answers.
+pub(crate) fn status(ecs: &str) -> Option<Status> {
+    serde_json::from_str(ask(ecs, "status")?.strip_prefix("status_success ")?).ok()
+}
+
+fn ask(ecs: &str, line: &str) -> Option<String> {
     let config = Config { timeout: ECS_TIMEOUT, ..Config::default() };
-    Coordinator::new(Place::Ecs.address(), config).ask(line).ok()
+    Coordinator::new(ecs.to_owned(), config).ask(line).ok()
 }
 
 /// Returns the numbers of the servers that own slots.

@@ -11,6 +11,7 @@
 //! deletes it until the ring has shrunk, and so on. At the end it must have grown and shrunk once at least; what was not to be
 //! seen under faults is waited for without. Then the ECS is started again as it was, and who is on standby ends.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
@@ -20,6 +21,7 @@ use client::{Client, Config};
 use cluster::coordinator::Status;
 
 use crate::cluster::{Cluster, RING_COUNT_MIN, owners, status};
+use crate::node::Node;
 use crate::patience::wait_for;
 
 /// Bytes of each value of the ballast.
@@ -73,12 +75,13 @@ impl Tide {
         let ballast = Ballast { addresses: cluster.addresses(), count };
         let (is_over, all_count) = (Arc::<AtomicBool>::default(), cluster.servers.len());
         let (theirs, ends) = (ballast.clone(), Arc::clone(&is_over));
+        let ecs = cluster.ecs_addresses();
         let thread = thread::spawn(move || {
             while !ends.load(Ordering::Relaxed) {
                 theirs.store(&ends);
-                follow(all_count, FOLLOW_MAX, &ends);
+                follow(&ecs, all_count, FOLLOW_MAX, &ends);
                 theirs.delete(&ends);
-                follow(RING_COUNT_MIN, FOLLOW_MAX, &ends);
+                follow(&ecs, RING_COUNT_MIN, FOLLOW_MAX, &ends);
             }
         });
         Self { before, ballast, is_over, thread }
@@ -92,13 +95,13 @@ impl Tide {
     pub(crate) fn end(self, cluster: &mut Cluster) -> Result<(usize, usize), String> {
         self.is_over.store(true, Ordering::Relaxed);
         self.thread.join().expect("no thread panics");
-        let never = AtomicBool::new(false);
+        let (never, ecs) = (AtomicBool::new(false), cluster.ecs_addresses());
         cluster.wait_until_whole()?;
         let has_grown = |cluster: &Cluster| decided(cluster).0 > self.before.0;
         if !has_grown(cluster) {
             // A server that was taken off the ring while it was away comes back onto it by itself: so all may be on it.
             self.ballast.delete(&never);
-            if !follow(RING_COUNT_MIN, END_MAX, &never) {
+            if !follow(&ecs, RING_COUNT_MIN, END_MAX, &never) {
                 return Err("the ring did not shrink before it grew".to_owned());
             }
             self.ballast.store(&never);
@@ -108,7 +111,7 @@ impl Tide {
             cluster.wait_until_whole()?;
         }
         self.ballast.delete(&never);
-        if !follow(RING_COUNT_MIN, END_MAX, &never) {
+        if !follow(&ecs, RING_COUNT_MIN, END_MAX, &never) {
             return Err("the ring did not shrink".to_owned());
         }
         cluster.wait_until_whole()?;
@@ -150,15 +153,19 @@ impl Ballast {
 }
 
 /// Waits until so many servers share the slots; returns whether they do.
-fn follow(count: usize, limit: Duration, is_over: &AtomicBool) -> bool {
-    let is_so = || status().is_some_and(|status| owners(&status).len() == count);
+fn follow(ecs: &str, count: usize, limit: Duration, is_over: &AtomicBool) -> bool {
+    let is_so = || status(ecs).is_some_and(|status| owners(&status).len() == count);
     wait_for(limit, || is_so() || is_over.load(Ordering::Relaxed)) && is_so()
 }
 
 /// Returns how often the ECS made the ring grow and shrink so far.
 fn decided(cluster: &Cluster) -> (usize, usize) {
-    let log = cluster.ecs.log();
-    (log.matches("elastic: add ").count(), log.matches("elastic: drain ").count())
+    let log: String = cluster.ecs.iter().map(Node::log).collect();
+    // Every node logs each decision, with the version of its map.
+    let lines: BTreeSet<_> =
+        log.lines().filter_map(|line| Some(line.split_once("] ")?.1)).collect();
+    let count = |words| lines.iter().filter(|line| line.contains(words)).count();
+    (count("elastic: add "), count("elastic: drain "))
 }
 
 /// Returns the bytes of one copy of everything.

@@ -5,17 +5,23 @@
 //! | `kill`, `kill-two`, `kill-all` | `kill -9`, started again after a while | the process is reaped |
 //! | `kill-long` | the same, started again when the ECS has taken it off the ring and the others hold all | the ECS says so |
 //! | `kill-joiner`, `kill-leaver` | the same in the middle of its join or leave; a leaver may stay away for good | the ECS says so |
-//! | `pause`, `pause-ecs` | SIGSTOP, 0.3 to 3 s | every thread stands in `/proc` |
+//! | `pause`, `pause-ecs` | SIGSTOP of a server or a node, 0.3 to 3 s | every thread stands in `/proc` |
 //! | `cut-servers`, `one-way-servers` | two servers, in both directions or one | a probe that gets lost |
 //! | `cut-ecs`, `one-way-ecs` | a server and the ECS, in both directions or one | a probe |
 //! | `cut-clients`, `one-way-clients` | a server and all clients, in both directions or one | a probe |
 //! | `isolate` | a server from all others and the ECS; clients reach it | probes |
+//! | `isolate-ecs` | a node from all other nodes and all servers | probes |
+//! | `one-way-nodes` | two nodes, in one direction | a probe |
 //! | `delay-servers`, `delay-ecs`, `delay-clients` | packets between two servers, a server and the ECS or all clients come up to 20 to 400 ms late, each by another time: out of order | packets held by the relay |
 //! | `lag` | the same between a server and all others and the ECS | the same |
-//! | `kill-ecs`, `restart-ecs` | `kill -9` of the ECS, started again after a while or at once | reaped |
+//! | `kill-ecs`, `restart-ecs` | `kill -9` of a node, started again after a while or at once | reaped |
+//! | `kill-machine`, `kill-majority` | the same of a node and a server together, or of most nodes | reaped |
 //! | `full-disk` | a disk with less free than the server's reserve | the file system's own count |
 //! | `slow-disk` | each sync of a server takes 20 to 200 ms longer | strace says so |
 //! | `failed-sync` | a server's next syncs fail; then it is killed and started again | strace says so |
+//!
+//! *The ECS* stands for all its nodes. A fault of nodes includes the leader three times in four,
+//! unless another node has a fault already.
 
 use std::fs;
 use std::process::{Child, Command, Stdio};
@@ -55,12 +61,16 @@ pub(crate) enum Kind {
     CutClients,
     OneWayClients,
     Isolate,
+    IsolateEcs,
+    OneWayNodes,
     DelayServers,
     DelayEcs,
     DelayClients,
     Lag,
     KillEcs,
     RestartEcs,
+    KillMachine,
+    KillMajority,
     FullDisk,
     SlowDisk,
     FailedSync,
@@ -115,6 +125,11 @@ impl Kind {
         matches!(self, Self::KillJoiner | Self::KillLeaver)
     }
 
+    /// Returns whether it makes no sense with a single ECS.
+    pub(crate) fn needs_several_nodes(self) -> bool {
+        matches!(self, Self::OneWayNodes | Self::KillMajority)
+    }
+
     /// Returns whether it makes packets late.
     pub(crate) fn is_delay(self) -> bool {
         matches!(self, Self::DelayServers | Self::DelayEcs | Self::DelayClients | Self::Lag)
@@ -130,7 +145,7 @@ impl Kind {
         let on_ring = cluster.on_ring.iter().map(|number| Place::Server(*number));
         let mut free: Vec<Place> = on_ring.filter(|place| !busy.contains(place)).collect();
         rng.shuffle(&mut free);
-        let is_free = |place| !busy.contains(&place);
+        let mut nodes = |count| draw_nodes(cluster, busy, count, rng);
         let first = |count: usize| (free.len() >= count).then(|| free[..count].to_vec());
         let movable = || first(1).filter(|_| !cluster.is_elastic);
         match self {
@@ -149,11 +164,12 @@ impl Kind {
             Self::DelayClients | Self::Lag => first(1),
             Self::KillTwo | Self::CutServers | Self::OneWayServers | Self::DelayServers => first(2),
             Self::CutEcs | Self::OneWayEcs | Self::DelayEcs => {
-                first(1).filter(|_| is_free(Place::Ecs))
+                first(1).filter(|_| !busy.iter().any(|place| place.is_ecs()))
             }
-            Self::PauseEcs | Self::KillEcs | Self::RestartEcs => {
-                is_free(Place::Ecs).then(|| vec![Place::Ecs])
-            }
+            Self::PauseEcs | Self::KillEcs | Self::RestartEcs | Self::IsolateEcs => nodes(1),
+            Self::OneWayNodes => nodes(2),
+            Self::KillMajority => nodes(cluster.ecs.len() / 2 + 1),
+            Self::KillMachine => Some([first(1)?, nodes(1)?].concat()),
             Self::KillAll => first(cluster.on_ring.len()),
         }
     }
@@ -173,12 +189,18 @@ impl Kind {
             Self::Pause | Self::PauseEcs => 300..=3000,
             Self::RestartEcs => 0..=0,
             Self::KillAll => 0..=500,
-            Self::KillEcs => 500..=6000,
+            Self::KillEcs | Self::KillMajority => 500..=6000,
             _ => 300..=4000,
         };
         let mut hold = Duration::from_millis(rng.u64(millis));
         let undo = match self {
-            Self::Kill | Self::KillTwo | Self::KillAll | Self::KillEcs | Self::RestartEcs => {
+            Self::Kill
+            | Self::KillTwo
+            | Self::KillAll
+            | Self::KillEcs
+            | Self::RestartEcs
+            | Self::KillMachine
+            | Self::KillMajority => {
                 for place in &places {
                     cluster.node(*place).kill();
                 }
@@ -208,6 +230,8 @@ impl Kind {
             | Self::OneWayEcs
             | Self::CutClients
             | Self::OneWayClients
+            | Self::OneWayNodes
+            | Self::IsolateEcs
             | Self::Isolate => self.cut(cluster, &places, rng)?,
             Self::DelayServers | Self::DelayEcs | Self::DelayClients | Self::Lag => {
                 self.delay(cluster, &places, rng)?
@@ -234,11 +258,11 @@ impl Kind {
     /// Returns from whom it separates the first of `places`.
     fn others(self, cluster: &Cluster, places: &[Place]) -> Vec<Place> {
         match self {
-            Self::CutEcs | Self::OneWayEcs | Self::DelayEcs => vec![Place::Ecs],
+            Self::CutEcs | Self::OneWayEcs | Self::DelayEcs => cluster.ecs_places(),
             Self::CutClients | Self::OneWayClients | Self::DelayClients => vec![Place::Clients],
-            Self::Isolate | Self::Lag => {
+            Self::Isolate | Self::IsolateEcs | Self::Lag => {
                 let servers = cluster.servers.iter().map(|server| server.place);
-                servers.chain([Place::Ecs]).filter(|other| *other != places[0]).collect()
+                servers.chain(cluster.ecs_places()).filter(|other| *other != places[0]).collect()
             }
             _ => places[1..].to_vec(),
         }
@@ -246,8 +270,10 @@ impl Kind {
 
     fn cut(self, cluster: &mut Cluster, places: &[Place], rng: &mut Rng) -> Result<Undo, String> {
         let (one, others) = (places[0], self.others(cluster, places));
-        let is_one_way =
-            matches!(self, Self::OneWayServers | Self::OneWayEcs | Self::OneWayClients);
+        let is_one_way = matches!(
+            self,
+            Self::OneWayServers | Self::OneWayEcs | Self::OneWayClients | Self::OneWayNodes
+        );
         let is_outgoing = rng.bool();
         let mut cuts = Vec::new();
         for other in &others {
@@ -335,6 +361,24 @@ impl Fault {
             }
         }
     }
+}
+
+/// Draws `count` nodes that have no fault; none if there are too few.
+fn draw_nodes(
+    cluster: &Cluster,
+    busy: &[Place],
+    count: usize,
+    rng: &mut Rng,
+) -> Option<Vec<Place>> {
+    let mut free = cluster.ecs_places();
+    free.retain(|place| !busy.contains(place));
+    rng.shuffle(&mut free);
+    // Beside a node with a fault the question could take long, and other faults would last too long.
+    if rng.u8(0..4) > 0 && free.len() == cluster.ecs.len() {
+        let leader = cluster.leader();
+        free.sort_by_key(|place| Some(*place) != leader);
+    }
+    free.get(..count).map(<[Place]>::to_vec)
 }
 
 /// Has strace meddle with the syncs of a process, and waits until it has.

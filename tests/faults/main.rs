@@ -6,6 +6,7 @@
 //! … -- --minutes 30                                                            longer
 //! … -- --seed 7 --servers 5                                                    the faults of one seed again
 //! … -- --only kill-two,cut-servers --minutes 5                                 only these
+//! … -- --ecs 1 --minutes 5                                                     with a single ECS instead of three nodes
 //! … -- --help
 //! ```
 //!

@@ -3,7 +3,7 @@
 //! ```text
 //!             clients: 10.77.0.254 on the bridge itself
 //!   ───────────────┬──────────────┬───────────────┬─────────────
-//!             s1: 10.77.0.1   s2: 10.77.0.2   ecs: 10.77.0.100
+//!             s1: 10.77.0.1   s2: 10.77.0.2   ecs1: 10.77.0.101
 //! ```
 //!
 //! Each machine is told the hardware address of each other one, so nobody asks. A cut from A to B gives A a wrong one for
@@ -31,8 +31,8 @@ const NOBODY: &str = "02:00:00:00:01:00";
 pub(crate) enum Place {
     /// Where all clients are.
     Clients,
-    /// The coordinator's.
-    Ecs,
+    /// That of a node of the ECS, counted from 1.
+    Ecs(u8),
     /// A server's, counted from 1.
     Server(u8),
 }
@@ -41,7 +41,7 @@ impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Clients => f.write_str("clients"),
-            Self::Ecs => f.write_str("ecs"),
+            Self::Ecs(number) => write!(f, "ecs{number}"),
             Self::Server(number) => write!(f, "s{number}"),
         }
     }
@@ -52,9 +52,14 @@ impl Place {
     pub(crate) fn number(self) -> u8 {
         match self {
             Self::Clients => 254,
-            Self::Ecs => 100,
+            Self::Ecs(number) => 100 + number,
             Self::Server(number) => number,
         }
+    }
+
+    /// Returns whether a node of the ECS runs there.
+    pub(crate) fn is_ecs(self) -> bool {
+        matches!(self, Self::Ecs(_))
     }
 
     /// Returns its address.
@@ -101,9 +106,10 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// Connects the machines of `server_count` servers, the ECS and the clients.
-    pub(crate) fn new(server_count: u8) -> Self {
-        let mut places = vec![Place::Clients, Place::Ecs];
+    /// Connects the machines of `server_count` servers, `node_count` nodes of the ECS and the clients.
+    pub(crate) fn new(server_count: u8, node_count: u8) -> Self {
+        let mut places = vec![Place::Clients];
+        places.extend((1..=node_count).map(Place::Ecs));
         places.extend((1..=server_count).map(Place::Server));
         ip("link set lo up");
         ip(&format!("link add bridge address {} type bridge", Place::Clients.hardware()));

@@ -73,7 +73,8 @@ struct Run {
 pub(crate) fn run(args: &Args) -> ExitCode {
     shelter::end_with_the_outer_one();
     let seed = args.seed.unwrap_or_default();
-    println!("faults: seed {seed}, {} servers, {} clients", args.servers, args.clients);
+    let Args { ecs, servers, clients, .. } = args;
+    println!("faults: seed {seed}, an ECS of {ecs}, {servers} servers, {clients} clients");
     let mount = Command::new("mount").args(["-t", "tmpfs", "tmpfs", TOP]).status();
     assert!(mount.expect("mount can be run").success(), "nothing can be mounted at {TOP}");
     let binaries = args.inside.clone().expect("it is inside");
@@ -81,7 +82,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         args: args.clone(),
         seed,
         rng: Rng::with_seed(seed),
-        cluster: Cluster::start(Path::new(TOP), &binaries, args.servers),
+        cluster: Cluster::start(Path::new(TOP), &binaries, args.servers, args.ecs),
         began_at: Instant::now(),
         kinds: kinds(args),
         deck: Vec::new(),
@@ -101,7 +102,8 @@ fn kinds(args: &Args) -> Vec<Kind> {
     let all = Kind::value_variants();
     let kinds = if args.only.is_empty() { all } else { &args.only };
     let may_move = !args.still && usize::from(args.servers) > RING_COUNT_MIN;
-    kinds.iter().copied().filter(|kind| may_move || !kind.moves_servers()).collect()
+    let kinds = kinds.iter().copied().filter(|kind| may_move || !kind.moves_servers());
+    kinds.filter(|kind| args.ecs > 1 || !kind.needs_several_nodes()).collect()
 }
 
 impl Run {
@@ -241,7 +243,7 @@ impl Run {
         let Some(index) = waiting.into_iter().find(|index| is_late(&there[*index])) else {
             return Ok(None);
         };
-        let is_ecs_there = !there.iter().any(|fault| fault.places.contains(&Place::Ecs));
+        let is_ecs_there = !there.iter().any(|fault| fault.places.iter().any(|it| it.is_ecs()));
         if !is_ecs_there || self.asked_at.elapsed() < OFF_ASKED_EVERY {
             return Ok(None);
         }
@@ -364,8 +366,8 @@ impl Run {
         }
         let minutes = self.args.minutes.unwrap_or(MINUTES_DEFAULT);
         println!(
-            "again: cargo test --release -p integration --test faults -- --seed {} --minutes {minutes} --servers {}",
-            self.seed, self.args.servers
+            "again: cargo test --release -p integration --test faults -- --seed {} --minutes {minutes} --servers {} --ecs {}",
+            self.seed, self.args.servers, self.args.ecs
         );
         if complaints.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
     }
