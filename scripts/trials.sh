@@ -16,8 +16,12 @@ parent=$top/target
 trials=()
 dir=
 watcher=
+ecs_count=1
 
-readonly trials_all='kill stop stalled ecs roll join grow'
+# shellcheck source-path=SCRIPTDIR source=trials-etcd.sh
+. "$top/scripts/trials-etcd.sh"
+
+readonly trials_all='kill stop stalled machine ecs roll join grow'
 # Seconds a cluster may take until every slot has its copies, and between two looks.
 readonly whole_seconds_max=300 look_seconds=0.5
 
@@ -31,13 +35,15 @@ Trials [default: all]:
   kill     a server is killed (kill -9), 50 writers
   stop     a server is stopped (SIGSTOP), 46 writers, 4 readers
   stalled  a server stands still for half a second, then another is killed
+  machine  the leader of an ECS of three and a server are killed together, 50 writers;
+           then the leader of three members of etcd, if that is installed
   ecs      the ECS is dead for a minute
   roll     every server in turn is restarted
   join     a fourth server joins three that hold 1 GB
   grow     3 -> 6 -> 3 servers, 10 writers, 40 readers
 
 Options:
-  --rounds N     how often kill, stop and stalled are repeated [default: $rounds]
+  --rounds N     how often kill, stop, stalled and machine are repeated [default: $rounds]
   --sync POLICY  of the servers [default: $sync]
   --move-rate B  bytes a second that each server sends to one that joins, in the trial join [default: $move_rate]
   --rate N       writes a second in the trial join; 0: as fast as they are answered, as in all others [default: $rate]
@@ -63,25 +69,31 @@ servers() {
     done | paste -sd,
 }
 
-# Waits until every slot has its copies; a server that joins or leaves shows as slots that are on the move.
+status() { "$bin/kvclient" -s "$(servers)" cluster status --json 2>/dev/null; }
+
+# Waits until every slot has its copies and every node of the ECS votes; a server that joins or leaves shows as slots that are on the move.
 wait_whole() {
     local until=$((SECONDS + whole_seconds_max))
-    until "$bin/kvclient" -s "$(servers)" cluster status --json 2>/dev/null |
-        jq -e '.slots.complete == .slot_count and .moves == []' >/dev/null; do
+    until status | jq -e --argjson spare $((ecs_count / 2)) '
+        .slots.complete == .slot_count and .moves == [] and (.group.spare_count // 0) == $spare' >/dev/null; do
         [ "$SECONDS" -lt "$until" ] || fail "the slots lack copies after $whole_seconds_max s"
         sleep "$look_seconds"
     done
 }
 
 up() { # FLAGS for the servers
+    # Earlier versions, which one may compare with, do not know the flag.
+    local nodes=()
+    [ "$ecs_count" -eq 1 ] || nodes=(--ecs "$ecs_count")
     dir=$(mktemp -d "$parent/trials.XXXXXX")
-    cluster up 3 --port 0 -- --sync "$sync" "$@" || fail "the cluster does not start: $(tail -n 5 "$dir/cluster.out")"
+    cluster up 3 ${nodes[@]+"${nodes[@]}"} --port 0 -- --sync "$sync" "$@" || fail "the cluster does not start: $(tail -n 5 "$dir/cluster.out")"
     wait_whole
 }
 
 down() {
     [ -z "$watcher" ] || kill "$watcher" || true
     [ -n "$dir" ] || return 0
+    end_etcd
     cluster down || true
     rm -rf "$dir"
     dir=
@@ -136,8 +148,7 @@ waits() {
 watch_copies() {
     # Each look takes as much of a processor as a hundred writes.
     while sleep 1; do
-        "$bin/kvclient" -s "$(servers)" cluster status --json 2>/dev/null |
-            jq '[.slots.short_of_copies, .slots.without_primary] | max' >>"$dir/short" || true
+        status | jq '[.slots.short_of_copies, .slots.without_primary] | max' >>"$dir/short" || true
     done &
     watcher=$!
 }
@@ -149,20 +160,34 @@ end_watch() {
     echo "Slots that lacked a copy or a primary at any of $(wc -l <"$dir/short") looks: at most $(sort -n "$dir/short" | tail -n 1)."
 }
 
+# Prints the folder of the node that leads the ECS: ecs, ecs2 or ecs3.
+leader() {
+    local address out
+    address=$(status | jq -er .group.leader) || fail 'no node of the ECS leads'
+    out=$(grep -lxF "listening $address" "$dir"/cluster/ecs*/out)
+    basename "${out%/out}"
+}
+
 # repeated TITLE KIND: the outages of several rounds in one row.
 repeated() {
-    local title=$1 kind=$2 round victim other reports=()
+    local title=$1 kind=$2 round victim other node reports=()
     up
     for round in $(seq "$rounds"); do
         victim=$((round % 3 + 1)) other=$(((round + 1) % 3 + 1))
         case $kind in
         stop) load 4 --writers 46 --readers 4 ;;
+        # An outage cannot be longer than what is left of the load.
+        machine) load 8 --writers 50 ;;
         *) load 4 --writers 50 ;;
         esac
         sleep 1.5
         case $kind in
         kill) cluster kill "$victim" ;;
         stop) cluster pause "$victim" ;;
+        machine)
+            node=$(leader)
+            kill -9 "$(<"$dir/cluster/$node/pid")" "$(<"$dir/cluster/$victim/pid")"
+            ;;
         stalled)
             cluster pause "$other"
             sleep 0.5
@@ -172,6 +197,7 @@ repeated() {
         esac
         finish
         reports+=("$report")
+        [ "$kind" != machine ] || cluster restart "${node/%ecs/ecs1}"
         case $kind in
         stop) cluster resume "$victim" ;;
         *) cluster restart "$victim" ;;
@@ -198,6 +224,12 @@ row() {
 trial_kill() { repeated 'kill -9 of a server' kill; }
 trial_stop() { repeated 'SIGSTOP of a server' stop; }
 trial_stalled() { repeated 'a server stands still for 0.5 s, then another is killed' stalled; }
+
+trial_machine() {
+    local ecs_count=3
+    repeated "kill -9 of the ECS's leader and a server together" machine
+    trial_etcd
+}
 
 trial_ecs() {
     local quiet
