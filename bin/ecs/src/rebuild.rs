@@ -76,7 +76,7 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
     if folder.is_founded() {
         return Err(Error::Exists { dir: args.dir.clone() });
     }
-    let made = take_promises(&queries, &mut maps).and_then(|generation| {
+    let made = take_promises(&queries, &mut maps, out).and_then(|generation| {
         let (cluster, map) = newest(&maps)?;
         check_asked(&map, &maps, args.accept_loss)?;
         folder.found(Some((cluster, generation, map.clone()))).map(|()| (cluster, map))
@@ -101,12 +101,24 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
 
 /// Has every server that can promise to ignore the old group, and replaces its map by the one that it
 /// has then. Returns the new group's generation.
-fn take_promises(queries: &ServerQueries, maps: &mut [(&str, WholeMap)]) -> Result<u64, Error> {
+fn take_promises(
+    queries: &ServerQueries,
+    maps: &mut [(&str, WholeMap)],
+    out: &mut dyn Write,
+) -> Result<u64, Error> {
     let generation =
         maps.iter().filter_map(|(_, map)| map.generation).max().unwrap_or(0).saturating_add(1);
     for (address, map) in maps.iter_mut().filter(|(_, map)| map.generation.is_some()) {
-        let promised =
-            queries.promise(address, generation).and_then(|()| queries.json(address, "map"));
+        let promised = queries.promise(address, generation);
+        if promised == Ok(false) {
+            say(
+                out,
+                &format!(
+                    "{address} cannot store its promise: make sure that no old node of the ECS runs again"
+                ),
+            );
+        }
+        let promised = promised.and_then(|_| queries.json(address, "map"));
         *map = promised.map_err(|why| Error::Rebuild {
             why: format!(
                 "{address}: {why}; some servers now ignore the old ECS, so run `ecs rebuild` again"

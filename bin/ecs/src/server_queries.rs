@@ -37,14 +37,15 @@ impl ServerQueries {
         Some(std::iter::from_fn(|| words.next().zip(words.next())).collect())
     }
 
-    /// Has the server at `address` promise to ignore the ECS's groups below a generation.
-    pub(crate) fn promise(&self, address: &str, generation: u64) -> Result<(), String> {
-        self.text(address, &format!("promise {generation}")).map(drop)
+    /// Has the server at `address` promise to ignore the ECS's groups below a generation. Returns whether
+    /// it has stored that.
+    pub(crate) fn promise(&self, address: &str, generation: u64) -> Result<bool, String> {
+        self.text(address, &format!("promise {generation}")).map(|how| how == "stored")
     }
 
     fn text(&self, address: &str, verb: &str) -> Result<String, String> {
         let success = |answer: &str| {
-            let (word, text) = answer.split_once(' ').unwrap_or((answer, ""));
+            let (word, text) = answer.split_once(' ')?;
             let verb = verb.split(' ').next()?;
             word.eq_ignore_ascii_case(&format!("{verb}_success")).then(|| text.to_owned())
         };

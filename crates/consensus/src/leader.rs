@@ -129,7 +129,8 @@ impl Node {
         let sync_max = SYNC_MAX + 3 * self.timers.sync(self.now);
         if has_rivals && self.leader.is_some() && self.sync_age(self.now) > sync_max {
             // `raft` stands still meanwhile, and would not hear of its successor.
-            self.actions.push(Action::Warn("this node gives up the lead: its disk hangs".into()));
+            self.actions
+                .push(Action::Warn("this node gives up the lead: a write takes too long".into()));
             self.end_leadership();
         }
         let (now, is_backlogged) = (self.now, self.is_backlogged());

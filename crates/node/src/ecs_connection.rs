@@ -11,6 +11,8 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
 
 use cluster::leader_search::{Action, Event as SearchEvent, KnownGroup, LeaderSearch, LinkId};
 use cluster::lines::{Announcement, Fault, read_from_ecs, read_welcome, write_refusal};
@@ -23,8 +25,11 @@ use crate::ecs_outage::EcsOutage;
 use crate::ecs_welcome::{dial, send_opening};
 use crate::host::{End, Node};
 use crate::machine::Core;
-use crate::metadata::{MetadataError, lock_metadata, with_freed_space};
+use crate::metadata::{lock_metadata, with_freed_space};
 use crate::peers::refusal_line;
+
+/// How long the reply to a promise waits for the disk: less than `ecs rebuild` waits for the reply.
+const PROMISE_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The ECS, as this server knows it.
 #[derive(Debug)]
@@ -138,22 +143,25 @@ impl Node {
         self.tell_search(SearchEvent::Tick);
     }
 
-    /// Promises durably to ignore every group of the ECS below this generation (R40).
-    ///
-    /// # Errors
-    /// [`MetadataError`] if the promise cannot be stored.
-    pub fn promise(self: &Arc<Self>, generation: u64) -> Result<(), MetadataError> {
-        self.step_search(SearchEvent::Promise(generation))
+    /// Promises to ignore every group of the ECS below this generation (R40), and returns whether that
+    /// is on the disk. A disk that fails or hangs must not prevent a rebuild.
+    pub fn promise(self: &Arc<Self>, generation: u64) -> bool {
+        self.step_search(SearchEvent::Promise(generation));
+        let (node, (done, stored)) = (Arc::clone(self), crossbeam_channel::bounded(1));
+        let store = move || done.send(node.store_known_group()).unwrap_or_default();
+        thread::Builder::new().name("promise".into()).spawn(store).is_ok()
+            && stored.recv_timeout(PROMISE_WAIT_MAX).unwrap_or(false)
     }
 
     fn tell_search(self: &Arc<Self>, event: SearchEvent) {
-        if let Err(error) = self.step_search(event) {
-            log::warn!("{error}");
+        if self.step_search(event) {
+            self.store_known_group();
         }
     }
 
-    fn step_search(self: &Arc<Self>, event: SearchEvent) -> Result<(), MetadataError> {
-        let Some(ecs) = &self.ecs else { return Ok(()) };
+    /// Steps the search and does its chores. Returns whether it has something to store.
+    fn step_search(self: &Arc<Self>, event: SearchEvent) -> bool {
+        let Some(ecs) = &self.ecs else { return false };
         let (mut chores, mut must_store) = (Vec::new(), false);
         self.run_without_sync(|core| chores = core.search_leader(event, &ecs.address));
         for chore in chores {
@@ -176,19 +184,25 @@ impl Node {
                 Chore::Store => must_store = true,
             }
         }
-        if must_store { self.store_known_group() } else { Ok(()) }
+        must_store
     }
 
-    fn store_known_group(&self) -> Result<(), MetadataError> {
-        let Some(metadata) = &self.metadata else { return Ok(()) };
-        loop {
-            let Some(known) = self.known_group() else { return Ok(()) };
-            with_freed_space(&self.store, || lock_metadata(metadata).store_group(&known))?;
+    /// Stores the generation and the nodes. Returns whether it could.
+    fn store_known_group(&self) -> bool {
+        let Some(metadata) = &self.metadata else { return false };
+        while let Some(known) = self.known_group() {
+            let stored =
+                with_freed_space(&self.store, || lock_metadata(metadata).store_group(&known));
+            if let Err(error) = stored {
+                log::warn!("{error}");
+                break;
+            }
             // Another thread may have stored a newer one in between.
             if self.known_group().is_none_or(|newest| newest == known) {
-                return Ok(());
+                return true;
             }
         }
+        false
     }
 
     fn known_group(&self) -> Option<KnownGroup> {
@@ -233,6 +247,8 @@ struct EcsSession {
     link: Link,
     sender: net::Sender,
     has_welcome: bool,
+    /// Whether it sent anything after its welcome.
+    has_message: bool,
     /// Makes the event that tells how the connection has ended.
     ending: fn(LinkId) -> SearchEvent,
 }
@@ -254,7 +270,13 @@ impl net::Service for Link {
             true => send_opening(&sender, self.node.id, self.node.secret.clone(), self.is_legacy),
             false => sender.close(),
         }
-        EcsSession { link: self.clone(), sender, has_welcome: false, ending: SearchEvent::Closed }
+        EcsSession {
+            link: self.clone(),
+            sender,
+            has_welcome: false,
+            has_message: false,
+            ending: SearchEvent::Closed,
+        }
     }
 
     fn refusal(&self, refusal: Refusal) -> Vec<u8> {
@@ -317,6 +339,7 @@ impl EcsSession {
 
     fn handle_message(&mut self, line: &[u8]) -> Next {
         let Link { node, ecs, id, address, .. } = &self.link;
+        self.has_message = true;
         if let Some(announcement) = Announcement::read(line) {
             if !announcement.is_leader {
                 ecs.outage.log_connected(address);
@@ -347,6 +370,12 @@ impl EcsSession {
 
 impl Drop for EcsSession {
     fn drop(&mut self) {
-        self.link.node.tell_search((self.ending)(self.link.id));
+        let Link { node, ecs, id, address, is_legacy } = &self.link;
+        let is_unanswered = self.has_welcome && !self.has_message && !node.is_ending();
+        if *is_legacy && is_unanswered {
+            ecs.outage.log_refused(address, &"it closes the connection without an answer");
+            self.ending = SearchEvent::Refused;
+        }
+        node.tell_search((self.ending)(*id));
     }
 }

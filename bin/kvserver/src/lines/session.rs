@@ -169,7 +169,8 @@ impl LineSession {
         if let Some(generation) = line.strip_prefix(PROMISE_VERB).filter(|_| !verbs.is_empty()) {
             self.submit(requests, replies);
             match self.promise(generation) {
-                Ok(()) => replies.buffer().extend_from_slice(b"promise_success\r\n"),
+                Ok(true) => replies.buffer().extend_from_slice(b"promise_success stored\r\n"),
+                Ok(false) => replies.buffer().extend_from_slice(b"promise_success unstored\r\n"),
                 Err(why) => permissions::error(why).encode_into(common.dialect, replies.buffer()),
             }
             return Next::Continue;
@@ -213,13 +214,13 @@ impl LineSession {
         Next::Continue
     }
 
-    /// Executes the request `promise <generation>`.
-    fn promise(&self, generation: &[u8]) -> Result<(), String> {
+    /// Executes the request `promise <generation>`. Returns whether the promise is on the disk.
+    fn promise(&self, generation: &[u8]) -> Result<bool, String> {
         let need = if self.login.is_cluster() { Need::Login } else { Need::Admin };
         self.login.check(need).map_err(|denial| denial.to_string())?;
         let generation = str::from_utf8(generation).ok().and_then(|it| it.parse::<u32>().ok());
         let generation = generation.ok_or("usage: promise <generation>")?;
-        self.node.promise(generation.into()).map_err(|error| error.to_string())
+        Ok(self.node.promise(generation.into()))
     }
 
     /// Answers the reads, or adds them to the requests for the state machine.

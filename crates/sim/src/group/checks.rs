@@ -57,7 +57,10 @@ impl World {
                 self.check_committed(&map);
             }
             Action::Object(_, _, why) => self.fail(format!("{name} objects: {why}")),
-            Action::Warn(why) => self.fail(format!("{name} warns: {why}")),
+            // A node that is paused during a write is right to warn of that.
+            Action::Warn(why) if !why.contains("a write takes too long") => {
+                self.fail(format!("{name} warns: {why}"))
+            }
             Action::Stop(why) if *why != Stop::Removed => self.fail(format!("{name} ends: {why}")),
             _ => {}
         }
