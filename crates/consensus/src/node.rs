@@ -27,7 +27,7 @@ pub struct Node {
     /// Messages for `raft` that wait for the running sync.
     pub(crate) inbox: VecDeque<eraftpb::Message>,
     pub(crate) storing: Option<Storing>,
-    /// The number of the last write.
+    /// The number of the log's last line.
     pub(crate) serial: u64,
     /// Whether the host has asked for a snapshot.
     pub(crate) is_log_long: bool,

@@ -203,11 +203,12 @@ impl Node {
             committed.iter().any(|it| it.entry_type == EntryType::EntryConfChangeV2)
                 && !mutant!("a change of nodes applied before its commit is stored");
         let write = (ready.must_sync() || changes_nodes).then(|| {
-            self.serial += 1;
-            match has_snapshot {
-                true => Write::Replace(snapshot_text(self.id, self.serial, log)),
-                false => Write::Append(log_line(self.serial, log, ready.entries())),
+            if has_snapshot {
+                // It takes no number: a crash may leave the old lines, which the next must follow.
+                return Write::Replace(snapshot_text(self.id, self.serial, log));
             }
+            self.serial += 1;
+            Write::Append(log_line(self.serial, log, ready.entries()))
         });
         if mutant!("sent before it is synced") {
             messages.drain(..).for_each(|message| self.send_raft(&message));

@@ -27,7 +27,7 @@ pub const FORMAT: &str = "\"RCECS2, which needs Ringcask 0.1.4 or later\"";
 #[derive(Clone, Debug)]
 pub struct Stored {
     pub(crate) id: NodeId,
-    /// The number of the last write.
+    /// The number of the log's last line.
     pub(crate) serial: u64,
     pub(crate) log: Log,
 }

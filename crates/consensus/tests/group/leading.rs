@@ -154,6 +154,27 @@ fn a_node_that_was_away_for_thousands_of_decisions_catches_up_from_short_logs() 
 }
 
 #[test]
+fn a_log_that_a_crash_left_behind_the_leaders_snapshot_can_be_continued_r35() {
+    let mut bench = Bench::of(3);
+    bench.machine(2).node = None;
+    let old_log = bench.machine(2).folder.1.clone();
+    for _ in 0..50 {
+        bench.register(0, 1);
+        bench.wait(Duration::ZERO);
+    }
+    bench.start(2);
+    bench.wait(SECOND);
+    bench.register(0, 1);
+    bench.wait(SECOND);
+    let log = &mut bench.machine(2).folder.1;
+    assert!(!old_log.is_empty() && !log.is_empty() && log[0] != old_log[0]);
+    log.splice(..0, old_log);
+    bench.start(2);
+    bench.wait(SECOND);
+    assert_eq!(bench.node(2).state(), bench.node(0).state());
+}
+
+#[test]
 fn replies_behind_a_hung_disk_are_limited() {
     let mut bench = Bench::of(1);
     bench.sync_time = SECOND;
