@@ -22,9 +22,8 @@ use crate::types::{Bytes, Epoch, Lsn, Number, Request, ServerId, SlotId, Time};
 /// The capacity that a slot's list of waiting operations keeps when it is empty.
 const KEPT_WAITER_COUNT_MAX: usize = 64;
 
-/// A slot on this server. The fields that each write uses come first, to share the processor's cache lines.
+/// A slot on this server.
 #[derive(Debug)]
-#[repr(C)]
 pub(crate) struct Replica {
     pub(crate) state: RoleState,
     /// The slot's epoch in this server's map.
@@ -82,9 +81,8 @@ pub(crate) struct FollowerRole {
     pub(crate) has_stopped: bool,
 }
 
-/// The state of a primary, with its fields ordered as those of [`Replica`] are.
+/// The state of a primary.
 #[derive(Debug, Default)]
-#[repr(C)]
 pub(crate) struct Primary {
     pub(crate) phase: Phase,
     /// The counter of the next lsn.

@@ -59,16 +59,6 @@ impl Server {
         Outcome::Replaced.reply(replica.commit_write(write, Outcome::Replaced, storage)?)
     }
 
-    /// Carries out writes of several keys as one, if this also commits them. Returns whether it did. The writes have no conditions.
-    pub fn write_group_alone(
-        &mut self,
-        now: Time,
-        writes: &[(SlotId, Write<'_>)],
-        storage: &mut dyn Storage,
-    ) -> bool {
-        self.commit_alone(now, writes, storage) == Some(Ok(()))
-    }
-
     /// Writes an atomic batch if this also commits it. `None`: it does not, and nothing was done.
     pub(super) fn commit_alone(
         &mut self,
