@@ -3,6 +3,7 @@
 use std::thread;
 use std::time::Instant;
 
+use cluster::lines::{Opening, write_opening};
 use cluster::router::Router;
 use rustix::process::Signal;
 
@@ -200,5 +201,33 @@ fn watch_notices_a_key_that_came_and_went_at_every_server() {
         assert_eq!(together(&mut other, ["SET k 1", "DEL k"].map(String::from))[1], ":1\r\n");
         let replies = together(&mut watcher, ["MULTI", "SET k 2", "EXEC"].map(String::from));
         assert_eq!(replies[2], "*-1\r\n");
+    }
+}
+
+#[test]
+fn a_link_refuses_the_rest_of_a_round_that_arrives_after_a_refusal_r30() {
+    const AGAIN: &str = "-!AGAIN\r\n";
+    let (cluster, keys) = unreplicated(&[]);
+    let (server, own, foreign) = (&cluster.servers[0], &keys[0], &keys[1]);
+    let [to, from] = [0, 1].map(|index| {
+        let info = cluster.servers[index].ask("info");
+        info.split(' ').skip_while(|word| *word != "server").nth(1).unwrap().parse().unwrap()
+    });
+    let (mut link, mut handshake) = (Resp::connect(server.address()), Vec::new());
+    write_opening(&mut handshake, &Opening::Redis { from, to, secret: None });
+    link.send_bytes(&handshake);
+    assert_eq!(link.reply(), b"+OK\r\n");
+
+    // Each request waits for the reply before it, so the server reads it separately.
+    let rows = [
+        (true, foreign, AGAIN),
+        (false, own, AGAIN),
+        (false, own, AGAIN),
+        (true, own, ":1\r\n"),
+        (false, own, ":2\r\n"),
+    ];
+    for (number, (is_first, key, reply)) in (1..).zip(rows) {
+        let request = format!("@2:7:{number}:1:{}:0 incr {key}", u8::from(!is_first));
+        assert_eq!(link.words(&request), reply, "{request}");
     }
 }

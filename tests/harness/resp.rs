@@ -72,7 +72,12 @@ impl Resp {
         for request in requests {
             write_request(&mut bytes, request.split(' ').map(str::as_bytes).collect::<Vec<_>>());
         }
-        self.stream.write_all(&bytes).expect("the server reads what is sent to it");
+        self.send_bytes(&bytes);
+    }
+
+    /// Sends these bytes.
+    pub(crate) fn send_bytes(&mut self, bytes: &[u8]) {
+        self.stream.write_all(bytes).expect("the server reads what is sent to it");
     }
 
     fn try_send(&mut self, args: &[impl AsRef<[u8]>]) -> io::Result<()> {
@@ -103,7 +108,7 @@ impl Resp {
 
     /// Sends these bytes, and returns all that comes until the server is silent, and `<closed>` if it closes the connection.
     pub(crate) fn raw(&mut self, bytes: &[u8]) -> Vec<u8> {
-        self.stream.write_all(bytes).expect("the server reads what is sent to it");
+        self.send_bytes(bytes);
         self.stream.set_read_timeout(Some(FIRST_SILENCE)).expect("a socket takes options");
         while self.read_more() {
             self.stream.set_read_timeout(Some(SILENCE)).expect("a socket takes options");
