@@ -88,20 +88,20 @@ pub struct Args {
     #[arg(long, value_name = "MS", default_value = "100", value_parser = parse_millis)]
     pub beacon_ms: Duration,
 
-    /// How long a primary may serve reads after a heartbeat from each backup, in milliseconds
+    /// How long a primary may serve reads after a heartbeat from each replica, in milliseconds
     #[arg(long, value_name = "MS", default_value = "400", value_parser = parse_millis)]
     pub lease_ms: Duration,
 
-    /// How long a backup may serve reads after a heartbeat from its primary, in milliseconds
+    /// How long a replica may serve reads after a heartbeat from its primary, in milliseconds
     #[arg(long, value_name = "MS", default_value = "400", value_parser = parse_millis)]
     pub read_lease_ms: Duration,
 
-    /// Silence after which a backup asks for its primary to be replaced, in milliseconds. It must be longer than both leases,
+    /// Silence after which a replica asks for its primary to be replaced, in milliseconds. It must be longer than both leases,
     /// and the same for all servers and the ECS
     #[arg(long, value_name = "MS", default_value = "1000", value_parser = parse_millis)]
     pub grace_ms: Duration,
 
-    /// Silence after which a primary asks for a backup to be removed, in milliseconds
+    /// Silence after which a primary asks for a replica to be removed, in milliseconds
     #[arg(long, value_name = "MS", default_value = "600", value_parser = parse_millis)]
     pub silence_ms: Duration,
 
@@ -182,7 +182,7 @@ pub struct Args {
     pub cache_bytes: u64,
 
     /// Percentage of dead bytes in the data files at which merges start (1 to 95). While more than 1 MiB a second is written, it
-    /// is two thirds higher, up to 50. Merges also wait for dead bytes of half of --file-bytes, while the disk has room for twice as much
+    /// is two thirds higher, up to 50. Merges also wait for dead bytes of half of --file-bytes, while the disk has free space for twice as much
     #[arg(long, value_name = "PERCENT", default_value_t = 30,
           value_parser = clap::value_parser!(u8).range(1..=95))]
     pub merge_dead_percent: u8,
@@ -270,7 +270,7 @@ fn parse_rate(text: &str) -> Result<u64, String> {
 /// Longest time-out in seconds, a year. Longer ones are mistakes and could overflow clocks.
 const SECONDS_MAX: f64 = 366.0 * 24.0 * 3600.0;
 
-/// Longest lease or grace in milliseconds: nobody wants more than ten minutes without writes.
+/// Longest lease or failure timeout in milliseconds: nobody wants more than ten minutes without writes.
 const MILLIS_MAX: u64 = 600_000;
 
 fn parse_millis(text: &str) -> Result<Duration, String> {
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_of_a_cluster_are_those_of_its_machine() {
+    fn the_defaults_of_a_cluster_are_those_of_its_state_machine() {
         let args = parse("kvserver -b 127.0.0.1:5100").unwrap();
         assert_eq!(args.cluster_config(), cluster::Config::default());
         assert!(parse("kvserver --standby").is_err(), "of no cluster");

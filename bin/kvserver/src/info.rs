@@ -1,4 +1,4 @@
-//! `info`: the server's figures as names and values.
+//! `info`: the server's metrics as names and values.
 //!
 //! Names end in their unit. Counts begin at the start of the server.
 
@@ -12,7 +12,7 @@ use crate::context::ServerContext;
 use crate::failed_requests;
 use crate::request_counts::Kind;
 
-/// Returns all figures. `more` are those that depend on whether the server is standalone.
+/// Returns all metrics. `more` are those that depend on whether the server is standalone.
 pub(crate) fn pairs(
     common: &ServerContext,
     more: Vec<InfoPair<'static>>,
@@ -22,8 +22,8 @@ pub(crate) fn pairs(
     pairs.extend(of_store(&common.store.stats()));
     pairs.push(pair("keys_expiring", common.store.expiring_count().to_string()));
     pairs.extend(of_care(common));
-    let room = common.store.room().map_or("unknown".into(), |len| len.to_string());
-    pairs.push(pair("disk_free_bytes", room));
+    let free_len = common.store.room().map_or("unknown".into(), |len| len.to_string());
+    pairs.push(pair("disk_free_bytes", free_len));
     pairs.push(pair("disk_slow", if sync_times::slow_time().is_some() { "yes" } else { "no" }));
     pairs.push(pair("slowest_sync_us", sync_times::times().longest().as_micros().to_string()));
     let poisoned = common.store.poison_cause();
@@ -105,7 +105,7 @@ fn of_store(stats: &Stats) -> Vec<InfoPair<'static>> {
     ]
 }
 
-/// Returns a figure.
+/// Returns a metric's name and value.
 fn pair(name: &'static str, value: impl Into<Cow<'static, str>>) -> InfoPair<'static> {
     (name.into(), value.into())
 }

@@ -1,6 +1,6 @@
 //! How long requests take, as histograms by kind.
 //!
-//! Requests that arrive together are read, carried out and answered together. So each of them counts with the time from that read until
+//! Requests that arrive together are read, executed and answered together. So each of them counts with the time from that read until
 //! the replies to all are ready to be sent. `timed_service` measures that.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -2,11 +2,11 @@
 //!
 //! | path | |
 //! |---|---|
-//! | `/metrics` | the figures of `info`, and how long requests take, for Prometheus |
+//! | `/metrics` | the fields of `info`, and how long requests take, for Prometheus |
 //! | `/healthz` | 200 while the process runs |
 //! | `/readyz` | 200 while it serves at least half of its slots; otherwise 503 and why not |
 //!
-//! A metric is a figure of `info` under another name, so both always say the same. The port is open before the store is, because a large
+//! A metric is a field of `info` under another name, so both always say the same. The port is open before the store is, because a large
 //! one takes minutes to open.
 
 use std::sync::{Arc, OnceLock};
@@ -19,14 +19,14 @@ use crate::context::ServerContext;
 use crate::info;
 use crate::request_counts::Kind;
 
-/// A metric: the figure of `info`, the metric's name, its label if it has one, and its help.
+/// A metric: the field of `info`, the metric's name, its label if it has one, and its help.
 type Metric = (&'static str, &'static str, Option<(&'static str, &'static str)>, &'static str);
 
-/// The figures that are labels of `ringcask_server_info`, with the names of these.
+/// The fields that are labels of `ringcask_server_info`, with the names of these.
 const IDENTITY: [&str; 7] = ["version", "commit", "server", "cluster", "address", "dir", "sync"];
 
-const fn plain(figure: &'static str, name: &'static str, help: &'static str) -> Metric {
-    (figure, name, None, help)
+const fn plain(field: &'static str, name: &'static str, help: &'static str) -> Metric {
+    (field, name, None, help)
 }
 
 const REQUESTS: &str = "Requests that were read.";
@@ -191,7 +191,7 @@ pub(crate) struct Monitoring {
 }
 
 impl Monitoring {
-    /// Shows the figures of a server that has started.
+    /// Shows the metrics of a server that has started.
     pub(crate) fn begin(&self, common: &Arc<ServerContext>, node: &Arc<Node>) {
         // A server starts once.
         self.server.set((Arc::clone(common), Arc::clone(node))).unwrap_or_default();
@@ -205,10 +205,10 @@ impl Site for Monitoring {
         Some(match path {
             "/healthz" => HttpReply::text("ok"),
             "/metrics" => server.map_or_else(is_starting, |(common, node)| {
-                HttpReply::new(METRICS_TYPE, metrics(common, &info::pairs(common, node.figures())))
+                HttpReply::new(METRICS_TYPE, metrics(common, &info::pairs(common, node.metrics())))
             }),
             "/readyz" => server.map_or_else(is_starting, |(common, node)| {
-                match why_not_ready(common.store.poison_cause().is_some(), &node.figures()) {
+                match why_not_ready(common.store.poison_cause().is_some(), &node.metrics()) {
                     None => HttpReply::text("ok"),
                     Some(why) => HttpReply::unavailable(&why),
                 }
@@ -218,35 +218,35 @@ impl Site for Monitoring {
     }
 }
 
-/// Returns why clients should use other servers, if they should. A server alone has no figures of slots, and always serves.
-fn why_not_ready(has_failed: bool, figures: &[InfoPair<'_>]) -> Option<String> {
-    let count = |name| value_of(name, figures)?.parse::<u32>().ok();
+/// Returns why clients should use other servers, if they should. A standalone server has no metrics of slots, and always serves.
+fn why_not_ready(has_failed: bool, fields: &[InfoPair<'_>]) -> Option<String> {
+    let count = |name| value_of(name, fields)?.parse::<u32>().ok();
     if has_failed {
         return Some("its disk failed".to_owned());
     }
     let held = count("slots_primary")? + count("slots_backup")?;
     let readable = count("slots_readable")?;
-    let standing = value_of("standing", figures).unwrap_or_default();
+    let standing = value_of("standing", fields).unwrap_or_default();
     (held == 0 || readable * 2 < held).then(|| {
         format!("it serves {readable} of its {held} slots; the cluster lists it as {standing}")
     })
 }
 
-fn value_of<'a>(name: &str, figures: &'a [InfoPair<'_>]) -> Option<&'a str> {
-    figures.iter().find(|(found, _)| found == name).map(|(_, value)| &**value)
+fn value_of<'a>(name: &str, fields: &'a [InfoPair<'_>]) -> Option<&'a str> {
+    fields.iter().find(|(found, _)| found == name).map(|(_, value)| &**value)
 }
 
-/// Returns the metrics of a server with these figures.
-fn metrics(common: &ServerContext, figures: &[InfoPair<'_>]) -> String {
+/// Returns the metrics of a server with these fields of `info`.
+fn metrics(common: &ServerContext, fields: &[InfoPair<'_>]) -> String {
     let mut text = MetricsText::default();
     text.metric("ringcask_server_info", "What identifies the server.");
-    let identity = IDENTITY.iter().filter_map(|name| Some((*name, value_of(name, figures)?)));
+    let identity = IDENTITY.iter().filter_map(|name| Some((*name, value_of(name, fields)?)));
     text.sample(&identity.collect::<Vec<_>>(), 1);
     text.metric("ringcask_standalone", "1 for a server without a cluster.");
-    text.sample(&[], u8::from(value_of("cluster", figures).is_none()));
-    for (figure, name, label, help) in METRICS {
-        // A server alone lacks some.
-        if let Some(value) = value_of(figure, figures).and_then(|value| number(figure, value)) {
+    text.sample(&[], u8::from(value_of("cluster", fields).is_none()));
+    for (field, name, label, help) in METRICS {
+        // A standalone server lacks some.
+        if let Some(value) = value_of(field, fields).and_then(|value| number(field, value)) {
             text.metric(name, help);
             text.sample(label.as_slice(), value);
         }
@@ -256,19 +256,19 @@ fn metrics(common: &ServerContext, figures: &[InfoPair<'_>]) -> String {
         "Time from reading a request until its reply is ready to be sent. Requests that arrive together are answered together, \
          so each counts with the time of all.",
     );
-    for (index, (_, verb)) in Kind::ALL.iter().enumerate() {
+    for (index, (_, kind)) in Kind::ALL.iter().enumerate() {
         let (buckets, sum) = common.latencies.histogram(index);
-        text.buckets(("verb", verb), buckets, sum);
+        text.buckets(("verb", kind), buckets, sum);
     }
     text.into_text()
 }
 
-/// Returns a figure as a number in base units; `None` if it is unknown.
-fn number(figure: &str, value: &str) -> Option<f64> {
+/// Returns a field as a number in base units; `None` if it is unknown.
+fn number(field: &str, value: &str) -> Option<f64> {
     match value {
         "yes" | "refused" => Some(1.0),
         "no" | "accepted" => Some(0.0),
-        value if figure.ends_with("_us") => value.parse().ok().map(|us: f64| us / 1e6),
+        value if field.ends_with("_us") => value.parse().ok().map(|us: f64| us / 1e6),
         value => value.parse().ok(),
     }
 }

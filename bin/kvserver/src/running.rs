@@ -40,7 +40,7 @@ use disk_watch::DiskWatch;
 const DRAIN: Duration = Duration::from_secs(10);
 
 /// Carriage returns that may surround a line. The limits do not count them.
-const LINE_END_ROOM: usize = 2;
+const LINE_END_LEN: usize = 2;
 
 /// Connections beyond the limit for servers of the cluster: several for each peer, and some that are ending.
 const RESERVED_COUNT: usize = 256;
@@ -233,7 +233,7 @@ fn start_node(
         is_standby: args.standby,
         has_strict_pipelines: args.ordered_pipelines,
         connections: listener.counters(),
-        life: fastrand::u64(1..),
+        run_id: fastrand::u64(1..),
     };
     let metadata = match &args.bootstrap {
         None if Metadata::belongs_to_member(&args.dir).map_err(Error::Metadata)? => {
@@ -288,7 +288,7 @@ fn net_config(args: &Args, limits: &Limits) -> net::Config {
     net::Config {
         connection_count_max: connection_count_max(args.max_connections, &args.dir, reserved_count),
         reserved_count,
-        line_len_max: limits.line_len_max().saturating_add(LINE_END_ROOM),
+        line_len_max: limits.line_len_max().saturating_add(LINE_END_LEN),
         idle_timeout: IdleTimeouts::new(args.idle_timeout_s).lines,
         request_timeout: args.request_timeout_s,
         write_timeout: args.write_timeout_s.unwrap_or(defaults.write_timeout),

@@ -88,12 +88,12 @@ fn hand_over(
 /// Returns the result of a server that the cluster no longer needs, or that failed.
 fn ended(args: &Args, end: Option<End>) -> Result<(), Error> {
     match end {
-        Some(End::Machine(StopReason::Left)) => {
+        Some(End::StateMachine(StopReason::Left)) => {
             log::info!("left the ring; stopping");
             Ok(())
         }
-        Some(End::Machine(StopReason::Superseded)) => Err(Error::Superseded),
-        Some(End::Machine(StopReason::Failed)) | None => Err(Error::Failed),
+        Some(End::StateMachine(StopReason::Superseded)) => Err(Error::Superseded),
+        Some(End::StateMachine(StopReason::Failed)) | None => Err(Error::Failed),
         Some(End::OtherCluster) => {
             let ecs = args.bootstrap.as_ref().map(ToString::to_string).unwrap_or_default();
             Err(Error::OtherCluster { ecs })

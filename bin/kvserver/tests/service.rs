@@ -453,18 +453,18 @@ fn info_answers_pairs_of_names_and_values() {
     server.stop().unwrap();
 }
 
-/// Waits until `info` says so of a figure.
-fn wait_for_figure(server: &Running, name: &str, is_so: impl Fn(u64) -> bool) {
+/// Waits until `info` says so of a metric.
+fn wait_for_metric(server: &Running, name: &str, is_so: impl Fn(u64) -> bool) {
     let mut client = Client::connect(server);
     let until = std::time::Instant::now() + PATIENCE;
     loop {
         let info = client.ask("info");
         let mut words = info.split(' ').skip_while(|word| *word != name);
-        let figure = words.nth(1).unwrap_or_else(|| panic!("no {name} in {info}"));
-        if is_so(figure.parse().unwrap()) {
+        let metric = words.nth(1).unwrap_or_else(|| panic!("no {name} in {info}"));
+        if is_so(metric.parse().unwrap()) {
             return;
         }
-        assert!(std::time::Instant::now() < until, "{name} {figure}");
+        assert!(std::time::Instant::now() < until, "{name} {metric}");
         thread::yield_now();
     }
 }
@@ -478,8 +478,8 @@ fn large_requests_beyond_the_memory_for_them_wait_and_are_all_answered() {
     for (number, client) in clients.iter_mut().enumerate() {
         client.send(format!("put k{number} {}", &value[..400_000]).as_bytes());
     }
-    wait_for_figure(&server, "input_bytes", |len| len > 900_000);
-    wait_for_figure(&server, "input_waiting", |count| count >= 2);
+    wait_for_metric(&server, "input_bytes", |len| len > 900_000);
+    wait_for_metric(&server, "input_waiting", |count| count >= 2);
     assert_eq!(Client::connect(&server).ask("put small 1"), "put_success small");
     thread::scope(|scope| {
         for client in &clients {
@@ -492,8 +492,8 @@ fn large_requests_beyond_the_memory_for_them_wait_and_are_all_answered() {
         assert_eq!(client.line(), format!("put_success k{number}"));
         assert_eq!(client.ask(&format!("get k{number}")), format!("get_success k{number} {value}"));
     }
-    wait_for_figure(&server, "input_bytes", |len| len == 0);
-    wait_for_figure(&server, "connections_starved", |count| count == 0);
+    wait_for_metric(&server, "input_bytes", |len| len == 0);
+    wait_for_metric(&server, "connections_starved", |count| count == 0);
     server.stop().unwrap();
 }
 
@@ -508,12 +508,12 @@ fn readers_of_large_values_beyond_the_memory_for_them_take_turns() {
     let mut silent = Client::connect(&server);
     silent.send(b"get k\n");
     // Its record is counted, which has a head and the key besides.
-    wait_for_figure(&server, "reply_bytes", |len| (16_000_000..16_000_100).contains(&len));
+    wait_for_metric(&server, "reply_bytes", |len| (16_000_000..16_000_100).contains(&len));
     let mut late: Vec<_> = (0..3).map(|_| Client::connect(&server)).collect();
     for client in &mut late {
         client.send(b"get k\n");
     }
-    wait_for_figure(&server, "reply_waiting", |count| count == 3);
+    wait_for_metric(&server, "reply_waiting", |count| count == 3);
     assert_eq!(writer.ask("put small 1"), "put_success small");
     assert_eq!(writer.ask("get small"), "get_success small 1");
     drop(silent);
@@ -522,7 +522,7 @@ fn readers_of_large_values_beyond_the_memory_for_them_take_turns() {
             scope.spawn(|| assert!(client.line() == format!("get_success k {value}")));
         }
     });
-    wait_for_figure(&server, "reply_bytes", |len| len == 0);
-    wait_for_figure(&server, "connections_too_slow", |count| count == 0);
+    wait_for_metric(&server, "reply_bytes", |len| len == 0);
+    wait_for_metric(&server, "connections_too_slow", |count| count == 0);
     server.stop().unwrap();
 }

@@ -55,7 +55,7 @@ impl Node {
 
     /// Takes the first line of a connection.
     pub fn accept(self: &Arc<Self>, line: &[u8], replies: &mut Replies) -> Accepted {
-        let (opening, from) = match self.admit(line) {
+        let (handshake, from) = match self.admit(line) {
             None => return Accepted::Client,
             Some(Ok(admitted)) => admitted,
             Some(Err(why)) => {
@@ -65,7 +65,7 @@ impl Node {
             }
         };
         replies.limit_stranger(false);
-        Accepted::Peer(Box::new(PeerConnection(match opening {
+        Accepted::Peer(Box::new(PeerConnection(match handshake {
             Opening::Peer { .. } => {
                 Kind::Records(PeerSession::new(Arc::clone(self), from, None, replies))
             }
@@ -81,12 +81,12 @@ impl Node {
     fn admit(&self, line: &[u8]) -> Option<Result<(Opening, ServerId), String>> {
         // A standalone server has no peers, so this is an invalid line of a client.
         let line = Some(line).filter(|_| !self.is_standalone())?;
-        let opening = read_opening(line.strip_suffix(b"\n").unwrap_or(line))?;
-        Some(opening.map_err(|error| error.to_string()).and_then(|opening| {
+        let handshake = read_opening(line.strip_suffix(b"\n").unwrap_or(line))?;
+        Some(handshake.map_err(|error| error.to_string()).and_then(|handshake| {
             let (Opening::Peer { from, to, secret }
             | Opening::Gossip { from, to, secret }
             | Opening::Heartbeats { from, to, secret }
-            | Opening::Redis { from, to, secret }) = &opening
+            | Opening::Redis { from, to, secret }) = &handshake
             else {
                 return Err("this is no ECS but a server".into());
             };
@@ -95,7 +95,7 @@ impl Node {
             }
             let (from, is_known) = (*from, self.secret.is_none() || *secret == self.secret);
             if is_known {
-                Ok((opening, from))
+                Ok((handshake, from))
             } else {
                 Err("the secret is not this cluster's".into())
             }

@@ -1,14 +1,14 @@
 //! Gossip with the other servers: the host of [`cluster::gossip::Gossip`].
 //!
 //! ```text
-//! tick (50 ms) ─▶ machine (a lock of its own) ─▶ Send ─▶ a line on the connection to that server, dialled if there is none
-//! lines ─────────▶                             ─▶ Pull ─▶ `pull <version>` ─▶ `push <json>` ─▶ the server's machine
+//! tick (50 ms) ─▶ gossip  (a lock of its own) ─▶ Send ─▶ a line on the connection to that server, dialled if there is none
+//! lines ─────────▶                             ─▶ Pull ─▶ `pull <version>` ─▶ `push <json>` ─▶ the server's state machine
 //! ```
 //!
 //! A connection is opened with `gossip 1 <me> <to> [<secret>]` and carries lines both ways. Any line may be lost. Lines for a server
 //! that cannot be reached are dropped.
 //!
-//! Gossip decides nothing. The server's machine gets the new maps that it brings, and the servers that every peer suspects. The ECS uses
+//! Gossip decides nothing. The server's state machine gets the new maps that it brings, and the servers that every peer suspects. The ECS uses
 //! these suspicions when a server asks for another one to be removed (R15: an accuser that every peer suspects is not believed). The
 //! request `members` shows how this server sees the others, also while the ECS is down.
 //!
@@ -165,7 +165,7 @@ impl State {
         }
     }
 
-    /// Closes the least recently used connection if there is no room for another.
+    /// Closes the least recently used connection if the limit allows no other.
     pub(crate) fn close_oldest_if_full(&mut self) {
         let outgoing = || self.connections.iter().filter(|(_, connection)| connection.is_outgoing);
         if outgoing().count() < CONNECTION_COUNT_MAX {
@@ -215,7 +215,7 @@ impl Node {
             }
             state.machine.get_or_insert_with(|| {
                 let me = Identity { server: self.id, incarnation, address: address.into() };
-                Gossip::new(Settings::default(), me, self.life)
+                Gossip::new(Settings::default(), me, self.run_id)
             });
             if let Some(map) = map {
                 state.version = map.version();

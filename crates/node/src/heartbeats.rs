@@ -1,5 +1,5 @@
 //! Heartbeat connections, and the thread that sends heartbeats on them (R16: they show that a server
-//! lives, however busy it is).
+//! is alive, however busy it is).
 //!
 //! ```text
 //! opened here:   `heartbeats 1 <me> <peer> [<secret>]` ─▶ the peer's terms ─▶ own terms, heartbeats, lease renewals
@@ -133,8 +133,8 @@ impl net::Service for HeartbeatDialer {
 
     fn open(&self, _: &Peer, replies: &mut Replies) -> HeartbeatSession {
         let (from, to, secret) = (self.node.id, self.link.peer(), self.node.secret.clone());
-        let opening = Opening::Heartbeats { from, to, secret };
-        replies.sender().queue(|line| write_opening(line, &opening));
+        let handshake = Opening::Heartbeats { from, to, secret };
+        replies.sender().queue(|line| write_opening(line, &handshake));
         HeartbeatSession::new(&self.node, self.link, replies)
     }
 
@@ -181,13 +181,13 @@ impl HeartbeatSession {
             match self.reader.read(line.strip_suffix(b"\n").unwrap_or(line)) {
                 Ok(Some(Message::Terms(terms))) if !self.has_terms => self.begin(terms),
                 Ok(Some(message @ (Message::Heartbeat(_) | Message::Beacon(_)))) => {
-                    let is_beacon = matches!(message, Message::Beacon(_));
+                    let is_lease_renewal = matches!(message, Message::Beacon(_));
                     self.node.heartbeats.lock().heartbeats.receive(
                         clock::now(),
                         self.link,
                         message,
                     );
-                    if is_beacon {
+                    if is_lease_renewal {
                         self.node.heartbeats.wake_ticker();
                     }
                 }

@@ -46,7 +46,7 @@ const BEGIN_MAX: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     /// The state machine decided so.
-    Machine(StopReason),
+    StateMachine(StopReason),
     /// The ECS is that of another cluster.
     OtherCluster,
 }
@@ -65,7 +65,7 @@ pub struct Node {
     pub(crate) store: Store,
     pub(crate) syncer: Syncer,
     pub(crate) id: ServerId,
-    pub(crate) life: u64,
+    pub(crate) run_id: u64,
     pub(crate) secret: Option<Secret>,
     /// Encrypts connections to other servers and the ECS.
     pub(crate) tls: Option<tls::Connector>,
@@ -218,7 +218,7 @@ impl Node {
         }
         if let Some(reason) = effects.stop {
             // If this fails, the process is ending.
-            self.ends.send(End::Machine(reason)).unwrap_or_default();
+            self.ends.send(End::StateMachine(reason)).unwrap_or_default();
         }
     }
 

@@ -51,15 +51,15 @@ impl ImmediateCommits {
     ///
     /// # Errors
     /// As [`add`](Self::add) and [`flush`](Self::flush).
-    pub(crate) fn commit_group(
+    pub(crate) fn commit_atomic_batch(
         &mut self,
         store: &Store,
         writes: &[Write<'_>],
     ) -> Result<(), Error> {
-        let mut group = store.prepare(writes)?;
-        group.group(0..writes.len());
+        let mut batch = store.prepare(writes)?;
+        batch.group(0..writes.len());
         self.flush(store)?;
-        self.prepared = group;
+        self.prepared = batch;
         self.flush(store)
     }
 
@@ -89,7 +89,7 @@ impl ImmediateCommits {
         }
         let mut prepared = std::mem::replace(&mut self.prepared, Prepared::none());
         self.slots.fill(0);
-        // Room was reserved when the records were staged.
+        // Space was reserved when the records were staged.
         prepared.use_reserve();
         let written = store.append_prepared(prepared).map(|done| store.publish_committed(done));
         self.is_lost |= written.is_err();

@@ -96,7 +96,7 @@ impl Inbox {
             self.wants_turn.store(false, Ordering::SeqCst);
             core.step(Event::Turn);
             // Most scripts are quick, and share one append.
-            while begun_at.elapsed() < TURN_MAX && core.take_wish_for_turn() {
+            while begun_at.elapsed() < TURN_MAX && core.take_turn_request() {
                 core.step(Event::Turn);
             }
         }

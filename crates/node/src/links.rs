@@ -52,7 +52,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Bytes that may wait for a server. The clients' input budget limits them long before this.
 const QUEUE_LEN_MAX: usize = 1 << 30;
 
-/// The links of a server, by the other server and the lane, each with the life that it leads to.
+/// The links of a server, by the other server and the lane, each with the run id of the process that it leads to.
 #[derive(Debug, Default)]
 pub(crate) struct Links(Mutex<BTreeMap<LinkName, (u64, Arc<Link>)>>);
 
@@ -123,16 +123,16 @@ impl Links {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the link to a life of a server, and whether it has yet to be dialled.
-    fn get(&self, name: LinkName, life: u64) -> (Arc<Link>, bool) {
+    /// Returns the link to one run of a server, and whether it has yet to be dialled.
+    fn get(&self, name: LinkName, run_id: u64) -> (Arc<Link>, bool) {
         let mut links = self.lock();
-        if let Some((_, link)) = links.get(&name).filter(|(known, _)| *known == life)
+        if let Some((_, link)) = links.get(&name).filter(|(known, _)| *known == run_id)
             && link.lock().ended_until.is_none_or(|until| Instant::now() < until)
         {
             return (Arc::clone(link), false);
         }
         let link = Arc::new(Link::default());
-        let old = links.insert(name, (life, Arc::clone(&link)));
+        let old = links.insert(name, (run_id, Arc::clone(&link)));
         drop(links);
         // A process that hangs keeps its connections open, also when its successor runs elsewhere.
         old.inspect(|(_, old)| old.end(Duration::ZERO));

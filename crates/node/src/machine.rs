@@ -115,7 +115,7 @@ impl Latest {
 }
 
 impl Core {
-    /// Returns the core for a new machine.
+    /// Returns the core for a new state machine.
     pub(crate) fn new(
         machine: Server,
         storage: NodeStorage,
@@ -215,7 +215,7 @@ impl Core {
     }
 
     /// Returns whether scripts wait for a turn. The caller must then give it.
-    pub(crate) fn take_wish_for_turn(&mut self) -> bool {
+    pub(crate) fn take_turn_request(&mut self) -> bool {
         std::mem::take(&mut self.effects.wants_turn)
     }
 
@@ -283,8 +283,8 @@ impl Core {
             Action::ConnectHeartbeats { link, address } => {
                 self.effects.heartbeat_dials.push((link, address));
             }
-            Action::SendBeacon(link, beacon) => {
-                let sender = self.heartbeats.lock().queue(link, &Message::Beacon(beacon));
+            Action::SendBeacon(link, renewal) => {
+                let sender = self.heartbeats.lock().queue(link, &Message::Beacon(renewal));
                 self.effects.senders.extend(sender);
             }
             Action::WantTurn => self.effects.wants_turn = true,

@@ -253,7 +253,7 @@ impl Metadata {
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn begin_life(
+    pub(crate) fn begin_incarnation(
         &mut self,
         is_synced: bool,
         is_complete: bool,
@@ -294,7 +294,7 @@ impl Metadata {
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn end_life(&mut self, is_clean: bool) -> Result<(), MetadataError> {
+    pub(crate) fn end_incarnation(&mut self, is_clean: bool) -> Result<(), MetadataError> {
         self.about.is_clean = is_clean;
         self.about.has_unreported_loss |= !is_clean && !self.about.is_synced;
         self.write_about()
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_kept_is_there_in_the_next_life() {
+    fn what_was_kept_is_there_in_the_next_incarnation() {
         let dir = tempfile::tempdir().unwrap();
         assert!(Metadata::open(dir.path()).unwrap().is_none());
         let map = metadata_with(dir.path(), 3).map().clone();
@@ -535,7 +535,7 @@ mod tests {
             (false, false, true, true),
             (false, false, false, false),
         ] {
-            metadata.begin_life(is_synced, true).unwrap();
+            metadata.begin_incarnation(is_synced, true).unwrap();
             metadata.about.is_clean = is_clean;
             if !is_same_boot {
                 metadata.about.boot = "an earlier one".into();
@@ -545,14 +545,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_owed_stands_through_lives_until_the_coordinator_was_told() {
+    fn what_is_owed_stands_through_incarnations_until_the_coordinator_was_told() {
         let dir = tempfile::tempdir().unwrap();
         let mut metadata = Metadata::create(dir.path(), &WELCOME).unwrap();
-        metadata.begin_life(false, false).unwrap();
+        metadata.begin_incarnation(false, false).unwrap();
         for _ in 0..2 {
             metadata = Metadata::open(dir.path()).unwrap().unwrap();
-            assert!(!metadata.is_complete(), "a life that did not register");
-            metadata.begin_life(true, metadata.is_complete()).unwrap();
+            assert!(!metadata.is_complete(), "an incarnation that did not register");
+            metadata.begin_incarnation(true, metadata.is_complete()).unwrap();
         }
         metadata.clear_unreported_loss().unwrap();
         assert!(Metadata::open(dir.path()).unwrap().unwrap().is_complete());

@@ -172,11 +172,12 @@ impl PeerSession {
         }
         if let Some(link) = self.link.filter(|_| !messages.is_empty()) {
             // Leases depend on lease renewals, so lease renewals do not wait behind writes.
-            let has_beacon = messages.iter().any(|message| matches!(message, Message::Beacon(_)));
+            let has_lease_renewal =
+                messages.iter().any(|message| matches!(message, Message::Beacon(_)));
             let give = |core: &mut Core| {
                 core.step_all(messages.drain(..).map(|message| Event::Received(link, message)));
             };
-            match has_beacon {
+            match has_lease_renewal {
                 true => self.node.run(give),
                 false => self.node.run_bulk_work(give),
             }

@@ -64,7 +64,7 @@ impl Node {
 
     /// Returns a number that differs for each run of the server.
     pub fn epoch(&self) -> u32 {
-        u32::try_from(self.life & u64::from(u32::MAX)).unwrap_or_default()
+        u32::try_from(self.run_id & u64::from(u32::MAX)).unwrap_or_default()
     }
 
     /// Appends the newest map that this server has received, as one line.
@@ -82,16 +82,16 @@ impl Node {
     }
 
     /// Returns the metrics for `info` that depend on whether this server is standalone.
-    pub fn figures(&self) -> Vec<protocol::InfoPair<'static>> {
+    pub fn metrics(&self) -> Vec<protocol::InfoPair<'static>> {
         match self.is_standalone() {
             true => vec![
                 pair("epoch", self.own_epoch().to_string()),
                 pair("queued_bytes", self.queued_len().to_string()),
             ],
             false => {
-                let mut figures = self.info();
-                figures.push(pair("slots_unavailable", self.unavailable_count().to_string()));
-                figures
+                let mut metrics = self.info();
+                metrics.push(pair("slots_unavailable", self.unavailable_count().to_string()));
+                metrics
             }
         }
     }
@@ -123,14 +123,14 @@ impl Node {
 
     pub(crate) fn info_of(&self, core: &Core) -> Vec<protocol::InfoPair<'static>> {
         let (machine, now) = (&core.machine, clock::now());
-        let (mut primary, mut backup, mut learner) = (0_u32, 0_u32, 0_u32);
+        let (mut primary, mut replica, mut learner) = (0_u32, 0_u32, 0_u32);
         let (mut readable, mut writable) = (0_u32, 0_u32);
         for slot in SlotId::all().take(usize::from(self.welcome.slot_count)) {
             let status = machine.slot_status(now, slot);
             match status.role {
                 Role::None => {}
                 Role::Learner => learner += 1,
-                Role::Backup => backup += 1,
+                Role::Backup => replica += 1,
                 Role::Primary => primary += 1,
             }
             readable += u32::from(status.can_read);
@@ -164,7 +164,7 @@ impl Node {
             pair("clock_skew_us", wall_clock::skew_ms().saturating_mul(1000).to_string()),
             pair("operations_waiting", core.ops.count().to_string()),
             pair("slots_primary", primary.to_string()),
-            pair("slots_backup", backup.to_string()),
+            pair("slots_backup", replica.to_string()),
             pair("slots_learner", learner.to_string()),
             pair("slots_readable", readable.to_string()),
             pair("slots_writable", writable.to_string()),
@@ -198,7 +198,7 @@ impl Node {
 
     /// Returns this server's id, and the random number of this run.
     pub fn identity(&self) -> (ServerId, u64) {
-        (self.id, self.life)
+        (self.id, self.run_id)
     }
 
     /// Returns the cluster's number, unless this is a standalone server.

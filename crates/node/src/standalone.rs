@@ -1,11 +1,11 @@
 //! The ECS of a standalone server: a cluster of one, with a coordinator in the same process.
 //!
 //! ```text
-//! machine ──registers, requests──▶ Coordinator (in this process) ──map, answers──▶ machine, in the same step
+//! server ──registers, requests──▶ Coordinator (in this process) ──map, answers──▶ server, in the same step
 //! ```
 //!
 //! The map has one server, which holds every slot. It is derived from the data folder and not stored. The slots get an epoch above
-//! all epochs in the store (R19: each life of a primary has its own epoch, so that no lsn is used twice).
+//! all epochs in the store (R19: each incarnation of a primary has its own epoch, so that no lsn is used twice).
 
 use std::time::Duration;
 

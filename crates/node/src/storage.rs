@@ -15,7 +15,7 @@
 //! are copies for learners, because merges need the rest.
 //!
 //! When the reserve is used up, or no file can be opened, staged records *wait*. The state machine knows them as appended, but not as
-//! durable. The storage takes no more records, and tries again every [`ROOM_RETRY`]. Then it publishes the records, notes commit points
+//! durable. The storage takes no more records, and tries again every [`SPACE_RETRY`]. Then it publishes the records, notes commit points
 //! and stores commit points, in this order.
 //!
 //! **Failed disk.** After any other error the storage takes nothing more (R3: after a failed sync the store refuses writes until a restart
@@ -39,8 +39,8 @@ use crate::unsynced_replies::UnsyncedReplies;
 /// Most bytes that are staged before they are written: one large write is as fast as two.
 const STAGED_LEN_MAX: usize = 1 << 20;
 
-/// Pause between two attempts to write records that wait for room.
-const ROOM_RETRY: Duration = Duration::from_millis(250);
+/// Pause between two attempts to write records that wait for free space.
+const SPACE_RETRY: Duration = Duration::from_millis(250);
 
 /// Buffer for reading values that is kept.
 const READ_LEN_KEPT: usize = 64 * 1024;
@@ -48,7 +48,7 @@ const READ_LEN_KEPT: usize = 64 * 1024;
 /// Most records that are read for one page.
 const PAGE_COUNT_MAX: usize = 4096;
 
-/// The store of one server, as its machine sees it.
+/// The store of one server, as its state machine sees it.
 #[derive(Debug)]
 pub struct NodeStorage {
     store: Store,
@@ -73,7 +73,7 @@ struct Stage {
     len: usize,
     /// Number of positions given to staged items.
     count: u64,
-    /// If records wait for room, the time of the next attempt.
+    /// If records wait for free space, the time of the next attempt.
     retry_at: Option<Instant>,
     /// Records that were published while they waited.
     published: Vec<(SlotId, Lsn, Bytes)>,
@@ -94,8 +94,8 @@ struct Stage {
 struct Staged {
     slot: SlotId,
     record: Record,
-    /// Whether it is in one group with the record before it.
-    is_grouped: bool,
+    /// Whether it is in one atomic batch with the record before it.
+    is_batched: bool,
 }
 
 /// Returns the engine's number of a slot.
@@ -152,7 +152,7 @@ fn current(found: Found<'_>) -> Current<'_> {
 }
 
 impl Stage {
-    /// Writes the staged records, unless they wait for room.
+    /// Writes the staged records, unless they wait for free space.
     fn flush(&mut self, store: &Store) {
         self.flush_commits(store);
         if !self.records.is_empty() && !self.write(store) {
@@ -199,7 +199,7 @@ impl Stage {
                     if self.retry_at.is_none() {
                         log::warn!("writes are waiting for room: {error}");
                     }
-                    self.retry_at = Some(Instant::now() + ROOM_RETRY);
+                    self.retry_at = Some(Instant::now() + SPACE_RETRY);
                     return false;
                 }
                 done => self.check(done),
@@ -213,22 +213,22 @@ impl Stage {
         true
     }
 
-    /// Appends the records in one piece, from the reserve if need be: they were accepted while there was room.
+    /// Appends the records in one piece, from the reserve if need be: they were accepted while there was free space.
     fn append(&self, store: &Store) -> Result<(), Error> {
         let writes: Vec<Write<'_>> =
             self.records.iter().map(|staged| write(staged.slot, &staged.record)).collect();
         let mut prepared = store.prepare(&writes)?;
         let mut begin = 0;
-        for group in self.records.chunk_by(|_, next| next.is_grouped) {
-            prepared.group(begin..begin + group.len());
-            begin += group.len();
+        for batch in self.records.chunk_by(|_, next| next.is_batched) {
+            prepared.group(begin..begin + batch.len());
+            begin += batch.len();
         }
         prepared.use_reserve();
         store.keep_pending(store.append_prepared(prepared)?);
         Ok(())
     }
 
-    /// Returns whether staged records wait for room.
+    /// Returns whether staged records wait for free space.
     fn is_waiting(&self) -> bool {
         self.retry_at.is_some()
     }
@@ -431,8 +431,8 @@ impl Storage for NodeStorage {
         if stage.has_failed {
             return Err(Refused::Failed);
         }
-        // The state machine checks for room before it accepts a put. Records that a primary has in its log are accepted
-        // while there is any room.
+        // The state machine checks for free space before it accepts a put. Records that a primary has in its log are accepted
+        // while there is any.
         let has_put = records.iter().any(|record| record.value.is_some());
         if stage.is_waiting() || has_put && self.store.is_scarce() {
             return Err(Refused::Full);
@@ -440,7 +440,7 @@ impl Storage for NodeStorage {
         for (index, record) in records.iter().enumerate() {
             stage.len += record.byte_len();
             let record = record.clone();
-            stage.records.push(Staged { slot, record, is_grouped: index > 0 });
+            stage.records.push(Staged { slot, record, is_batched: index > 0 });
             stage.count += 1;
             self.appended += 1;
         }
@@ -464,7 +464,7 @@ impl Storage for NodeStorage {
             .iter()
             .map(|(slot, lsn, write)| commit_write(*slot, *lsn, write, None))
             .collect();
-        match stage.commits.commit_group(&self.store, &engine_writes) {
+        match stage.commits.commit_atomic_batch(&self.store, &engine_writes) {
             Err(error) if is_refusal(&error) => {
                 log::warn!("a change of several keys was refused: {error}");
                 return Err(Refused::Full);

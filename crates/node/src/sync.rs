@@ -24,7 +24,7 @@ use crate::machine::Core;
 const LONG_SYNC: Duration = Duration::from_millis(20);
 
 /// Pause before a sync is repeated that failed because the disk was full.
-const ROOM_WAIT: Duration = Duration::from_millis(100);
+const SPACE_WAIT: Duration = Duration::from_millis(100);
 
 /// The state of syncs.
 #[derive(Debug, Default)]
@@ -90,7 +90,7 @@ impl Node {
         let outcome = self.store.sync();
         let was_long = begun_at.elapsed() >= LONG_SYNC;
         self.inbox.resume();
-        let lacks_room = outcome.as_ref().is_err_and(Error::is_passing);
+        let is_disk_full = outcome.as_ref().is_err_and(Error::is_passing);
         match outcome {
             Ok(_) => match &self.unsynced_replies {
                 Some(unsynced_replies) => unsynced_replies.release(upto),
@@ -99,7 +99,7 @@ impl Node {
                     self.inbox.deliver_some_to(core);
                 }),
             },
-            Err(error) if lacks_room => log::warn!("no room for a sync: {error}"),
+            Err(error) if is_disk_full => log::warn!("no room for a sync: {error}"),
             Err(error) => {
                 log::error!("a sync failed, so this server refuses writes: {error}");
                 self.run(|core| {
@@ -112,13 +112,13 @@ impl Node {
             }
         }
         let mut state = self.syncer.lock();
-        if !lacks_room {
+        if !is_disk_full {
             // This also holds after a failure: the state machine gets the error, and nothing waits for another sync.
             state.done = state.done.max(upto);
         }
         state.was_long = was_long;
         state.is_led = state.wanted > state.done;
-        (state.is_passed, state.is_late) = (state.is_led, lacks_room);
+        (state.is_passed, state.is_late) = (state.is_led, is_disk_full);
         let is_passed = state.is_passed;
         drop(state);
         if is_passed {
@@ -136,7 +136,7 @@ impl Node {
                 let is_late = std::mem::take(&mut state.is_late);
                 drop(state);
                 if is_late {
-                    std::thread::sleep(ROOM_WAIT);
+                    std::thread::sleep(SPACE_WAIT);
                 }
                 self.lead();
                 state = self.syncer.lock();

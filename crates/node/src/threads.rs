@@ -83,7 +83,7 @@ pub struct Start {
     /// The counters that show whether the accept loop works.
     pub connections: Arc<Counters>,
     /// A random number for this run of the server.
-    pub life: u64,
+    pub run_id: u64,
 }
 
 /// The threads of a server.
@@ -155,9 +155,9 @@ impl Start {
             unsynced_replies.clone(),
         );
         let config = if is_standalone { standalone::config(self.config) } else { self.config };
-        let beacon_every = config.beacon_every;
+        let heartbeat_every = config.beacon_every;
         let machine = Server::new(config, identity, map, &storage);
-        let (heartbeats, beacons) = HeartbeatState::new(machine.terms(), beacon_every);
+        let (heartbeats, renewals) = HeartbeatState::new(machine.terms(), heartbeat_every);
         let (heartbeats, permits) = (Arc::new(heartbeats), machine.permits());
         let (keeper, deltas) = unbounded();
         let (pages, tickets) = bounded(PAGE_COUNT_MAX);
@@ -176,7 +176,7 @@ impl Start {
             store: self.store,
             syncer: Syncer::default(),
             id,
-            life: self.life,
+            run_id: self.run_id,
             secret: self.secret,
             tls: self.tls,
             limits: Limits {
@@ -201,7 +201,7 @@ impl Start {
             links: Default::default(),
         });
         let accept_watch = AcceptWatch::new(self.connections);
-        Threads::start(&node, metadata, accept_watch, deltas, tickets, (calls, beacons))
+        Threads::start(&node, metadata, accept_watch, deltas, tickets, (calls, renewals))
             .map(|threads| (node, threads))
     }
 
@@ -216,7 +216,7 @@ impl Start {
         let mut is_complete = true;
         if let Some(metadata) = metadata {
             is_complete = metadata.is_complete() && recovery.damage.is_empty();
-            with_freed_space(&self.store, || metadata.begin_life(is_synced, is_complete))?;
+            with_freed_space(&self.store, || metadata.begin_incarnation(is_synced, is_complete))?;
         }
         if !is_complete {
             log::warn!("records may be missing, so this server gets new copies from the others");
@@ -224,7 +224,7 @@ impl Start {
         Ok(Identity {
             server: ServerId(self.store.server_id()),
             address: self.address.clone(),
-            life: self.life,
+            life: self.run_id,
             is_complete,
             is_standby: self.is_standby,
             brings: if has_map { Epoch(0) } else { standalone::highest_epoch(&self.store) },
@@ -239,7 +239,7 @@ impl Threads {
         accept_watch: AcceptWatch,
         deltas: Receiver<Delta>,
         tickets: Receiver<PageTicket>,
-        (calls, beacons): (Receiver<()>, Receiver<()>),
+        (calls, renewals): (Receiver<()>, Receiver<()>),
     ) -> Result<Self, MetadataError> {
         let (stop, stopped) = bounded(0);
         let mut threads = Vec::new();
@@ -254,7 +254,7 @@ impl Threads {
         spawn(
             "tick",
             Box::new(move || {
-                tick(&of_tick.0, tick_metadata.as_deref(), accept_watch, (&beacons, &of_tick.1))
+                tick(&of_tick.0, tick_metadata.as_deref(), accept_watch, (&renewals, &of_tick.1))
             }),
         )?;
         let of_heartbeats = (Arc::clone(node), stopped.clone());
@@ -306,7 +306,7 @@ impl StoppedNode {
     /// `Io`. The server may then need new copies after its next start.
     pub fn record_end(&self, is_clean: bool) -> Result<(), MetadataError> {
         let Some(metadata) = &self.metadata else { return Ok(()) };
-        with_freed_space(&self.store, || lock_metadata(metadata).end_life(is_clean))
+        with_freed_space(&self.store, || lock_metadata(metadata).end_incarnation(is_clean))
     }
 }
 
@@ -315,7 +315,7 @@ fn tick(
     node: &Arc<Node>,
     metadata: Option<&Mutex<Metadata>>,
     mut accept_watch: AcceptWatch,
-    (beacons, stopped): (&Receiver<()>, &Receiver<()>),
+    (renewals, stopped): (&Receiver<()>, &Receiver<()>),
 ) {
     let mut unreported_loss =
         metadata.filter(|metadata| lock_metadata(metadata).about.has_unreported_loss);
@@ -325,7 +325,7 @@ fn tick(
         crossbeam_channel::select_biased! {
             recv(stopped) -> _ => return,
             recv(ticks) -> _ => {}
-            recv(beacons) -> _ => {
+            recv(renewals) -> _ => {
                 node.run_without_sync(Core::hear);
                 continue;
             }

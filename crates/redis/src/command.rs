@@ -81,7 +81,7 @@ pub(crate) enum KeyUse {
     Both,
 }
 
-/// How the replies for single keys make the reply to a command for several.
+/// How the replies for single keys make the reply to a multi-key command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Merge {
     /// They are the items of an array.

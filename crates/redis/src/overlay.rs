@@ -1,4 +1,4 @@
-//! Changes to several keys that are not written yet.
+//! Multi-key changes that are not written yet.
 //!
 //! An [`Overlay`] reads from the records and collects changes, which the caller then writes
 //! together. Commands that follow see them. A value is copied when it first changes, and edited in

@@ -20,7 +20,7 @@ use crate::read_cache::ReadCache;
 /// Most keys of a request in a cluster.
 pub(crate) const KEY_COUNT_MAX: usize = 1024;
 
-/// Most bytes of several keys that change together in a cluster. They are sent in one message of up
+/// Most bytes of a multi-key change in a cluster. They are sent in one message of up
 /// to 16 MiB, and may have others beside them.
 const SLOT_CHANGES_LEN_MAX: usize = 15 << 20;
 

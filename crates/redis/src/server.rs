@@ -51,7 +51,7 @@ pub struct Facts {
     /// Its id.
     pub id: u128,
     /// A number that differs for each of its runs.
-    pub life: u64,
+    pub run_id: u64,
     /// Whether it was started as a part of a cluster.
     pub is_cluster: bool,
     /// Its port.

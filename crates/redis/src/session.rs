@@ -201,7 +201,7 @@ impl Session {
         }
     }
 
-    /// Returns the request for a command with several keys, a script, or a transaction.
+    /// Returns the request for a multi-key command, a script, or a transaction.
     pub(crate) fn request_of<'a>(
         &self,
         call: Call<'a>,

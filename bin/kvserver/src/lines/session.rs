@@ -31,16 +31,16 @@ const WAITING_VALUES_LEN_MAX: usize = 256 * 1024;
 const RECORD_LEN_KEPT: usize = 16 * 1024;
 
 /// The request for the newest map; `ecs rebuild` uses it.
-const MAP_VERB: &[u8] = b"map";
+const MAP_REQUEST: &[u8] = b"map";
 
 /// The request to ignore the ECS's groups below a generation; `ecs rebuild` uses it.
 const PROMISE_VERB: &[u8] = b"promise ";
 
 /// The request for this server's view of the others; operators use it while the ECS is down.
-const MEMBERS_VERB: &[u8] = b"members";
+const MEMBERS_REQUEST: &[u8] = b"members";
 
 /// The request for this server's copies; an operator uses it to recover slots that lost all members.
-const COPIES_VERB: &[u8] = b"copies";
+const COPIES_REQUEST: &[u8] = b"copies";
 
 /// What a browser is told.
 const NOT_HTTP: &str = "this port is for clients of Ringcask and Redis, not for browsers";
@@ -149,14 +149,14 @@ impl LineSession {
         if !is_read || reads.len() >= BATCH_COUNT_MAX {
             self.read_all(reads, requests, replies);
         }
-        let verbs = [
-            (MAP_VERB, Node::write_map as fn(&Node, &mut Vec<u8>)),
-            (COPIES_VERB, Node::write_copies),
-            (MEMBERS_VERB, Node::write_members),
+        let commands = [
+            (MAP_REQUEST, Node::write_map as fn(&Node, &mut Vec<u8>)),
+            (COPIES_REQUEST, Node::write_copies),
+            (MEMBERS_REQUEST, Node::write_members),
         ];
         // Without a cluster these requests are unknown.
-        let verbs = if self.node.cluster().is_some() { &verbs[..] } else { &[] };
-        if let Some((_, show)) = verbs.iter().find(|(verb, _)| line.eq_ignore_ascii_case(verb)) {
+        let commands = if self.node.cluster().is_some() { &commands[..] } else { &[] };
+        if let Some((_, show)) = commands.iter().find(|(name, _)| line.eq_ignore_ascii_case(name)) {
             self.submit(requests, replies);
             match self.login.check(Need::Login) {
                 Ok(()) => show(&self.node, replies.buffer()),
@@ -166,7 +166,7 @@ impl LineSession {
             }
             return Next::Continue;
         }
-        if let Some(generation) = line.strip_prefix(PROMISE_VERB).filter(|_| !verbs.is_empty()) {
+        if let Some(generation) = line.strip_prefix(PROMISE_VERB).filter(|_| !commands.is_empty()) {
             self.submit(requests, replies);
             match self.promise(generation) {
                 Ok(true) => replies.buffer().extend_from_slice(b"promise_success stored\r\n"),
@@ -261,7 +261,7 @@ impl LineSession {
         if requests.write_tokens.contains(&token) {
             self.submit(requests, replies);
         }
-        let is_large = self.make_room_for_value(token, &key, requests, replies);
+        let is_large = self.claim_for_value(token, &key, requests, replies);
         self.unsettled_writes.wait_for(token, replies);
         requests.read_tokens.push(token);
         let request = ClientRequest::read(kind, self.node.slot_of(token), key);
@@ -289,7 +289,7 @@ impl LineSession {
 
     /// Limits the values that wait in memory for the outcome of earlier writes, and claims memory for a large value. Returns whether
     /// the value is large.
-    fn make_room_for_value(
+    fn claim_for_value(
         &mut self,
         token: Token,
         key: &[u8],
@@ -426,7 +426,7 @@ impl LineSession {
         let reply = match request {
             Ok(Request::Keyrange) => Reply::Keyrange { ranges: self.ranges(false).into() },
             Ok(Request::KeyrangeRead) => Reply::KeyrangeRead { ranges: self.ranges(true).into() },
-            Ok(Request::Info) => Reply::Info { pairs: info::pairs(&common, self.node.figures()) },
+            Ok(Request::Info) => Reply::Info { pairs: info::pairs(&common, self.node.metrics()) },
             Ok(Request::Scan { cursor, count }) => {
                 replies.wait_completed();
                 let node = Arc::clone(&self.node);

@@ -216,10 +216,10 @@ impl redis::Server for Window<'_, '_> {
     fn facts(&self) -> Facts {
         let (ServerContext { facts, counts, .. }, node) =
             (&*self.connection.common, &self.connection.node);
-        let (id, life) = node.identity();
+        let (id, run_id) = node.identity();
         Facts {
             id: id.0,
-            life,
+            run_id,
             is_cluster: node.cluster().is_some(),
             port: facts.address.port(),
             uptime_s: facts.started_at.elapsed().as_secs(),

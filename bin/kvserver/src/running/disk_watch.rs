@@ -1,4 +1,4 @@
-//! Watches the free space on the disk, and logs when the disk is full and when it has room again.
+//! Watches the free space on the disk, and logs when the disk is full and when it has free space again.
 //!
 //! The store itself checks the free space after every mebibyte that it appends. That is too late if another program fills the disk, and
 //! never happens while puts are refused. So a thread checks as well. Its result decides whether puts are accepted, and is

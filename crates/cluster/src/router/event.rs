@@ -42,7 +42,7 @@ pub enum Access {
 pub struct Command {
     /// The slot of its keys.
     pub slot: SlotId,
-    /// A [hash](Self::hash_of) of its key; `None` if it may have several.
+    /// A [hash](Self::hash_of) of its key; `None` if it may be multi-key.
     pub key: Option<u64>,
     /// Equal for writes that are the same command, the same script, or transactions of the same ones.
     pub shape: u64,

@@ -69,7 +69,7 @@ fn keyspace(cx: &Context<'_>) -> Vec<(&'static str, String)> {
 fn fields(section: &str, cx: &Context<'_>) -> Vec<(&'static str, String)> {
     let (facts, clients) = (cx.server.facts(), &cx.session.shared.clients);
     let (uptime, memory) = (facts.uptime_s, cx.server.memory_len());
-    let run_id = format!("{:040x}", facts.id ^ u128::from(facts.life));
+    let run_id = format!("{:040x}", facts.id ^ u128::from(facts.run_id));
     let text = |text: &str| text.to_owned();
     match section {
         "Server" => vec![

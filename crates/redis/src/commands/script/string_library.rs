@@ -48,7 +48,7 @@ local unpack = unpack
 return function(work, args, count) return work(unpack(args, 1, count)) end";
 
 /// Most arguments that are forwarded directly. A function in Rust has 8,000 places on Lua's stack
-/// for its own arguments and those that it passes on.
+/// for its own arguments and those that it forwards.
 const DIRECT_COUNT_MAX: usize = 3000;
 
 /// Shorter texts are read as numbers in no time.
