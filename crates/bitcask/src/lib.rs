@@ -68,7 +68,7 @@
 //! | `batch`, `log`, `durability`, `commit_point_writer` | appending, changing files, syncing |
 //! | `publish` | making records visible |
 //! | `recovery`, `survey`, `scan` | opening a store, and finding damage |
-//! | `merge`, `merge_choice`, `merge_copy`, `merge_trigger`, `rate_limit`, `data_file_writer` | removing dead bytes |
+//! | `merge`, `merge_choice`, `merge_copy`, `merge_trigger`, `mass_deletes`, `rate_limit`, `data_file_writer` | removing dead bytes |
 //! | `sweep`, `expiry` | tombstones that nobody needs, and values that expire |
 //! | `trim` | giving back memory, and sharing the cache's among the slots |
 //! | `slot_records`, `backup`, `verify`, `stats` | reading a slot, copying a store, checking one, counting |
@@ -108,6 +108,7 @@ mod log;
 mod lsn;
 mod maintain;
 mod manifest;
+mod mass_deletes;
 mod merge;
 mod merge_choice;
 mod merge_copy;

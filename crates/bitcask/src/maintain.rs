@@ -7,6 +7,7 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::hint_file;
 use crate::keydir::Table;
+use crate::mass_deletes::MassDeletes;
 use crate::merge;
 use crate::merge_choice;
 
@@ -14,12 +15,16 @@ use crate::merge_choice;
 const UNCOUNT_MAX: usize = 1024;
 
 /// Does all that is due: counts dropped slots' bytes as dead, trims memory, writes hint files, merges.
-pub(crate) fn run(engine: &Engine) -> Result<()> {
+/// A caller that comes again soon passes `deletes`, so that merges wait for the end of a mass delete.
+pub(crate) fn run(engine: &Engine, mut deletes: Option<&mut MassDeletes>) -> Result<()> {
     count_dropped_as_dead(engine);
     // One failing file must not keep the others from their hints, nor the store from its merges.
     let mut outcome = write_hints(engine, is_lasting);
     let merged = loop {
         engine.trimmer.run(&engine.keydir, engine.config.clock.now_ms());
+        if deletes.as_mut().is_some_and(|deletes| deletes.must_merges_wait(engine)) {
+            return outcome;
+        }
         match merge::run(engine, false) {
             Ok(Some(_)) if !engine.is_stopping() => {
                 outcome = outcome.and(write_hints(engine, is_lasting));

@@ -50,6 +50,12 @@ pub(crate) fn run(engine: &Engine, now_ms: u64) -> u64 {
     if is_due && !engine.counts_are_low.load(Ordering::Acquire) {
         SlotId::all().for_each(|slot| sweep(engine, slot));
     }
+    let (waiting_count, key_count) = counts(engine, now_ms);
+    tombstone_pressure(waiting_count, key_count)
+}
+
+/// Counts the tombstones and expired values that wait for a merge, and the keys that have a value.
+pub(crate) fn counts(engine: &Engine, now_ms: u64) -> (usize, usize) {
     let ended = engine.files.all().iter().map(|file| file.expired(now_ms).0).sum::<usize>();
     let (mut waiting_count, mut key_count) = (ended, 0);
     for slot in SlotId::all() {
@@ -57,7 +63,7 @@ pub(crate) fn run(engine: &Engine, now_ms: u64) -> u64 {
         waiting_count += slot.table.hiding_count();
         key_count += slot.table.key_count();
     }
-    tombstone_pressure(waiting_count, key_count.saturating_sub(ended))
+    (waiting_count, key_count.saturating_sub(ended))
 }
 
 /// Returns whether the growing file may be sealed before its time again. If so, it counts as sealed.

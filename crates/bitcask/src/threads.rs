@@ -9,6 +9,7 @@ use crate::config::SyncPolicy;
 use crate::engine::Engine;
 use crate::error::{Context, Result, START_THREAD};
 use crate::maintain;
+use crate::mass_deletes::MassDeletes;
 
 /// Time between two checks for files to merge. Each wait is a little longer or shorter at random, so that the servers of a cluster do not all
 /// merge at once.
@@ -75,11 +76,12 @@ fn folder_path(engine: &Weak<Engine>) -> std::path::PathBuf {
 }
 
 fn run_merges(engine: &Engine) {
+    let mut deletes = MassDeletes::default();
     while !engine.is_stopping() {
         let jitter = 0.75 + 0.5 * fastrand::f64();
         engine.background.wait_for_work(MAINTAIN_EVERY.mul_f64(jitter));
         // A failure is counted in the figures, and stops writes if it must; the next round tries again.
-        if !engine.is_stopping() && maintain::run(engine).is_err() {
+        if !engine.is_stopping() && maintain::run(engine, Some(&mut deletes)).is_err() {
             engine.background.pause(MAINTAIN_EVERY);
         }
     }

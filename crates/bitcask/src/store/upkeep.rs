@@ -24,7 +24,7 @@ impl Store {
     pub fn maintain(&self) -> Result<()> {
         let kept = self.persist_commit_points();
         // A full disk that has no room for commit points needs its merges all the more.
-        maintain::run(&self.engine).and(kept)
+        maintain::run(&self.engine, None).and(kept)
     }
 
     /// Makes a copy of the store, as it is now, in the new folder `to`, by hard links, while writes go on. The copy has
