@@ -4,7 +4,7 @@
 //! <dir>/ecs.lock   locked by the process that uses the folder; the system unlocks it however that process ends
 //! <dir>/snapshot   checked lines: the format RCECS2, the node, and the committed state; see `consensus::Stored`
 //! <dir>/log        checked lines: one write each, appended and synced
-//! <dir>/identity   its own inode number and time of creation, which a copy of it does not have (R38)
+//! <dir>/identity   its own inode number and time of creation, which a copy of it does not have (R37)
 //! <dir>/spawned/   processes started by `--spawn-command`: see `spawn`
 //! ```
 //!
@@ -92,7 +92,7 @@ impl Folder {
         self.write_snapshot(&Stored::new(id, first.map(state)).snapshot())
     }
 
-    /// Makes sure that no copy of a folder votes in place of the original (R38). A single node only
+    /// Makes sure that no copy of a folder votes in place of the original (R37). A single node only
     /// gets a new id. `is_moved`: the operator states that this is the only copy.
     ///
     /// # Errors

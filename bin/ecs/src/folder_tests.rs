@@ -155,7 +155,7 @@ fn a_snapshot_takes_the_log_s_place_wherever_a_crash_comes() {
 }
 
 #[test]
-fn a_copy_of_a_folder_gets_a_new_id_or_is_refused_r38() {
+fn a_copy_of_a_folder_gets_a_new_id_or_is_refused_r37() {
     for is_single in [true, false] {
         let (original, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let first = is_single.then(|| (CLUSTER, 0, Map::new(4, 2)));

@@ -163,7 +163,7 @@ impl Host {
     }
 
     /// Returns what `see` finds in the leader, once all of that is committed and the node has proved
-    /// that it led (R37).
+    /// that it led (R36).
     pub(crate) fn look<T>(
         &self,
         wait_max: Duration,

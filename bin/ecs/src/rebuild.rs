@@ -10,7 +10,7 @@
 //! reports it as closed. So a server that is still connected to an ECS is asked again until it is not, or until
 //! [`END_WAIT_MAX`]: then the old ECS is alive, and no folder is made. After that, no server can receive a newer map.
 //!
-//! An old ECS may be alive but cut off. So each server then promises to ignore it (R40), and is asked once more. The
+//! An old ECS may be alive but cut off. So each server then promises to ignore it (R39), and is asked once more. The
 //! servers find an ECS of the same cluster and the next generation, with a map that they have already.
 
 use std::io::Write;

@@ -1,4 +1,4 @@
-//! Finds the leader of the ECS for a server (R36, R40).
+//! Finds the leader of the ECS for a server (R35, R39).
 //!
 //! The server keeps a connection, a *link*, to every node. A node announces on it when it leads, and
 //! closes it when that ends. So a link on which the server speaks belongs to one leadership.
@@ -211,7 +211,7 @@ impl LeaderSearch {
         self.list_nodes(actions);
     }
 
-    /// A server never turns back to an older leader (R36). But a single node has no rival, and its
+    /// A server never turns back to an older leader (R35). But a single node has no rival, and its
     /// term goes back when its folder is restored from a copy.
     fn may_turn_to(&self, link: Link, leadership: Leadership, is_single: bool) -> bool {
         if mutant!("a server turns back to an older leader") {

@@ -47,7 +47,7 @@ fn assert_needs(defect: &'static str, ends_well: impl Fn() -> bool) {
 }
 
 #[test]
-fn a_server_turns_to_a_newer_leader_at_once_and_never_back_r36() {
+fn a_server_turns_to_a_newer_leader_at_once_and_never_back_r35() {
     assert_needs("a server turns back to an older leader", || {
         let mut it = Fixture::of(&["a", "b"]);
         it.lead(A, (0, 2), &["a", "b"]);
@@ -61,7 +61,7 @@ fn a_server_turns_to_a_newer_leader_at_once_and_never_back_r36() {
 }
 
 #[test]
-fn a_link_that_changes_its_leadership_is_closed_r36() {
+fn a_link_that_changes_its_leadership_is_closed_r35() {
     let mut it = Fixture::of(&["a"]);
     it.lead(A, (0, 2), &[]);
     assert_eq!(it.lead(A, (0, 3), &[]), [Action::Close(A), Action::Unfollow]);
@@ -82,7 +82,7 @@ fn a_single_node_whose_folder_was_restored_is_followed_in_a_lower_term() {
 }
 
 #[test]
-fn after_a_promise_the_old_group_is_left_and_dismissed_r40() {
+fn after_a_promise_the_old_group_is_left_and_dismissed_r39() {
     let promised = || {
         let mut it = Fixture::of(&["a", "b"]);
         it.lead(A, (0, 2), &["a", "b"]);

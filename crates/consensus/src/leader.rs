@@ -1,12 +1,12 @@
 //! One leadership: the coordinator, and its output that waits.
 //!
 //! The coordinator starts from the committed state when the leader has applied its whole log, and ends
-//! with the leadership (R34). It runs ahead of the log.
+//! with the leadership (R33). It runs ahead of the log.
 //!
 //! | output | waits for |
 //! |---|---|
-//! | to a server | all earlier decisions to be committed (R33) |
-//! | to an operator | that, and a *proof*: a majority's answer to a heartbeat sent after the question (R37) |
+//! | to a server | all earlier decisions to be committed (R32) |
+//! | to an operator | that, and a *proof*: a majority's answer to a heartbeat sent after the question (R36) |
 
 use std::collections::VecDeque;
 use std::time::Duration;

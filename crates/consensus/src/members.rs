@@ -1,4 +1,4 @@
-//! The nodes of a group, and how the log changes them (R39).
+//! The nodes of a group, and how the log changes them (R38).
 //!
 //! ```text
 //!          Learner           Voters (joint)            LeaveJoint
@@ -22,7 +22,7 @@ pub(crate) const VOTER_COUNT_MAX: usize = 5;
 /// How many removed nodes are remembered, to tell them so when they come back.
 const REMOVED_COUNT_MAX: usize = 256;
 
-/// A node. Each new folder draws one (R38).
+/// A node. Each new folder draws one (R37).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct NodeId(pub NonZeroU64);
 

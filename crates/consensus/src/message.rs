@@ -4,7 +4,7 @@
 //! {"group":["<cluster>",0],"from":7,"address":"10.0.0.1:5152","to":9,"body":{"raft":{"kind":"heartbeat","term":3,…}}}
 //! ```
 //!
-//! A message names its receiver, because addresses change hands (R38). The crate `raft` panics on
+//! A message names its receiver, because addresses change hands (R37). The crate `raft` panics on
 //! messages that no node would send, so [`RaftMessage::checked`] refuses them first (P7: bad input gets an error).
 
 use std::collections::BTreeMap;
@@ -57,7 +57,7 @@ pub(crate) struct Hello {
     pub(crate) flags: BTreeMap<String, String>,
 }
 
-/// The messages of `raft` that nodes exchange. Proposals and reads are never forwarded (R34).
+/// The messages of `raft` that nodes exchange. Proposals and reads are never forwarded (R33).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Kind {

@@ -4,7 +4,7 @@
 //!   tick or message ─▶ Ready ─▶ Store … Stored ─▶ send its messages ─▶ apply its committed entries
 //! ```
 //!
-//! One write runs at a time, and all messages of a `Ready` wait for it (R35). Meanwhile `raft` gets
+//! One write runs at a time, and all messages of a `Ready` wait for it (R34). Meanwhile `raft` gets
 //! only proposals: its time stands still, and messages wait in the inbox. So a node whose disk hangs
 //! falls silent, and the others replace it.
 
@@ -198,7 +198,7 @@ impl Node {
         snapshot.into_iter().for_each(|state| log.restore(state));
         ready.entries().iter().for_each(|entry| log.append(entry.clone()));
         ready.hs().into_iter().for_each(|hard_state| log.hard_state.clone_from(hard_state));
-        // After a restart, votes must not be counted by an older set of nodes (R39).
+        // After a restart, votes must not be counted by an older set of nodes (R38).
         let changes_nodes =
             committed.iter().any(|it| it.entry_type == EntryType::EntryConfChangeV2)
                 && !mutant!("a change of nodes applied before its commit is stored");

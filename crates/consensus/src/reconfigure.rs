@@ -1,4 +1,4 @@
-//! The leader decides which nodes join, vote and leave, one change at a time (R39).
+//! The leader decides which nodes join, vote and leave, one change at a time (R38).
 //!
 //! | if | then |
 //! |---|---|

@@ -2,7 +2,7 @@
 //!
 //! Every node welcomes a server and tells it the state of the group. The server speaks when the node
 //! announces that it leads, and the node closes all connections when that ends. So a leader executes
-//! only what was sent to this leadership (R36).
+//! only what was sent to this leadership (R35).
 
 use cluster::ToEcs;
 use cluster::coordinator::{self, ConnectionId};

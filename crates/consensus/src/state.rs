@@ -10,7 +10,7 @@ use crate::members::{Members, NodeChange, NodeId};
 /// The highest index, term or version: exact in JSON, and far from an overflow.
 pub(crate) const NUMBER_MAX: u64 = 1 << 53;
 
-/// The committed state of a group. A snapshot is this, and never a coordinator's map (R35).
+/// The committed state of a group. A snapshot is this, and never a coordinator's map (R34).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "Snapshot", try_from = "Snapshot")]
 pub struct State {

@@ -148,7 +148,7 @@ impl Stored {
         self.state().is_some_and(|state| state.members.addresses.len() == 1)
     }
 
-    /// Gives the node of a group of one another id, because its folder is a copy (R38).
+    /// Gives the node of a group of one another id, because its folder is a copy (R37).
     pub fn renumber(&mut self, id: NodeId) {
         let Some(state) = &mut self.log.state else { return };
         let address = state.members.addresses.remove(&self.id).unwrap_or_default();

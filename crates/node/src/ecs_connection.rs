@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The search is stepped under the server's lock, so no message of a former leader gets in after a
-//! change (R36). Reads and writes continue without the ECS (P4). A server that has a map ignores the
+//! change (R35). Reads and writes continue without the ECS (P4). A server that has a map ignores the
 //! ECS of another cluster; a server without a map stops.
 
 use std::collections::BTreeMap;
@@ -143,7 +143,7 @@ impl Node {
         self.tell_search(SearchEvent::Tick);
     }
 
-    /// Promises to ignore every group of the ECS below this generation (R40), and returns whether that
+    /// Promises to ignore every group of the ECS below this generation (R39), and returns whether that
     /// is on the disk. A disk that fails or hangs must not prevent a rebuild.
     pub fn promise(self: &Arc<Self>, generation: u64) -> bool {
         self.step_search(SearchEvent::Promise(generation));

@@ -1,4 +1,4 @@
-//! What one coordinator leaves to the next besides the map (R34).
+//! What one coordinator leaves to the next besides the map (R33).
 
 use std::collections::BTreeSet;
 

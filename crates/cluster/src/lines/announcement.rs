@@ -25,7 +25,7 @@ pub struct Leadership {
 pub struct Announcement {
     /// The node's generation and term.
     pub leadership: Leadership,
-    /// Whether the node leads. It closes the connection when that ends (R36).
+    /// Whether the node leads. It closes the connection when that ends (R35).
     pub is_leader: bool,
     /// The addresses of all nodes. Empty if there is only this one.
     pub addresses: Vec<String>,

@@ -12,7 +12,7 @@ fn told_count(bench: &Bench) -> usize {
 }
 
 #[test]
-fn without_a_majority_nothing_is_told_and_decisions_resume_with_it_r33() {
+fn without_a_majority_nothing_is_told_and_decisions_resume_with_it_r32() {
     assert_needs("told before it is committed", || {
         let mut bench = Bench::of(3);
         bench.cut.extend([1, 2]);
@@ -33,7 +33,7 @@ fn without_a_majority_nothing_is_told_and_decisions_resume_with_it_r33() {
 }
 
 #[test]
-fn the_next_coordinator_goes_on_with_the_memory_of_the_last_r34() {
+fn the_next_coordinator_goes_on_with_the_memory_of_the_last_r33() {
     assert_needs("the coordinator's memory not replicated", || {
         let mut bench = Bench::from(3, |state| state.memory.merging.extend([2]));
         bench.wait(7 * SECOND);
@@ -47,7 +47,7 @@ fn the_next_coordinator_goes_on_with_the_memory_of_the_last_r34() {
 }
 
 #[test]
-fn a_new_leader_gives_servers_time_to_find_it_r34() {
+fn a_new_leader_gives_servers_time_to_find_it_r33() {
     assert_needs("no failure timeout after an election", || {
         let mut bench = Bench::of(3);
         bench.register(0, 1);
@@ -61,7 +61,7 @@ fn a_new_leader_gives_servers_time_to_find_it_r34() {
 }
 
 #[test]
-fn a_leadership_ends_with_the_connections_of_its_servers_r36() {
+fn a_leadership_ends_with_the_connections_of_its_servers_r35() {
     assert_needs("connections outlive a leadership", || {
         let mut bench = Bench::of(3);
         let connection = bench.connect(0, false);
@@ -75,7 +75,7 @@ fn a_leadership_ends_with_the_connections_of_its_servers_r36() {
 }
 
 #[test]
-fn a_leader_that_is_cut_off_shows_operators_nothing_r37() {
+fn a_leader_that_is_cut_off_shows_operators_nothing_r36() {
     assert_needs("an operator answered without proof", || {
         let mut bench = Bench::of(3);
         bench.cut.insert(0);
@@ -98,7 +98,7 @@ fn a_leader_whose_disk_hangs_is_replaced_and_sends_operators_on() {
 }
 
 #[test]
-fn replies_to_an_earlier_heartbeat_prove_nothing_r37() {
+fn replies_to_an_earlier_heartbeat_prove_nothing_r36() {
     assert_needs("an earlier proof reused", || {
         let mut bench = Bench::of(3);
         let first = bench.ask(0, Event::Confirm);
@@ -154,7 +154,7 @@ fn a_node_that_was_away_for_thousands_of_decisions_catches_up_from_short_logs() 
 }
 
 #[test]
-fn a_log_that_a_crash_left_behind_the_leaders_snapshot_can_be_continued_r35() {
+fn a_log_that_a_crash_left_behind_the_leaders_snapshot_can_be_continued_r34() {
     let mut bench = Bench::of(3);
     bench.machine(2).node = None;
     let old_log = bench.machine(2).folder.1.clone();

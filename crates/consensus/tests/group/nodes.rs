@@ -12,7 +12,7 @@ fn hints(bench: &Bench) -> String {
 }
 
 #[test]
-fn learners_vote_in_pairs_up_to_five_and_an_eighth_node_is_refused_r39() {
+fn learners_vote_in_pairs_up_to_five_and_an_eighth_node_is_refused_r38() {
     let mut bench = Bench::of(1);
     for (at, voter_count) in (1..).zip([1, 3, 3, 5, 5, 5, 5]) {
         bench.start(at);
@@ -24,7 +24,7 @@ fn learners_vote_in_pairs_up_to_five_and_an_eighth_node_is_refused_r39() {
 }
 
 #[test]
-fn a_change_of_nodes_is_in_every_folder_that_has_applied_it_r39() {
+fn a_change_of_nodes_is_in_every_folder_that_has_applied_it_r38() {
     assert_needs("a change of nodes applied before its commit is stored", || {
         let bench = Bench::of(3);
         bench.machines.iter().all(|(at, machine)| {
@@ -35,7 +35,7 @@ fn a_change_of_nodes_is_in_every_folder_that_has_applied_it_r39() {
 }
 
 #[test]
-fn an_empty_folder_is_another_node_which_replaces_the_one_at_its_address_r38() {
+fn an_empty_folder_is_another_node_which_replaces_the_one_at_its_address_r37() {
     assert_needs("an empty folder takes a lost node's id", || {
         let mut bench = Bench::of(3);
         let lost = bench.node(2).id();
@@ -49,7 +49,7 @@ fn an_empty_folder_is_another_node_which_replaces_the_one_at_its_address_r38() {
 }
 
 #[test]
-fn an_old_copy_of_a_folder_ends_when_the_leader_knows_better_r38() {
+fn an_old_copy_of_a_folder_ends_when_the_leader_knows_better_r37() {
     assert_needs("an old copy of a folder votes", || {
         let mut bench = Bench::of(3);
         let copy = bench.machine(2).folder.clone();

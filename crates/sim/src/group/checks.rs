@@ -22,7 +22,7 @@ impl World {
                 | FromEcs::Push(delta),
             ) if delta.to > committed => {
                 self.fail(format!(
-                    "R33: {name} tells of map {}, committed is {committed}",
+                    "R32: {name} tells of map {}, committed is {committed}",
                     delta.to
                 ));
             }
@@ -35,7 +35,7 @@ impl World {
                 let id = group.machines[machine].node.as_ref().unwrap().id();
                 if *group.leaders.entry(announcement.leadership).or_insert(id) != id {
                     self.fail(format!(
-                        "R36: {name} is the second leader in {:?}",
+                        "R35: {name} is the second leader in {:?}",
                         announcement.leadership
                     ));
                 }
@@ -47,7 +47,7 @@ impl World {
                     && !(then..=committed).contains(&shown)
                 {
                     self.fail(format!(
-                        "R37: {name} shows map {shown}, committed were {then} to {committed}"
+                        "R36: {name} shows map {shown}, committed were {then} to {committed}"
                     ));
                 }
             }
@@ -76,7 +76,7 @@ impl World {
         let is_away =
             entry.delta.servers.iter().any(|(_, server)| server.standing == Standing::Away);
         if is_away && self.group().plan.is_only_victim {
-            self.fail(format!("R34: only the ecs had faults, and it decides: {}", entry.why));
+            self.fail(format!("R33: only the ecs had faults, and it decides: {}", entry.why));
         }
         self.log(entry.clone());
         let map = self.ecs.map.clone();
@@ -96,7 +96,7 @@ impl World {
         let lines = host.snapshot.get(1).into_iter().chain(&host.log).cloned().collect::<Vec<_>>();
         if has < promised {
             self.fail(format!(
-                "R35: {} has term and index {has:?}, and had confirmed {promised:?}",
+                "R34: {} has term and index {has:?}, and had confirmed {promised:?}",
                 address(machine)
             ));
         }

@@ -84,7 +84,7 @@ impl World {
             self.node_name(self.net.conns[conn].nodes[1])
         );
         if leadership < before {
-            self.fail(format!("R36: s{} turns back from {before:?} to {leadership:?}", node + 1));
+            self.fail(format!("R35: s{} turns back from {before:?} to {leadership:?}", node + 1));
         }
         self.step(node, cluster::Event::EcsConnected);
     }
@@ -142,7 +142,7 @@ impl World {
                 let group = self.group();
                 if !group.current().contains(&(far - group.first_node)) {
                     self.fail(format!(
-                        "R40: s{} obeys the group that a rebuild has replaced",
+                        "R39: s{} obeys the group that a rebuild has replaced",
                         node + 1
                     ));
                 }

@@ -38,7 +38,7 @@ fn violation(seed: u64) -> Option<String> {
 }
 
 #[test]
-fn clusters_with_a_replicated_ecs_keep_their_promises_r35() {
+fn clusters_with_a_replicated_ecs_keep_their_promises_r34() {
     (1..=40).for_each(|seed| assert_eq!(violation(seed), None, "--ecs --seed {seed}"));
 }
 
