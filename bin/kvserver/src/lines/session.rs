@@ -34,7 +34,7 @@ const RECORD_LEN_KEPT: usize = 16 * 1024;
 const MAP_REQUEST: &[u8] = b"map";
 
 /// The request to ignore the ECS's groups below a generation; `ecs rebuild` uses it.
-const PROMISE_VERB: &[u8] = b"promise ";
+const PROMISE_REQUEST: &[u8] = b"promise ";
 
 /// The request for this server's view of the others; operators use it while the ECS is down.
 const MEMBERS_REQUEST: &[u8] = b"members";
@@ -166,7 +166,9 @@ impl LineSession {
             }
             return Next::Continue;
         }
-        if let Some(generation) = line.strip_prefix(PROMISE_VERB).filter(|_| !commands.is_empty()) {
+        if let Some(generation) =
+            line.strip_prefix(PROMISE_REQUEST).filter(|_| !commands.is_empty())
+        {
             self.submit(requests, replies);
             match self.promise(generation) {
                 Ok(true) => replies.buffer().extend_from_slice(b"promise_success stored\r\n"),
