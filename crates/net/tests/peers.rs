@@ -250,6 +250,12 @@ fn a_peer_is_served_when_the_system_has_no_thread_and_clients_are_told_so() {
     let told = service.told.lock().unwrap().clone();
     let failed = move |error: std::io::Error| told.send(Told::Failed(error.kind())).unwrap();
     let address = server.address().to_string();
-    dial(&address, None, &config, PATIENCE, Arc::clone(&service), failed).unwrap();
+    // The reserved threads may not have noticed yet that the silent clients are gone.
+    while let Err(error) =
+        dial(&address, None, &config, PATIENCE, Arc::clone(&service), failed.clone())
+    {
+        assert!(Instant::now() < until, "{error}");
+        std::thread::yield_now();
+    }
     assert!(matches!(hear(&dialled), Told::Opened(_)), "a connection to a peer is made as well");
 }
