@@ -13,8 +13,9 @@ pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(2);
 /// How long a client expects that a server is being replaced right now.
 pub(crate) const EAGER_FOR: Duration = Duration::from_secs(1);
 
-/// The longest pause in that time: a tenth of what it takes to replace a server that was killed.
-pub(crate) const EAGER_PAUSE_MAX: Duration = Duration::from_millis(50);
+/// The longest pause in that time. A client may wait for it twice after a failover: for the map, and
+/// for its next attempt.
+pub(crate) const EAGER_PAUSE_MAX: Duration = Duration::from_millis(15);
 
 /// The longest pause. It is short compared with the time limit of an operation.
 pub(crate) const PAUSE_MAX: Duration = Duration::from_millis(320);
@@ -50,7 +51,7 @@ mod tests {
     fn pauses_grow_by_half_stay_short_for_a_second_and_keep_their_upper_half() {
         let mut backoff = Backoff::new();
         let (mut full, mut total) = (PAUSE_MIN, Duration::ZERO);
-        for _ in 0..60 {
+        for _ in 0..200 {
             let pause = backoff.next_pause();
             assert!(pause >= full / 2 && pause <= full, "{pause:?} of {full:?}");
             assert!(total >= EAGER_FOR || pause <= EAGER_PAUSE_MAX, "{pause:?} after {total:?}");

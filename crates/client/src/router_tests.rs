@@ -193,7 +193,7 @@ fn questions_for_the_map_that_bring_nothing_new_get_rarer_after_a_second_up_to_t
     let same = ranges_of([&[0, 1, 2], &[1, 2, 0]]);
     let learned_at = now.checked_sub(MAP_QUERY_PAUSE_MIN).unwrap();
     let (mut pause, eager_until) = (MAP_QUERY_PAUSE_MIN, learned_at + EAGER_FOR);
-    for _ in 0..50 {
+    for _ in 0..200 {
         let mut route = write();
         refused_by_all(&mut router, &mut route, now);
         assert_eq!(router.next(&mut route, now), Step::QueryMap);
