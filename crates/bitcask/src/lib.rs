@@ -61,7 +61,7 @@
 //! | files | what they do |
 //! |---|---|
 //! | `database`, `store/` | the two interfaces |
-//! | `write`, `found`, `slot_id`, `lsn`, `entry`, `file_id`, `record_info` | the types that the others share |
+//! | `write`, `found`, `slot_id`, `lsn`, `entry`, `file_id`, `record_info`, `reserved` | the types that the others share |
 //! | `record`, `data_file`, `hint_file`, `manifest/` | the file formats |
 //! | `disk/` | the disk behind two traits, so that tests can make it fail |
 //! | `keydir/` | where each key's newest record is; pending records; requests; a cache of records |
@@ -120,6 +120,8 @@ mod rate_limit;
 mod record;
 mod record_info;
 mod recovery;
+#[doc(hidden)]
+pub mod reserved;
 mod rules;
 mod scan;
 mod slot_id;
