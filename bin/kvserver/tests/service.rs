@@ -331,6 +331,29 @@ fn limits_hold_at_their_value_and_one_past() {
 }
 
 #[test]
+fn a_reserved_key_is_refused_for_reads_and_writes() {
+    let folder = tempfile::tempdir().unwrap();
+    let server = start(folder.path(), "");
+    let mut client = Client::connect(&server);
+    let key = bitcask::reserved::PREFIX.escape_ascii().to_string();
+    for (name, request) in [
+        ("put", format!("put {key} value")),
+        ("put", format!("with ttl=9 put {key} value")),
+        ("get", format!("get {key}")),
+        ("read", format!("read {key}")),
+        ("delete", format!("delete {key}")),
+    ] {
+        client.send(format!("{request}\n").as_bytes());
+        let reason = b" the key is reserved for the servers' own use\r\n";
+        let expected = [name.as_bytes(), b"_error ", &bitcask::reserved::PREFIX, reason].concat();
+        let mut reply = Vec::new();
+        client.reader.read_until(b'\n', &mut reply).unwrap();
+        assert_eq!(reply, expected);
+    }
+    server.stop().unwrap();
+}
+
+#[test]
 fn values_of_every_size_come_back_as_they_went_in() {
     let folder = tempfile::tempdir().unwrap();
     let server = start(folder.path(), "--sync never");

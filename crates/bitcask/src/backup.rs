@@ -42,6 +42,8 @@ pub(crate) fn run(engine: &Engine, to: &Path) -> Result<BackupReport> {
         ..engine.lock_manifest().state.clone()
     });
     state.growing.clear();
+    // The file that was growing may have taken a record of a higher version before it was sealed.
+    state.version = engine.lock_manifest().state.version;
     let mut report = BackupReport::default();
     for file in engine.files.all().iter().filter(|file| state.files.contains(&file.id)) {
         link(engine, &file.id.data_name(), to)?;

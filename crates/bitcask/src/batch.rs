@@ -9,8 +9,10 @@ use crate::durability::Position;
 use crate::entry::{Entry, EntryInfo};
 use crate::found::Found;
 use crate::lsn::Lsn;
+use crate::manifest::Version;
 use crate::record::{HEADER_LEN, Head, Kind, mark_more, stamp};
 use crate::record_info::{Content, RecordInfo};
+use crate::reserved::is_reserved;
 use crate::slot_id::{Generation, SlotId};
 use crate::write::{Op, Request, Write};
 
@@ -25,8 +27,8 @@ pub(crate) struct Batch {
     has_put: bool,
     /// Whether it may use the reserve though a put is among it (R8).
     uses_reserve: bool,
-    /// Whether a group is among it.
-    pub(crate) has_group: bool,
+    /// The version that the folder must have before it is appended.
+    pub(crate) version: Version,
 }
 
 /// One record of a batch.
@@ -48,7 +50,7 @@ impl Batch {
         let mut bytes = Vec::with_capacity(len + HEADER_LEN * (count + 1));
         bytes.resize(HEADER_LEN, 0);
         let records = Vec::with_capacity(count);
-        Self { bytes, records, has_put: false, uses_reserve: false, has_group: false }
+        Self { bytes, records, has_put: false, uses_reserve: false, version: Version::Plain }
     }
 
     pub(crate) fn push(&mut self, write: &Write<'_>, generation: Generation) {
@@ -61,6 +63,9 @@ impl Batch {
         head.encode(value, &mut self.bytes);
         let key_end = start + head.len();
         self.has_put |= head.kind == Kind::Put;
+        if is_reserved(write.key) {
+            self.version = Version::ReservedKeys;
+        }
         self.records.push(Placed {
             generation,
             lsn: write.lsn,
@@ -98,7 +103,7 @@ impl Batch {
         self.bytes.shrink_to(len);
         self.records.clear();
         self.records.shrink_to(len / HEADER_LEN);
-        (self.has_put, self.uses_reserve, self.has_group) = (false, false, false);
+        (self.has_put, self.uses_reserve, self.version) = (false, false, Version::Plain);
     }
 
     /// Adds the records of `other` behind those of this batch.
@@ -114,7 +119,7 @@ impl Batch {
             ..record.clone()
         }));
         self.has_put |= other.has_put;
-        self.has_group |= other.has_group;
+        self.version = self.version.max(other.version);
         self.uses_reserve &= other.uses_reserve;
     }
 
@@ -210,11 +215,11 @@ impl Prepared {
     /// Makes the writes at these indexes one group: an opening finds all of them or none. A store with groups cannot be opened by
     /// versions of this crate that do not know them.
     pub fn group(&mut self, indexes: Range<usize>) {
-        let Batch { records, bytes, has_group, .. } = &mut self.batch;
+        let Batch { records, bytes, version, .. } = &mut self.batch;
         let followed = indexes.start..indexes.end.saturating_sub(1);
         for record in records.get(followed).unwrap_or_default() {
             mark_more(bytes.get_mut(record.bytes.clone()).unwrap_or_default());
-            *has_group = true;
+            *version = Version::Groups.max(*version);
         }
     }
 
@@ -282,6 +287,7 @@ impl Appended {
     pub(crate) fn records(&self) -> impl Iterator<Item = RecordInfo<'_>> {
         self.batch.records.iter().map(|record| {
             let offset = self.offset + (record.bytes.start - HEADER_LEN) as u64;
+            let key = self.batch.bytes.get(record.key.clone()).unwrap_or_default();
             let entry = Entry {
                 lsn: record.lsn,
                 file: self.file.id,
@@ -289,8 +295,8 @@ impl Appended {
                 record_len: to_u32(record.bytes.len()),
                 is_tombstone: record.is_tombstone,
                 has_expiry: record.has_expiry,
+                is_reserved: is_reserved(key),
             };
-            let key = self.batch.bytes.get(record.key.clone()).unwrap_or_default();
             let (expires_at_ms, request) = self.batch.extensions(record);
             let Placed { generation, content, .. } = *record;
             let bytes = self.batch.bytes.get(record.bytes.clone());

@@ -18,6 +18,7 @@ use crate::disk::{Disk, RealDisk};
 use crate::error::{Context, Error, Result};
 use crate::lsn::Lsn;
 use crate::recovery::Recovery;
+use crate::reserved;
 use crate::slot_id::{SLOT_COUNT, SlotId};
 use crate::slot_records::Records;
 use crate::store::Store;
@@ -117,8 +118,15 @@ impl Database {
     /// [`Error::Limit`] when the key is longer than [`Config::key_len_max`] or the value than [`Config::value_len_max`],
     /// and [`Error::Full`] when the disk is full: nothing was stored. After [`Error::Io`] the value may be there or not when the
     /// database is opened again; until then it refuses all writes with [`Error::Poisoned`].
+    ///
+    /// Keys that begin with the twelve random bytes `ff9cd347b16ee82a95c47bf6` are reserved for servers, and are
+    /// refused with [`Error::Limit`] too.
     pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<()> {
         let (key, value) = (key.as_ref(), value.as_ref());
+        if reserved::is_reserved(key) {
+            let len = reserved::PREFIX.len() as u64;
+            return Err(Error::Limit { what: "reserved prefix of the key", len, max: len - 1 });
+        }
         self.write(|lsn| Write::put(slot_of(key), lsn, key, value))
     }
 
@@ -246,7 +254,7 @@ impl Iterator for Entries {
                 }
                 Some(Err(error)) => return Some(Err(error)),
                 None => match self.store.records(self.slots.next()?, Lsn(0)) {
-                    Ok(records) => self.records = Some(records),
+                    Ok(records) => self.records = Some(records.without_reserved()),
                     Err(error) => return Some(Err(error)),
                 },
             }
@@ -359,6 +367,14 @@ mod tests {
         {
             assert!(matches!(database.put(key, value), Err(Error::Limit { .. })));
         }
+    }
+
+    #[test]
+    fn a_reserved_key_is_refused_and_a_part_of_its_prefix_is_not() {
+        let database = open(&SimWorld::new(1)).unwrap();
+        assert!(matches!(database.put(reserved::PREFIX, "v"), Err(Error::Limit { .. })));
+        database.put(&reserved::PREFIX[..11], "v").unwrap();
+        assert_eq!(contents(&database), [(reserved::PREFIX[..11].to_vec(), b"v".to_vec())]);
     }
 
     #[test]

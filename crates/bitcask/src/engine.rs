@@ -1,6 +1,6 @@
 //! The parts of an open store. [`Store`](crate::Store) is a handle to them, and the background threads share them.
 
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::background::Background;
@@ -53,8 +53,8 @@ pub(crate) struct Engine {
     /// When the growing file was sealed before its time.
     pub(crate) last_early_seal: LastRun,
     pub(crate) trimmer: Trimmer,
-    /// Whether the manifest permits groups of records.
-    pub(crate) has_groups: AtomicBool,
+    /// The number of the manifest's version, for appends, which do not take its lock.
+    pub(crate) version: AtomicU8,
     /// A merge failed, and so did restoring its counts: counts of older values may be too low until the next opening.
     pub(crate) counts_are_low: AtomicBool,
     /// Dropped slots whose bytes are not counted as dead yet.

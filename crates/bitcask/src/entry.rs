@@ -12,12 +12,19 @@ pub(crate) struct Entry {
     pub(crate) record_len: u32,
     pub(crate) is_tombstone: bool,
     pub(crate) has_expiry: bool,
+    /// Whether its key is [reserved](crate::reserved), and so is not counted.
+    pub(crate) is_reserved: bool,
 }
 
 impl Entry {
     /// Returns whether `other` is the same record in the same place, whether its value has expired or not.
     pub(crate) fn is_at(&self, other: &Self) -> bool {
         (self.lsn, self.file, self.offset) == (other.lsn, other.file, other.offset)
+    }
+
+    /// Returns whether it is a value with an expiry time, under an unreserved key.
+    pub(crate) fn is_expiring_key(&self) -> bool {
+        self.has_expiry && !self.is_tombstone && !self.is_reserved
     }
 
     /// Returns the record's length, as `live_len` counts it.

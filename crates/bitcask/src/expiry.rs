@@ -28,7 +28,7 @@ pub(crate) struct Total {
 }
 
 impl Total {
-    fn add(&mut self, other: Self) {
+    pub(crate) fn add(&mut self, other: Self) {
         (self.count, self.len) = (self.count + other.count, self.len + other.len);
     }
 }

@@ -37,6 +37,7 @@ pub struct Records {
     engine: Arc<Engine>,
     generation: Generation,
     above: Lsn,
+    has_reserved: bool,
     at: Option<usize>,
     chunk: VecDeque<(Vec<u8>, Entry)>,
     buf: Vec<u8>,
@@ -48,7 +49,15 @@ impl Records {
         locked.table.begin_walk();
         drop(locked);
         let (chunk, buf) = (VecDeque::new(), Vec::new());
-        Ok(Self { engine, generation, above, at: Some(0), chunk, buf })
+        Ok(Self { engine, generation, above, has_reserved: true, at: Some(0), chunk, buf })
+    }
+
+    /// Leaves out the records of reserved keys, without reading them. Call it before the first record is taken.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_reserved(mut self) -> Self {
+        self.has_reserved = false;
+        self
     }
 
     /// Fills the chunk; leaves it empty at the end.
@@ -59,7 +68,7 @@ impl Records {
                 return;
             };
             self.at = slot.table.walk(from, CHUNK_COUNT, |key, entry| {
-                if entry.lsn > self.above {
+                if entry.lsn > self.above && (self.has_reserved || !entry.is_reserved) {
                     self.chunk.push_back((key.to_vec(), *entry));
                 }
             });

@@ -78,7 +78,7 @@ impl Stats {
         }
         let now_ms = engine.config.clock.now_ms();
         for file in engine.files.all() {
-            let (ended_count, ended_len) = file.expired(now_ms);
+            let (ended_count, ended_len) = (file.expired_key_count(now_ms), file.expired(now_ms).1);
             stats.key_count = stats.key_count.saturating_sub(ended_count);
             stats.live_len = stats.live_len.saturating_sub(ended_len);
             stats.file_count += 1;

@@ -61,7 +61,7 @@ pub(crate) fn counts(engine: &Engine, now_ms: u64) -> (usize, usize) {
     for slot in SlotId::all() {
         let slot = engine.keydir.lock(slot);
         waiting_count += slot.table.hiding_count();
-        key_count += slot.table.key_count();
+        key_count += slot.table.value_count();
     }
     (waiting_count, key_count.saturating_sub(ended))
 }

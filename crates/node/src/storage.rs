@@ -375,8 +375,8 @@ impl Storage for NodeStorage {
         self.flush();
         let is_staged = self.stage.borrow().records.iter().any(|staged| staged.slot == slot);
         let is_empty = self.store.slot_stats(engine_slot(slot)).is_none_or(|stats| {
-            let keys = stats.key_count + stats.tombstone_count;
-            keys + stats.pending_count + stats.request_count == 0
+            // Bytes, because reserved keys are not counted as keys.
+            stats.live_len == 0 && stats.pending_count + stats.request_count == 0
         });
         is_empty && !is_staged
     }

@@ -92,8 +92,8 @@ impl Current {
             for pending in self.store.pending(slot) {
                 self.store.publish_pending(slot, pending.lsn, &pending.key);
             }
-            self.records =
-                Some(self.store.records(slot, Lsn::default()).map_err(io::Error::other)?);
+            let records = self.store.records(slot, Lsn::default()).map_err(io::Error::other)?;
+            self.records = Some(records.without_reserved());
             return Ok(Some(part));
         }
         Ok(None)

@@ -23,16 +23,19 @@ pub(super) fn answer_auth(
     Some(if outcome == Ok(Err(LoginError::Unchecked)) { Next::Close } else { Next::Continue })
 }
 
-/// Returns the reply that refuses a request, unless the connection has the permissions for it.
+/// Returns the reply that refuses a request, if the connection lacks a permission or the key is reserved.
 pub(super) fn refusal<'a>(
     login: &Login,
     request: &Request<'a>,
     dialect: Dialect,
 ) -> Option<Reply<'a>> {
-    let denial = check(login, request, dialect).err()?;
-    let reason = denial.to_string().into();
+    let reason = match login.has_users().then(|| check(login, request, dialect)) {
+        Some(Err(Denial::NoLogin)) => return Some(error(Denial::NoLogin)),
+        Some(Err(denial)) => denial.to_string().into(),
+        _ if has_reserved_key(request) => "the key is reserved for the servers' own use".into(),
+        _ => return None,
+    };
     Some(match request {
-        _ if denial == Denial::NoLogin => error(denial),
         Request::Get { key } => Reply::GetError { key: key.clone(), reason },
         Request::Read { key } => Reply::ReadError { key: key.clone(), reason },
         Request::Put { key, .. } | Request::With(With { key, value: Some(_), .. }) => {
@@ -41,8 +44,14 @@ pub(super) fn refusal<'a>(
         Request::Delete { key } | Request::With(With { key, .. }) => {
             Reply::DeleteError { key: key.clone(), reason }
         }
-        _ => error(denial),
+        _ => error(reason),
     })
+}
+
+fn has_reserved_key(request: &Request<'_>) -> bool {
+    use Request::{Delete, Get, Put, Read};
+    matches!(request, Get { key } | Read { key } | Put { key, .. } | Delete { key }
+        | Request::With(With { key, .. }) if bitcask::reserved::is_reserved(key))
 }
 
 fn check(login: &Login, request: &Request<'_>, dialect: Dialect) -> Result<(), Denial> {

@@ -212,7 +212,8 @@ fn begin_slot(source: &Source<'_>, slot: SlotId) -> Result<Records, End> {
     if !(source.is_served)(slot) {
         return Err(End::Stopped);
     }
-    source.store.records(slot, Lsn::default()).map_err(|error| error.to_string().into())
+    let records = source.store.records(slot, Lsn::default());
+    records.map(Records::without_reserved).map_err(|error| error.to_string().into())
 }
 
 #[cfg(test)]

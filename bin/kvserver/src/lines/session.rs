@@ -177,8 +177,7 @@ impl LineSession {
             }
             return Next::Continue;
         }
-        if self.login.has_users()
-            && let Ok(request) = &request
+        if let Ok(request) = &request
             && let Some(refusal) = permissions::refusal(&self.login, request, common.dialect)
         {
             self.read_all(reads, requests, replies);

@@ -293,6 +293,7 @@ mod tests {
             record_len: 100,
             is_tombstone: false,
             has_expiry: false,
+            is_reserved: false,
         };
         let content = Content::Key;
         Pending { entry, content, expires_at_ms: None, request: None, copy_count: 0 }

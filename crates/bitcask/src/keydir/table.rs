@@ -31,6 +31,7 @@ use crate::file_id::FileId;
 use crate::keydir::cache_budget::CacheBudget;
 use crate::keydir::record_cache::RecordCache;
 use crate::lsn::Lsn;
+use crate::reserved::is_reserved;
 use crate::rules::{newest_wins, tombstones};
 
 /// Bytes of an entry before its key.
@@ -113,6 +114,7 @@ fn read_entry(arena: &[u8], at: usize) -> Option<Placed<'_>> {
         record_len: flags & RECORD_LEN,
         is_tombstone: flags & TOMBSTONE != 0,
         has_expiry: flags & EXPIRY != 0,
+        is_reserved: is_reserved(key),
     };
     Some(Placed { entry, older_count, is_vacant: flags & VACANT != 0, key, expiry })
 }
@@ -139,7 +141,9 @@ pub(crate) struct Table {
     tombstone_count: usize,
     /// Tombstones that hide a value.
     hiding_count: usize,
-    /// Values that have an expiry time, and a time before which none of them expires.
+    /// Values of reserved keys.
+    reserved_count: usize,
+    /// Other values that have an expiry time, and a time before which none of them expires.
     expiring_count: usize,
     unexpired_until_ms: u64,
     live_len: u64,
@@ -274,7 +278,7 @@ impl Table {
         if !is_newer {
             return Published::Outdated;
         }
-        self.set_expiry(at + ENTRY_LEN + key.len(), expires_at_ms);
+        self.set_expiry(at + ENTRY_LEN + key.len(), new, expires_at_ms);
         match bytes.filter(|_| !new.is_tombstone) {
             Some(bytes) => self.cache.overwrite(hash, bytes),
             None => self.cache.forget(hash),
@@ -302,7 +306,7 @@ impl Table {
         self.arena.extend_from_slice(&key_len.to_le_bytes());
         self.arena.extend_from_slice(key);
         self.arena.resize(at + len, 0);
-        self.set_expiry(at + ENTRY_LEN + key.len(), expires_at_ms);
+        self.set_expiry(at + ENTRY_LEN + key.len(), new, expires_at_ms);
         let arena = &self.arena;
         self.index.insert_unique(hash, to_u32(at), |place| hasher.hash_one(key_at(arena, *place)));
         self.count(new, older_count);
@@ -310,10 +314,12 @@ impl Table {
     }
 
     /// Writes an expiry time, if there is one, at this offset of the arena.
-    fn set_expiry(&mut self, offset: usize, expires_at_ms: Option<u64>) {
+    fn set_expiry(&mut self, offset: usize, entry: &Entry, expires_at_ms: Option<u64>) {
         if let Some(expires_at_ms) = expires_at_ms {
             put_at(&mut self.arena, offset, &expires_at_ms.to_le_bytes());
-            self.unexpired_until_ms = self.unexpired_until_ms.min(expires_at_ms);
+            if !entry.is_reserved {
+                self.unexpired_until_ms = self.unexpired_until_ms.min(expires_at_ms);
+            }
         }
     }
 
@@ -335,7 +341,8 @@ impl Table {
 
     fn count(&mut self, entry: &Entry, older_count: u16) {
         self.live_len += entry.live_len();
-        self.expiring_count += usize::from(entry.has_expiry && !entry.is_tombstone);
+        self.reserved_count += usize::from(entry.is_reserved && !entry.is_tombstone);
+        self.expiring_count += usize::from(entry.is_expiring_key());
         self.tombstone_count += usize::from(entry.is_tombstone);
         self.hiding_count += usize::from(entry.is_tombstone && older_count > 0);
         self.has_unneeded |= entry.is_tombstone && older_count == 0;
@@ -343,7 +350,8 @@ impl Table {
 
     fn uncount(&mut self, entry: &Entry, older_count: u16) {
         self.live_len -= entry.live_len();
-        self.expiring_count -= usize::from(entry.has_expiry && !entry.is_tombstone);
+        self.reserved_count -= usize::from(entry.is_reserved && !entry.is_tombstone);
+        self.expiring_count -= usize::from(entry.is_expiring_key());
         self.tombstone_count -= usize::from(entry.is_tombstone);
         self.hiding_count -= usize::from(entry.is_tombstone && older_count > 0);
     }
@@ -500,12 +508,13 @@ impl Table {
         read_entry(&self.arena, self.place(hash, key)?)?.lives_until_ms()
     }
 
-    /// Returns the keys that have a value, each as in [`lives_until_ms`](Self::lives_until_ms).
+    /// Returns the unreserved keys that have a value, each as in [`lives_until_ms`](Self::lives_until_ms).
     pub(crate) fn lives(&self) -> impl Iterator<Item = (&[u8], u64)> {
         let mut at = 0;
         let all =
             std::iter::from_fn(move || read_entry(&self.arena, at).inspect(|it| at += it.len()));
-        all.filter_map(|placed| Some((placed.key, placed.lives_until_ms()?)))
+        all.filter(|placed| !placed.entry.is_reserved)
+            .filter_map(|placed| Some((placed.key, placed.lives_until_ms()?)))
     }
 
     /// Returns how many values have an expiry time, and how many of these have expired. It looks at
@@ -528,8 +537,13 @@ impl Table {
         self.arena.len() >= ARENA_FULL_LEN
     }
 
-    /// Returns how many keys have a value.
+    /// Returns how many unreserved keys have a value.
     pub(crate) fn key_count(&self) -> usize {
+        self.value_count() - self.reserved_count
+    }
+
+    /// Returns how many keys have a value, reserved ones included.
+    pub(crate) fn value_count(&self) -> usize {
         self.index.len() - self.tombstone_count
     }
 

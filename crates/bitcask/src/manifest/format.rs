@@ -19,15 +19,21 @@
 //! | `RCMANI1` | fewer kinds of edits; read, and always written as version 2 |
 //! | `RCMANI2` | no data file has a [group](crate::Prepared::group) |
 //! | `RCMANI3` | data files may have groups, which earlier programs cannot read |
+//! | `RCMANI4` | they may also have [reserved keys](crate::reserved), which earlier programs would take for users' keys |
+//!
+//! A folder has the lowest [`Version`] that its records need. The manifest is written anew and synced before the
+//! first record that needs a higher one is appended. The version never falls.
 
 use crate::codec::{Reader, put_at, to_u32};
 use crate::manifest::edit::Edit;
-use crate::manifest::state::State;
+use crate::manifest::state::{State, Version};
 use crate::record::Seed;
 
 const MAGIC: &[u8; 8] = b"RCMANI2\n";
 /// The magic of version 3.
 const MAGIC_WITH_GROUPS: &[u8; 8] = b"RCMANI3\n";
+/// The magic of version 4.
+const MAGIC_WITH_RESERVED_KEYS: &[u8; 8] = b"RCMANI4\n";
 /// The magic of version 1.
 const OLD_MAGIC: &[u8; 8] = b"RCMANI1\n";
 const HEADER_LEN: usize = 28;
@@ -84,15 +90,20 @@ pub(crate) struct Parsed {
 pub(crate) fn parse(bytes: &[u8]) -> std::result::Result<Parsed, (usize, &'static str)> {
     let mut reader = Reader::new(bytes);
     let header = (|| {
-        let known = [MAGIC, MAGIC_WITH_GROUPS, OLD_MAGIC];
-        let magic = reader.array::<8>().filter(|magic| known.contains(&magic))?;
+        let magic = reader.array::<8>()?;
+        let version = match &magic {
+            OLD_MAGIC | MAGIC => Version::Plain,
+            MAGIC_WITH_GROUPS => Version::Groups,
+            MAGIC_WITH_RESERVED_KEYS => Version::ReservedKeys,
+            _ => return None,
+        };
         let store_id = reader.u128()?;
         reader.u32().filter(|_| bytes.starts_with(&encode_header(&magic, store_id)))?;
-        Some((magic, store_id))
+        Some((version, store_id))
     })();
-    let (magic, store_id) = header.ok_or((0, "not a manifest of this version"))?;
+    let (version, store_id) = header.ok_or((0, "not a manifest of this version"))?;
     let seed = seed_of(store_id);
-    let mut state = State { has_groups: magic == *MAGIC_WITH_GROUPS, ..State::default() };
+    let mut state = State { version, ..State::default() };
     let mut at = HEADER_LEN;
     while at < bytes.len() {
         let rest = bytes.get(at..).unwrap_or_default();
@@ -131,7 +142,11 @@ fn has_edit_after(bytes: &[u8], seed: Seed, offset: usize) -> bool {
 /// Returns the manifest that says `state`, and where its next edit goes.
 pub(crate) fn encode(store_id: u128, state: &State) -> (Vec<u8>, u64) {
     let seed = seed_of(store_id);
-    let magic = if state.has_groups { MAGIC_WITH_GROUPS } else { MAGIC };
+    let magic = match state.version {
+        Version::Plain => MAGIC,
+        Version::Groups => MAGIC_WITH_GROUPS,
+        Version::ReservedKeys => MAGIC_WITH_RESERVED_KEYS,
+    };
     let mut bytes = encode_header(magic, store_id).to_vec();
     for edit in state.edits() {
         let offset = bytes.len() as u64;
@@ -208,10 +223,14 @@ mod tests {
     #[test]
     fn a_manifest_of_each_known_version_is_read_and_one_of_an_unknown_version_refused() {
         let edit = Edit::Begun(FileId(3));
-        let unknown = b"RCMANI4\n";
-        for (magic, is_read) in
-            [(OLD_MAGIC, true), (MAGIC, true), (MAGIC_WITH_GROUPS, true), (unknown, false)]
-        {
+        let unknown = b"RCMANI5\n";
+        for (magic, is_read) in [
+            (OLD_MAGIC, true),
+            (MAGIC, true),
+            (MAGIC_WITH_GROUPS, true),
+            (MAGIC_WITH_RESERVED_KEYS, true),
+            (unknown, false),
+        ] {
             let mut bytes = encode_header(magic, 9).to_vec();
             push_edit(&edit, seed_of(9), HEADER_LEN as u64, &mut bytes);
             let parsed = parse(&bytes).map(|parsed| parsed.state.last_file);

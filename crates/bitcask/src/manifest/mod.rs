@@ -24,7 +24,7 @@ pub(crate) use edit::Edit;
 pub(crate) use format::Parsed;
 #[cfg(any(test, feature = "sim"))]
 pub(crate) use format::{compose, encode, parse};
-pub(crate) use state::State;
+pub(crate) use state::{State, Version};
 
 pub(crate) const NAME: &str = "MANIFEST";
 /// The name under which a new one is written.
@@ -108,15 +108,15 @@ impl Manifest {
         written
     }
 
-    /// Writes the manifest anew, in the version that permits groups of records, unless it is that already.
+    /// Writes the manifest anew, in `version`, unless it has that or a higher one.
     ///
     /// # Errors
     /// `Full`: nothing happened. `Io`: it may have happened, and the store must be poisoned.
-    pub(crate) fn permit_groups(&mut self) -> Result<()> {
-        if self.state.has_groups {
+    pub(crate) fn raise_version(&mut self, version: Version) -> Result<()> {
+        if self.state.version >= version {
             return Ok(());
         }
-        let state = State { has_groups: true, ..self.state.clone() };
+        let state = State { version, ..self.state.clone() };
         (self.file, self.len) = write_new(&self.folder, self.store_id, &state)?;
         self.state = state;
         Ok(())

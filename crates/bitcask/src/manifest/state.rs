@@ -27,6 +27,17 @@ impl SlotState {
     }
 }
 
+/// What a folder's data files may hold. Each version includes those before it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Version {
+    #[default]
+    Plain = 2,
+    /// Atomic batches.
+    Groups = 3,
+    /// Records of [reserved keys](crate::reserved).
+    ReservedKeys = 4,
+}
+
 /// What is alive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct State {
@@ -37,8 +48,7 @@ pub(crate) struct State {
     pub(crate) last_file: FileId,
     /// The id of the server that this store is; `None`: the store's own.
     pub(crate) server: Option<u128>,
-    /// Whether data files may have groups of records.
-    pub(crate) has_groups: bool,
+    pub(crate) version: Version,
 }
 
 impl State {

@@ -17,7 +17,7 @@ mod upkeep;
 mod writing;
 
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU8};
 use std::sync::{Arc, Mutex};
 
 use crate::background::Background;
@@ -97,7 +97,7 @@ impl Store {
             last_sweep: LastRun::default(),
             last_early_seal,
             trimmer: Trimmer::default(),
-            has_groups: AtomicBool::new(manifest.state.has_groups),
+            version: AtomicU8::new(manifest.state.version as u8),
             counts_are_low: AtomicBool::new(false),
             dropped_slots: Mutex::default(),
             deferred_edits: manifest.deferred.clone(),

@@ -202,6 +202,14 @@ impl Store {
         slot_records::page(&self.engine, slot, above, count_max, len_max)
     }
 
+    /// Returns the lsn below which a key's record may have vanished without a trace. Above it, a key without
+    /// an [`entry`](Self::entry) was not written.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn horizon(&self, slot: SlotId) -> Lsn {
+        self.engine.keydir.lock(slot).tombstone_floor
+    }
+
     /// Returns the highest lsn of all records published, pending or found at opening.
     #[must_use]
     pub fn highest_lsn(&self) -> Lsn {

@@ -3,9 +3,10 @@
 use std::sync::atomic::Ordering;
 
 use crate::batch::{Appended, Batch, Prepared};
-use crate::config::SyncPolicy;
+use crate::config::{Config, SyncPolicy};
 use crate::durability::Position;
 use crate::error::{Error, Result};
+use crate::reserved::is_reserved;
 use crate::store::Store;
 use crate::write::{Op, Write};
 
@@ -60,10 +61,12 @@ impl Store {
     /// # Errors
     /// As [`append`](Self::append).
     pub fn append_prepared(&self, prepared: Prepared) -> Result<Appended> {
-        if prepared.batch.has_group && !self.engine.has_groups.load(Ordering::Relaxed) {
-            let permitted = self.engine.lock_manifest().permit_groups();
-            self.engine.health.poison_on_failure(permitted)?;
-            self.engine.has_groups.store(true, Ordering::Relaxed);
+        let version = prepared.batch.version;
+        if version as u8 > self.engine.version.load(Ordering::Relaxed) {
+            self.engine.health.check()?;
+            let raised = self.engine.lock_manifest().raise_version(version);
+            self.engine.health.poison_on_failure(raised)?;
+            self.engine.version.fetch_max(version as u8, Ordering::Relaxed);
         }
         self.engine.log.append(prepared.batch, &self.engine.log_context())
     }
@@ -78,9 +81,13 @@ impl Store {
                 Op::Delete | Op::Request => 0,
             };
             total_len = total_len.saturating_add(write.key.len()).saturating_add(value_len);
+            let (key_len_max, value_len_max) = match is_reserved(write.key) {
+                true => (Config::KEY_LEN_CEILING, Config::VALUE_LEN_CEILING),
+                false => (config.key_len_max, config.value_len_max),
+            };
             for (what, len, max) in [
-                ("key", write.key.len(), config.key_len_max),
-                ("value", value_len, config.value_len_max),
+                ("key", write.key.len(), key_len_max),
+                ("value", value_len, value_len_max),
                 ("batch", total_len, BATCH_LEN_MAX),
             ] {
                 if len > max {

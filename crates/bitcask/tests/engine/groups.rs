@@ -2,7 +2,7 @@
 
 use bitcask::{CrashMode, Lsn, SimWorld, SlotId, Store, Write};
 
-use crate::small::{copy, disk, get, last_data_name, open, put, slot};
+use crate::small::{copy, disk, get, last_data_name, magic, open, put, slot};
 
 const KEYS: [&str; 3] = ["apple", "banana", "cherry"];
 
@@ -18,10 +18,6 @@ fn put_group(store: &Store, lsn: u64, value: &str) {
 
 fn values(store: &Store) -> Vec<Option<String>> {
     KEYS.iter().map(|key| get(store, key)).collect()
-}
-
-fn magic(world: &SimWorld) -> Vec<u8> {
-    disk(world).contents("MANIFEST").unwrap()[..8].to_vec()
 }
 
 #[test]

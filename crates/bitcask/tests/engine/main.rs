@@ -19,6 +19,7 @@ mod oracle;
 mod passing;
 mod replica;
 mod requests;
+mod reserved;
 mod small;
 mod sweeps;
 mod threads;

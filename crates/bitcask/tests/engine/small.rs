@@ -92,3 +92,8 @@ pub(crate) fn try_get(store: &Store, key: &str) -> bitcask::Result<Option<String
 pub(crate) fn get(store: &Store, key: &str) -> Option<String> {
     try_get(store, key).unwrap()
 }
+
+/// Returns the first bytes of the manifest, which name the folder's version.
+pub(crate) fn magic(world: &SimWorld) -> Vec<u8> {
+    disk(world).contents("MANIFEST").unwrap()[..8].to_vec()
+}

@@ -11,6 +11,7 @@ fn entry(lsn: u64, is_tombstone: bool) -> Entry {
         record_len: 100,
         is_tombstone,
         has_expiry: false,
+        is_reserved: false,
     }
 }
 

@@ -1,0 +1,124 @@
+//! Reserved keys: stored like others, but not limited, listed or counted, and only in folders of version 4.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use bitcask::reserved::PREFIX;
+use bitcask::{Clock, Config, CrashMode, Error, Fault, FaultKind, Lsn, SimWorld, Store, Write};
+
+use crate::small::{config, disk, get, magic, open, put, reopen, slot};
+
+fn key(name: &str) -> Vec<u8> {
+    [&PREFIX, name.as_bytes()].concat()
+}
+
+fn write(store: &Store, write: Write<'_>) -> bitcask::Result<()> {
+    store.append(&[write]).map(|appended| store.publish(appended))
+}
+
+#[test]
+fn only_the_ceilings_limit_a_reserved_key_and_its_value() {
+    let config = Config { key_len_max: 1, value_len_max: 1, ..config() };
+    let (store, _) = Store::open_on(Arc::new(disk(&SimWorld::new(1))), config).unwrap();
+    store.create_slots(&[slot()]).unwrap();
+    let longest = key(&"k".repeat(Config::KEY_LEN_CEILING - PREFIX.len()));
+    write(&store, Write::put(slot(), Lsn(1), &longest, b"value")).unwrap();
+    for refused in [&[&longest[..], b"k"].concat(), &PREFIX[..11]] {
+        let written = write(&store, Write::put(slot(), Lsn(2), refused, b"v"));
+        assert!(matches!(written, Err(Error::Limit { what: "key", .. })));
+    }
+}
+
+#[test]
+fn reserved_keys_are_paged_and_merged_but_never_listed_or_counted() {
+    let (world, clock) = (SimWorld::new(1), Clock::by_hand(1_000_000));
+    let open = || {
+        let config = Config { clock: clock.clone(), ..config() };
+        Store::open_on(Arc::new(disk(&world)), config).unwrap().0
+    };
+    let store = open();
+    store.create_slots(&[slot()]).unwrap();
+    put(&store, 1, "plain", "value");
+    let expiring = |lsn, key: &[u8], at_ms| {
+        let put = Write::put(slot(), Lsn(lsn), key, &[0; 900]);
+        write(&store, Write { expires_at_ms: Some(at_ms), ..put }).unwrap();
+    };
+    expiring(2, b"expiring", u64::MAX / 2);
+    (3..23).for_each(|lsn| expiring(lsn, &key(&lsn.to_string()), 2_000_000));
+    write(&store, Write::put(slot(), Lsn(23), &key("lasting"), b"value")).unwrap();
+    write(&store, Write::delete(slot(), Lsn(24), &key("3"))).unwrap();
+    let check = |store: &Store| {
+        let counts = store.key_counts([slot()]);
+        assert_eq!((counts.live, counts.expiring, store.expiring_count()), (2, 1, 1));
+        assert_eq!((store.stats().key_count, store.slot_stats(slot()).unwrap().key_count), (2, 2));
+        assert_eq!(store.keys(slot()).len(), 2);
+        let records = || store.records(slot(), Lsn(0)).unwrap();
+        assert_eq!((records().count(), records().without_reserved().count()), (23, 2));
+        assert_eq!(store.page(slot(), Lsn(0), 99, 1 << 20).unwrap().records.len(), 23);
+        assert!(store.contains(slot(), &key("lasting")).unwrap());
+    };
+    check(&store);
+    clock.set(9_000_000);
+    check(&store);
+    store.close().unwrap();
+    drop(store);
+    let store = open();
+    check(&store);
+    store.maintain().unwrap();
+    check(&store);
+    assert!(store.stats().disk_len < 3_000, "expired values are merged away");
+    drop(store);
+    check(&open());
+}
+
+#[test]
+fn the_first_reserved_record_raises_the_version_for_good_also_in_backups() {
+    let world = SimWorld::new(1);
+    let (store, _) = open(&world);
+    put(&store, 1, "key", "value");
+    let vote = key("v");
+    let writes = [Write::put(slot(), Lsn(2), &vote, b""), Write::delete(slot(), Lsn(2), b"other")];
+    let prepared = store.prepare(&writes).unwrap();
+    assert_eq!(magic(&world), b"RCMANI2\n");
+    store.publish(store.append_prepared(prepared).unwrap());
+    assert_eq!(magic(&world), b"RCMANI4\n");
+    drop(store);
+    let (store, _) = open(&world);
+    let mut group = store.prepare(&[Write::delete(slot(), Lsn(3), b"a"), writes[1]]).unwrap();
+    group.group(0..2);
+    store.publish(store.append_prepared(group).unwrap());
+    assert_eq!(magic(&world), b"RCMANI4\n");
+    store.backup(Path::new("/backup")).unwrap();
+    assert!(world.folder("/backup").contents("MANIFEST").unwrap().starts_with(b"RCMANI4\n"));
+}
+
+#[test]
+fn no_crash_or_failure_leaves_a_reserved_record_in_a_folder_of_an_earlier_version() {
+    let (vote, mut found_count) = (key("v"), 0);
+    for (step, seed) in (0..16).flat_map(|step| (0..4).map(move |seed| (step, seed))) {
+        for mode in CrashMode::ALL {
+            let world = SimWorld::new(seed);
+            let (store, _) = open(&world);
+            put(&store, 1, "key", "value");
+            store.sync().unwrap();
+            let at = world.op_count() + step;
+            match seed {
+                0 => world.fail(Fault::once(at, FaultKind::Enospc)),
+                1 => world.fail(Fault::once(at, FaultKind::Eio)),
+                _ => world.crash_at(at),
+            }
+            let attempt = || write(&store, Write::put(slot(), Lsn(2), &vote, b""));
+            let is_durable = attempt().or_else(|_| attempt()).and_then(|()| store.sync()).is_ok();
+            drop(store);
+            world.crash(mode);
+            world.heal();
+            let (store, _) = reopen(&world);
+            let is_found = store.contains(slot(), &vote).unwrap();
+            assert!(is_found || !is_durable, "step {step}, seed {seed}, {mode:?}");
+            assert!(!is_found || magic(&world) == b"RCMANI4\n", "step {step}, {seed}, {mode:?}");
+            assert_eq!(get(&store, "key").as_deref(), Some("value"));
+            found_count += usize::from(is_found && seed > 1);
+        }
+    }
+    assert!(found_count > 0, "the steps reach past the append");
+}
