@@ -12,6 +12,8 @@ use crate::harness::resp::Resp;
 use crate::harness::wait::{DEADLINE, pass_over};
 use crate::harness::{Cluster, Launch, Line, Server, Setup, assert_serves_while, eventually, run};
 use bitcask::{Config, Lsn, SlotId, Store};
+use cluster::Level;
+use cluster::coordinator::WholeMap;
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
@@ -89,6 +91,19 @@ fn cluster_on(copy: &Path) -> Cluster {
     setup.start()
 }
 
+/// Waits until the ECS and all servers have this version's format level.
+fn wait_for_format_level(cluster: &Cluster) {
+    let level = |server: &Server| {
+        let reply = server.ask("map");
+        let (_, json) = reply.split_once(' ').expect("a word, then JSON");
+        serde_json::from_str::<WholeMap>(json).expect("a map").delta.level
+    };
+    eventually("the format level is raised", || {
+        cluster.status().level == Some(Level::OWN)
+            && cluster.running().all(|server| level(server) == Level::OWN)
+    });
+}
+
 #[test]
 fn a_released_cluster_s_folders_open_with_every_value_version_and_time_to_live() {
     for folder in folders("cluster") {
@@ -96,6 +111,7 @@ fn a_released_cluster_s_folders_open_with_every_value_version_and_time_to_live()
         let server = |n: usize| copy.path().join(format!("server{n}"));
         let mut cluster = cluster_on(copy.path());
         assert_replies(&folder, cluster.running());
+        wait_for_format_level(&cluster);
         assert_equal(&mut cluster);
         (1..=3).for_each(|n| assert_lives_long(&server(n), b"session"));
     }
@@ -257,6 +273,9 @@ fn upgrade(cluster: &mut Cluster, ecs_turn: usize, after_each: impl Fn(&Cluster,
             }
             if (ecs_turn..3).contains(&turn) {
                 assert_old_servers_hold_back(cluster);
+                let status = cluster.status();
+                assert_eq!(status.level, Some(Level::BASE));
+                assert_eq!(status.level_obstacles.len(), 3 - turn, "{:?}", status.level_obstacles);
             }
             if let Some(server) = cluster.servers.get_mut(turn) {
                 progress.wait_for(100);
@@ -267,6 +286,7 @@ fn upgrade(cluster: &mut Cluster, ecs_turn: usize, after_each: impl Fn(&Cluster,
             after_each(cluster, turn);
         }
         cluster.wait_for_group(3, 0);
+        wait_for_format_level(cluster);
         // The servers were given only this node's address.
         cluster.ecs.kill();
         cluster.start_server(Launch::new(&[]));

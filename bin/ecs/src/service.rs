@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use access::{Login, Security};
 use cluster::ServerId;
-use cluster::coordinator::ConnectionId;
+use cluster::coordinator::{self, ConnectionId};
 use cluster::lines::{
-    Fault, GroupOpening, LineError, Opening, Secret, TO_ECS_LEN_MAX, read_opening, read_to_ecs,
-    write_refusal,
+    Fault, GroupOpening, LineError, Opening, Secret, TO_ECS_LEN_MAX, read_level, read_opening,
+    read_to_ecs, write_refusal,
 };
-use consensus::{MESSAGE_LEN_MAX, Message};
+use consensus::{Event, MESSAGE_LEN_MAX, Message};
 use net::{Next, Peer, Refusal, Replies, refuse_http};
 
 use crate::host::Host;
@@ -188,6 +188,10 @@ impl Session {
         line: &[u8],
         replies: &mut Replies,
     ) -> Next {
+        if let Some(level) = read_level(line) {
+            self.host.handle(Event::Coordinator(coordinator::Event::Level(connection, level)));
+            return Next::Continue;
+        }
         let message = match read_to_ecs(line) {
             Ok(message) => message,
             Err(LineError { fault: Fault::Refused { what }, .. }) => {

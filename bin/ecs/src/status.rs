@@ -10,7 +10,9 @@ use crate::server_facts::certificate_warning;
 /// Returns the state of the cluster, if this node leads.
 pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswered> {
     let (mut status, group) = host.look(wait_max, |node, coordinator, now| {
-        (coordinator.status(now, node.state().map_or(0, |it| it.cluster)), node.status(now))
+        let mut status = coordinator.status(now, node.state().map_or(0, |it| it.cluster));
+        status.level_obstacles.extend(node.level_obstacles());
+        (status, node.status(now))
     })?;
     status.spawned = host.spawned();
     host.refusing_servers().tell(&mut status);

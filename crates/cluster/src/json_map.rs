@@ -110,6 +110,7 @@ mod tests {
             servers: vec![(A, server)],
             ring: Some((Version(5), Ring::from_tokens(16, [(id(7), A), (id(15), B)]).unwrap())),
             slots: vec![(id(9), slot_nine), (id(10), given_up)],
+            ..Delta::default()
         }
     }
 
@@ -138,7 +139,7 @@ mod tests {
     fn what_did_not_change_is_left_out_and_missing_is_nothing() {
         let text = r#"{"from":4,"to":6}"#;
         let (from, to) = (Version(4), Version(6));
-        let empty = Delta { from, to, servers: vec![], ring: None, slots: vec![] };
+        let empty = Delta { from, to, ..Delta::default() };
         assert_eq!(serde_json::to_string(&empty).unwrap(), text);
         assert_eq!(serde_json::from_str::<Delta>(text).unwrap(), empty);
     }

@@ -187,7 +187,7 @@ impl LeaderSearch {
         let links = self.nodes.iter_mut().filter_map(|node| node.link.as_mut());
         let Some(link) = links.into_iter().find(|link| link.id == id) else { return };
         link.has_announced = true;
-        let (link, Announcement { leadership, is_leader, addresses }) = (*link, announcement);
+        let (link, Announcement { leadership, is_leader, addresses, .. }) = (*link, announcement);
         if leadership.generation < self.known.generation && !mutant!("an old group followed") {
             actions.push(Action::Dismiss(id));
             return self.forget(id, RETRY_REFUSED, actions);

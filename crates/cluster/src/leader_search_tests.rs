@@ -31,7 +31,10 @@ impl Fixture {
     fn lead(&mut self, link: LinkId, (generation, term): (u64, u64), of: &[&str]) -> Vec<Action> {
         let addresses = of.iter().map(ToString::to_string).collect();
         let leadership = Leadership { generation, term };
-        self.step(Event::Announced(link, Announcement { leadership, is_leader: true, addresses }))
+        self.step(Event::Announced(
+            link,
+            Announcement { leadership, addresses, ..Announcement::LEGACY },
+        ))
     }
 }
 

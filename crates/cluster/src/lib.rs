@@ -44,6 +44,7 @@ mod json_ids;
 mod json_map;
 pub mod leader_search;
 mod lease;
+mod level;
 pub mod lines;
 mod listed;
 mod map;
@@ -76,6 +77,7 @@ pub use event::{
     Reply, StopReason,
 };
 pub use heartbeats::Heartbeats;
+pub use level::{Guarded, Level};
 pub use listed::{Server as ServerInfo, Slot, Standing};
 pub use map::{Delta, DeltaError, Map};
 pub use message::{

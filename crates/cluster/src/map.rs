@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! Map { version 41 }
+//!  ├─ level     which messages and records the servers may use (R48)
 //!  ├─ servers   id → address, incarnation, standing
 //!  ├─ ring      token → id: which members each slot *should* have
 //!  └─ slots     epoch, term, primary, backups, learner: which members it *has*
@@ -21,6 +22,7 @@ use hashring::Ring;
 use serde::{Deserialize, Serialize};
 
 use crate::json_map;
+use crate::level::Level;
 use crate::listed::{Server, Slot, Standing};
 use crate::types::{Epoch, ServerId, SlotId, Version};
 
@@ -32,6 +34,7 @@ pub(crate) const SERVER_COUNT_KEPT: usize = 2048;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Map {
     version: Version,
+    level: Level,
     replica_count: usize,
     servers: BTreeMap<ServerId, Server>,
     ring: Ring,
@@ -42,7 +45,7 @@ pub struct Map {
 }
 
 /// The changes from one version of the map to another.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delta {
     /// The oldest version that it fits.
     pub from: Version,
@@ -57,6 +60,9 @@ pub struct Delta {
     /// Slots that changed.
     #[serde(with = "json_map::slots", default, skip_serializing_if = "Vec::is_empty")]
     pub slots: Vec<(SlotId, Slot)>,
+    /// The format level of the resulting version.
+    #[serde(default, skip_serializing_if = "Level::is_base")]
+    pub level: Level,
 }
 
 /// Why a change of the map is refused.
@@ -93,6 +99,7 @@ impl Delta {
             |(_, slot): &(SlotId, Slot)| slot.term <= slot.epoch && slot.epoch <= EPOCH_MAX;
         let is_after = |changed| self.from < changed && changed <= self.to;
         self.to <= VERSION_MAX
+            && self.level <= Level::OWN
             && self.changes().all(is_after)
             && self.changes().max().is_none_or(|last| last == self.to)
             && (self.from <= self.to && (self.from == self.to || self.changes().next().is_some()))
@@ -115,6 +122,7 @@ impl Delta {
             servers: servers.into_iter().collect(),
             ring: next.ring.or(self.ring.take()),
             slots: slots.into_iter().collect(),
+            level: self.level.max(next.level),
         };
     }
 }
@@ -125,6 +133,7 @@ impl Map {
     pub fn new(slot_count: u16, replica_count: usize) -> Self {
         Self {
             version: Version(0),
+            level: Level::BASE,
             replica_count,
             servers: BTreeMap::new(),
             ring: Ring::new(slot_count),
@@ -138,6 +147,18 @@ impl Map {
     #[must_use]
     pub fn version(&self) -> Version {
         self.version
+    }
+
+    /// Returns its format level, which never falls.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        self.level
+    }
+
+    /// Returns whether all servers know transactions, and no older one is admitted (R48).
+    #[must_use]
+    pub fn has_transactions(&self) -> bool {
+        self.level >= Level::TRANSACTIONS
     }
 
     /// Returns how many members each slot should have.
@@ -211,6 +232,7 @@ impl Map {
             servers: servers.map(|(id, server)| (*id, server.clone())).collect(),
             ring: (self.ring_changed > from).then(|| (self.ring_changed, self.ring.clone())),
             slots: slots.map(|(id, slot)| (id, slot.clone())).collect(),
+            level: self.level,
         }
     }
 
@@ -242,6 +264,7 @@ impl Map {
             self.set_ring(*changed, ring);
         }
         self.version = delta.to;
+        self.level = self.level.max(delta.level);
         self.forget_gone();
         Ok(())
     }
@@ -344,6 +367,7 @@ mod tests {
             servers,
             ring: ring.map(|ring| (Version(to), ring)),
             slots,
+            level: if to < 4 { Level::BASE } else { Level::OWN },
         };
         let all = (0..4).map(|index| (slot(index), held(1, 1, A))).collect();
         vec![
@@ -397,7 +421,7 @@ mod tests {
         for to in first..last {
             let servers = vec![(ServerId(1000 + u128::from(to)), gone(to))];
             let (from, to) = (Version(to - 1), Version(to));
-            map.apply(&Delta { from, to, servers, ring: None, slots: Vec::new() }).unwrap();
+            map.apply(&Delta { from, to, servers, ..Delta::default() }).unwrap();
         }
         assert_eq!(map.servers().len(), SERVER_COUNT_KEPT);
         let is_known = |to: u64| map.servers().contains_key(&ServerId(1000 + u128::from(to)));
@@ -459,9 +483,10 @@ mod tests {
         let far = Version(VERSION_MAX.0 + 1);
         for bad in [
             Delta { to: Version(6), ..good.clone() },
+            Delta { level: Level(Level::OWN.0 + 1), ..good.clone() },
             Delta { to: Version(4), ..good.clone() },
             Delta { from: Version(5), ..good.clone() },
-            Delta { from: Version(4), to: Version(6), servers: vec![], slots: vec![], ring: None },
+            Delta { from: Version(4), to: Version(6), ..Delta::default() },
             Delta {
                 slots: vec![(id, Slot { changed: Version(3), ..held.clone() })],
                 ..good.clone()
@@ -516,7 +541,7 @@ mod tests {
             let slots = vec![(slot(2), slot_two)];
             let (from, to) = (Version(5), Version(6));
             let mut map = maps[5].clone();
-            map.apply(&Delta { from, to, servers: vec![], ring: None, slots }).unwrap();
+            map.apply(&Delta { from, to, slots, ..Delta::default() }).unwrap();
             map.is_ideal(slot(2))
         };
         assert!(with(B, &[A], None));

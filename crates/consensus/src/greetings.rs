@@ -12,8 +12,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster::Time;
 use cluster::lines::NODE_COUNT_MAX;
+use cluster::{Level, Time};
 
 use crate::error::Stop;
 use crate::event::Action;
@@ -49,7 +49,7 @@ impl Node {
         }
         self.greeted_at = Some(self.now);
         let (program, flags) = (self.settings.program.clone(), self.settings.flags.clone());
-        let hello = Body::Hello(Hello { program, flags });
+        let hello = Body::Hello(Hello { program, flags, level: Level::OWN });
         if let Some(members) = self.members() {
             let others: Vec<_> =
                 members.addresses.keys().copied().filter(|id| *id != self.id).collect();
@@ -162,6 +162,9 @@ impl Node {
         let own = self.settings.address.parse::<SocketAddr>();
         let learners_seen = state.members.learners().all(|id| self.is_seen(self.now, id));
         Some(match () {
+            () if hello.level < state.map.level() => {
+                format!("the cluster has {}: upgrade this node", state.map.level())
+            }
             () if flag("--min-copies") > Some(replica_count) => {
                 format!("--min-copies is more than the cluster's --replicas {replica_count}")
             }
@@ -172,6 +175,15 @@ impl Node {
                 format!("it has {NODE_COUNT_MAX} nodes, which is the limit; remove one first")
             }
             () => return None,
+        })
+    }
+
+    /// Returns each node's address, and the highest format level that it is known to store (R48).
+    pub(crate) fn levels(&self) -> impl Iterator<Item = (&String, Level)> {
+        let stated = |id| Some(self.peers.get(id)?.hello.as_ref()?.level);
+        let nodes = self.members().into_iter().flat_map(|members| &members.addresses);
+        nodes.map(move |(id, address)| {
+            (address, if *id == self.id { Level::OWN } else { stated(id).unwrap_or_default() })
         })
     }
 

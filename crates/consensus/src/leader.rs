@@ -146,6 +146,7 @@ impl Node {
 
     /// Steps the coordinator, proposes its decisions and queues the rest.
     pub(crate) fn coordinate(&mut self, event: coordinator::Event) {
+        let storable_level = self.levels().map(|(_, level)| level).min().unwrap_or_default();
         let Some(leader) = &mut self.leader else {
             if let coordinator::Event::Command(ticket, _)
             | coordinator::Event::Recover(ticket, ..) = event
@@ -155,6 +156,7 @@ impl Node {
             return;
         };
         let mut actions = Vec::new();
+        leader.coordinator.set_storable_level(storable_level);
         leader.coordinator.step(self.now, event, &mut actions);
         let memory = leader.coordinator.memory(self.now);
         if memory != leader.memory && !mutant!("the coordinator's memory not replicated") {

@@ -9,6 +9,7 @@
 
 use std::collections::BTreeMap;
 
+use cluster::Level;
 use cluster::lines::{DELTA_LEN_MAX, NODE_COUNT_MAX, is_address};
 use raft::eraftpb::{self, MessageType};
 use serde::{Deserialize, Serialize};
@@ -55,6 +56,9 @@ pub(crate) enum Body {
 pub(crate) struct Hello {
     pub(crate) program: String,
     pub(crate) flags: BTreeMap<String, String>,
+    /// The highest format level that the node can store (R48).
+    #[serde(default)]
+    pub(crate) level: Level,
 }
 
 /// The messages of `raft` that nodes exchange. Proposals and reads are never forwarded (R33).
@@ -125,7 +129,7 @@ impl Message {
     pub fn from_line(line: &[u8]) -> Result<Self, String> {
         let message: Self = serde_json::from_slice(line).map_err(|error| error.to_string())?;
         let is_valid = match &message.body {
-            Body::Hello(Hello { program, flags }) => {
+            Body::Hello(Hello { program, flags, .. }) => {
                 are_short(flags.keys().chain(flags.values()).chain([program]))
             }
             Body::Nodes(all) => all.len() <= NODE_COUNT_MAX && all.iter().all(|it| is_address(it)),

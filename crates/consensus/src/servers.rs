@@ -4,9 +4,9 @@
 //! announces that it leads, and the node closes all connections when that ends. So a leader executes
 //! only what was sent to this leadership (R35).
 
-use cluster::ToEcs;
-use cluster::coordinator::{self, ConnectionId};
+use cluster::coordinator::{self, ConnectionId, Coordinator};
 use cluster::lines::{Announcement, Leadership};
+use cluster::{Level, ToEcs};
 
 use crate::event::Action;
 use crate::node::Node;
@@ -44,7 +44,9 @@ impl Node {
         if !self.servers.contains_key(&connection) {
             return;
         }
-        match self.coordinator().map(|coordinator| coordinator.objection(&message)) {
+        let objection =
+            |it: &Coordinator| it.objection(&message).or(it.level_objection(connection));
+        match self.coordinator().map(objection) {
             Some(None) => self.coordinate(coordinator::Event::Received(connection, message)),
             Some(Some(objection)) => {
                 self.disconnect(connection);
@@ -82,6 +84,7 @@ impl Node {
             leadership: Leadership { generation: state.generation, term: self.raft.raft.term },
             is_leader: self.leader.is_some() || mutant!("a follower announces that it leads"),
             addresses: if is_single { Vec::new() } else { self.addresses() },
+            level: Level::OWN,
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use cluster::coordinator::{Entry, Memory};
 use cluster::lines::{REPLICA_COUNT_MAX, Welcome, is_address};
-use cluster::{Delta, Map, Version};
+use cluster::{Guarded, Map, Version};
 use serde::{Deserialize, Serialize};
 
 use crate::members::{Members, NodeChange, NodeId};
@@ -52,7 +52,7 @@ struct Snapshot {
     memory: Memory,
     slot_count: u16,
     replica_count: usize,
-    map: Delta,
+    map: Guarded,
 }
 
 impl State {
@@ -99,7 +99,7 @@ impl From<State> for Snapshot {
     fn from(state: State) -> Self {
         let State { cluster, generation, index, term, members, map, memory } = state;
         let (slot_count, replica_count) = (map.slot_count(), map.replica_count());
-        let (cluster, map) = (format!("{cluster:032x}"), map.since(Version(0)));
+        let (cluster, map) = (format!("{cluster:032x}"), Guarded(map.since(Version(0))));
         Self { cluster, generation, index, term, members, memory, slot_count, replica_count, map }
     }
 }
@@ -114,13 +114,13 @@ impl TryFrom<Snapshot> for State {
             && cluster::SlotId::new(slot_count - 1).is_some()
             && (1..=REPLICA_COUNT_MAX).contains(&(read.replica_count as u64))
             && [index, term].iter().all(|number| (1..=NUMBER_MAX).contains(number))
-            && read.map.to.0 <= NUMBER_MAX
+            && read.map.0.to.0 <= NUMBER_MAX
             && members.is_valid();
         if !is_valid {
             return Err("no ECS has such a state".into());
         }
         let mut map = Map::new(slot_count, read.replica_count);
-        map.apply(&read.map).map_err(|error| format!("an invalid map: {error:?}"))?;
+        map.apply(&read.map.0).map_err(|error| format!("an invalid map: {error:?}"))?;
         Ok(Self { cluster, generation, index, term, members, map, memory })
     }
 }

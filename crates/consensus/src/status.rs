@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cluster::Time;
 use cluster::coordinator::{GroupStatus, NodeRole, NodeStatus};
+use cluster::{Level, Time};
 use raft::StateRole;
 
 use crate::event::Action;
@@ -38,6 +38,17 @@ impl Node {
         status.differing_flags = self.differing_flags(members);
         status.hints = self.hints(now, members, &status);
         status
+    }
+
+    /// Returns a sentence about each node that keeps the map below this version's format level.
+    #[must_use]
+    pub fn level_obstacles(&self) -> Vec<String> {
+        let reached = self.state().map_or(Level::BASE, |state| state.map.level());
+        let old = self.levels().filter(|(_, level)| reached.max(*level) < Level::OWN);
+        old.map(|(address, _)| {
+            format!("the ECS's node at {address} runs an older version or is away: upgrade and start it, or remove it")
+        })
+        .collect()
     }
 
     /// Returns the address of the leader, if this node is in contact with one.

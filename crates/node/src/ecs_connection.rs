@@ -15,8 +15,10 @@ use std::thread;
 use std::time::Duration;
 
 use cluster::leader_search::{Action, Event as SearchEvent, KnownGroup, LeaderSearch, LinkId};
-use cluster::lines::{Announcement, Fault, read_from_ecs, read_welcome, write_refusal};
-use cluster::{Event, Version};
+use cluster::lines::{
+    Announcement, Fault, read_from_ecs, read_welcome, write_level, write_refusal,
+};
+use cluster::{Event, Level, Version};
 use net::{Next, Peer, Refusal, Replies};
 
 use crate::clock;
@@ -56,7 +58,8 @@ struct OpenLink {
     sender: net::Sender,
     address: String,
     remote: SocketAddr,
-    has_announced: bool,
+    /// The format level that the node has announced. `None` before its first announcement.
+    level: Option<Level>,
 }
 
 /// What remains to be done after the lock is released.
@@ -86,7 +89,7 @@ impl EcsLinks {
 
     /// Returns whether a node has accepted a connection, and has not said whether it leads.
     pub(crate) fn is_awaiting_welcome(&self) -> bool {
-        self.open.values().any(|link| !link.has_announced)
+        self.open.values().any(|link| link.level.is_none())
     }
 
     /// Returns the senders of all connections.
@@ -101,8 +104,8 @@ impl Core {
         let Some(mut links) = self.ecs_links.take() else { return Vec::new() };
         let (mut actions, mut chores) = (Vec::new(), Vec::new());
         match &event {
-            SearchEvent::Announced(id, _) => {
-                links.open.entry(*id).and_modify(|link| link.has_announced = true);
+            SearchEvent::Announced(id, announcement) => {
+                links.open.entry(*id).and_modify(|link| link.level = Some(announcement.level));
             }
             SearchEvent::Closed(id) | SearchEvent::Refused(id) | SearchEvent::Misunderstood(id) => {
                 drop(links.open.remove(id))
@@ -123,6 +126,10 @@ impl Core {
                 Action::Store => chores.push(Chore::Store),
                 Action::Follow(id) => {
                     let link = links.open.get(&id).inspect(|link| address.note(link.remote));
+                    // An older ECS would refuse this line.
+                    if let Some(link) = link.filter(|link| link.level > Some(Level::BASE)) {
+                        link.sender.queue(|line| write_level(line, Level::OWN));
+                    }
                     self.ecs = link.map(|link| link.sender.clone());
                     self.step(Event::EcsConnected);
                 }
@@ -170,7 +177,7 @@ impl Node {
                     self.dial_ecs(ecs, link, address, is_legacy)
                 }
                 Chore::Close(link) => {
-                    if !link.has_announced {
+                    if link.level.is_none() {
                         ecs.outage.log_silent(&link.address);
                     }
                     link.sender.close();
@@ -258,8 +265,7 @@ impl net::Service for Link {
 
     fn open(&self, peer: &Peer, replies: &mut Replies) -> EcsSession {
         let (sender, address) = (replies.sender(), self.address.clone());
-        let open =
-            OpenLink { sender: sender.clone(), address, remote: peer.remote, has_announced: false };
+        let open = OpenLink { sender: sender.clone(), address, remote: peer.remote, level: None };
         let mut is_wanted = false;
         self.node.run_without_sync(|core| {
             if let Some(links) = core.ecs_links.as_mut().filter(|it| it.search.has_link(self.id)) {
@@ -302,14 +308,11 @@ impl net::Session for EcsSession {
 
 impl EcsSession {
     fn handle_welcome(&mut self, line: &[u8]) -> Next {
-        let Link { node, ecs, id, address, is_legacy } = &self.link;
+        let Link { node, ecs, address, is_legacy, .. } = &self.link;
         match read_welcome(line) {
             Ok(welcome) if welcome == node.welcome => {
                 self.has_welcome = true;
-                if *is_legacy {
-                    node.tell_search(SearchEvent::Announced(*id, Announcement::LEGACY));
-                }
-                return Next::Continue;
+                return if *is_legacy { self.hear(Announcement::LEGACY) } else { Next::Continue };
             }
             // The first refusal may only mean that the ECS is older than the opening.
             Err(_) if !is_legacy => {
@@ -337,15 +340,29 @@ impl EcsSession {
         ecs.outage.log_other_cluster(address);
     }
 
+    /// Handles an announcement. A node that does not know the map's level would admit older servers,
+    /// so it is refused (R48).
+    fn hear(&mut self, announcement: Announcement) -> Next {
+        let Link { node, ecs, id, address, .. } = &self.link;
+        let level = node.inspect(|core| core.machine.map().level());
+        if announcement.level < level {
+            refuse(&self.sender, &format!("the server's map has {level}"));
+            ecs.outage.log_old_program(address);
+            (self.ending, self.has_message) = (SearchEvent::Refused, true);
+            return Next::Close;
+        }
+        if !announcement.is_leader {
+            ecs.outage.log_connected(address);
+        }
+        node.tell_search(SearchEvent::Announced(*id, announcement));
+        Next::Continue
+    }
+
     fn handle_message(&mut self, line: &[u8]) -> Next {
         let Link { node, ecs, id, address, .. } = &self.link;
         self.has_message = true;
         if let Some(announcement) = Announcement::read(line) {
-            if !announcement.is_leader {
-                ecs.outage.log_connected(address);
-            }
-            node.tell_search(SearchEvent::Announced(*id, announcement));
-            return Next::Continue;
+            return self.hear(announcement);
         }
         match read_from_ecs(line) {
             Ok(message) => {

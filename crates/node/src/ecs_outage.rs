@@ -53,6 +53,11 @@ impl EcsOutage {
         self.log(Level::Error, address, "was replaced by `ecs rebuild`; this server ignores it");
     }
 
+    /// Logs that a node does not know the format level of this server's map.
+    pub(crate) fn log_old_program(&self, address: &str) {
+        self.log(Level::Error, address, "is too old for this cluster's format level; upgrade it");
+    }
+
     /// Logs that a node accepted a connection and does not answer.
     pub(crate) fn log_silent(&self, address: &str) {
         self.log(Level::Warn, address, "accepted a connection and does not answer; retrying");

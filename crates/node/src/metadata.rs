@@ -27,7 +27,7 @@ use std::{fs, io};
 use bitcask::Store;
 use cluster::leader_search::KnownGroup;
 use cluster::lines::Welcome;
-use cluster::{Delta, Map, Version};
+use cluster::{Delta, Guarded, Map, Version};
 use journal::Journal;
 use serde::{Deserialize, Serialize};
 
@@ -305,7 +305,8 @@ impl Metadata {
     /// # Errors
     /// `Io`. It may be tried again.
     pub(crate) fn persist(&mut self, deltas: &[Delta]) -> Result<(), MetadataError> {
-        self.journal.append(&deltas.iter().map(json_of).collect::<Vec<_>>())?;
+        let lines: Vec<_> = deltas.iter().map(|delta| json_of(&Guarded(delta))).collect();
+        self.journal.append(&lines)?;
         for delta in deltas {
             // The state machine refuses a change that does not fit, too.
             if let Err(error) = self.map.apply(delta) {
@@ -364,14 +365,15 @@ fn json_of(value: &impl Serialize) -> String {
 }
 
 fn snapshot_of(map: &Map) -> String {
-    json_of(&map.since(Version(0)))
+    json_of(&Guarded(map.since(Version(0))))
 }
 
 /// Applies the changes that were read from the file at `path`.
 fn apply(path: &Path, texts: &[String], map: &mut Map) -> Result<(), MetadataError> {
     texts.iter().zip(1..).try_for_each(|(text, line)| {
         let damaged = |what| MetadataError::Damaged { path: path.to_owned(), line, what };
-        let delta = serde_json::from_str(text).map_err(|error| damaged(error.to_string()))?;
+        let Guarded(delta) =
+            serde_json::from_str(text).map_err(|error| damaged(error.to_string()))?;
         let applied = map.apply(&delta).map(drop);
         applied.map_err(|error| damaged(format!("it does not fit the line before it: {error:?}")))
     })
@@ -400,7 +402,7 @@ mod tests {
             changed: Version(to),
         };
         let servers = vec![(ServerId(u128::from(to)), server)];
-        Delta { from: Version(to - 1), to: Version(to), servers, ring: None, slots: Vec::new() }
+        Delta { from: Version(to - 1), to: Version(to), servers, ..Delta::default() }
     }
 
     fn metadata_with(dir: &Path, count: u64) -> Metadata {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bitcask::{Lsn, Store};
 use cluster::coordinator::{Action, ConnectionId, Coordinator, Event, Settings};
 use cluster::lines::Welcome;
-use cluster::{Config, Epoch, FromEcs, Time, ToEcs};
+use cluster::{Config, Epoch, FromEcs, Level, Time, ToEcs};
 
 /// The only connection.
 const ME: ConnectionId = ConnectionId(1);
@@ -32,6 +32,7 @@ impl StandaloneEcs {
         let settings = Settings { replica_count: 1, ..Settings::default() };
         let mut own = Self { machine: Coordinator::new(settings), actions: Vec::new() };
         own.machine.step(now, Event::Connected(ME), &mut own.actions);
+        own.machine.step(now, Event::Level(ME, Level::OWN), &mut own.actions);
         own
     }
 

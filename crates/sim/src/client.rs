@@ -488,8 +488,7 @@ mod tests {
             let slot = cluster::Slot { primary, changed, ..cluster::Slot::default() };
             let slots = map.slots().map(|(id, _)| (id, slot.clone())).collect();
             let (from, to) = (cluster::Version(0), cluster::Version(1));
-            map.apply(&cluster::Delta { from, to, servers: Vec::new(), ring: None, slots })
-                .unwrap();
+            map.apply(&cluster::Delta { from, to, slots, ..cluster::Delta::default() }).unwrap();
             client.map = Some(Box::new(map));
             client.is_stopped = true;
             let mut history = History::new();

@@ -633,6 +633,9 @@ impl World {
 
     /// Looks for committed writes that no member has any more.
     pub fn check_end(&mut self) {
+        if !self.ecs.map.has_transactions() {
+            self.fail("R48: a cluster of new servers lacks the format level".into());
+        }
         let pair_count = if self.plan.has_pairs { self.plan.slots } else { 0 };
         for index in 0..pair_count {
             self.check_pair(SlotId::new(index).unwrap());

@@ -72,7 +72,7 @@ impl World {
         let slot = Slot { epoch: Epoch(1), primary, changed: Version(1), ..Slot::default() };
         let slots = map.slots().map(|(id, _)| (id, slot.clone())).collect();
         let (from, to) = (Version(0), Version(1));
-        map.apply(&Delta { from, to, servers: Vec::new(), ring: None, slots }).unwrap();
+        map.apply(&Delta { from, to, slots, ..Delta::default() }).unwrap();
         Self {
             rng: Rng::with_seed(seed),
             now: 0,

@@ -364,6 +364,7 @@ impl World {
             Parcel::Open => {
                 self.net.conns[conn].is_met = true;
                 self.step_ecs(EcsEvent::Connected(id));
+                self.step_ecs(EcsEvent::Level(id, cluster::Level::OWN));
             }
             Parcel::ToEcs(message) => {
                 let from = self.net.conns[conn].nodes[0] + 1;

@@ -14,17 +14,19 @@ use crate::show::{count, number};
 pub(super) fn lines(status: &Status) -> Vec<String> {
     let names = Names::new(&status.servers);
     let mut lines = vec![format!(
-        "cluster {:.8}, map version {}, {}, {} of each",
+        "cluster {:.8}, map version {}, {}, {} of each{}",
         status.cluster,
         status.version.0,
         count(status.slot_count, "slot"),
         copies(status.replica_count),
+        status.level.map(|level| format!(", format level {}", level.0)).unwrap_or_default(),
     )];
     add_part(&mut lines, servers(status, &names));
     if let Some(group) = status.group.as_ref().filter(|group| group.nodes.len() > 1) {
         add_part(&mut lines, nodes::node_table(group).into_iter().chain([nodes::verdict(group)]));
     }
     add_part(&mut lines, versions(status));
+    add_part(&mut lines, level_obstacles(status));
     add_part(&mut lines, status.moves.iter().map(|moved| progress(moved, &names)));
     add_part(&mut lines, nodes::hints(&status.hints));
     let next = status.next.as_ref().filter(|next| next.step != "none");
@@ -71,6 +73,13 @@ fn versions(status: &Status) -> Vec<String> {
         .iter()
         .map(|(version, all)| printable(&format!("version {version}: {}", all.join(", "))));
     lines.filter(|_| by_version.len() > 1).collect()
+}
+
+/// Returns what keeps the format level from rising, if anything does.
+fn level_obstacles(status: &Status) -> Vec<String> {
+    let head = "transactions over several slots wait for a higher format level:".to_owned();
+    let obstacles = status.level_obstacles.iter().map(|it| format!("  {}", printable(it)));
+    std::iter::once(head).chain(obstacles).filter(|_| !status.level_obstacles.is_empty()).collect()
 }
 
 /// Returns whether a server was taken off the ring, has handed over all its slots, and has stopped.

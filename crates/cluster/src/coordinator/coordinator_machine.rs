@@ -11,6 +11,7 @@ use super::peers::Peers;
 use super::ring_planner::RingPlanner;
 use super::slot_changes::Life;
 use super::{check, journal};
+use crate::level::Level;
 use crate::listed::Slot;
 use crate::map::Map;
 use crate::message::{Change, ToEcs};
@@ -38,6 +39,8 @@ pub struct Coordinator {
     pub(super) spawned: BTreeSet<ServerId>,
     /// Servers that are off the ring because their disks were full.
     pub(super) removed_when_full: BTreeSet<ServerId>,
+    /// The highest format level that all nodes of the ECS can store.
+    pub(super) storable_level: Level,
 }
 
 /// How a slot's learners have failed.
@@ -148,6 +151,7 @@ impl Coordinator {
             scaling: Scaling::default(),
             spawned: BTreeSet::new(),
             removed_when_full: BTreeSet::new(),
+            storable_level: Level::OWN,
         }
     }
 
@@ -177,6 +181,10 @@ impl Coordinator {
             Event::Tick => None,
             Event::Connected(connection) => {
                 self.peers.open(connection);
+                None
+            }
+            Event::Level(connection, level) => {
+                self.peers.state_level(connection, level);
                 None
             }
             Event::Closed(connection) => {
@@ -218,6 +226,10 @@ impl Coordinator {
         if !self.peers.is_open(connection)
             || self.turn_away_given_up((connection, message.server()), actions)
         {
+            return None;
+        }
+        if self.level_objection(connection).is_some() {
+            self.close(connection, actions);
             return None;
         }
         match message {

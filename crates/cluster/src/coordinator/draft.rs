@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use hashring::Ring;
 
 use super::event::Entry;
+use crate::level::Level;
 use crate::listed::{Server, Slot};
 use crate::map::{Delta, Map};
 use crate::types::{ServerId, SlotId};
@@ -21,6 +22,7 @@ pub(super) struct Draft<'a> {
     /// How often each kind of slot change was made, for the log.
     counts: BTreeMap<&'static str, usize>,
     about: Vec<ServerId>,
+    level: Level,
 }
 
 impl<'a> Draft<'a> {
@@ -32,6 +34,7 @@ impl<'a> Draft<'a> {
             slots: BTreeMap::new(),
             counts: BTreeMap::new(),
             about: Vec::new(),
+            level: map.level(),
         }
     }
 
@@ -71,6 +74,16 @@ impl<'a> Draft<'a> {
         true
     }
 
+    /// Raises the format level, if this one is higher. A version must change some part of the map,
+    /// so the entry of `server` is written again.
+    pub(super) fn raise_level(&mut self, level: Level, server: ServerId) {
+        if let Some(entry) = self.server(server).filter(|_| level > self.level).cloned() {
+            self.servers.insert(server, entry);
+            self.counts.insert("format level", level.0.into());
+            self.level = level;
+        }
+    }
+
     /// Records that a server lost a slot because another server accused it.
     pub(super) fn accuse(&mut self, server: ServerId) {
         if !self.about.contains(&server) {
@@ -94,6 +107,7 @@ impl<'a> Draft<'a> {
                 servers: self.servers.into_iter().map(server).collect(),
                 ring: self.ring.map(|ring| (to, ring)),
                 slots: self.slots.into_iter().map(slot).collect(),
+                level: self.level,
             },
             about: self.about,
         })

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::elastic::{By, Elastic};
 use crate::json_ids;
+use crate::level::Level;
 use crate::map::Delta;
 use crate::message::{FromEcs, ToEcs};
 use crate::slot_copies::SlotCopy;
@@ -115,6 +116,8 @@ pub enum Event {
     Tick,
     /// A connection was opened.
     Connected(ConnectionId),
+    /// The server on a connection has stated the highest format level that it knows.
+    Level(ConnectionId, Level),
     /// A connection ended.
     Closed(ConnectionId),
     /// A message of a server arrived.
@@ -148,6 +151,7 @@ pub enum Action {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
     /// The changes to the map. Its `to` is the entry's number.
+    #[serde(with = "crate::level::guarded")]
     pub delta: Delta,
     /// The reason, for people who read the log.
     pub why: String,

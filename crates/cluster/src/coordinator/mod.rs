@@ -49,6 +49,7 @@ mod full_disks;
 mod group_status;
 mod journal;
 mod learners;
+mod levels;
 mod memory;
 mod moves;
 mod outgoing;

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::event::ConnectionId;
+use crate::level::Level;
 use crate::rules::old_messages;
 use crate::types::{Incarnation, Number, ServerId, Time, Version};
 
@@ -34,6 +35,8 @@ pub(super) struct Peer {
     pub(super) unanimous_suspects: BTreeSet<ServerId>,
     /// How many times in a row it was given up as a learner because it took too long.
     pub(super) strikes: u32,
+    /// The format level that it stated on its newest connection.
+    pub(super) level: Level,
 }
 
 /// All servers' connections.
@@ -41,6 +44,8 @@ pub(super) struct Peer {
 pub(super) struct Peers {
     servers: BTreeMap<ServerId, Peer>,
     connections: BTreeMap<ConnectionId, Option<ServerId>>,
+    /// The format levels that were stated on open connections.
+    levels: BTreeMap<ConnectionId, Level>,
     /// Since when one of a new cluster's first servers is seen.
     pub(super) gathering_since: Option<Time>,
 }
@@ -64,8 +69,17 @@ impl Peers {
         self.connections.entry(connection).or_default();
     }
 
+    pub(super) fn state_level(&mut self, connection: ConnectionId, level: Level) {
+        self.levels.extend(self.is_open(connection).then_some((connection, level)));
+    }
+
+    pub(super) fn level_of(&self, connection: ConnectionId) -> Level {
+        self.levels.get(&connection).copied().unwrap_or_default()
+    }
+
     /// Forgets a connection. Later messages on it are ignored.
     pub(super) fn close(&mut self, connection: ConnectionId) {
+        self.levels.remove(&connection);
         let Some(Some(server)) = self.connections.remove(&connection) else { return };
         if let Some(peer) = self.servers.get_mut(&server)
             && peer.connection == Some(connection)
@@ -96,8 +110,9 @@ impl Peers {
         now: Time,
     ) -> Option<ConnectionId> {
         self.connections.insert(connection, Some(server));
+        let level = self.level_of(connection);
         let peer = self.servers.entry(server).or_default();
-        peer.heard_at = Some(now);
+        (peer.heard_at, peer.level) = (Some(now), level);
         if peer.connection == Some(connection) {
             peer.sent = peer.sent.max(version);
             return None;

@@ -19,6 +19,7 @@ use super::coordinator_machine::{Coordinator, PendingReply, Registration};
 use super::draft::Draft;
 use super::event::{Action, ConnectionId, Entry};
 use super::slot_changes::{self, Life};
+use crate::level::Level;
 use crate::listed::{Server, Slot, Standing};
 use crate::map::SERVER_COUNT_KEPT;
 use crate::message::ToEcs;
@@ -44,6 +45,11 @@ pub enum Objection {
     TooMany,
     /// The server brings data of its own, but the cluster already has data.
     BringsData,
+    /// The server's program does not know the map's format level (R48).
+    OldProgram {
+        /// The map's level.
+        level: Level,
+    },
 }
 
 impl std::fmt::Display for Objection {
@@ -58,6 +64,10 @@ impl std::fmt::Display for Objection {
             Self::TooMany => {
                 write!(f, "the cluster has {SERVER_COUNT_MAX} servers, which is the limit")
             }
+            Self::OldProgram { level } => write!(
+                f,
+                "the cluster has {level}: upgrade this server, and start it on the same folder"
+            ),
             Self::BringsData => f.write_str(
                 "the server brings data, and this cluster has its own: only the first server of a new cluster can bring any. Start it alone, \
                  move its data with `kvclient export` and `kvclient import`, and let it join with an empty folder",
@@ -161,6 +171,7 @@ impl Coordinator {
                 }
             }
         }
+        self.draft_level(Some(said.server), &mut draft);
         let completeness = if said.is_complete { "complete" } else { "incomplete" };
         draft.finish(&format!("{} registered, {completeness}, as life {}", life.0, life.1))
     }

@@ -24,6 +24,7 @@ use super::group_status::GroupStatus;
 use super::scale::{Decided, Next};
 use super::spawn::Spawned;
 use crate::json_ids;
+use crate::level::Level;
 use crate::listed::{Server, Standing};
 use crate::map::{Delta, Map};
 use crate::types::{Incarnation, ServerId, Time, Version, millis};
@@ -70,6 +71,12 @@ pub struct Status {
     /// The nodes of the ECS. The host fills this in, from version 0.1.4 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupStatus>,
+    /// The map's format level. An ECS before version 0.1.5 names none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub level: Option<Level>,
+    /// A sentence about each server and node that keeps the level from rising.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub level_obstacles: Vec<String>,
 }
 
 impl Status {
@@ -284,6 +291,8 @@ impl Coordinator {
             spawned: None,
             program: None,
             group: None,
+            level: Some(self.map.level()),
+            level_obstacles: self.level_obstacles(now),
         }
     }
 

@@ -1,12 +1,15 @@
 //! What a node of the ECS tells a server after the welcome, and again whenever it changes.
 //!
 //! ```text
-//! group {"leadership":{"generation":0,"term":7},"is_leader":true,"addresses":["10.0.0.1:5152",…]}
+//! group {"leadership":{"generation":0,"term":7},"is_leader":true,"addresses":["10.0.0.1:5152",…],"level":1}
 //! ```
+//!
+//! A server answers a leader that names a level with its own, before any message: `level 1` (R48).
 
 use serde::{Deserialize, Serialize};
 
 use super::limits::ADDRESS_LEN_MAX;
+use crate::level::Level;
 
 /// The most nodes of an ECS: five voters, and two learners that are to replace some.
 pub const NODE_COUNT_MAX: usize = 7;
@@ -29,6 +32,9 @@ pub struct Announcement {
     pub is_leader: bool,
     /// The addresses of all nodes. Empty if there is only this one.
     pub addresses: Vec<String>,
+    /// The highest format level that the node knows.
+    #[serde(default)]
+    pub level: Level,
 }
 
 impl Announcement {
@@ -37,6 +43,7 @@ impl Announcement {
         leadership: Leadership { generation: 0, term: 0 },
         is_leader: true,
         addresses: Vec::new(),
+        level: Level::BASE,
     };
 
     /// Appends it as a line with its end (LF).
@@ -54,6 +61,17 @@ impl Announcement {
         let has_addresses = read.addresses.iter().all(|address| is_address(address));
         (has_addresses && read.addresses.len() <= NODE_COUNT_MAX).then_some(read)
     }
+}
+
+/// Appends the line by which a server states the highest format level that it knows.
+pub fn write_level(out: &mut Vec<u8>, level: Level) {
+    out.extend_from_slice(format!("level {}\n", level.0).as_bytes());
+}
+
+/// Parses such a line without its end. Returns `None` if it is none.
+#[must_use]
+pub fn read_level(line: &[u8]) -> Option<Level> {
+    serde_json::from_slice(line.strip_prefix(b"level ")?).ok()
 }
 
 /// Returns whether a text can stand for a node's address in a list and in a line of a log.

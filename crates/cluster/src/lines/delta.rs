@@ -9,13 +9,18 @@ use serde::{Deserialize, Serialize};
 use super::error::{Fault, LineError};
 use super::limits::DELTA_LEN_MAX;
 use super::words::Words;
+use crate::level::Guarded;
 use crate::map::Delta;
 use crate::types::Lsn;
 
 const PART: &str = "change of the map";
 
 /// Appends a change, with a space before it.
-pub(super) fn write(out: &mut Vec<u8>, delta: &impl Serialize) {
+pub(super) fn write(out: &mut Vec<u8>, delta: &Delta) {
+    write_json(out, &Guarded(delta));
+}
+
+fn write_json(out: &mut Vec<u8>, delta: &impl Serialize) {
     out.push(b' ');
     let is_written = serde_json::to_writer(out, delta).is_ok();
     assert!(is_written, "writing to memory cannot fail, and a change always has a JSON form");
@@ -42,7 +47,11 @@ fn one() -> usize {
 
 /// Appends a change with the number of complete copies that a write must be on, and a space before it.
 pub(super) fn write_wanted(out: &mut Vec<u8>, delta: &Delta, min_copies: usize) {
-    if min_copies <= 1 { write(out, delta) } else { write(out, &Wanting { delta, min_copies }) }
+    if min_copies <= 1 {
+        write_json(out, delta)
+    } else {
+        write_json(out, &Wanting { delta, min_copies })
+    }
 }
 
 /// Returns how many complete copies a write must be on. [`read`] checks the rest of the line.
@@ -55,7 +64,7 @@ pub(super) fn read_wanted(mut words: Words<'_>) -> usize {
 /// Parses a change, which is the rest of the line.
 pub(super) fn read(words: &mut Words<'_>) -> Result<Delta, LineError> {
     let (text, before) = words.rest_as_spelled(PART, DELTA_LEN_MAX)?;
-    let delta: Delta = serde_json::from_slice(text).map_err(|error| {
+    let Guarded(delta) = serde_json::from_slice(text).map_err(|error| {
         // The columns of JSON errors count from 1 too, and are 0 if the text is empty.
         before.ahead(error.column().saturating_sub(1)).error(Fault::NotJson, PART)
     })?;

@@ -54,6 +54,7 @@
 //!
 //! | to the coordinator | marks | [`ToEcs`](crate::ToEcs) |
 //! |---|---|---|
+//! | `level <level>`, first, if the announcement names a level | | [`write_level`] |
 //! | `register <server> <life> <version> <marks> <address> [<epoch>]` | `complete`, `standby` | `Register` |
 //! | `request <server> <incarnation> <number> <version> <marks> <changes> <loads>` | `full` | `Request` |
 //! | `doubts <server> <incarnation> <servers>`, sorted | | `UnanimousSuspects` |
@@ -70,7 +71,8 @@
 //! | `push <json>` | `Push` |
 //! | `superseded` | `Superseded` |
 //!
-//! `<json>` is a [`Delta`](crate::Delta). Instead of any line, `error <why>` may come: the other side refuses, and closes the
+//! `<json>` is a [`Delta`](crate::Delta), in `push` a [`Guarded`](crate::Guarded) one.
+//! Instead of any line, `error <why>` may come: the other side refuses, and closes the
 //! connection.
 //!
 //! Writing and reading `prepare` and `ack` allocates memory only for the buffer, key and value. The limits of lines and their parts
@@ -96,7 +98,9 @@ mod text;
 mod welcome;
 mod words;
 
-pub use announcement::{Announcement, Leadership, NODE_COUNT_MAX, is_address};
+pub use announcement::{
+    Announcement, Leadership, NODE_COUNT_MAX, is_address, read_level, write_level,
+};
 pub use ecs_lines::{read_from_ecs, read_to_ecs, write_from_ecs, write_to_ecs};
 pub use error::{Fault, LineError};
 pub use gossip_lines::{GossipLine, read_gossip, write_gossip};

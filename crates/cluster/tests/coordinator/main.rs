@@ -9,6 +9,7 @@ mod days;
 mod elastic;
 mod golden;
 mod journal;
+mod levels;
 mod play;
 mod random;
 mod recovery;

@@ -31,6 +31,8 @@ pub struct Actor {
 }
 
 pub struct Play {
+    /// Servers that state this version's format level when they connect.
+    pub upgraded: Vec<ServerId>,
     pub machine: Coordinator,
     pub settings: Settings,
     pub now: Time,
@@ -107,6 +109,7 @@ impl Play {
             next_connection: 0,
             next_life: 0,
             seed: None,
+            upgraded: Vec::new(),
         }
     }
 
@@ -320,6 +323,9 @@ impl Play {
         }
         self.inboxes.insert(connection, (server, VecDeque::new()));
         self.step(Event::Connected(connection));
+        if self.upgraded.contains(&server) {
+            self.step(Event::Level(connection, cluster::Level::OWN));
+        }
         connection
     }
 

@@ -201,7 +201,7 @@ fn a_server_that_was_forgotten_comes_back_in_a_life_that_it_never_had() {
     let mut map = cluster::Map::new(16, 3);
     let servers = (10..2058).map(gone).collect();
     let delta =
-        cluster::Delta { from: Version(0), to: Version(1), servers, ring: None, slots: Vec::new() };
+        cluster::Delta { from: Version(0), to: Version(1), servers, ..cluster::Delta::default() };
     map.apply(&delta).unwrap();
     let mut play = Play::from_snapshot(small(), &cluster::coordinator::snapshot_of(&map), &[]);
     play.start(id(1));

@@ -68,7 +68,7 @@ impl One {
     fn map(&mut self, servers: impl Iterator<Item = (usize, u64, Standing)>) -> Vec<Action> {
         let (from, to) = (self.map.version(), self.map.version().next());
         let servers = servers.map(|(at, number, standing)| (id(at), info(number, standing, to)));
-        let delta = Delta { from, to, servers: servers.collect(), ring: None, slots: Vec::new() };
+        let delta = Delta { from, to, servers: servers.collect(), ..Delta::default() };
         self.map.apply(&delta).unwrap();
         self.gossip.step(self.now, Event::Map(&self.map), &mut self.actions);
         std::mem::take(&mut self.actions)

@@ -169,6 +169,7 @@ impl Maker {
             servers: servers.into_iter().map(|id| (id, self.info())).collect(),
             ring: self.is().then(|| (self.version(), Ring::from_tokens(4096, tokens).unwrap())),
             slots: (0..self.0.usize(..4)).map(|_| (self.slot(), self.members())).collect(),
+            level: cluster::Level(self.is().into()),
         }
     }
 

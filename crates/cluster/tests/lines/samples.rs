@@ -68,6 +68,7 @@ pub(crate) fn delta() -> (Delta, &'static str) {
         servers: vec![(server(1), info)],
         ring: Some((Version(7), Ring::from_tokens(2, [(slot(1), server(1))]).unwrap())),
         slots: vec![(slot(0), members)],
+        ..Delta::default()
     };
     let json = r#"{"from":8,"to":9,"servers":{"00000000000000000000000000000001":{"address":"127.0.0.1:5153","incarnation":4,"life":77,"standing":"serving","changed":9}},"ring":{"changed":7,"slots":2,"tokens":[[1,"00000000000000000000000000000001"]]},"slots":[[0,{"epoch":3,"term":2,"changed":9,"primary":["00000000000000000000000000000001",4],"backups":["00000000000000000000000000000002"],"learner":null}]]}"#;
     (delta, json)

@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use cluster::coordinator::{self, ConnectionId, Ticket};
-use cluster::{Epoch, Map, Planted, ServerId, Time, ToEcs, Version};
+use cluster::{Epoch, Level, Map, Planted, ServerId, Time, ToEcs, Version};
 use consensus::{
     Action, Event, Message, Node, NodeId, Outcome, Settings, State, Stop, Stored, Write,
 };
@@ -36,6 +36,8 @@ pub(crate) struct Bench {
     pub(crate) answers: BTreeMap<Ticket, Outcome>,
     /// What was done with servers' connections.
     pub(crate) to_servers: Vec<Action>,
+    /// Machines whose hellos name no format level, as before version 0.1.5.
+    pub(crate) old: BTreeSet<usize>,
     count: u64,
 }
 
@@ -44,6 +46,10 @@ pub(crate) fn assert_needs(defect: &'static str, ends_well: impl Fn() -> bool) {
     assert!(ends_well(), "without a defect");
     let _planted = Planted::new(defect);
     assert!(!ends_well(), "{defect}");
+}
+
+fn without_level(message: &Message) -> Message {
+    Message::from_line(message.to_line().replace(r#"},"level":1}"#, "}}").as_bytes()).unwrap()
 }
 
 impl Bench {
@@ -138,6 +144,7 @@ impl Bench {
     /// A new process of a server registers at a machine.
     pub(crate) fn register(&mut self, at: usize, server: u128) {
         let connection = self.connect(at, false);
+        self.step(at, Event::Coordinator(coordinator::Event::Level(connection, Level::OWN)));
         let message = ToEcs::Register {
             server: ServerId(server),
             address: format!("s{server}:1"),
@@ -161,7 +168,11 @@ impl Bench {
                 Action::ToNode(to, message) => {
                     let to = to.strip_prefix('n').and_then(|number| number.parse().ok());
                     let to = to.filter(|to| !self.cut.contains(to) && !self.cut.contains(&at));
-                    self.messages.extend(to.map(|to| (to, *message)));
+                    let message = match self.old.contains(&at) {
+                        true => without_level(&message),
+                        false => *message,
+                    };
+                    self.messages.extend(to.map(|to| (to, message)));
                 }
                 Action::Answer(ticket, outcome) => {
                     assert_eq!(self.answers.insert(ticket, outcome), None)

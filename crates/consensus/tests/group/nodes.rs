@@ -142,3 +142,28 @@ fn a_flag_that_contradicts_the_cluster_is_refused_and_another_difference_is_name
     }
     assert_eq!(bench.node(0).status(bench.now).differing_flags, ["--min-copies"]);
 }
+
+#[test]
+fn an_old_node_holds_the_format_level_back_and_may_not_join_once_it_is_raised_r48() {
+    let has_level = |bench: &Bench, at| bench.node(at).state().unwrap().map.has_transactions();
+    let mut bench = Bench::of(3);
+    bench.old.extend([2, 3]);
+    bench.wait(SECOND);
+    bench.register(0, 1);
+    bench.wait(SECOND);
+    assert!(!has_level(&bench, 0));
+    assert!(matches!(&bench.node(0).level_obstacles()[..], [one] if one.contains(" n2 ")));
+    bench.old.remove(&2);
+    bench.wait(SECOND);
+    bench.start(3);
+    bench.start(4);
+    bench.wait(SECOND);
+    assert!(matches!(&bench.machine(3).stop, Some(Stop::Refused(why)) if why.contains("0.1.5")));
+    // Node 4 has it from a snapshot, and the others from their logs.
+    for at in [0, 1, 2, 4] {
+        assert!(format!("{:?}", bench.machine(at).folder).contains("needs Ringcask 0.1.5"));
+        bench.start(at);
+    }
+    bench.wait(2 * SECOND);
+    assert!([0, 1, 2, 4].iter().all(|at| has_level(&bench, *at)));
+}

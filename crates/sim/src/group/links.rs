@@ -167,6 +167,8 @@ impl World {
                 consensus::Event::Connected { connection, is_legacy: false }
             }
             Some(Parcel::ToEcs(message)) if !is_closed => {
+                let level = cluster::coordinator::Event::Level(connection, cluster::Level::OWN);
+                self.step_node(machine, consensus::Event::Coordinator(level));
                 consensus::Event::Received(connection, message)
             }
             Some(_) => return,

@@ -143,7 +143,7 @@ impl Host {
         let to = Version(self.version);
         let servers = servers.into_iter().map(|(id, s)| (id, ServerInfo { changed: to, ..s }));
         let slots = slots.into_iter().map(|(id, s)| (id, Slot { changed: to, ..s }));
-        Delta { from, to, servers: servers.collect(), ring: None, slots: slots.collect() }
+        Delta { from, to, servers: servers.collect(), slots: slots.collect(), ..Delta::default() }
     }
 
     /// The coordinator tells of a change.
@@ -198,8 +198,7 @@ impl Host {
     /// The coordinator answers a request, and says on how many copies a write must be.
     pub fn answer(&mut self, number: Number, min_copies: usize) {
         let version = self.machine.map().version();
-        let delta =
-            Delta { from: version, to: version, servers: vec![], ring: None, slots: vec![] };
+        let delta = Delta { from: version, to: version, ..Delta::default() };
         self.step(Event::FromEcs(FromEcs::Answer { number, delta, min_copies }));
     }
 
@@ -241,7 +240,7 @@ impl Host {
     /// The coordinator says something that is no news.
     pub fn hear_ecs(&mut self) {
         let (from, to) = (Version(self.version), Version(self.version));
-        let delta = Delta { from, to, servers: vec![], ring: None, slots: vec![] };
+        let delta = Delta { from, to, ..Delta::default() };
         self.step(Event::FromEcs(FromEcs::Push(delta)));
     }
 

@@ -153,7 +153,7 @@ impl World {
         let mut map = Map::new(16, 3);
         let to = Version(1);
         let servers = (0..count).map(|at| (id(at), info(at, 1, Standing::Serving, to))).collect();
-        let delta = Delta { from: Version(0), to, servers, ring: None, slots: Vec::new() };
+        let delta = Delta { from: Version(0), to, servers, ..Delta::default() };
         map.apply(&delta).unwrap();
         let mut world = Self {
             now: 1_000_000_000,
@@ -204,14 +204,14 @@ impl World {
         let epoch = before.epoch.next();
         let primary = Some((id(0), Incarnation(1)));
         let after = Slot { epoch, term: epoch, changed: to, primary, ..before.clone() };
-        self.decide(Delta { from, to, servers: Vec::new(), ring: None, slots: vec![(slot, after)] })
+        self.decide(Delta { from, to, slots: vec![(slot, after)], ..Delta::default() })
     }
 
     /// The coordinator decides what a server is, and in which life.
     pub fn change_server(&mut self, at: usize, incarnation: u64, standing: Standing) -> Version {
         let (from, to) = (self.map.version(), self.map.version().next());
         let servers = vec![(id(at), info(at, incarnation, standing, to))];
-        self.decide(Delta { from, to, servers, ring: None, slots: Vec::new() })
+        self.decide(Delta { from, to, servers, ..Delta::default() })
     }
 
     fn decide(&mut self, delta: Delta) -> Version {

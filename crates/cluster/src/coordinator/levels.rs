@@ -1,0 +1,66 @@
+//! Raises the map's format level when all servers and all nodes of the ECS know a higher one (R48).
+//!
+//! A server states its level on each connection. That is not logged, so after an election a server
+//! counts as old until it is heard. Only a server that has left and holds no slot does not count.
+
+use super::coordinator_machine::Coordinator;
+use super::draft::Draft;
+use super::event::{Action, ConnectionId};
+use super::register::Objection;
+use crate::level::Level;
+use crate::listed::{Server, Standing};
+use crate::types::{ServerId, Time};
+
+impl Coordinator {
+    /// Sets the highest format level that all nodes of the ECS can store.
+    pub fn set_storable_level(&mut self, level: Level) {
+        self.storable_level = level.min(Level::OWN);
+    }
+
+    /// Returns why the server on a connection is refused, if it does not know the map's level.
+    #[must_use]
+    pub fn level_objection(&self, connection: ConnectionId) -> Option<Objection> {
+        let level = self.map.level();
+        (self.peers.level_of(connection) < level).then_some(Objection::OldProgram { level })
+    }
+
+    /// Raises the level in a decision of its own, if it can be raised.
+    pub(super) fn raise_level(&mut self, now: Time, actions: &mut Vec<Action>) {
+        let mut draft = Draft::new(&self.map);
+        self.draft_level(None, &mut draft);
+        let entry = draft.finish("all servers are upgraded");
+        self.commit(now, entry, actions);
+    }
+
+    /// Adds the highest common level to a decision, which may register a `newcomer`.
+    pub(super) fn draft_level(&self, newcomer: Option<ServerId>, draft: &mut Draft<'_>) {
+        if self.storable_level > self.map.level() {
+            let servers = self.counted_servers().map(|(id, _)| id).chain(newcomer);
+            if let Some((level, server)) = servers.map(|id| (self.stated_level(id), id)).min() {
+                draft.raise_level(level.min(self.storable_level), server);
+            }
+        }
+    }
+
+    /// Returns a sentence about each server that keeps the map below this version's level.
+    pub(super) fn level_obstacles(&self, now: Time) -> Vec<String> {
+        let is_old = |id| self.stated_level(id).max(self.map.level()) < Level::OWN;
+        let sentence = |(id, Server { address, .. }): (_, &Server)| match self.is_seen(now, id) {
+            true => format!("{id} ({address}) runs an older version: upgrade it"),
+            false => format!(
+                "{id} ({address}) is not seen: upgrade and start it, or run `kvclient cluster leave {id}` if it will never come back"
+            ),
+        };
+        self.counted_servers().filter(|(id, _)| is_old(*id)).map(sentence).collect()
+    }
+
+    fn counted_servers(&self) -> impl Iterator<Item = (ServerId, &Server)> {
+        let holds = |id| self.map.slots().any(|(_, slot)| slot.is_holder(id));
+        let servers = self.map.servers().iter().map(|(id, server)| (*id, server));
+        servers.filter(move |(id, server)| server.standing != Standing::Leaving || holds(*id))
+    }
+
+    fn stated_level(&self, server: ServerId) -> Level {
+        self.peers.get(server).map_or(Level::BASE, |peer| peer.level)
+    }
+}

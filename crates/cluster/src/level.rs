@@ -1,0 +1,125 @@
+//! The format level of a cluster: which messages and records its servers may use (R48).
+//!
+//! | level | first version | adds |
+//! |---|---|---|
+//! | 0 | 0.1.0 | |
+//! | 1 | 0.1.5 | transactions |
+//!
+//! Older programs ignore unknown names in JSON, so they would drop a map's level. Wherever a change
+//! with a level is stored or pushed, it has a [`Guarded`] form, on which they fail and show why:
+//!
+//! ```text
+//! ["format level 1, which needs Ringcask 0.1.5 or later",{"from":41,"to":42,…,"level":1}]
+//! ```
+
+use std::borrow::Borrow;
+use std::fmt;
+
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::map::Delta;
+
+/// A format level. Each includes those below it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Level(pub u8);
+
+impl Level {
+    /// What all versions know.
+    pub const BASE: Self = Self(0);
+    /// Transactions over several slots.
+    pub const TRANSACTIONS: Self = Self(1);
+    /// The highest that this version knows.
+    pub const OWN: Self = Self::TRANSACTIONS;
+
+    pub(crate) fn is_base(&self) -> bool {
+        *self == Self::BASE
+    }
+}
+
+impl fmt::Display for Level {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "format level {}", self.0)?;
+        match *self {
+            Self::TRANSACTIONS => f.write_str(", which needs Ringcask 0.1.5 or later"),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A change of the map, in a JSON form that only programs which know its level can parse.
+#[derive(Clone, Debug)]
+pub struct Guarded<D = Delta>(pub D);
+
+impl<D: Borrow<Delta>> Serialize for Guarded<D> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        match self.0.borrow() {
+            delta if delta.level.is_base() => delta.serialize(to),
+            delta => (delta.level.to_string(), delta).serialize(to),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Guarded {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_any(EitherForm).map(Self)
+    }
+}
+
+struct EitherForm;
+
+impl<'de> Visitor<'de> for EitherForm {
+    type Value = Delta;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a change of the map")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<Delta, A::Error> {
+        Delta::deserialize(MapAccessDeserializer::new(fields))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<Delta, A::Error> {
+        match (parts.next_element::<String>()?, parts.next_element::<Delta>()?) {
+            (Some(_), Some(delta)) if delta.level <= Level::OWN => Ok(delta),
+            (Some(need), Some(_)) => Err(A::Error::custom(format!("it has {need:.100}"))),
+            _ => Err(A::Error::invalid_length(1, &self)),
+        }
+    }
+}
+
+/// [`Guarded`] for a field.
+pub(crate) mod guarded {
+    use super::*;
+
+    pub(crate) fn serialize<S: Serializer>(delta: &Delta, to: S) -> Result<S::Ok, S::Error> {
+        Guarded(delta).serialize(to)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Delta, D::Error> {
+        Guarded::deserialize(from).map(|read| read.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_that_does_not_know_a_level_fails_on_it_and_shows_why_r48() {
+        let written = |level| {
+            let delta = Delta { level, ..Delta::default() };
+            serde_json::to_string(&Guarded(delta)).unwrap()
+        };
+        assert_eq!(written(Level::BASE), r#"{"from":0,"to":0}"#);
+        for level in [Level::BASE, Level::OWN] {
+            assert_eq!(serde_json::from_str::<Guarded>(&written(level)).unwrap().0.level, level);
+        }
+        // Versions before 0.1.5 parse it like this.
+        let error = serde_json::from_str::<Delta>(&written(Level::TRANSACTIONS)).unwrap_err();
+        assert!(error.to_string().contains("needs Ringcask 0.1.5 or later"), "{error}");
+        let error = serde_json::from_str::<Guarded>(&written(Level(2))).unwrap_err();
+        assert!(error.to_string().starts_with("it has format level 2"), "{error}");
+    }
+}
