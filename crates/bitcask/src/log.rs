@@ -21,6 +21,7 @@
 use std::hint;
 use std::io;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::thread;
 
@@ -62,6 +63,8 @@ const YIELD_COUNT: u32 = 8;
 #[derive(Debug)]
 pub(crate) struct Log {
     tail: Mutex<Tail>,
+    /// Less than the reserve was free. It changes under the lock, but every put reads it without.
+    is_full: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -70,7 +73,6 @@ struct Tail {
     position: u64,
     /// Bytes appended since the free space was looked at.
     unchecked_len: u64,
-    is_full: bool,
     /// Not even half of the reserve was free.
     is_scarce: bool,
     /// Less than a full file was free beside the reserve: too little to let dead bytes wait for a merge.
@@ -125,7 +127,7 @@ impl LogContext<'_> {
 impl Log {
     pub(crate) fn new() -> Self {
         let tail = Tail { unchecked_len: SPACE_CHECK_LEN, ..Tail::default() };
-        Self { tail: Mutex::new(tail) }
+        Self { tail: Mutex::new(tail), is_full: AtomicBool::new(false) }
     }
 
     /// Takes the append lock. Its holder is a microsecond or two in one system call, which is less than a thread
@@ -147,7 +149,7 @@ impl Log {
         let mut tail = self.lock();
         context.health.check()?;
         let len = batch.len_max() as u64;
-        check_space(&mut tail, &batch, context)?;
+        check_space(self, &mut tail, &batch, context)?;
         context.health.poison_on_failure(make_room(&mut tail, len, context))?;
         let Some(active) = tail.active.as_mut() else { unreachable!("room was just made") };
         if active.has_remains {
@@ -215,7 +217,7 @@ impl Log {
 
     /// Returns whether the last look at the free space found too little.
     pub(crate) fn is_full(&self) -> bool {
-        self.lock().is_full
+        self.is_full.load(Ordering::Relaxed)
     }
 
     /// Returns whether the last look found less than a full file beside the reserve.
@@ -230,13 +232,17 @@ impl Log {
 
     /// Looks at the free space, and returns it.
     pub(crate) fn free_len(&self, context: &LogContext<'_>) -> Result<u64> {
-        check_free_space(&mut self.lock(), 0, context)
+        check_free_space(self, &mut self.lock(), 0, context)
     }
 
     /// Looks at the free space again if the last look found too little.
     pub(crate) fn look_for_room(&self, context: &LogContext<'_>) -> Result<()> {
         let mut tail = self.lock();
-        if tail.is_full { check_free_space(&mut tail, 0, context).map(drop) } else { Ok(()) }
+        if self.is_full() {
+            check_free_space(self, &mut tail, 0, context).map(drop)
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -286,16 +292,16 @@ fn as_refusal(error: Error, context: &LogContext<'_>) -> Error {
 }
 
 /// Looks whether `len` bytes fit beside the reserve, and returns how much is free.
-fn check_free_space(tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<u64> {
+fn check_free_space(log: &Log, tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<u64> {
     let free_len =
         context.disk.free_len().context("read the free space of", || context.folder())?;
     let reserve_len = context.config.reserve_len;
     tail.unchecked_len = 0;
     tail.is_tight = free_len < reserve_len.saturating_add(context.config.file_len_max);
     tail.early_seal_len = early_seal_len(tail, context);
-    tail.is_full = free_len < reserve_len.saturating_add(len);
+    log.is_full.store(free_len < reserve_len.saturating_add(len), Ordering::Relaxed);
     tail.is_scarce = free_len < (reserve_len / 2).saturating_add(len);
-    if !tail.is_full {
+    if !log.is_full() {
         hold_room(context);
     }
     Ok(free_len)
@@ -309,16 +315,16 @@ pub(crate) fn hold_room(context: &LogContext<'_>) {
 }
 
 /// Refuses puts when less than the reserve is free (R8). Deletes may use the reserve: they are how space is won.
-fn check_space(tail: &mut Tail, batch: &Batch, context: &LogContext<'_>) -> Result<()> {
+fn check_space(log: &Log, tail: &mut Tail, batch: &Batch, context: &LogContext<'_>) -> Result<()> {
     let len = batch.len_max() as u64;
     tail.unchecked_len = tail.unchecked_len.saturating_add(len);
-    if !tail.is_full && tail.unchecked_len < SPACE_CHECK_LEN {
+    if !log.is_full() && tail.unchecked_len < SPACE_CHECK_LEN {
         return Ok(());
     }
-    let free_len = check_free_space(tail, len, context)?;
+    let free_len = check_free_space(log, tail, len, context)?;
     let last_len = (context.config.reserve_len / 64).min(LAST_LEN_MAX);
     let has_least = free_len >= last_len.saturating_add(len) || last_len == 0;
-    if tail.is_full && (batch.is_refused_when_full() || !has_least) {
+    if log.is_full() && (batch.is_refused_when_full() || !has_least) {
         return Err(Error::Full { folder: context.folder(), free_len });
     }
     Ok(())
