@@ -25,7 +25,7 @@ impl Server {
         // These reads depend on the first ones, and would hold them up.
         for replica in replicas {
             let next = replica.primary().map(|primary| primary.next);
-            black_box((replica.is_alone(), replica.commit, next));
+            black_box((replica.is_alone(), replica.commit, replica.slot, next));
         }
     }
 
