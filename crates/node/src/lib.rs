@@ -12,6 +12,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `pipeline` | runs a connection's router |
+//! | `pool` | lends memory to connections |
 //! | `local`, `links` | execute its tries here, and forward them |
 //! | `permitted_reads`, `key_pages` | read keys, and list them, without the lock |
 //! | `submit`, `inbox` | give operations to the state machine |
@@ -52,6 +53,7 @@ mod operations;
 mod peers;
 mod permitted_reads;
 mod pipeline;
+mod pool;
 mod queries;
 mod standalone;
 mod storage;
@@ -74,6 +76,7 @@ pub use metadata::{Metadata, MetadataError};
 pub use operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 pub use permitted_reads::KeyRead;
 pub use pipeline::{Client, Pipeline};
+pub use pool::Pool;
 pub use standalone::highest_epoch;
 pub use storage::{NodeStorage, engine_slot};
 pub use threads::{Start, StoppedNode, Threads};

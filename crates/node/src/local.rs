@@ -29,7 +29,7 @@ use crate::storage::engine_slot;
 const CACHED_LEN_MAX: usize = 4096;
 
 /// Lists of up to so many requests stay on the stack. It is a usual depth of pipelines.
-pub(crate) const USUAL_COUNT: usize = 16;
+const USUAL_COUNT: usize = 16;
 
 /// How long reads wait for the state machine: far longer than it lets them wait for leases.
 const PERMIT_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -97,20 +97,20 @@ fn refused(refusal: Refusal) -> Outcome {
 impl Node {
     /// Executes tries. Each has the position of its outcome in `batch`. `is_cut` says whether an update
     /// was postponed, and is kept from call to call: those behind it must not overtake it.
-    pub fn try_here<R: Routable>(
+    pub fn try_here<'r, R: Routable + 'r>(
         self: &Arc<Self>,
-        tries: &[(usize, &R, Attempt)],
+        tries: impl Iterator<Item = (usize, &'r R, Attempt)> + Clone,
         batch: &Arc<Batch>,
         is_cut: &mut bool,
     ) {
         let slot = |request: &R| request.command().slot;
         self.prefetch(
-            tries.iter().map(|(_, request, _)| (slot(request), request.key())),
+            tries.clone().map(|(_, request, _)| (slot(request), request.key())),
             Intent::Write,
         );
         let mut updates = SmallVec::<[Operation<'_>; USUAL_COUNT]>::new();
         let (mut reads, mut ended, mut buf) = (Vec::new(), Vec::new(), Vec::new());
-        for &(index, request, attempt) in tries {
+        for (index, request, attempt) in tries {
             *is_cut &= !attempt.is_first;
             let task = attempt.is_update.then(|| request.task(attempt));
             let len = match task {

@@ -4,14 +4,14 @@
 use std::sync::{Arc, PoisonError};
 use std::thread;
 
-use cluster::router::{Action, Event, Place, Router, Try, View};
+use cluster::router::{Action, Event, Memory, Place, Router, Try, View};
 use cluster::{Map, Reply, Time};
-use smallvec::SmallVec;
 
 use crate::batch::Batch;
 use crate::host::Node;
 use crate::links::Lane;
-use crate::local::{Attempt, Routable, USUAL_COUNT};
+use crate::local::{Attempt, Routable};
+use crate::pool::Pool;
 use crate::{clock, wall_clock};
 
 /// Writes to one server count as large from this many bytes on, as they do for credit.
@@ -19,6 +19,9 @@ const LARGE_WRITES_LEN: usize = 64 << 10;
 
 /// They count as huge from this many bytes on: a server of version 0.1.1 may close the connection.
 const HUGE_WRITES_LEN: usize = 16 << 20;
+
+/// The memory of pipelines that are not running.
+static SPARE: Pool<Box<Spare>> = Pool::empty();
 
 /// The front end of a connection.
 pub trait Client<R> {
@@ -42,6 +45,15 @@ pub struct Pipeline {
     router: Router,
     actions: Vec<Action>,
     /// The tries of the present round, in the order of their outcomes in `batch`.
+    tries: Vec<Try>,
+    batch: Arc<Batch>,
+}
+
+/// What a pipeline borrows while it runs.
+#[derive(Debug, Default)]
+struct Spare {
+    commands: Memory,
+    actions: Vec<Action>,
     tries: Vec<Try>,
     batch: Arc<Batch>,
 }
@@ -71,6 +83,8 @@ impl Pipeline {
 
     /// Executes requests and answers them in order. The rest is dropped if the client is gone.
     pub fn run<R: Routable>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
+        let mut spare = SPARE.take();
+        self.swap_memory(&mut spare);
         let (begun_at, mut answered_count) = (clock::now(), 0);
         let submits = requests.iter().map(|request| Event::Submit(request.command()));
         let mut map = self.step(begun_at, submits.chain([Event::Tick]));
@@ -108,6 +122,15 @@ impl Pipeline {
         if !self.router.is_idle() {
             self.router = Router::new(self.node.routing, self.router.ids());
         }
+        self.swap_memory(&mut spare);
+        SPARE.put(spare);
+    }
+
+    fn swap_memory(&mut self, spare: &mut Spare) {
+        self.router.swap_memory(&mut spare.commands);
+        std::mem::swap(&mut self.actions, &mut spare.actions);
+        std::mem::swap(&mut self.tries, &mut spare.tries);
+        std::mem::swap(&mut self.batch, &mut spare.batch);
     }
 
     /// Steps the router, and returns the map that it saw.
@@ -183,10 +206,7 @@ impl Pipeline {
                 (first + offset, request, attempt)
             });
             match group.first().and_then(|it| Some((target(it)?, it))) {
-                None => {
-                    let tries: SmallVec<[_; USUAL_COUNT]> = tries.collect();
-                    node.try_here(&tries, &self.batch, &mut false);
-                }
+                None => node.try_here(tries, &self.batch, &mut false),
                 Some((id, Try { is_update, may_be_large, .. })) => {
                     let mut bytes = Vec::new();
                     tries.for_each(|(_, request, attempt)| {

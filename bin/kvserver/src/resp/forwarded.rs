@@ -193,7 +193,7 @@ impl net::Session for ForwardedSession {
         let tries: Vec<_> = jobs.map(|(index, (job, attempt))| (index, job, *attempt)).collect();
         let mut outcomes: Vec<_> = tries.iter().map(|_| None).collect();
         Batch::renew(&mut self.batch, tries.len());
-        self.node.try_here(&tries, &self.batch, &mut self.is_cut);
+        self.node.try_here(tries.iter().copied(), &self.batch, &mut self.is_cut);
         self.node.wait_patiently(&self.batch, OUTCOME_MAX);
         self.batch
             .take(|index, outcome| drop(outcomes.get_mut(index).map(|it| it.replace(outcome))));

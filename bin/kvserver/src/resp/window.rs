@@ -11,7 +11,7 @@ use std::sync::Arc;
 use cluster::router::Access;
 use cluster::{Refusal, Reply};
 use net::{LARGE_REPLY_LEN, Replies};
-use node::{BATCH_COUNT_MAX, Client, KeyRead, Node, Pipeline, Routable as _};
+use node::{BATCH_COUNT_MAX, Client, KeyRead, Node, Pipeline, Pool, Routable as _};
 use redis::{Call, Command, Failure, Merge, Meter, Request, after_deletes};
 use resp::{Arg, Protocol, Writer, read_reply};
 
@@ -21,15 +21,19 @@ use crate::context::ServerContext;
 use crate::request_counts::Kind;
 use crate::{failed_requests, recycle};
 
-/// Bytes of each buffer that a connection keeps between reads.
+/// Bytes of each buffer that is kept between windows.
 const KEPT_LEN_MAX: usize = 16 * 1024;
 
-/// Most lists of arguments that it keeps, and the longest one. That is 6 KiB.
+/// Most lists of arguments that are kept, and the longest one. That is 6 KiB.
 const SPARE_COUNT_MAX: usize = 32;
 const SPARE_ARG_COUNT_MAX: usize = 8;
 
 /// Bytes of the reply to `MGET` that are held back, so that a failure can replace all of it.
 const HELD_LEN_MAX: usize = 1 << 20;
+
+/// Memory for windows: a buffer for reading values, jobs, and lists of arguments.
+type Spare = (Vec<u8>, Vec<Job<'static>>, Vec<Vec<Arg<'static>>>);
+static SPARE: Pool<Spare> = Pool::empty();
 
 /// What a connection keeps from one window to the next.
 #[derive(Debug)]
@@ -40,11 +44,6 @@ pub(super) struct Connection {
     pub(super) number: u64,
     pub(super) pipeline: Pipeline,
     meter: Meter,
-    /// A buffer for reading values.
-    record: Vec<u8>,
-    /// Memory for the next window.
-    spare_jobs: Vec<Job<'static>>,
-    spare_args: Vec<Vec<Arg<'static>>>,
 }
 
 impl Connection {
@@ -56,8 +55,7 @@ impl Connection {
     ) -> Self {
         let (common, pipeline, node) =
             (Arc::clone(common), Pipeline::new(node, number), Arc::clone(node));
-        let (record, spare_jobs, spare_args) = Default::default();
-        Self { common, node, number, pipeline, meter, record, spare_jobs, spare_args }
+        Self { common, node, number, pipeline, meter }
     }
 }
 
@@ -71,6 +69,7 @@ pub(super) struct Window<'a, 'c> {
     len: usize,
     /// The replies between them.
     texts: Vec<u8>,
+    record: Vec<u8>,
     spare_args: Vec<Vec<Arg<'a>>>,
     /// How often it has executed requests.
     pub(super) flush_count: usize,
@@ -79,11 +78,8 @@ pub(super) struct Window<'a, 'c> {
 impl<'a, 'c> Window<'a, 'c> {
     pub(super) fn new(connection: &'c mut Connection, replies: &'c mut Replies) -> Self {
         connection.meter.start();
-        let (jobs, spare_args) = (
-            std::mem::take(&mut connection.spare_jobs),
-            std::mem::take(&mut connection.spare_args),
-        );
-        Self { connection, replies, jobs, len: 0, texts: Vec::new(), spare_args, flush_count: 0 }
+        let ((record, jobs, spare_args), texts) = (SPARE.take(), Vec::new());
+        Self { connection, replies, jobs, len: 0, texts, record, spare_args, flush_count: 0 }
     }
 
     /// Returns memory for the arguments of a command.
@@ -153,7 +149,7 @@ impl<'a, 'c> Window<'a, 'c> {
         if self.jobs.is_empty() {
             return;
         }
-        let Connection { node, pipeline, meter, record, .. } = self.connection;
+        let Connection { node, pipeline, meter, .. } = self.connection;
         let mut output = Output {
             node,
             replies: self.replies,
@@ -163,7 +159,7 @@ impl<'a, 'c> Window<'a, 'c> {
             held: None,
             has_claim: false,
         };
-        let read_count = output.answer_first_reads(&self.jobs, record);
+        let read_count = output.answer_first_reads(&self.jobs, &mut self.record);
         if let Some(rest @ [_, ..]) = self.jobs.get_mut(read_count..) {
             pipeline.run(rest, &mut output);
             output.release();
@@ -177,17 +173,16 @@ impl<'a, 'c> Window<'a, 'c> {
         (self.len, self.flush_count) = (0, self.flush_count + 1);
     }
 
-    /// Executes what is left, and gives its memory back to the connection.
+    /// Executes what is left, and gives its memory back.
     pub(super) fn finish(mut self) {
         self.flush();
-        let Self { connection, jobs, spare_args, .. } = self;
+        let Self { connection, jobs, mut record, spare_args, .. } = self;
         connection.meter.charge(None);
-        if connection.record.capacity() > KEPT_LEN_MAX {
-            connection.record = Vec::new();
+        if record.capacity() > KEPT_LEN_MAX {
+            record = Vec::new();
         }
         let short = spare_args.into_iter().filter(|args| args.capacity() <= SPARE_ARG_COUNT_MAX);
-        connection.spare_args = short.take(SPARE_COUNT_MAX).map(recycle).collect();
-        connection.spare_jobs = recycle(jobs);
+        SPARE.put((record, recycle(jobs), short.take(SPARE_COUNT_MAX).map(recycle).collect()));
     }
 
     /// Executes requests after all earlier ones, and gives their replies to `take` in order. It stops

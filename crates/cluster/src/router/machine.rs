@@ -44,6 +44,10 @@ pub struct Router {
     is_late: bool,
 }
 
+/// Memory for a router's commands. Routers can share it, because an idle one needs none.
+#[derive(Debug, Default)]
+pub struct Memory(Vec<Routed>);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Idle,
@@ -159,6 +163,15 @@ impl Router {
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.commands.is_empty()
+    }
+
+    /// Exchanges its memory for `memory`.
+    ///
+    /// # Panics
+    /// If it is not idle.
+    pub fn swap_memory(&mut self, memory: &mut Memory) {
+        assert!(self.is_idle(), "a router keeps its commands");
+        std::mem::swap(&mut self.commands, &mut memory.0);
     }
 
     /// Returns whether it refuses all commands until the pipeline has ended.

@@ -19,4 +19,4 @@ mod machine;
 mod runs;
 
 pub use event::{Access, Action, Command, Event, Outcome, Place, Settings, Try, TryId, View};
-pub use machine::Router;
+pub use machine::{Memory, Router};
