@@ -234,7 +234,7 @@ fn next_fetched<'s>(
 ) -> Result<Option<(u64, Item<'s>)>> {
     *fetched_count = fetched_count.checked_sub(1).unwrap_or_else(|| {
         let keys = scan.peek().take(PREFETCH_COUNT).map(|head| (head.generation.slot(), head.key));
-        engine.keydir.prefetch(keys, Intent::Write);
+        engine.keydir.prefetch(keys, Intent::Merge);
         PREFETCH_COUNT - 1
     });
     scan.next()

@@ -20,6 +20,8 @@ pub enum Intent {
     Read,
     /// It writes the keys.
     Write,
+    /// It moves the keys' records to other files, which changes nothing in the cache.
+    Merge,
 }
 
 /// A key that is being fetched.
@@ -55,9 +57,13 @@ impl Keydir {
         });
         for Lookup { slot, hash, .. } in lookups.iter().flatten() {
             black_box(slot.generation);
-            slot.table.prefetch_cache_set(*hash);
+            match intent {
+                Intent::Read | Intent::Write => slot.table.prefetch_cache_set(*hash),
+                Intent::Merge => _ = black_box(slot.pending.count()),
+            }
         }
-        for Lookup { slot, hash, needs_entry, .. } in lookups.iter_mut().flatten() {
+        let cached = lookups.iter_mut().flatten().take_while(|_| intent != Intent::Merge);
+        for Lookup { slot, hash, needs_entry, .. } in cached {
             if let Some([first, .., last]) = slot.table.cached(*hash) {
                 black_box((*first, *last));
                 *needs_entry = intent == Intent::Write;

@@ -363,7 +363,7 @@ fn prefetching_takes_repeated_and_missing_slots_and_reads_no_file() {
     put(&store, 1, "key", "value");
     let keys = [(0, "key"), (0, "key"), (1, ""), (2, "key"), (0, "none")];
     let keys = keys.map(|(index, key)| (slot(index), key.as_bytes()));
-    for intent in [Intent::Read, Intent::Write] {
+    for intent in [Intent::Read, Intent::Write, Intent::Merge] {
         store.prefetch(keys.into_iter().cycle().take(40), intent);
     }
     assert_eq!((store.stats().cache_len, get(&store, "key")), (0, Some("value".into())));
