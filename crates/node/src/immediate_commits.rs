@@ -21,7 +21,8 @@ const COUNT_MAX: usize = 256;
 /// The staged records.
 #[derive(Debug)]
 pub(crate) struct ImmediateCommits {
-    prepared: Prepared,
+    /// `None` at first and during a flush, because an empty placeholder would allocate.
+    prepared: Option<Prepared>,
     /// A bit for each slot with staged records.
     slots: Box<[u64; WORD_COUNT]>,
     is_lost: bool,
@@ -29,7 +30,7 @@ pub(crate) struct ImmediateCommits {
 
 impl Default for ImmediateCommits {
     fn default() -> Self {
-        Self { prepared: Prepared::none(), slots: Box::new([0; WORD_COUNT]), is_lost: false }
+        Self { prepared: None, slots: Box::new([0; WORD_COUNT]), is_lost: false }
     }
 }
 
@@ -39,12 +40,13 @@ impl ImmediateCommits {
     /// # Errors
     /// Like [`Store::prepare`]. Nothing was done.
     pub(crate) fn add(&mut self, store: &Store, write: &Write<'_>) -> Result<bool, Error> {
-        store.prepare_more(&mut self.prepared, write)?;
+        let prepared = self.prepared.get_or_insert_with(Prepared::none);
+        store.prepare_more(prepared, write)?;
         let index = write.slot.index();
         if let Some(word) = self.slots.get_mut(usize::from(index / WORD_LEN)) {
             *word |= 1 << (index % WORD_LEN);
         }
-        Ok(self.prepared.len_max() >= LEN_MAX || self.prepared.count() >= COUNT_MAX)
+        Ok(prepared.len_max() >= LEN_MAX || prepared.count() >= COUNT_MAX)
     }
 
     /// Writes several records so that a crash leaves all of them or none, and makes them visible.
@@ -59,13 +61,13 @@ impl ImmediateCommits {
         let mut batch = store.prepare(writes)?;
         batch.group(0..writes.len());
         self.flush(store)?;
-        self.prepared = batch;
+        self.prepared = Some(batch);
         self.flush(store)
     }
 
     /// Returns what a staged record leaves a key with; the outer `None`: none is staged.
     pub(crate) fn get(&self, slot: SlotId, key: &[u8]) -> Option<Option<Found<'_>>> {
-        self.has(slot).then(|| self.prepared.get(slot, key))?
+        self.has(slot).then(|| self.prepared.as_ref()?.get(slot, key))?
     }
 
     /// Returns whether the slot has staged records.
@@ -76,7 +78,7 @@ impl ImmediateCommits {
 
     /// Returns the newest record of a key, if it is staged.
     pub(crate) fn newest(&self, slot: SlotId, key: &[u8]) -> Option<EntryInfo> {
-        self.has(slot).then(|| self.prepared.newest(slot, key))?
+        self.has(slot).then(|| self.prepared.as_ref()?.newest(slot, key))?
     }
 
     /// Writes the staged records and makes them visible.
@@ -84,16 +86,13 @@ impl ImmediateCommits {
     /// # Errors
     /// Like [`Store::append`]. The replies become *unknown*.
     pub(crate) fn flush(&mut self, store: &Store) -> Result<(), Error> {
-        if self.prepared.is_empty() {
-            return Ok(());
-        }
-        let mut prepared = std::mem::replace(&mut self.prepared, Prepared::none());
+        let Some(mut prepared) = self.prepared.take_if(|it| !it.is_empty()) else { return Ok(()) };
         self.slots.fill(0);
         // Space was reserved when the records were staged.
         prepared.use_reserve();
         let written = store.append_prepared(prepared).map(|done| store.publish_committed(done));
         self.is_lost |= written.is_err();
-        self.prepared = written?;
+        self.prepared = Some(written?);
         Ok(())
     }
 

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use cluster::{Ask, Bytes, Compute, OpId, Reply, SlotId, Update, Write};
+use smallvec::SmallVec;
 
 use crate::batch::{Batch, Outcome};
 
@@ -148,7 +149,7 @@ pub(crate) struct Answers {
     /// Each outcome with its position in its batch.
     outcomes: Vec<(usize, Outcome)>,
     /// Their batches in the same order, with the number of outcomes.
-    batches: Vec<(Arc<Batch>, usize)>,
+    batches: SmallVec<[(Arc<Batch>, usize); 1]>,
 }
 
 impl OpenOperations {
