@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+use smallvec::SmallVec;
+
 use crate::clocks::AgreedTime;
 use crate::map::Delta;
 use crate::message::{Beacon, FromEcs, Message, Terms, ToEcs, Vitals};
@@ -131,8 +133,8 @@ pub enum Reply {
     ConditionFailed(Option<Lsn>),
     /// An update was carried out.
     Updated {
-        /// The reply that it computed.
-        reply: Vec<u8>,
+        /// The reply that it computed. A short one, such as a number, holds no memory while it waits.
+        reply: SmallVec<[u8; 16]>,
         /// Whether the key got another state. Otherwise the reply only reports what is stored.
         has_written: bool,
     },

@@ -189,7 +189,7 @@ impl Node {
         ended: &mut Vec<(usize, Outcome)>,
     ) {
         let answer = |request: &R| {
-            let reply = request.read(self)?;
+            let reply = request.read(self)?.into();
             Some(Outcome::Replied(Reply::Updated { reply, has_written: false }))
         };
         let begin = ended.len();

@@ -93,14 +93,14 @@ pub(super) fn read_outcome(outcome: Outcome, may_write: bool) -> router::Outcome
             if reply.starts_with(ESCAPED_MARK) {
                 reply.remove(1);
             }
-            Reply::Updated { reply, has_written: may_write }
+            Reply::Updated { reply: reply.into(), has_written: may_write }
         }
     })
 }
 
 /// Returns the reply for the other server; the outcome is `None` if it has not come in time.
-fn write_outcome(job: &Job<'_>, outcome: Option<Outcome>) -> Cow<'static, [u8]> {
-    match outcome.map(|outcome| job.understand(outcome)) {
+fn write_outcome<'r>(job: &Job<'_>, outcome: Option<&'r router::Outcome>) -> Cow<'r, [u8]> {
+    match outcome {
         None | Some(router::Outcome::Replied(Reply::Unknown)) => LOST.into(),
         Some(router::Outcome::Large(len)) => format!("{LARGE}{len}\r\n").into_bytes().into(),
         Some(router::Outcome::Replied(Reply::Refused(why))) if why.is_transient() => AGAIN.into(),
@@ -195,9 +195,11 @@ impl net::Session for ForwardedSession {
         Batch::renew(&mut self.batch, tries.len());
         self.node.try_here(tries.iter().copied(), &self.batch, &mut self.is_cut);
         self.node.wait_patiently(&self.batch, OUTCOME_MAX);
-        self.batch
-            .take(|index, outcome| drop(outcomes.get_mut(index).map(|it| it.replace(outcome))));
-        let mut outcomes = outcomes.into_iter();
+        self.batch.take(|index, outcome| {
+            let Some(place) = outcomes.get_mut(index) else { return };
+            *place = tries.get(index).map(|(_, job, _)| job.understand(outcome));
+        });
+        let mut outcomes = outcomes.iter().map(Option::as_ref);
         for job in all {
             let reply = job
                 .map_or_else(Cow::Owned, |(job, _)| write_outcome(&job, outcomes.next().flatten()));

@@ -12,8 +12,8 @@ use redis::{Current, Failure, Request, Version, Written};
 use super::forwarded::{read_outcome, write_request};
 use super::replies::refusal_text;
 
-/// Length of most replies to writes, such as numbers.
-const SHORT_REPLY_LEN: usize = 24;
+/// Length of most replies to writes, such as numbers. A [`cluster::Reply`] has room for so many.
+const SHORT_REPLY_LEN: usize = 16;
 
 /// A request on its way.
 #[derive(Debug)]

@@ -18,18 +18,22 @@ pub(super) const FINAL_REFUSALS: [Refusal; 4] =
     [Refusal::Broken, Refusal::FewCopies, Refusal::Full, Refusal::TooLarge];
 
 /// Returns the reply to a request. `may_repeat` says that the client may send its pipeline again.
-pub(super) fn encode(request: &Request<'_>, reply: Reply, may_repeat: bool) -> Cow<'static, [u8]> {
+pub(super) fn encode<'r>(
+    request: &Request<'_>,
+    reply: &'r Reply,
+    may_repeat: bool,
+) -> Cow<'r, [u8]> {
     match reply {
-        Reply::Updated { reply, .. } => reply.into(),
+        Reply::Updated { reply, .. } => Cow::Borrowed(reply),
         Reply::Stored(_) | Reply::Replaced(_) | Reply::Deleted => {
             request.repeated_reply().map_or_else(|| error(RESULT_GONE).into(), Cow::Borrowed)
         }
         Reply::Unknown => error(UNKNOWN).into(),
-        Reply::Refused(refusal) => match refusal_text(refusal).strip_prefix("TRYAGAIN ") {
+        Reply::Refused(refusal) => match refusal_text(*refusal).strip_prefix("TRYAGAIN ") {
             Some(why) if !may_repeat => {
                 error(&format!("ERR the command was not executed: {why}")).into()
             }
-            _ => error(refusal_text(refusal)).into(),
+            _ => error(refusal_text(*refusal)).into(),
         },
         Reply::Value(_) | Reply::Missing | Reply::ConditionFailed(_) => {
             unreachable!("Redis's reads and conditions are updates: {reply:?}")

@@ -113,7 +113,7 @@ impl Client<Question<'_>> for Answers {
         self.0.push(match reply {
             Reply::Updated { reply, .. } => match reply.strip_prefix(b"-") {
                 Some(text) => Err(String::from_utf8_lossy(text).trim_end().to_owned().into()),
-                None => Ok(reply),
+                None => Ok(reply.into_vec()),
             },
             Reply::Refused(Refusal::Broken) => Err(refusal_text(Refusal::Broken).into()),
             _ => Err(CHANGING.into()),
@@ -152,7 +152,7 @@ impl redis::Server for Window<'_, '_> {
     fn execute(&mut self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>> {
         let (count, mut all) = (requests.len(), Vec::new());
         self.collect(requests.into_iter(), |reply, _| {
-            all.push(reply.into_owned());
+            all.push(reply.to_vec());
             true
         });
         // The client is gone if any is missing.

@@ -176,11 +176,9 @@ impl<'a, 'c> Window<'a, 'c> {
     /// Executes what is left, and gives its memory back.
     pub(super) fn finish(mut self) {
         self.flush();
-        let Self { connection, jobs, mut record, spare_args, .. } = self;
+        let Self { connection, jobs, record, spare_args, .. } = self;
         connection.meter.charge(None);
-        if record.capacity() > KEPT_LEN_MAX {
-            record = Vec::new();
-        }
+        let record = if record.capacity() > KEPT_LEN_MAX { Vec::new() } else { record };
         let short = spare_args.into_iter().filter(|args| args.capacity() <= SPARE_ARG_COUNT_MAX);
         SPARE.put((record, recycle(jobs), short.take(SPARE_COUNT_MAX).map(recycle).collect()));
     }
@@ -190,7 +188,7 @@ impl<'a, 'c> Window<'a, 'c> {
     pub(super) fn collect<'r>(
         &mut self,
         mut requests: impl Iterator<Item = Request<'r>>,
-        take: impl FnMut(Cow<'static, [u8]>, &mut Replies) -> bool,
+        take: impl FnMut(&[u8], &mut Replies) -> bool,
     ) {
         self.flush();
         self.flush_count += 1;
@@ -215,7 +213,7 @@ impl<'a, 'c> Window<'a, 'c> {
             Writer::new(&mut reply, Protocol::Resp2).array(parts.len());
         }
         self.collect(parts, |part, replies| {
-            match read_reply(&part) {
+            match read_reply(part) {
                 Ok(Some((resp::Reply::Error(text), _))) => {
                     failure.get_or_insert_with(|| {
                         Failure::from(String::from_utf8_lossy(text).into_owned())
@@ -225,11 +223,11 @@ impl<'a, 'c> Window<'a, 'c> {
                 _ if is_silent || failure.is_some() => {}
                 _ if has_begun || part.len() >= LARGE_REPLY_LEN || reply.len() >= HELD_LEN_MAX => {
                     replies.buffer().append(&mut reply);
-                    replies.push_value(&part, b"");
+                    replies.push_value(part, b"");
                     replies.end_reply();
                     has_begun = true;
                 }
-                _ => reply.extend_from_slice(&part),
+                _ => reply.extend_from_slice(part),
             }
             failure.is_none()
         });
@@ -254,13 +252,13 @@ impl<'a, 'c> Window<'a, 'c> {
 }
 
 /// Returns the reply for the client, and counts it if it is a failure.
-fn final_reply(
+fn final_reply<'r>(
     job: &Job<'_>,
-    reply: Reply,
+    reply: &'r Reply,
     may_repeat: bool,
     replies: &Replies,
-) -> Cow<'static, [u8]> {
-    failed_requests::note(&reply);
+) -> Cow<'r, [u8]> {
+    failed_requests::note(reply);
     // What has not been read yet is a part of the pipeline too, and may be executed.
     encode(&job.request, reply, may_repeat && !replies.has_more_input())
 }
@@ -352,7 +350,7 @@ impl Client<Job<'_>> for Output<'_> {
     fn reply(&mut self, job: &Job<'_>, reply: Reply, may_repeat: bool) {
         self.push_text(job.text_end);
         let has_written = !reply.is_reading() && !matches!(reply, Reply::Refused(_));
-        let reply = final_reply(job, reply, may_repeat, self.replies);
+        let reply = final_reply(job, &reply, may_repeat, self.replies);
         self.meter.note(job.request.call().command, reply.starts_with(b"-"));
         match &mut self.held {
             _ if job.is_silent => {}
@@ -395,11 +393,11 @@ struct Collector<'w, F> {
     wants_more: bool,
 }
 
-impl<F: FnMut(Cow<'static, [u8]>, &mut Replies) -> bool> Client<Job<'_>> for Collector<'_, F> {
+impl<F: FnMut(&[u8], &mut Replies) -> bool> Client<Job<'_>> for Collector<'_, F> {
     fn reply(&mut self, job: &Job<'_>, reply: Reply, may_repeat: bool) {
         let reply = if self.is_synced { reply } else { reply.given_up() };
-        let reply = final_reply(job, reply, may_repeat, self.replies);
-        self.wants_more &= (self.take)(reply, self.replies);
+        let reply = final_reply(job, &reply, may_repeat, self.replies);
+        self.wants_more &= (self.take)(&reply, self.replies);
     }
 
     fn hold(&mut self, position: u64) {

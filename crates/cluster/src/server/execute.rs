@@ -224,7 +224,7 @@ impl Server {
                 }
             }
         }
-        Some(Reply::Updated { reply: ran.reply, has_written: !ran.changes.is_empty() })
+        Some(Reply::Updated { reply: ran.reply.into(), has_written: !ran.changes.is_empty() })
     }
 
     /// Executes an update, and appends its changes in the same step. `writable` says whether the slot
@@ -239,7 +239,7 @@ impl Server {
         let ran = self.run((slot, &asked.key), compute, cx.storage)?;
         let (has_put, has_written) = (ran.has_put(), !ran.changes.is_empty());
         let Ran { changes, reply, pending } = ran;
-        let reply = Reply::Updated { reply, has_written };
+        let reply = Reply::Updated { reply: reply.into(), has_written };
         let fence = asked.request().filter(|_| old_messages::must_fence(compute.is_retry()));
         if has_written || pending.is_some() && self.has_failed || fence.is_some() {
             writable?;

@@ -51,7 +51,7 @@ fn append(letter: &'static str) -> Ask {
 }
 
 fn updated(has_written: bool) -> Option<Reply> {
-    Some(Reply::Updated { reply: b"done".to_vec(), has_written })
+    Some(Reply::Updated { reply: b"done"[..].into(), has_written })
 }
 
 /// Returns a primary with one backup that holds nothing yet, and has said whether it knows groups.

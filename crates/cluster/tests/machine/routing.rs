@@ -72,7 +72,7 @@ impl Played {
 const REFUSED: Reply = Reply::Refused(Refusal::Stopped);
 
 fn done(_: &Try) -> Reply {
-    Reply::Updated { reply: Vec::new(), has_written: true }
+    Reply::Updated { reply: Vec::new().into(), has_written: true }
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn a_refused_write_is_not_tried_again_after_a_later_write_of_its_key_r30() {
 #[test]
 fn a_read_between_two_lost_writes_of_its_key_is_not_repeated_r30() {
     let mut played = Played::new("SET a, GET a, SET a", false);
-    let read = Reply::Updated { reply: Vec::new(), has_written: false };
+    let read = Reply::Updated { reply: Vec::new().into(), has_written: false };
     played.round(|one| if one.id.index == 1 { read.clone() } else { Reply::Unknown });
     assert_eq!(played.finish(done), [2], "it could see the write behind it");
     assert_eq!(played.replies[1], (REFUSED, false));

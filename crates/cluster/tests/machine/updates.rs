@@ -30,7 +30,7 @@ fn add(amount: u64, request: Option<(u64, u64)>) -> Ask {
 }
 
 fn updated(reply: &str, has_written: bool) -> Option<Reply> {
-    Some(Reply::Updated { reply: reply.into(), has_written })
+    Some(Reply::Updated { reply: reply.as_bytes().into(), has_written })
 }
 
 /// Returns a primary with one backup that has acknowledged nothing yet.
