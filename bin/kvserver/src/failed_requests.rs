@@ -15,6 +15,7 @@ pub(crate) fn note(reply: &Reply) {
     match reply {
         Reply::Unknown => note_unknown(1),
         Reply::Refused(Refusal::NotResponsible | Refusal::TooLarge | Refusal::OldRequest) => {}
+        Reply::Refused(Refusal::CrossSlot | Refusal::TooManyKeys | Refusal::TooManyBytes) => {}
         Reply::Refused(_) => note_refused(),
         _ => {}
     }

@@ -10,8 +10,11 @@ use std::time::Duration;
 use smallvec::SmallVec;
 
 use crate::clocks::AgreedTime;
+use crate::codec::{Wire, wire};
 use crate::map::Delta;
 use crate::message::{Beacon, FromEcs, Message, Terms, ToEcs, Vitals};
+use crate::settlement::Settlement;
+use crate::steps::{Answer, Step};
 use crate::storage_types::{Page, Position};
 use crate::types::{Bytes, Lsn, Request, ServerId, Session, SlotId, Time, Version};
 use crate::update::Update;
@@ -114,6 +117,8 @@ pub enum Ask {
         /// The client's id and number, for retries (R24).
         request: Option<(u64, u64)>,
     },
+    /// A step of a transaction. It needs no key.
+    Step(Box<Step>),
 }
 
 /// The reply to a client.
@@ -136,6 +141,13 @@ pub enum Reply {
         /// The reply that it computed. A short one, such as a number, holds no memory while it waits.
         reply: SmallVec<[u8; 16]>,
         /// Whether the key got another state. Otherwise the reply only reports what is stored.
+        has_written: bool,
+    },
+    /// A step of a transaction was executed.
+    Answered {
+        /// Its answer.
+        answer: Box<Answer>,
+        /// Whether it has written records.
         has_written: bool,
     },
     /// The operation was refused, and nothing was done.
@@ -167,7 +179,60 @@ pub enum Refusal {
     TooLarge,
     /// The client has already made a request with a higher number.
     OldRequest,
+    /// A transaction keeps a key locked: try again later.
+    Locked,
+    /// The update uses keys of other slots or takes long, so it must run as a transaction. No earlier
+    /// try of it has been executed, or will be.
+    NeedsLocks,
+    /// The update uses keys of several slots, and not all servers know transactions.
+    CrossSlot,
+    /// The update uses more than [`KEY_COUNT_MAX`](crate::txn::KEY_COUNT_MAX) keys.
+    TooManyKeys,
+    /// The update changes more than [`CHANGES_LEN_MAX`](crate::txn::CHANGES_LEN_MAX) bytes.
+    TooManyBytes,
 }
+
+impl Reply {
+    /// Returns the reply to a step that was executed.
+    #[must_use]
+    pub fn answered(answer: Answer, has_written: bool) -> Self {
+        Self::Answered { answer: Box::new(answer), has_written }
+    }
+
+    /// Returns the answer, if this is the reply to a step that was executed.
+    #[must_use]
+    pub fn answer(&self) -> Option<&Answer> {
+        if let Self::Answered { answer, .. } = self { Some(answer) } else { None }
+    }
+}
+
+/// Only the replies to steps travel in this form. Any other is sent as unknown.
+impl Wire for Reply {
+    fn put(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Answered { answer, has_written } => {
+                out.push((*has_written).into());
+                answer.put(out);
+            }
+            Self::Refused(refusal) => (2_u64, *refusal).put(out),
+            _ => out.push(3),
+        }
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        match input.split_off_first()? {
+            case @ (0 | 1) => Some(Self::answered(Answer::take(input)?, *case == 1)),
+            2 => Refusal::take(input).map(Self::Refused),
+            _ => Some(Self::Unknown),
+        }
+    }
+}
+
+wire!(enum Refusal {
+    0 => NotResponsible, 1 => WriteLock, 2 => Stopped, 3 => Busy, 4 => FewCopies, 5 => Full, 6 => Failed,
+    7 => Broken, 8 => TooLarge, 9 => OldRequest, 10 => Locked, 11 => NeedsLocks, 12 => CrossSlot,
+    13 => TooManyKeys, 14 => TooManyBytes,
+});
 
 impl Refusal {
     /// Returns whether another try may succeed soon, here or at another server.
@@ -175,7 +240,12 @@ impl Refusal {
     pub fn is_transient(self) -> bool {
         matches!(
             self,
-            Self::NotResponsible | Self::WriteLock | Self::Stopped | Self::Failed | Self::Busy
+            Self::NotResponsible
+                | Self::WriteLock
+                | Self::Stopped
+                | Self::Failed
+                | Self::Busy
+                | Self::Locked
         )
     }
 }
@@ -332,6 +402,8 @@ pub enum Action {
     PersistMap(Delta),
     /// Scripts wait. Send [`Event::Turn`] when ticks and other servers' messages have had theirs.
     WantTurn,
+    /// Send the steps of a settlement in the background, and those of the rounds that follow.
+    Settle(Settlement),
     /// Answer a client.
     Reply(OpId, Reply),
     /// Read the newest published value of a key, and then report [`Event::ReadDone`].

@@ -7,6 +7,7 @@
 //!   Server::step(now, event, storage, actions)         one kvserver
 //!   Heartbeats::beat(now, vitals)                      one kvserver: signs of life, beside the Server
 //!   Router::step(now, event, view, actions)            one client connection: order, forwarding, retries
+//!   Transaction::step(now, event, view, actions)       one request over several slots: locks, votes, commit
 //!   Coordinator::step(now, event, actions)             the ECS
 //!   LeaderSearch::step(now, event, actions)            one kvserver: which node of the ECS it speaks to
 //!   Gossip::step(now, event, actions)                  one kvserver: live servers, newer maps, and loads
@@ -32,6 +33,7 @@ mod mutants;
 mod backup_label;
 mod capabilities;
 mod clocks;
+mod codec;
 mod config;
 pub mod coordinator;
 mod event;
@@ -44,9 +46,11 @@ mod json_ids;
 mod json_map;
 pub mod leader_search;
 mod lease;
+mod ledger;
 mod level;
 pub mod lines;
 mod listed;
+mod lock_table;
 mod map;
 mod message;
 mod pauses;
@@ -58,11 +62,14 @@ mod replica;
 pub mod router;
 mod rules;
 pub mod server;
+mod settlement;
 mod signs_of_life;
 mod slot_copies;
 mod slot_set;
+mod steps;
 mod storage;
 mod storage_types;
+pub mod txn;
 mod types;
 mod update;
 mod window;
@@ -85,9 +92,12 @@ pub use message::{
     SyncTimes, Terms, ToEcs, Vitals,
 };
 #[cfg(feature = "mutants")]
-pub use mutants::{ELASTIC_MUTANTS, GOSSIP_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, is_planted};
+pub use mutants::{
+    ELASTIC_MUTANTS, GOSSIP_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, TRANSACTION_MUTANTS,
+    is_planted,
+};
 pub use permit::{PermitSnapshot, Permits};
-pub use server::{Identity, Role, Server, SlotStatus, Waits};
+pub use server::{Identity, Role, Server, SlotStatus, TransactionCounts, Waits};
 pub use slot_copies::SlotCopy;
 pub use storage::Storage;
 pub use storage_types::{Entry, Page, PendingInfo, Position, Refused};

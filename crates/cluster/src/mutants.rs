@@ -134,6 +134,34 @@ mod planted {
         ("merges follow a jump of the only clock", "R29"),
     ];
 
+    /// Every defect of transactions that can be planted, with the rule that it breaks.
+    pub const TRANSACTION_MUTANTS: &[(&str, &str)] = &[
+        ("an attempt goes on without its locks", "R40"),
+        ("lost locks granted anew", "R40"),
+        ("lost locks called intact", "R40"),
+        ("no vote for what was read", "R40"),
+        ("a step answered before its record is committed", "R41"),
+        ("a step answered without commit and leases", "R41"),
+        ("votes lost at a failover", "R41"),
+        ("a commit kept in memory only", "R41"),
+        ("a no that leaves the locks standing", "R41"),
+        ("a vote dropped without an answer", "R41"),
+        ("a lost commit given up", "R41"),
+        ("a read passes a vote", "R42"),
+        ("a get passes a vote's pending changes", "R42"),
+        ("a replica reads over a vote", "R42"),
+        ("a permit kept over a vote", "R42"),
+        ("a permit given over a vote", "R42"),
+        ("a write passes a lock", "R42"),
+        ("a write passes a vote", "R42"),
+        ("a write passes what a vote has read", "R42"),
+        ("a commit forgotten early", "R43"),
+        ("a lock taken from a vote", "R44"),
+        ("a snapshot of one round", "R45"),
+        ("a retry sent away without a fence", "R46"),
+        ("a reply that is not recorded", "R47"),
+    ];
+
     /// Every defect of gossip that can be planted, with the rule that it breaks, for the gossip simulation.
     pub const GOSSIP_MUTANTS: &[(&str, &str)] = &[
         ("no refutation", "SWIM: a suspect that lives says so"),
@@ -202,7 +230,7 @@ mod planted {
     pub struct Planted(());
 
     impl Planted {
-        /// Plants one of [`MUTANTS`], [`GOSSIP_MUTANTS`], [`GROUP_MUTANTS`] or [`ELASTIC_MUTANTS`].
+        /// Plants one of [`MUTANTS`], [`TRANSACTION_MUTANTS`], [`GOSSIP_MUTANTS`], [`GROUP_MUTANTS`] or [`ELASTIC_MUTANTS`].
         ///
         /// # Panics
         /// If there is no such defect.
@@ -222,7 +250,7 @@ mod planted {
 
     fn is_known(name: &str) -> bool {
         let all = MUTANTS.iter().chain(GOSSIP_MUTANTS).chain(GROUP_MUTANTS).chain(ELASTIC_MUTANTS);
-        all.into_iter().any(|(known, _)| *known == name)
+        all.chain(TRANSACTION_MUTANTS).any(|(known, _)| *known == name)
     }
 
     /// Returns whether this thread has planted the defect.
@@ -237,4 +265,7 @@ mod planted {
 }
 
 #[cfg(feature = "mutants")]
-pub use planted::{ELASTIC_MUTANTS, GOSSIP_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, is_planted};
+pub use planted::{
+    ELASTIC_MUTANTS, GOSSIP_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, TRANSACTION_MUTANTS,
+    is_planted,
+};

@@ -54,6 +54,8 @@ pub(crate) struct Replica {
     pub(crate) request_floor: Lsn,
     /// Whether part of the copy cannot be read. Then the server gives the copy up and gets a new one (R4).
     pub(crate) is_damaged: bool,
+    /// Whether a published record is an open vote. Only the primary knows which keys that concerns (R42).
+    pub(crate) has_votes: bool,
     /// No request to resign is sent before this time.
     pub(crate) resign_at: Time,
 }
@@ -197,6 +199,7 @@ impl Replica {
             is_unfinished: false,
             request_floor: Lsn(0),
             is_damaged: false,
+            has_votes: false,
             resign_at: Time(0),
             op_count: 0,
             pending: Pending::default(),

@@ -47,6 +47,10 @@ pub trait Storage {
     fn keep_commit_point(&mut self, slot: SlotId);
     /// Returns the lsn below which tombstones may be gone (R5). Those above the last durable commit point are all there.
     fn tombstone_floor(&self, slot: SlotId) -> Lsn;
+    /// Returns the lsn below which a key's record may have vanished without a trace.
+    fn horizon(&self, slot: SlotId) -> Lsn {
+        self.tombstone_floor(slot)
+    }
     /// Raises the tombstone floors of existing slots. No record below the floor may be pending or still arrive. Durable later.
     fn raise_tombstone_floors(&mut self, floors: &[(SlotId, Lsn)]);
     /// Raises the floor of one slot. Durable on return. This is for a copy that was not sent all tombstones below the floor, and

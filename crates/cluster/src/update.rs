@@ -48,7 +48,8 @@ pub struct Updated {
     pub reply: Vec<u8>,
 }
 
-/// The records that an update reads and changes. Only a standalone server lets it leave its own slot.
+/// The records that an update reads and changes. One that leaves its own slot in a cluster is refused
+/// at the primary, and then runs as a [transaction](crate::txn).
 ///
 /// After any error the update is refused as a whole, whatever it replies.
 pub trait Records {
@@ -67,7 +68,8 @@ pub trait Records {
     ) -> Result<(), Refusal>;
 
     /// Returns the key's newest record, a tombstone too, and whether it has a value at `now_ms`. It
-    /// reads no committed value, so it works for a damaged one.
+    /// reads no committed value, so it works for a damaged one. A key without a record has the lsn below
+    /// which records may have vanished.
     ///
     /// # Errors
     /// Why the update is refused.
@@ -75,6 +77,17 @@ pub trait Records {
 
     /// Changes a key when the update has ended. Call it at most once for each key.
     fn write(&mut self, slot: SlotId, key: &[u8], state: NewState);
+
+    /// Returns the slot's commit point. Whatever is written from now on gets a higher lsn.
+    fn commit_point(&self, _slot: SlotId) -> Lsn {
+        Lsn(0)
+    }
+
+    /// Says that the update cannot end here: it needs more time, or its client's own server. Returns
+    /// whether it will get that. This run then counts for nothing.
+    fn leave(&mut self) -> bool {
+        false
+    }
 }
 
 /// An update. It has no side effects, because it may run more than once for a request.
@@ -120,6 +133,12 @@ pub trait Compute: fmt::Debug + Send + Sync {
     /// Returns whether an earlier try of its request may still arrive (R24).
     fn is_retry(&self) -> bool {
         false
+    }
+
+    /// Returns until when its reply must be kept for a repetition, in milliseconds since 1970 (R47).
+    /// `None` if the reply follows from the fact that it has changed something.
+    fn reply_until_ms(&self) -> Option<u64> {
+        None
     }
 
     /// Returns the new state of the only key, and the reply. New code implements [`run`](Self::run).

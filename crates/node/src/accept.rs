@@ -11,6 +11,7 @@ use crate::gossip::GossipSession;
 use crate::heartbeats::HeartbeatSession;
 use crate::host::Node;
 use crate::peers::{PeerSession, refusal_line};
+use crate::step_link::StepSession;
 
 /// What a connection is, by its first line.
 #[derive(Debug)]
@@ -25,7 +26,7 @@ pub enum Accepted {
     Refused,
 }
 
-/// A connection for records, heartbeats or gossip.
+/// A connection for records, heartbeats, gossip or transactions.
 #[derive(Debug)]
 pub struct PeerConnection(Kind);
 
@@ -34,6 +35,7 @@ enum Kind {
     Records(PeerSession),
     Gossip(GossipSession),
     Heartbeats(HeartbeatSession),
+    Steps(StepSession),
 }
 
 impl net::Session for PeerConnection {
@@ -42,6 +44,7 @@ impl net::Session for PeerConnection {
             Kind::Records(session) => session.handle(input, replies),
             Kind::Gossip(session) => session.handle(input, replies),
             Kind::Heartbeats(session) => session.handle(input, replies),
+            Kind::Steps(session) => session.handle(input, replies),
         }
     }
 }
@@ -73,6 +76,7 @@ impl Node {
             Opening::Heartbeats { .. } => {
                 Kind::Heartbeats(HeartbeatSession::accepted(self, from, replies))
             }
+            Opening::Steps { .. } => Kind::Steps(StepSession::accepted(self, replies)),
             Opening::Redis { .. } | Opening::Server { .. } => return Accepted::Forwarder,
         })))
     }
@@ -86,6 +90,7 @@ impl Node {
             let (Opening::Peer { from, to, secret }
             | Opening::Gossip { from, to, secret }
             | Opening::Heartbeats { from, to, secret }
+            | Opening::Steps { from, to, secret }
             | Opening::Redis { from, to, secret }) = &handshake
             else {
                 return Err("this is no ECS but a server".into());

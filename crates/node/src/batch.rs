@@ -5,6 +5,7 @@
 //! adds the last one.
 
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Thread};
 use std::time::Duration;
@@ -29,7 +30,7 @@ type Then = Box<dyn FnOnce(Vec<Outcome>, Option<u64>) + Send>;
 
 /// The outcomes of some operations, by their positions.
 #[derive(Default)]
-pub struct Batch(Mutex<State>);
+pub struct Batch(Mutex<State>, AtomicBool);
 
 #[derive(Default)]
 struct State {
@@ -52,12 +53,24 @@ impl Batch {
         if Arc::get_mut(batch).is_none() {
             *batch = Arc::default();
         }
-        let Some(Self(state)) = Arc::get_mut(batch) else { unreachable!("nobody else has it") };
+        let Some(Self(state, is_cut)) = Arc::get_mut(batch) else {
+            unreachable!("nobody else has it")
+        };
+        *is_cut.get_mut() = false;
         let state = state.get_mut().unwrap_or_else(PoisonError::into_inner);
         state.outcomes.clear();
         state.outcomes.shrink_to(count.max(crate::BATCH_COUNT_MAX));
         state.outcomes.resize_with(count, || None);
         (state.left_count, state.unsynced) = (count, None);
+    }
+
+    /// Notes that one of its updates must run as a transaction. It is called under the state machine's lock.
+    pub(crate) fn cut(&self) {
+        self.1.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_cut(&self) -> bool {
+        self.1.load(Ordering::Relaxed)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

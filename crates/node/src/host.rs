@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use bitcask::{Error, Store};
 use cluster::lines::Secret;
+use cluster::txn::Names;
 use cluster::{
     Bytes, Event, Link, Map, Permits, ReadTicket, ServerId, SlotId, Standing, StopReason, Time,
     router,
@@ -97,6 +98,11 @@ pub struct Node {
     /// Client ids that no connection uses now, each with its last number (R24).
     pub(crate) free_ids: Mutex<Vec<(u64, u64)>>,
     pub(crate) links: Links,
+    /// The names of transactions' attempts, and the number of the last request with steps.
+    pub(crate) names: Names,
+    pub(crate) last_tag: AtomicU64,
+    /// How long a script may run outside the state machine's lock.
+    pub(crate) long_run_max: Duration,
 }
 
 /// The key ranges of a map, in the form of the replies to clients.
@@ -147,7 +153,7 @@ impl Node {
         self.execute(effects, true);
     }
 
-    fn execute(self: &Arc<Self>, effects: Effects, may_sync: bool) {
+    pub(crate) fn execute(self: &Arc<Self>, effects: Effects, may_sync: bool) {
         let mut next = Some(effects);
         while let Some(mut effects) = next.take() {
             if effects.failure.is_some() {
@@ -163,6 +169,7 @@ impl Node {
             let answers = std::mem::take(&mut effects.answers);
             let must_wait = self.unsynced_replies.is_some() && effects.has_unsynced_outcome;
             answers.deliver(effects.unsynced.filter(|_| must_wait));
+            effects.settlements.drain(..).for_each(|settlement| self.settle(settlement));
             for (link, address) in effects.dials.drain(..) {
                 self.dial_peer(link, &address);
             }

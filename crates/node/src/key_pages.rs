@@ -30,6 +30,7 @@ impl Node {
     pub fn key_page(&self, from: u64, count: usize) -> Option<(Vec<Vec<u8>>, u64)> {
         let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
         let (mut keys, mut cursor) = (Vec::new(), from);
+        self.await_votes();
         while let Some(slot) = self.slot_at(cursor).filter(|_| keys.len() < count) {
             if !self.lists(slot) {
                 return (cursor > from).then_some((keys, cursor));

@@ -14,6 +14,7 @@
 //! | `pipeline` | runs a connection's router |
 //! | `pool` | lends memory to connections |
 //! | `local`, `links` | execute its tries here, and forward them |
+//! | `transactions`, `step_link` | run a request over several slots, and carry its steps |
 //! | `permitted_reads`, `key_pages` | read keys, and list them, without the lock |
 //! | `submit`, `inbox` | give operations to the state machine |
 //! | `batch`, `operations` | collect their outcomes |
@@ -56,11 +57,13 @@ mod pipeline;
 mod pool;
 mod queries;
 mod standalone;
+mod step_link;
 mod storage;
 mod submit;
 mod sync;
 pub mod sync_times;
 mod threads;
+mod transactions;
 mod turns;
 mod unreachable_peers;
 mod unsynced_replies;

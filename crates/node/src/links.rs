@@ -21,6 +21,7 @@ use resp::{Reply, read_reply};
 use crate::batch::{Batch, Outcome};
 use crate::host::Node;
 use crate::peers::TUM_GREETING;
+use crate::step_link::read_frame;
 
 /// Links to each server for each [`Lane`].
 const LANE_COUNT: u64 = 2;
@@ -34,6 +35,8 @@ pub(crate) enum Lane {
     LargeWrites,
     /// Writes that an older server may answer by closing the link.
     HugeWrites,
+    /// Steps of transactions, whose replies come in any order (`step_link`). They have one link.
+    Steps,
 }
 
 /// Time limit for connecting. Another attempt follows.
@@ -70,6 +73,8 @@ struct LinkState {
     queued: Vec<u8>,
     /// Where the replies go, in the order of the requests.
     waiting: VecDeque<(Arc<Batch>, Range<usize>)>,
+    /// The same for steps, by the numbers of their requests.
+    tagged: BTreeMap<u64, (Arc<Batch>, Range<usize>)>,
     /// It has ended, and no other one is tried before this time.
     ended_until: Option<Instant>,
 }
@@ -95,8 +100,12 @@ impl Link {
         state.ended_until = state.ended_until.max(Some(Instant::now() + pause));
         state.queued = Vec::new();
         let (sender, waiting) = (state.sender.take(), std::mem::take(&mut state.waiting));
+        let tagged = std::mem::take(&mut state.tagged).into_values();
         drop(state);
-        waiting.into_iter().for_each(|(batch, indexes)| lose(&batch, indexes, sender.is_some()));
+        waiting
+            .into_iter()
+            .chain(tagged)
+            .for_each(|(batch, indexes)| lose(&batch, indexes, sender.is_some()));
         sender.inspect(Sender::close);
     }
 
@@ -114,6 +123,15 @@ impl Link {
             let outcomes = replies.by_ref().map(|reply| Outcome::Forwarded(reply.to_vec()));
             batch.add((indexes.start..end).zip(outcomes), None);
         }
+        true
+    }
+
+    /// Gives the replies to steps to those who wait for them. Returns `false` if nobody does.
+    fn deliver_tagged(&self, frame: &[u8]) -> bool {
+        let Some((tag, replies)) = read_frame::<Vec<cluster::Reply>>(frame) else { return false };
+        let Some((batch, indexes)) = self.lock().tagged.remove(&tag) else { return false };
+        let replies = replies.into_iter().chain(std::iter::repeat(cluster::Reply::Unknown));
+        batch.add(indexes.zip(replies.map(Outcome::Replied)), None);
         true
     }
 }
@@ -147,7 +165,8 @@ impl Links {
 }
 
 impl Node {
-    /// Sends requests to another server. Their replies go to these positions of a batch.
+    /// Sends requests to another server. Their replies go to these positions of a batch. `number` selects
+    /// the link, or is that of a request with steps.
     pub(crate) fn forward(
         self: &Arc<Self>,
         (to, map): (ServerId, &Map),
@@ -156,13 +175,18 @@ impl Node {
         (batch, indexes): (&Arc<Batch>, Range<usize>),
     ) {
         let Some(server) = map.servers().get(&to) else { return lose(batch, indexes, false) };
-        let (link, is_new) = self.links.get((to, lane, number % LANE_COUNT), server.life);
+        let is_steps = lane == Lane::Steps;
+        let name = (to, lane, if is_steps { 0 } else { number % LANE_COUNT });
+        let (link, is_new) = self.links.get(name, server.life);
         let mut state = link.lock();
         if state.ended_until.is_some() {
             drop(state);
             return lose(batch, indexes, false);
         }
-        state.waiting.push_back((Arc::clone(batch), indexes));
+        match is_steps {
+            true => _ = state.tagged.insert(number, (Arc::clone(batch), indexes)),
+            false => state.waiting.push_back((Arc::clone(batch), indexes)),
+        }
         let sender = state.sender.clone();
         match &sender {
             Some(sender) => drop(sender.queue(|out| out.extend_from_slice(requests))),
@@ -171,12 +195,18 @@ impl Node {
         drop(state);
         sender.inspect(Sender::flush);
         if is_new {
-            self.dial_link(to, &server.address, &link);
+            self.dial_link((to, is_steps), &server.address, &link);
         }
     }
 
-    fn dial_link(self: &Arc<Self>, to: ServerId, address: &str, link: &Arc<Link>) {
-        let service = Arc::new(LinkDialer { node: Arc::clone(self), to, link: Arc::clone(link) });
+    fn dial_link(
+        self: &Arc<Self>,
+        (to, is_steps): (ServerId, bool),
+        address: &str,
+        link: &Arc<Link>,
+    ) {
+        let service =
+            Arc::new(LinkDialer { node: Arc::clone(self), to, is_steps, link: Arc::clone(link) });
         let of_failure = Arc::clone(link);
         let failed = move |error: std::io::Error| {
             log::debug!("cannot forward requests to server {to}: {error}");
@@ -202,6 +232,7 @@ impl Node {
 struct LinkDialer {
     node: Arc<Node>,
     to: ServerId,
+    is_steps: bool,
     link: Arc<Link>,
 }
 
@@ -212,9 +243,13 @@ impl net::Service for LinkDialer {
         replies.frame_by_session();
         let sender = replies.sender();
         let (from, to, secret) = (self.node.id, self.to, self.node.secret.clone());
-        sender.queue(|line| write_opening(line, &Opening::Redis { from, to, secret }));
+        let opening = match self.is_steps {
+            true => Opening::Steps { from, to, secret },
+            false => Opening::Redis { from, to, secret },
+        };
+        sender.queue(|line| write_opening(line, &opening));
         let (link, sender) = (Arc::clone(&self.link), Some(sender));
-        LinkSession { to: self.to, link, may_get_greeting: true, sender }
+        LinkSession { to, is_steps: self.is_steps, link, may_get_greeting: true, sender }
     }
 
     fn refusal(&self, _: Refusal) -> Vec<u8> {
@@ -226,6 +261,7 @@ impl net::Service for LinkDialer {
 #[derive(Debug)]
 struct LinkSession {
     to: ServerId,
+    is_steps: bool,
     link: Arc<Link>,
     /// Whether the greeting that a server of the dialect `tum` sends on every connection may come.
     may_get_greeting: bool,
@@ -297,7 +333,11 @@ impl net::Session for LinkSession {
             rest = tail;
         }
         replies.keep_rest(rest.len());
-        if self.link.deliver(whole) { Next::Continue } else { Next::Close }
+        let is_awaited = match self.is_steps {
+            true => whole.into_iter().all(|frame| self.link.deliver_tagged(frame)),
+            false => self.link.deliver(whole),
+        };
+        if is_awaited { Next::Continue } else { Next::Close }
     }
 }
 

@@ -3,7 +3,7 @@
 //! ```text
 //! an update ─▶ are its values small, or is memory claimed? ─ yes ─▶ submit
 //!                                                          └ no ──▶ Large, and the updates behind it are refused
-//! a read ────▶ by a permit ─ none ─▶ ask the state machine for one ─▶ by the permit, or refused
+//! a read ────▶ by a permit ─ none ─▶ ask the state machine for one ─▶ by the permit, as an update, or refused
 //! ```
 //!
 //! A request of a few bytes can read, return or rewrite a value of megabytes: `GET`, `EXPIRE`,
@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bitcask::Intent;
+use cluster::txn::Plan;
 use cluster::{Event, Refusal, Reply, SlotId, Write, router};
 use hashring::Token;
 use net::LARGE_REPLY_LEN;
@@ -74,6 +75,16 @@ pub trait Routable {
 
     /// Tells it the time, because it has waited.
     fn set_time(&mut self, now_ms: u64);
+
+    /// Returns its keys and what it does with them, if it must run as a transaction.
+    fn plan(&self) -> Plan {
+        Plan::default()
+    }
+
+    /// Calls `run`, which runs it outside the state machine's lock, for `limit` if it has proved long.
+    fn run_apart<T>(&self, _limit: Option<Duration>, run: impl FnOnce() -> T) -> T {
+        run()
+    }
 }
 
 impl Attempt {
@@ -135,7 +146,7 @@ impl Node {
         if !updates.is_empty() {
             self.submit(updates.iter().copied(), batch);
         }
-        self.read_in_order(&reads, &mut ended);
+        self.read_in_order(&reads, &mut ended, batch);
         if !ended.is_empty() {
             batch.add(ended, None);
         }
@@ -187,6 +198,7 @@ impl Node {
         self: &Arc<Self>,
         reads: &[(usize, &R)],
         ended: &mut Vec<(usize, Outcome)>,
+        batch: &Arc<Batch>,
     ) {
         let answer = |request: &R| {
             let reply = request.read(self)?.into();
@@ -199,9 +211,19 @@ impl Node {
             return;
         }
         let mut refusals = self.ask_for_permits(rest).into_iter();
-        for (index, request) in rest {
-            let refusal = refusals.next().flatten();
-            ended.push((*index, answer(request).or(refusal).unwrap_or(refused(Refusal::Stopped))));
+        for (position, (index, request)) in rest.iter().enumerate() {
+            let outcome = answer(request).or(refusals.next().flatten());
+            let is_primary =
+                || self.map().slot(request.command().slot).primary_id() == Some(self.id);
+            if outcome.is_none() && !request.key().is_empty() && is_primary() {
+                // A slot with an open vote has no permit, and in a busy one that may last (R42).
+                let updates = rest.iter().skip(position).map(|(index, request)| {
+                    let (slot, task) = (request.command().slot, request.task(Attempt::default()));
+                    Operation { index: *index, slot, task }
+                });
+                return self.submit(updates, batch);
+            }
+            ended.push((*index, outcome.unwrap_or(refused(Refusal::Stopped))));
         }
     }
 

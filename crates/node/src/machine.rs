@@ -16,9 +16,10 @@ use std::time::Instant;
 use arc_swap::ArcSwap;
 use bitcask::SyncPolicy;
 use cluster::lines::{write_message, write_message_unescaped, write_to_ecs};
+use cluster::txn::Settlement;
 use cluster::{
-    Action, Bytes, Cause, Delta, Event, Link, Map, Message, OpId, PageTicket, ReadTicket, Reply,
-    Server, ServerId, SlotId, StopReason, Version,
+    Action, Bytes, Cause, Delta, Event, Link, Map, Message, OpId, PageTicket, ReadTicket, Refusal,
+    Reply, Server, ServerId, SlotId, StopReason, Version,
 };
 use crossbeam_channel::Sender;
 
@@ -73,6 +74,8 @@ pub(crate) struct Effects {
     pub(crate) answers: Answers,
     /// Whether a reply reveals a write that may not be synced yet.
     pub(crate) has_unsynced_outcome: bool,
+    /// Attempts of transactions to settle.
+    pub(crate) settlements: Vec<Settlement>,
     /// Reads whose results the state machine needs.
     pub(crate) reads: Vec<(ReadTicket, Bytes)>,
     /// Pages that the state machine needs.
@@ -255,19 +258,29 @@ impl Core {
                 Task::Run { key, program, request, is_retry: false } if !is_late => {
                     self.machine.update_alone(slot, key, program, request, &mut self.storage)
                 }
-                Task::Get(_) | Task::Run { .. } => None,
+                Task::Get(_) | Task::Run { .. } | Task::Step(_) => None,
             };
             let Some(reply) = reply else { break };
             self.ops.count_submitted();
             self.effects.has_unsynced_outcome = true;
             self.effects.answers.push(batch, index, Outcome::Replied(reply));
             done_count += 1;
+            if batch.is_cut() {
+                break;
+            }
         }
         done_count
     }
 
     /// Gives the state machine some operations in one step.
     pub(crate) fn submit(&mut self, Queued { batch, indexes, operations, .. }: Queued) {
+        // They must not overtake a script that runs again. In a cluster their request ids say that.
+        if batch.is_cut() && self.standalone_ecs.is_some() {
+            let refused = || Outcome::Replied(Reply::Refused(Refusal::Stopped));
+            return indexes
+                .into_iter()
+                .for_each(|it| self.effects.answers.push(&batch, it, refused()));
+        }
         let first = self.ops.add(batch, indexes);
         let event = |(op, (slot, key, ask))| Event::Client { op: OpId(op), slot, key, ask };
         self.step_all((first.0..).zip(operations).map(event));
@@ -310,6 +323,7 @@ impl Core {
                 // If this fails, the process is ending.
                 self.keeper.send(delta).unwrap_or_default();
             }
+            Action::Settle(settlement) => self.effects.settlements.push(settlement),
             Action::Reply(op, reply) => self.reply(op, reply),
             Action::Read { ticket, key } => self.read(ticket, key),
             Action::ReadPage(ticket) => self.effects.pages.push(ticket),

@@ -8,7 +8,8 @@
 
 use std::sync::Arc;
 
-use cluster::{Ask, Bytes, Compute, OpId, Reply, SlotId, Update, Write};
+use cluster::txn::Step;
+use cluster::{Ask, Bytes, Compute, OpId, Refusal, Reply, SlotId, Update, Write};
 use smallvec::SmallVec;
 
 use crate::batch::{Batch, Outcome};
@@ -48,6 +49,8 @@ pub enum Task<'a> {
         /// Whether an earlier try may have been executed.
         is_retry: bool,
     },
+    /// Executes a step of a transaction.
+    Step(&'a Step),
 }
 
 /// An operation that refers to the bytes that a client sent. It is copied only if it must wait.
@@ -72,6 +75,15 @@ pub(crate) struct Queued {
 }
 
 impl Operation<'_> {
+    /// Returns whether it loses no time if it waits for a running sync.
+    pub(crate) fn needs_sync(&self) -> bool {
+        match self.task {
+            Task::Get(_) => false,
+            Task::Step(step) => step.is_write(),
+            Task::Write(_) | Task::Put(_) | Task::Run { .. } => true,
+        }
+    }
+
     pub(crate) fn is_script(&self) -> bool {
         matches!(self.task, Task::Run { program, .. } if program.is_script())
     }
@@ -101,6 +113,7 @@ impl Queued {
     fn push(&mut self, Operation { index, slot, task }: Operation<'_>) {
         let (key, len, ask) = match task {
             Task::Get(key) => (key, 0, Ask::Get),
+            Task::Step(step) => (&[][..], step.byte_len(), Ask::Step(Box::new(step.clone()))),
             Task::Write(write) | Task::Put(write) => {
                 let Write { key, value, expires_at_ms, condition, request } = write;
                 let put = |value: &[u8]| Ask::Put {
@@ -213,6 +226,9 @@ impl Answers {
     }
 
     pub(crate) fn push(&mut self, batch: &Arc<Batch>, index: usize, outcome: Outcome) {
+        if matches!(outcome, Outcome::Replied(Reply::Refused(Refusal::NeedsLocks))) {
+            batch.cut();
+        }
         match self.batches.last_mut() {
             Some((last, count)) if Arc::ptr_eq(last, batch) => *count += 1,
             _ => self.batches.push((Arc::clone(batch), 1)),

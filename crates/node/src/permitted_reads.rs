@@ -45,21 +45,29 @@ impl Node {
     ) -> bool {
         // Read errors are left to the state machine.
         let slot = engine_slot(read.slot);
-        let found =
-            self.by_permit(read, move || self.store.get_up_to(slot, read.key, len_max, buf).ok());
+        let found = self.by_permit(read.slot, read.begun_at, move || {
+            self.store.get_up_to(slot, read.key, len_max, buf).ok()
+        });
         found.map(answer).is_some()
     }
 
     /// Returns whether a key has a value, if the slot may be read. It does not read the value.
     pub fn contains_by_permit(&self, read: KeyRead<'_>) -> Option<bool> {
-        self.by_permit(read, || self.store.contains(engine_slot(read.slot), read.key).ok())
+        self.by_permit(read.slot, read.begun_at, || {
+            self.store.contains(engine_slot(read.slot), read.key).ok()
+        })
     }
 
     /// Returns what `look` finds, if the permit stands before and after it.
-    fn by_permit<T>(&self, read: KeyRead<'_>, look: impl FnOnce() -> Option<T>) -> Option<T> {
-        let permit = self.permits.snapshot(read.slot, read.begun_at)?;
+    pub(crate) fn by_permit<T>(
+        &self,
+        slot: SlotId,
+        begun_at: Time,
+        look: impl FnOnce() -> Option<T>,
+    ) -> Option<T> {
+        let permit = self.permits.snapshot(slot, begun_at)?;
         let found = look()?;
-        let is_synced = self.unsynced_replies.as_ref().is_none_or(|it| it.wait_for_slot(read.slot));
+        let is_synced = self.unsynced_replies.as_ref().is_none_or(|it| it.wait_for_slot(slot));
         (is_synced && self.permits.confirm(permit, clock::now())).then_some(found)
     }
 }

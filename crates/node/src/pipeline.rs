@@ -186,24 +186,31 @@ impl Pipeline {
     }
 
     /// Forwards the tries for other servers, and then executes those for this one.
-    fn begin_tries<R: Routable>(&mut self, requests: &[R], map: &Map) {
+    fn begin_tries<R: Routable>(&mut self, requests: &mut [R], map: &Map) {
         let node = &self.node;
+        let attempt = |it: &Try, is_first| {
+            let Try { is_update, request, is_retry, may_be_large, .. } = *it;
+            Attempt { is_update, request, is_retry, may_be_large, is_first }
+        };
+        Batch::renew(&mut self.batch, self.tries.len());
+        if let [only @ Try { place: Place::Coordinator, id, .. }] = &self.tries[..]
+            && let Some(request) = requests.get_mut(id.index)
+        {
+            return node.transact(request, attempt(only, true), &self.batch);
+        }
+        let requests = &*requests;
         let target = |it: &Try| match it.place {
             Place::Primary(id) if id != node.id => Some(id),
-            Place::Primary(_) | Place::Replica => None,
+            Place::Primary(_) | Place::Replica | Place::Coordinator => None,
         };
         self.tries.sort_by_key(|it| std::cmp::Reverse(target(it)));
-        Batch::renew(&mut self.batch, self.tries.len());
         let mut first = 0;
         for group in self.tries.chunk_by(|a, b| target(a) == target(b)) {
             let tries = group.iter().enumerate().map(|(offset, it)| {
-                let Try { id, is_update, request, is_retry, may_be_large, .. } = *it;
-                let attempt =
-                    Attempt { is_update, request, is_retry, may_be_large, is_first: offset == 0 };
-                let Some(request) = requests.get(id.index) else {
+                let Some(request) = requests.get(it.id.index) else {
                     unreachable!("it was submitted")
                 };
-                (first + offset, request, attempt)
+                (first + offset, request, attempt(it, offset == 0))
             });
             match group.first().and_then(|it| Some((target(it)?, it))) {
                 None => node.try_here(tries, &self.batch, &mut false),

@@ -146,6 +146,7 @@ impl Node {
         };
         let (waits, read_waits) = (machine.waits(), machine.read_waits());
         let replication_len: usize = core.links.values().map(net::Sender::queued_len).sum();
+        let transactions = machine.transaction_counts(now);
         vec![
             pair("server", self.id.to_string()),
             pair("cluster", format!("{:032x}", self.welcome.cluster)),
@@ -163,6 +164,10 @@ impl Node {
             pair("writes_throttled", machine.throttled_count().to_string()),
             pair("clock_skew_us", wall_clock::skew_ms().saturating_mul(1000).to_string()),
             pair("operations_waiting", core.ops.count().to_string()),
+            pair("transactions_committed", transactions.commit_count.to_string()),
+            pair("transaction_conflicts", transactions.conflict_count.to_string()),
+            pair("votes_open", transactions.open_count.to_string()),
+            pair("votes_stuck", transactions.stuck.len().to_string()),
             pair("slots_primary", primary.to_string()),
             pair("slots_backup", replica.to_string()),
             pair("slots_learner", learner.to_string()),
@@ -204,11 +209,6 @@ impl Node {
     /// Returns the cluster's number, unless this is a standalone server.
     pub fn cluster(&self) -> Option<u128> {
         self.ecs.as_ref().map(|_| self.welcome.cluster)
-    }
-
-    /// Returns whether an update may use keys of any slots.
-    pub fn spans_slots(&self) -> bool {
-        self.routing.is_standalone
     }
 
     /// Returns the servers that are the primary of some slot, each with the first of these. One that

@@ -407,6 +407,10 @@ impl Storage for NodeStorage {
         stats.map(|stats| stats.tombstone_floor).unwrap_or_default()
     }
 
+    fn horizon(&self, slot: SlotId) -> Lsn {
+        self.store.horizon(engine_slot(slot))
+    }
+
     fn raise_tombstone_floors(&mut self, floors: &[(SlotId, Lsn)]) {
         self.flush();
         self.require(self.store.set_tombstone_floors_later(&engine_floors(floors)));

@@ -26,7 +26,7 @@ use crate::batch::Batch;
 use crate::host::Node;
 use crate::inbox::TURN_MAX;
 use crate::machine::Core;
-use crate::operations::{Operation, Queued, Task};
+use crate::operations::{Operation, Queued};
 use crate::storage::engine_slot;
 
 /// Rounds in a row in which a thread serves the inbox.
@@ -48,7 +48,7 @@ impl Node {
         operations: impl ExactSizeIterator<Item = Operation<'a>> + Clone,
         batch: &Arc<Batch>,
     ) {
-        let is_write = operations.clone().any(|operation| !matches!(operation.task, Task::Get(_)));
+        let is_write = operations.clone().any(|operation| operation.needs_sync());
         // These operations must wait anyway, so copy them before taking the lock.
         let has_sole_copies = self.has_sole_copies.load(Ordering::Relaxed);
         let copied = (!has_sole_copies).then(|| Queued::copy(batch, operations.clone()));
@@ -109,6 +109,14 @@ impl Node {
             self.execute_effects(effects);
         }
         self.inbox.wake_helper();
+    }
+
+    /// Handles the inbox once, unless another thread does, and leaves the sync to the helper thread.
+    pub(crate) fn serve_inbox_without_sync(self: &Arc<Self>) {
+        if let Some(core) = self.inbox.has_more().then(|| self.try_lock()).flatten() {
+            self.execute(Self::step(core, |core| _ = self.inbox.deliver_some_to(core)), false);
+            self.inbox.wake_helper();
+        }
     }
 
     /// Returns the result of `inspect` for the state machine, which it cannot change.

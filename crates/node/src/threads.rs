@@ -70,6 +70,8 @@ pub struct Start {
     pub config: Config,
     /// Whether a connection's commands for different keys never overlap.
     pub has_strict_pipelines: bool,
+    /// How long a script may run outside the state machine's lock.
+    pub long_run_max: Duration,
     /// The server's address for others.
     pub address: String,
     /// `None` for a standalone server.
@@ -199,6 +201,9 @@ impl Start {
             routing: router::Settings { own: id, is_standalone, is_strict },
             free_ids: Mutex::default(),
             links: Default::default(),
+            names: cluster::txn::Names::new(self.run_id),
+            last_tag: AtomicU64::new(0),
+            long_run_max: self.long_run_max,
         });
         let accept_watch = AcceptWatch::new(self.connections);
         Threads::start(&node, metadata, accept_watch, deltas, tickets, (calls, renewals))

@@ -15,6 +15,9 @@ pub(crate) const REDIS_VERSION: &str = "7.0.15";
 /// The reply to a repeated request whose first result is gone.
 pub const RESULT_GONE: &str = "ERR the command was carried out, but its result is no longer known";
 
+/// The reply to a request over several slots while not all servers know transactions.
+pub const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
+
 /// Why a command failed: the text of the error reply, with its first word in capitals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure(pub Cow<'static, str>);
@@ -27,8 +30,7 @@ impl Failure {
         Self(Cow::Borrowed("ERR value is not an integer or out of range"));
     pub(crate) const SYNTAX: Self = Self(Cow::Borrowed("ERR syntax error"));
     /// Clients repeat a command after some other errors by themselves, but not after a plain `ERR`.
-    pub(crate) const NOT_ONE_SLOT: Self =
-        Self(Cow::Borrowed("CROSSSLOT Keys in request don't hash to the same slot"));
+    pub(crate) const NOT_ONE_SLOT: Self = Self(Cow::Borrowed(CROSS_SLOT));
 }
 
 impl From<&'static str> for Failure {
@@ -74,6 +76,9 @@ impl CallContext {
     pub(crate) fn check_key_len(&self, key: &[u8]) -> Outcome<()> {
         match key.len() {
             0 => Err("ERR a key has at least one byte".into()),
+            _ if bitcask::reserved::is_reserved(key) => {
+                Err("ERR this key is reserved for the servers".into())
+            }
             len if len > self.key_len_max => {
                 Err(format!("ERR a key has at most {} bytes", self.key_len_max).into())
             }

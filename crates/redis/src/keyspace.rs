@@ -34,6 +34,17 @@ pub trait Records {
 
     /// Takes a change. It is called when the request has run, at most once for each key.
     fn write(&mut self, key: &[u8], written: Written);
+
+    /// Returns a version that every later write of the key will exceed, although it has no value now.
+    fn mark(&self, _key: &[u8]) -> u64 {
+        0
+    }
+
+    /// Says that the request cannot end here: it needs more time, or its client's own server. Returns
+    /// whether it will get that. This run then counts for nothing.
+    fn leave(&mut self) -> bool {
+        false
+    }
 }
 
 /// A look at the present value of a key.

@@ -44,7 +44,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use call::{Call, CallContext, Failure, Outcome, RESULT_GONE};
+pub use call::{CROSS_SLOT, Call, CallContext, Failure, Outcome, RESULT_GONE};
 pub use change::{Current, Written};
 pub use clients::Endpoints;
 pub use command::{Command, Merge};

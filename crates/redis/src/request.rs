@@ -3,7 +3,9 @@
 //! It has no other effect, so it may run at any server, and more than once. The caller commits its
 //! changes together.
 
+use std::cell::Cell;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::time::Duration;
 
 use access::Login;
 use resp::{Arg, Writer, parse_integer};
@@ -11,7 +13,7 @@ use resp::{Arg, Writer, parse_integer};
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::change::Current;
 use crate::command::{Command, Merge, Run, flag};
-use crate::commands::script::{share_time, take_turn};
+use crate::commands::script::{is_time_over, share_time, take_turn_for};
 use crate::keyspace::{Guarded, Keyspace as _, Records, Version, execute};
 use crate::overlay::Overlay;
 use crate::permissions::check_key;
@@ -20,11 +22,7 @@ use crate::read_cache::ReadCache;
 /// Most keys of a request in a cluster.
 pub(crate) const KEY_COUNT_MAX: usize = 1024;
 
-/// Most bytes of a multi-key change in a cluster. They are sent in one message of up
-/// to 16 MiB, and may have others beside them.
-const SLOT_CHANGES_LEN_MAX: usize = 15 << 20;
-
-/// Most bytes that change together on a standalone server.
+/// Most bytes that a request collects as changes. A cluster has a lower limit of its own.
 const CHANGES_LEN_MAX: usize = 512 << 20;
 
 /// A command, a transaction or a script.
@@ -39,7 +37,8 @@ pub struct Request<'a> {
 /// The keys that a request may use.
 #[derive(Clone, Debug)]
 pub(crate) enum Scope {
-    /// Those that it names, for which its permissions have been checked.
+    /// Those that it names, for which its permissions have been checked. Only the client's own server
+    /// knows its user, so a forwarded script that uses others is sent back there.
     Declared,
     /// Any, as far as this user may; `None` if there are no users.
     Any(Option<Box<Login>>),
@@ -72,7 +71,7 @@ impl Version {
         match text {
             // Servers of version 0.1.1 say only that there is no value.
             b"0" => !self.is_live,
-            // The tombstone may be gone by now.
+            // The tombstone may be gone by now, and the number is then one that it was below.
             [b'-', digits @ ..] => !self.is_live && Some(self.number) <= number(digits),
             digits => self.is_live && Some(self.number) == number(digits),
         }
@@ -111,6 +110,21 @@ impl<'a> Request<'a> {
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
         let watched = self.transaction.iter().flat_map(|transaction| &transaction.watched);
         watched.map(|(key, _)| &**key).chain(self.calls().flat_map(Call::named_keys))
+    }
+
+    /// Returns the keys that it names and can use.
+    pub fn valid_keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.keys().filter(|key| self.call.cx.check_key_len(key).is_ok())
+    }
+
+    /// Returns whether another server may execute it. That one lets a script use all keys that the request
+    /// names, so the user must have permission for that.
+    #[must_use]
+    pub fn may_be_forwarded(&self) -> bool {
+        let Scope::Any(Some(login)) = &self.scope else { return true };
+        let scripts = self.calls().filter(|call| call.is_script());
+        let script = scripts.min_by_key(|call| call.command.is(flag::READONLY));
+        script.is_none_or(|script| self.keys().all(|key| check_key(login, script, 0, key).is_ok()))
     }
 
     /// Returns its keys in order, each once.
@@ -213,6 +227,12 @@ impl<'a> Request<'a> {
         (self.call.command.repeated?)(&self.call)
     }
 
+    /// Returns the time from which times to live count.
+    #[must_use]
+    pub fn now_ms(&self) -> u64 {
+        self.call.cx.now_ms
+    }
+
     /// Sets the time from which times to live count.
     pub fn set_time(&mut self, now_ms: u64) {
         self.call.cx.now_ms = now_ms;
@@ -265,9 +285,10 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Runs one that may use no key, outside the server's lock.
-    pub(crate) fn run_without_keys(&self, out: &mut Vec<u8>) {
-        take_turn(|| self.run(&mut NoRecords, out));
+    /// Calls `run`, which runs it outside the server's lock. Its scripts get `limit` of the processor's
+    /// time, or the usual time if that is `None`.
+    pub fn run_apart<T>(&self, limit: Option<Duration>, run: impl FnOnce() -> T) -> T {
+        if self.calls().any(Call::is_script) { take_turn_for(limit, run) } else { run() }
     }
 
     /// Runs a command for one key, which needs no overlay.
@@ -283,7 +304,10 @@ impl<'a> Request<'a> {
     fn run_steps(&self, records: &mut dyn Records, out: &mut Vec<u8>) -> Outcome<()> {
         let CallContext { now_ms, protocol, .. } = self.call.cx;
         if self.call.command.is(flag::AT_PRIMARY) {
-            let version = records.version(self.call.key(), now_ms)?;
+            let mut version = records.version(self.call.key(), now_ms)?;
+            if !version.is_live {
+                version.number = version.number.max(records.mark(self.call.key()));
+            }
             Writer::new(out, protocol).bulk(version.to_text());
             return Ok(());
         }
@@ -296,11 +320,12 @@ impl<'a> Request<'a> {
         let is_declared = matches!(self.scope, Scope::Declared);
         let has_script = self.calls().any(Call::is_script);
         let declared = if is_declared && has_script { self.distinct_keys() } else { Vec::new() };
-        let len_max =
-            if is_declared && !self.has_one_key() { SLOT_CHANGES_LEN_MAX } else { CHANGES_LEN_MAX };
-        let mut overlay = Overlay::new(ReadCache::new(records), len_max);
+        let mut overlay = Overlay::new(ReadCache::new(records), CHANGES_LEN_MAX);
+        let has_strayed = Cell::new(false);
         let mut run = |call: &Call<'_>, out: &mut Vec<u8>| {
-            let check = |key: &[u8]| self.check_key(call, key, &declared);
+            let check = |key: &[u8]| {
+                self.check_key(call, key, &declared).inspect_err(|_| has_strayed.set(is_declared))
+            };
             match call.is_script() {
                 true => execute(call, &mut Guarded { keyspace: &mut overlay, check }, out),
                 false
@@ -328,7 +353,11 @@ impl<'a> Request<'a> {
                 });
             }
         }
-        overlay.into_changes().into_iter().for_each(|(key, written)| records.write(&key, written));
+        let changes = overlay.into_changes();
+        let is_cut_short = has_strayed.get() || has_script && is_time_over();
+        if !(is_cut_short && records.leave()) {
+            changes.into_iter().for_each(|(key, written)| records.write(&key, written));
+        }
         Ok(())
     }
 
@@ -346,20 +375,3 @@ impl<'a> Request<'a> {
 }
 
 const NO_KEYS: &str = "ERR in a cluster, a script can only use a key that it declares";
-
-/// The records of a request that may use no key.
-struct NoRecords;
-
-impl Records for NoRecords {
-    fn read(&mut self, _: &[u8], _: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
-        Err(NO_KEYS.into())
-    }
-
-    fn version(&mut self, _: &[u8], _: u64) -> Outcome<Version> {
-        Err(NO_KEYS.into())
-    }
-
-    fn write(&mut self, _: &[u8], _: crate::change::Written) {
-        unreachable!("no key passes the check")
-    }
-}

@@ -74,10 +74,7 @@ pub trait Server {
     /// Executes requests that have short replies, and returns these in the same order.
     fn execute(&mut self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>>;
 
-    /// Returns whether a request may use any keys at one moment, also those that it does not name.
-    fn spans_slots(&self) -> bool;
-
-    /// Returns the slot of a key. Keys of one slot can always be used at one moment.
+    /// Returns the slot of a key. Keys of one slot change together with the least work.
     fn slot_of(&self, key: &[u8]) -> u16;
 
     /// Returns about `count` keys from a cursor on, or whole slots, from whichever server has them.

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use access::Login;
 use resp::{Arg, Protocol, Writer};
 
-use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::call::{Call, CallContext, Failure};
 use crate::clients::{Endpoints, Registration};
 use crate::command::{Command, Run, flag};
 use crate::commands::transactions::Queue;
-use crate::request::{KEY_COUNT_MAX, Request, Scope, Transaction};
+use crate::request::{Request, Scope, Transaction};
 use crate::server::{Server, Shared};
 use crate::stats::Meter;
 use crate::{permissions, table};
@@ -153,7 +153,7 @@ impl Session {
         let request = match call.command.run {
             Run::One(_) => return Accepted::Request(Request::of(call)),
             Run::Keys(_) => match self.shared.scripts.attach(&mut call) {
-                Ok(()) => self.request_of(call, None, server),
+                Ok(()) => self.request_of(call, None),
                 Err(failure) => return Self::fail(call, failure, out),
             },
             Run::Plain(_) | Run::Session(_) => {
@@ -162,15 +162,7 @@ impl Session {
                 request
             }
         };
-        if server.spans_slots() || request.call.command.per_key.is_some() {
-            return Accepted::Request(request);
-        }
-        match self.check_slot(&request, server) {
-            Ok(true) => return Accepted::Request(request),
-            Ok(false) => request.run_without_keys(out),
-            Err(failure) => return Self::fail(request.call, failure, out),
-        }
-        Accepted::Answered(request.call)
+        Accepted::Request(request)
     }
 
     fn fail<'a>(call: Call<'a>, Failure(text): Failure, out: &mut Vec<u8>) -> Accepted<'a> {
@@ -206,30 +198,9 @@ impl Session {
         &self,
         call: Call<'a>,
         transaction: Option<Box<Transaction<'a>>>,
-        server: &dyn Server,
     ) -> Request<'a> {
-        let login = || self.login.has_users().then(|| Box::new(self.login.clone()));
-        let scope = if server.spans_slots() { Scope::Any(login()) } else { Scope::Declared };
-        Request { call, transaction, scope }
-    }
-
-    /// Checks that the keys of a request are in one slot. Returns whether it has any.
-    fn check_slot(&self, request: &Request<'_>, server: &dyn Server) -> Outcome<bool> {
-        let keys = request.distinct_keys();
-        let mut slots = keys.iter().map(|key| server.slot_of(key));
-        // The slot's server does not know the user, and lets a script use all keys of its request.
-        let scripts = request.calls().filter(|call| call.is_script());
-        if let Some(script) = scripts.min_by_key(|call| call.command.is(flag::READONLY)) {
-            keys.iter().try_for_each(|key| permissions::check_key(&self.login, script, 0, key))?;
-        }
-        let Some(first) = slots.next() else { return Ok(false) };
-        if slots.any(|slot| slot != first) {
-            return Err(Failure::NOT_ONE_SLOT);
-        }
-        if keys.len() > KEY_COUNT_MAX {
-            return Err(format!("ERR in a cluster at most {KEY_COUNT_MAX} keys at once").into());
-        }
-        keys.iter().try_for_each(|key| self.cx.check_key_len(key)).map(|()| true)
+        let login = self.login.has_users().then(|| Box::new(self.login.clone()));
+        Request { call, transaction, scope: Scope::Any(login) }
     }
 
     /// Returns the command with its arguments, whose number is right.

@@ -274,7 +274,9 @@ impl Client {
                 }
             }
             Reply::Refused(_) => {}
-            Reply::Updated { .. } => unreachable!("clients of the simulator do not update"),
+            Reply::Updated { .. } | Reply::Answered { .. } => {
+                unreachable!("clients of the simulator do not update")
+            }
         }
     }
 
@@ -440,11 +442,11 @@ fn describe(client: u32, key: Bytes, ask: &Ask, now: u64) -> Operation {
             (Kind::Cas, Some(value.clone()), Some(condition), *request)
         }
         Ask::Delete { request } => (Kind::Delete, None, None, *request),
-        Ask::Update { .. } => unreachable!("clients of the simulator do not update"),
+        Ask::Update { .. } | Ask::Step(_) => unreachable!("clients of the simulator do not update"),
     };
     let ends = match ask {
         Ask::Put { expires_at_ms, .. } => expires_at_ms.map(|end_ms| end_ms * MS),
-        Ask::Get | Ask::Delete { .. } | Ask::Update { .. } => None,
+        Ask::Get | Ask::Delete { .. } | Ask::Update { .. } | Ask::Step(_) => None,
     };
     Operation {
         client,

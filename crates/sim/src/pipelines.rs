@@ -155,6 +155,7 @@ impl Pipelines {
                 shape: kind as u64,
                 access: if kind == Kind::Read { Access::Read } else { Access::Write },
                 is_script: false,
+                is_spanning: false,
             });
             self.sent.push(Sent { client, kind, key, after, reply: None, may_repeat: false });
         }
@@ -325,6 +326,7 @@ impl World {
         let is_early = connection.next < *after;
         let node = match tried.place {
             Place::Replica => from,
+            Place::Coordinator => unreachable!("each command has one key"),
             Place::Primary(id) => self.servers.iter().position(|host| host.id == id).unwrap(),
         };
         let update =

@@ -226,7 +226,9 @@ fn encode(
                 _ => Reply::PutUnknown { key: name(), reason },
             }
         }
-        MachineReply::Updated { .. } => unreachable!("only Redis clients update"),
+        MachineReply::Updated { .. } | MachineReply::Answered { .. } => {
+            unreachable!("it is no update")
+        }
         MachineReply::Refused(refusal) => {
             return encode_refusal(kind, key, refusal, dialect, out);
         }
@@ -243,7 +245,7 @@ fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, o
             return;
         }
         // The other members replace a server with a failed disk within two seconds, so a client that retries finds another.
-        Refusal::Stopped | Refusal::Failed => {
+        Refusal::Stopped | Refusal::Failed | Refusal::Locked => {
             Reply::Stopped.encode_into(dialect, out);
             return;
         }
@@ -257,6 +259,9 @@ fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, o
         }
         Refusal::Full => "disk full at a server that has the key; deletes go on",
         Refusal::TooLarge => "the values have too many bytes together",
+        Refusal::NeedsLocks | Refusal::CrossSlot | Refusal::TooManyKeys | Refusal::TooManyBytes => {
+            unreachable!("it has one key")
+        }
         Refusal::OldRequest => "a later request of this client was done",
     };
     refuse(kind, key, reason, dialect, out);

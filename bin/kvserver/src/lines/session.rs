@@ -430,6 +430,7 @@ impl LineSession {
             Ok(Request::Info) => Reply::Info { pairs: info::pairs(&common, self.node.metrics()) },
             Ok(Request::Scan { cursor, count }) => {
                 replies.wait_completed();
+                self.node.await_votes();
                 let node = Arc::clone(&self.node);
                 let is_own = |slot: bitcask::SlotId| node.is_primary(slot);
                 let is_served = |slot: bitcask::SlotId| node.may_read(slot);

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! request:  @<RESP version>:<client>:<number>:<1 if it must be small>:<0 if it is the first of its round>:<1 if it is a retry> <name> <argument> …
-//! reply:    that for the client, or  -!AGAIN  (nothing was done),  -!LOST  (unknown),  -!LARGE <bytes>
+//! reply:    that for the client, or  -!AGAIN  (nothing was done),  -!LOST  (unknown),  -!LARGE <bytes>,  -!LOCKS  (run it as a transaction)
 //! ```
 //!
 //! A script can return any error, so one that begins with `!` gets a second one on the way. Version
@@ -27,6 +27,7 @@ use crate::context::ServerContext;
 
 pub(super) const AGAIN: &[u8] = b"-!AGAIN\r\n";
 const LOST: &[u8] = b"-!LOST\r\n";
+const LOCKS: &[u8] = b"-!LOCKS\r\n";
 const LARGE: &str = "-!LARGE ";
 const MARK: &[u8] = b"-!";
 const ESCAPED_MARK: &[u8] = b"-!!";
@@ -88,6 +89,7 @@ pub(super) fn read_outcome(outcome: Outcome, may_write: bool) -> router::Outcome
     router::Outcome::Replied(match FINAL_REFUSALS.into_iter().find(is_it) {
         Some(refusal) => Reply::Refused(refusal),
         None if reply == AGAIN => Reply::Refused(Refusal::Stopped),
+        None if reply == LOCKS => Reply::Refused(Refusal::NeedsLocks),
         None if reply == LOST => Reply::Unknown,
         None => {
             if reply.starts_with(ESCAPED_MARK) {
@@ -103,6 +105,7 @@ fn write_outcome<'r>(job: &Job<'_>, outcome: Option<&'r router::Outcome>) -> Cow
     match outcome {
         None | Some(router::Outcome::Replied(Reply::Unknown)) => LOST.into(),
         Some(router::Outcome::Large(len)) => format!("{LARGE}{len}\r\n").into_bytes().into(),
+        Some(router::Outcome::Replied(Reply::Refused(Refusal::NeedsLocks))) => LOCKS.into(),
         Some(router::Outcome::Replied(Reply::Refused(why))) if why.is_transient() => AGAIN.into(),
         Some(router::Outcome::Replied(reply)) => {
             let mut reply = encode(&job.request, reply, false);

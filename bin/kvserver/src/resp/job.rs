@@ -1,9 +1,11 @@
 //! A request of a Redis client as the node sees it: something to route, and an update to run.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bitcask::Found;
 use cluster::router::{self, Access};
+use cluster::txn::Plan;
 use cluster::{Compute, NewState, Records, Refusal, SlotId, Update};
 use hashring::Token;
 use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, Task};
@@ -14,6 +16,9 @@ use super::replies::refusal_text;
 
 /// Length of most replies to writes, such as numbers. A [`cluster::Reply`] has room for so many.
 const SHORT_REPLY_LEN: usize = 16;
+
+/// How long a reply is kept for a retry: four times as long as a router waits at most (R47).
+const REPLY_KEPT_MS: u64 = 120_000;
 
 /// A request on its way.
 #[derive(Debug)]
@@ -41,8 +46,15 @@ impl<'a> Job<'a> {
             shape: request.shape(),
             access,
             is_script: !request.is_simple(),
+            is_spanning: !request.is_simple()
+                && node.is_spanning(request.keys(), request.may_be_forwarded()),
         };
         Self { request, command, is_retry: false, text_end: 0, is_silent: false }
+    }
+
+    /// Returns whether it needs a transaction, and could also be executed key by key.
+    pub(super) fn may_split(&self) -> bool {
+        self.command.is_spanning && self.request.split().is_some()
     }
 
     /// Appends the reply to a read, if this server has a permit and the value has at most `len_max`
@@ -110,6 +122,16 @@ impl Routable for Job<'_> {
     fn set_time(&mut self, now_ms: u64) {
         self.request.set_time(now_ms);
     }
+
+    fn plan(&self) -> Plan {
+        let keys = self.request.valid_keys().map(Into::into).collect();
+        let (is_blind, is_write) = (self.request.is_blind(), self.request.is_write());
+        Plan { keys, is_blind, is_write, ..Plan::default() }
+    }
+
+    fn run_apart<T>(&self, limit: Option<Duration>, run: impl FnOnce() -> T) -> T {
+        self.request.run_apart(limit, run)
+    }
 }
 
 impl Program for Job<'_> {
@@ -143,6 +165,11 @@ impl Compute for Job<'_> {
     fn is_retry(&self) -> bool {
         self.is_retry
     }
+
+    fn reply_until_ms(&self) -> Option<u64> {
+        let is_derivable = self.request.repeated_reply().is_some();
+        (!is_derivable).then(|| self.request.now_ms() + REPLY_KEPT_MS)
+    }
 }
 
 /// The state machine's records, as commands see them.
@@ -173,5 +200,13 @@ impl redis::Records for Stored<'_> {
     fn write(&mut self, key: &[u8], written: Written) {
         let value = |(value, expires_at_ms)| NewState::Value { value, expires_at_ms };
         self.0.write(self.0.slot_of(key), key, written.map_or(NewState::Absent, value));
+    }
+
+    fn mark(&self, key: &[u8]) -> u64 {
+        self.0.commit_point(self.0.slot_of(key)).0
+    }
+
+    fn leave(&mut self) -> bool {
+        self.0.leave()
     }
 }

@@ -7,15 +7,21 @@
 use std::borrow::Cow;
 
 use cluster::{Refusal, Reply};
-use redis::{RESULT_GONE, Request};
+use redis::{CROSS_SLOT, RESULT_GONE, Request};
 
 /// The reply to a write whose outcome is unknown.
 pub(super) const UNKNOWN: &str =
     "ERR the command may or may not have been carried out, because servers or the disk failed";
 
 /// The refusals after which no other try follows.
-pub(super) const FINAL_REFUSALS: [Refusal; 4] =
-    [Refusal::Broken, Refusal::FewCopies, Refusal::Full, Refusal::TooLarge];
+pub(super) const FINAL_REFUSALS: [Refusal; 6] = [
+    Refusal::Broken,
+    Refusal::FewCopies,
+    Refusal::Full,
+    Refusal::TooLarge,
+    Refusal::TooManyBytes,
+    Refusal::CrossSlot,
+];
 
 /// Returns the reply to a request. `may_repeat` says that the client may send its pipeline again.
 pub(super) fn encode<'r>(
@@ -35,7 +41,7 @@ pub(super) fn encode<'r>(
             }
             _ => error(refusal_text(*refusal)).into(),
         },
-        Reply::Value(_) | Reply::Missing | Reply::ConditionFailed(_) => {
+        Reply::Value(_) | Reply::Missing | Reply::ConditionFailed(_) | Reply::Answered { .. } => {
             unreachable!("Redis's reads and conditions are updates: {reply:?}")
         }
     }
@@ -47,6 +53,10 @@ pub(super) fn refusal_text(refusal: Refusal) -> &'static str {
         Refusal::NotResponsible | Refusal::WriteLock | Refusal::Stopped | Refusal::Failed => {
             "TRYAGAIN the key's server is changing"
         }
+        Refusal::Locked | Refusal::NeedsLocks => "TRYAGAIN a transaction keeps a key locked",
+        Refusal::CrossSlot => CROSS_SLOT,
+        Refusal::TooManyKeys => "ERR in a cluster at most 1024 keys at once",
+        Refusal::TooManyBytes => "ERR too many bytes change together: in a cluster at most 15 MiB",
         Refusal::Busy => "TRYAGAIN too many writes wait",
         Refusal::Broken => "ERR the disk failed; the server's log says more",
         Refusal::FewCopies => {

@@ -45,7 +45,10 @@ pub(super) fn answer_question(
     let mut answer = Vec::new();
     let mut out = Writer::new(&mut answer, Protocol::Resp2);
     match (&**words.first()?, words) {
-        (b"dbsize", _) => out.integer(node.own_key_counts().live.try_into().ok()?),
+        (b"dbsize", _) => {
+            node.await_votes();
+            out.integer(node.own_key_counts().live.try_into().ok()?);
+        }
         (b"script|load", [_, source]) => {
             common.redis.load_script(source);
             out.simple("OK");
@@ -76,6 +79,7 @@ impl Routable for Question<'_> {
             shape: 0,
             access: Access::Read,
             is_script: false,
+            is_spanning: false,
         }
     }
 
@@ -158,10 +162,6 @@ impl redis::Server for Window<'_, '_> {
         // The client is gone if any is missing.
         all.resize(count, super::replies::error(CHANGING));
         all
-    }
-
-    fn spans_slots(&self) -> bool {
-        self.connection.node.spans_slots()
     }
 
     fn slot_of(&self, key: &[u8]) -> u16 {

@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use cluster::router::Access;
+use cluster::txn::KEY_COUNT_MAX;
 use cluster::{Refusal, Reply};
 use net::{LARGE_REPLY_LEN, Replies};
 use node::{BATCH_COUNT_MAX, Client, KeyRead, Node, Pipeline, Pool, Routable as _};
@@ -132,23 +133,37 @@ impl<'a, 'c> Window<'a, 'c> {
             (true, true) => Kind::Put,
         };
         common.counts.add(*number, kind);
-        if kind == Kind::Other && !node.spans_slots() && request.split().is_some() {
-            return self.execute_by_key(&request, is_silent);
-        }
         self.len += request.byte_len();
         let mut job = Job::new(node, request);
         (job.text_end, job.is_silent) = (self.texts.len(), is_silent);
+        if job.may_split() {
+            return self.execute_or_split(job);
+        }
         self.jobs.push(job);
         if self.jobs.len() >= BATCH_COUNT_MAX || self.len >= LARGE_REPLY_LEN {
             self.flush();
         }
     }
 
+    /// Executes `MGET`, `DEL` or their like at one moment, or key by key if a transaction cannot take it.
+    fn execute_or_split(&mut self, job: Job<'a>) {
+        let (request, is_silent) = (job.request.clone(), job.is_silent);
+        let is_short = request.keys().nth(KEY_COUNT_MAX).is_none();
+        self.jobs.extend(is_short.then_some(job));
+        if !(is_short && self.execute()) {
+            self.execute_by_key(&request, is_silent);
+        }
+    }
+
     /// Executes the requests, and replies.
     pub(super) fn flush(&mut self) {
-        if self.jobs.is_empty() {
-            return;
+        if !self.jobs.is_empty() {
+            self.execute();
         }
+    }
+
+    /// Does that, and returns whether the last one is answered too, and need not be split.
+    fn execute(&mut self) -> bool {
         let Connection { node, pipeline, meter, .. } = self.connection;
         let mut output = Output {
             node,
@@ -158,6 +173,7 @@ impl<'a, 'c> Window<'a, 'c> {
             text_start: 0,
             held: None,
             has_claim: false,
+            must_split: false,
         };
         let read_count = output.answer_first_reads(&self.jobs, &mut self.record);
         if let Some(rest @ [_, ..]) = self.jobs.get_mut(read_count..) {
@@ -165,12 +181,14 @@ impl<'a, 'c> Window<'a, 'c> {
             output.release();
         }
         output.push_text(self.texts.len());
+        let must_split = output.must_split;
         let slowest =
             self.jobs.iter().find(|job| job.command.is_script).or(self.jobs.get(read_count));
         meter.charge(slowest.or(self.jobs.first()).map(|job| job.request.call()));
         self.spare_args.extend(self.jobs.drain(..).map(|job| job.request.into_args()));
         self.texts.clear();
         (self.len, self.flush_count) = (0, self.flush_count + 1);
+        !must_split
     }
 
     /// Executes what is left, and gives its memory back.
@@ -273,6 +291,8 @@ struct Output<'w> {
     text_start: usize,
     held: Option<Held>,
     has_claim: bool,
+    /// Whether a request got no reply, because it must be executed key by key.
+    must_split: bool,
 }
 
 /// Replies that wait for a sync.
@@ -349,6 +369,12 @@ impl Output<'_> {
 impl Client<Job<'_>> for Output<'_> {
     fn reply(&mut self, job: &Job<'_>, reply: Reply, may_repeat: bool) {
         self.push_text(job.text_end);
+        if matches!(reply, Reply::Refused(Refusal::CrossSlot | Refusal::TooLarge | Refusal::Full))
+            && job.may_split()
+        {
+            self.must_split = true;
+            return;
+        }
         let has_written = !reply.is_reading() && !matches!(reply, Reply::Refused(_));
         let reply = final_reply(job, &reply, may_repeat, self.replies);
         self.meter.note(job.request.call().command, reply.starts_with(b"-"));

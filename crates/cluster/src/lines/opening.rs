@@ -5,12 +5,13 @@
 //! gossip 1 <server> <to> [<secret>]    from a server to another, for gossip: both sides send, without sessions
 //! heartbeats 1 <server> <to> [<secret>]  from a server to another: both state their terms, then send heartbeats
 //! redis 1 <server> <to> [<secret>]     from a server to another, to pass on commands of Redis clients, in Redis's protocol
+//! steps 1 <server> <to> [<secret>]     from a server to another, for the steps of transactions
 //! server 1 <server> [<secret>]         from a server to the coordinator: registrations and requests follow
 //! follow 1 <server> [<secret>]         the same, from a server that waits until the node announces that it leads
 //! node 1 [<secret>]                    from a node of the ECS to another
 //! ```
 //!
-//! `1` is the version of the protocol. No client request begins with `peer`, `gossip`, `heartbeats`, `redis` or `server`, so clients and servers can use
+//! `1` is the version of the protocol. No client request begins with `peer`, `gossip`, `heartbeats`, `redis`, `steps` or `server`, so clients and servers can use
 //! the same port: [`read_opening`] returns `None` for a client's line. `<to>` is the id of the server that the sender wants to
 //! reach. A listener with another id must refuse, because its acknowledgements would count as copies that do not exist.
 //!
@@ -63,6 +64,15 @@ pub enum Opening {
     },
     /// From a server to another server, for commands of Redis clients.
     Redis {
+        /// The sender.
+        from: ServerId,
+        /// The receiver.
+        to: ServerId,
+        /// The shared secret, if any.
+        secret: Option<Secret>,
+    },
+    /// From a server to another server, for the steps of transactions.
+    Steps {
         /// The sender.
         from: ServerId,
         /// The receiver.
@@ -166,6 +176,7 @@ pub fn write_opening(out: &mut Vec<u8>, opening: &Opening) {
         Opening::Gossip { from, to, secret } => (b"gossip", from, Some(to), secret),
         Opening::Heartbeats { from, to, secret } => (b"heartbeats", from, Some(to), secret),
         Opening::Redis { from, to, secret } => (b"redis", from, Some(to), secret),
+        Opening::Steps { from, to, secret } => (b"steps", from, Some(to), secret),
         Opening::Server { from, secret } => (b"server", from, None, secret),
     };
     write_words(out, verb, std::iter::once(from).chain(to).copied(), secret.as_ref());
@@ -194,7 +205,7 @@ fn write_words(
 pub fn read_opening(line: &[u8]) -> Option<Result<Opening, LineError>> {
     let mut words = Words::new(line);
     let verb = words.word("opening").ok()?;
-    matches!(verb, b"peer" | b"gossip" | b"heartbeats" | b"redis" | b"server")
+    matches!(verb, b"peer" | b"gossip" | b"heartbeats" | b"redis" | b"steps" | b"server")
         .then(|| read_rest(verb, words))
 }
 
@@ -210,6 +221,7 @@ fn read_rest(verb: &[u8], mut words: Words<'_>) -> Result<Opening, LineError> {
         b"peer" => Ok(Opening::Peer { from, to, secret }),
         b"heartbeats" => Ok(Opening::Heartbeats { from, to, secret }),
         b"redis" => Ok(Opening::Redis { from, to, secret }),
+        b"steps" => Ok(Opening::Steps { from, to, secret }),
         _ => Ok(Opening::Gossip { from, to, secret }),
     }
 }

@@ -50,6 +50,8 @@ pub struct Command {
     pub access: Access,
     /// Whether it may hold up its server.
     pub is_script: bool,
+    /// Whether no single primary can execute it, so that it must run as a [transaction](crate::txn).
+    pub is_spanning: bool,
 }
 
 impl Command {
@@ -75,6 +77,9 @@ pub enum Place {
     Replica,
     /// To the primary, which may be this server.
     Primary(ServerId),
+    /// To a [transaction](crate::txn) at this server, as the only try of its round. It has time limits of
+    /// its own, and never says *unknown* if another try could tell more.
+    Coordinator,
 }
 
 /// One try of a command. The tries of a round that go to one place must be executed in order.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::event::{Access, Action, Command, Event, Outcome, Place, Settings, Try, TryId, View};
 use super::runs::Runs;
 use crate::event::{Refusal, Reply};
+use crate::ledger::REPLY_COUNT;
 use crate::rules::pipelines;
 use crate::types::Time;
 
@@ -102,8 +103,12 @@ impl Routed {
     /// Takes the outcome of its try. Returns whether another round may follow at once.
     fn take(&mut self, outcome: Outcome, is_standalone: bool) -> bool {
         let was_at_replica = self.state == State::Trying(Place::Replica);
+        let was_coordinated = self.state == State::Trying(Place::Coordinator);
         self.state = State::Open(Refusal::Stopped);
         match outcome {
+            Outcome::Replied(Reply::Refused(Refusal::NeedsLocks)) if !was_coordinated => {
+                (self.command.is_spanning, self.is_lost) = (true, false);
+            }
             Outcome::Large(len) if !self.may_be_large => self.state = State::Large(len),
             Outcome::Replied(Reply::Refused(_)) if was_at_replica => self.has_missed = true,
             Outcome::Replied(Reply::Refused(refusal)) => {
@@ -117,7 +122,7 @@ impl Routed {
             Outcome::Replied(Reply::Unknown) => {
                 self.is_lost |= self.command.access == Access::Write;
                 // Without a request id, nothing would recognize a second try.
-                if !is_standalone {
+                if !is_standalone && !was_coordinated {
                     return false;
                 }
                 self.give_up();
@@ -237,6 +242,12 @@ impl Router {
             *has_progress |= routed.take(outcome, self.settings.is_standalone);
             *left_count -= 1;
             self.has_written |= routed.may_have_written();
+            let Command { is_spanning, is_script, shape, .. } = routed.command;
+            // The same script will probably need a transaction again, and each would cost a round.
+            let later = self.commands.iter_mut().skip(index).filter(|_| is_spanning && is_script);
+            let same = later.filter(|it| it.command.shape == shape && !it.is_lost);
+            let is_waiting = |it: &&mut Routed| matches!(it.state, State::Open(_));
+            same.filter(is_waiting).for_each(|it| it.command.is_spanning = true);
         }
     }
 
@@ -251,6 +262,8 @@ impl Router {
         let leading =
             self.commands.iter().filter_map(|it| awaited(it).filter(|id| primary(it) == Some(*id)));
         let leading: Vec<_> = leading.chain([self.settings.own]).collect();
+        let is_coordinated = |it: &Routed| it.state == State::Trying(Place::Coordinator);
+        let is_over = is_over && !self.commands.iter().any(is_coordinated);
         for index in self.answered_count..self.commands.len() {
             let id = self.commands.get(index).and_then(awaited);
             if is_over || id.is_some_and(|id| !leading.contains(&id)) {
@@ -267,8 +280,12 @@ impl Router {
         actions: &mut Vec<Action>,
     ) -> bool {
         let Phase::Trying { since, left_count: 0, has_progress } = self.phase else { return false };
-        let has_stalled = now.since(since) >= SCRIPT_TRY_MAX;
-        if self.settle_order(has_stalled) {
+        let transaction =
+            self.commands.get(self.answered_count).filter(|it| it.command.is_spanning);
+        // A transaction stalls no server, however long it takes.
+        let has_stalled = now.since(since) >= SCRIPT_TRY_MAX && transaction.is_none();
+        let has_moved = transaction.is_some_and(Routed::is_ended);
+        if self.settle_order(has_stalled) || has_moved {
             (self.waiting_since, self.failing_since) = (now, None);
         } else {
             // A try may take long and then fail, such as one at a server whose disk hangs.
@@ -367,8 +384,12 @@ impl Router {
                 return actions.push(Action::Claim(len));
             }
             // One large value at most is in memory.
-            Some(first) if first.may_be_large => 1,
-            Some(_) => run.iter().take_while(|it| !matches!(it.state, State::Large(_))).count(),
+            Some(first) if first.may_be_large || first.command.is_spanning => 1,
+            Some(_) => {
+                let is_apart =
+                    |it: &Routed| matches!(it.state, State::Large(_)) || it.command.is_spanning;
+                run.iter().take_while(|it| !is_apart(it)).count()
+            }
         };
         let is_open = |routed: &Routed| matches!(routed.state, State::Open(_));
         let is_update =
@@ -376,22 +397,29 @@ impl Router {
         let Settings { own, is_standalone, .. } = self.settings;
         let mut left_count = 0;
         self.round += 1;
-        for (index, routed) in
-            (self.answered_count..).zip(run).take(count).filter(|(_, it)| is_open(it))
-        {
+        // A number's remainder is its place among the round's writes to its slot, and names its reply (R47).
+        let first_number = (self.ids.1 / REPLY_COUNT + 1) * REPLY_COUNT;
+        for (index, position) in (self.answered_count..).zip(0..count) {
+            let (earlier, [routed, ..]) = run.split_at_mut(position) else { break };
+            if !is_open(routed) {
+                continue;
+            }
             let slot = view.map.slot(routed.command.slot);
             let has_copy =
                 !is_update && !std::mem::take(&mut routed.has_missed) && slot.is_member(own);
             // The map is too large for the processor's cache.
             let place = match if is_standalone { Some(own) } else { slot.primary_id() } {
+                _ if routed.command.is_spanning => Place::Coordinator,
                 Some(id) if id != own && has_copy => Place::Replica,
                 Some(id) => Place::Primary(id),
                 None => continue,
             };
             let needs_number = routed.command.access == Access::Write && !is_standalone;
             if needs_number && !pipelines::keeps_its_number(routed.is_lost) {
-                self.ids.1 += 1;
-                routed.request = Some(self.ids);
+                let place =
+                    earlier.iter().filter(|it| it.command.slot == routed.command.slot).count();
+                let number = first_number + place as u64;
+                (routed.request, self.ids.1) = (Some((self.ids.0, number)), self.ids.1.max(number));
             }
             (routed.state, left_count) = (State::Trying(place), left_count + 1);
             let Routed { request, is_lost: is_retry, may_be_large, .. } = *routed;

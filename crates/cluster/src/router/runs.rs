@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `SET a`, `EXPIRE a`, `SET b`, `EXPIRE b` | one |
 //! | `SET n`, `DEL lock` | two |
+//! | `MSET a b`, `MSET c d` | two: a transaction over several slots is a run of its own |
 //! | `GET n`, `SET n`, `GET lock`, `DEL lock` | two: the follow-ups differ |
 
 use super::event::{Access, Command, Settings};
@@ -22,6 +23,9 @@ pub(super) struct Runs {
     /// The last command's position in the pattern, and its key.
     position: usize,
     key: Option<u64>,
+    /// Whether it has a script that only reads. That may have to run again as a transaction, and has no
+    /// number by which the writes behind it could be held back.
+    has_reading_script: bool,
 }
 
 impl Runs {
@@ -41,17 +45,20 @@ impl Runs {
         let repeats = self.pattern.first() == Some(&shape) && (is_follow_up || !settings.is_strict);
         let fits = self.pattern.get(self.position + 1).is_none_or(|next| *next == shape);
         let follows = is_follow_up && !self.pattern.is_empty() && (fits || settings.is_strict);
-        if repeats {
+        let is_apart = command.is_spanning || self.has_reading_script && shape.is_some();
+        if repeats && !is_apart {
             self.position = 0;
-        } else if follows {
+        } else if follows && !is_apart {
             self.position += 1;
             self.pattern.extend((self.position == self.pattern.len()).then_some(shape));
         } else {
             self.number += u64::from(pipelines::waits_for_earlier_run());
             self.position = 0;
             self.pattern.clear();
-            self.pattern.push(shape);
+            self.pattern.extend((!command.is_spanning).then_some(shape));
+            self.has_reading_script = false;
         }
+        self.has_reading_script |= command.is_script && shape.is_none();
         self.number
     }
 }

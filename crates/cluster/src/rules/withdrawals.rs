@@ -54,3 +54,11 @@ pub(crate) fn before_hand_over(permits: &Permits, slot: SlotId) {
         permits.withdraw(slot);
     }
 }
+
+/// Withdraws a primary's permit before it says that it has voted, because from then on the vote's changes may be committed in
+/// another slot (R42).
+pub(crate) fn before_voting(permits: &Permits, slot: SlotId) {
+    if !mutant!("a permit kept over a vote") {
+        permits.withdraw(slot);
+    }
+}

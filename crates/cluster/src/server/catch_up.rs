@@ -252,7 +252,14 @@ impl Server {
         let Some(replica) = self.replica_mut(slot) else { return };
         let commit = replica.epoch.lsn(0);
         replica.publish_upto(commit, cx.storage);
-        let Some(primary) = replica.primary_mut() else { return };
+        if !self.load_ledger(slot, cx) {
+            // Another member knows which keys the vote locks. The last one must go on without it (R4).
+            self.note_damage(slot);
+            if !self.is_sole(slot) {
+                return;
+            }
+        }
+        let Some(primary) = self.primary_mut(slot) else { return };
         primary.phase = Phase::Serving;
         // This must happen before a backup may read the slot.
         let outdated = std::mem::take(&mut primary.outdated);

@@ -8,6 +8,7 @@
 //! reply is a kind of read and needs the same leases.
 
 use crate::event::{Action, Ask, OpId, Outcome, ReadTicket, Refusal, Reply};
+use crate::ledger::{self, FIRST_VOTE};
 use crate::message::RequestEntry;
 use crate::replica::{Phase, Primary, Replica, RoleState, Waiter};
 use crate::rules::{hand_over, lease_terms, membership, old_messages, reconciliation, safe_reads};
@@ -35,6 +36,7 @@ impl Server {
             Ask::Put { .. } | Ask::Delete { .. } | Ask::Update { .. } => {
                 self.write(slot, Operation { op, key, ask }, cx)
             }
+            Ask::Step(step) => self.take_step(slot, (op, *step), cx),
         };
         if let Some(replica) = self.replica_mut(slot).filter(|_| done.is_ok()) {
             replica.op_count += 1;
@@ -55,7 +57,11 @@ impl Server {
     ) -> Result<Option<Reply>, Refusal> {
         let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
         let is_dirty = replica.pending.is_dirty(&key);
-        if replica.as_follower().is_some() && safe_reads::must_backup_refuse(is_dirty) {
+        let has_votes = || replica.has_votes || replica.pending.is_dirty(&FIRST_VOTE);
+        if replica.as_follower().is_some()
+            && (safe_reads::must_backup_refuse(is_dirty)
+                || has_votes() && !mutant!("a replica reads over a vote"))
+        {
             return Err(Refusal::NotResponsible);
         }
         self.may_read(slot, cx.now)?;
@@ -99,10 +105,12 @@ impl Server {
         }
     }
 
-    /// Lets other threads read the slot while its leases last, unless this is a backup with a pending record.
+    /// Lets other threads read the slot while its leases last, unless it has an open vote, or this is a backup with a pending record.
     pub(super) fn permit(&self, slot: SlotId, now: Time) {
-        let is_dirty =
-            |replica: &Replica| replica.as_follower().is_some() && !replica.pending.is_empty();
+        let is_dirty = |replica: &Replica| {
+            replica.as_follower().is_some() && !replica.pending.is_empty()
+                || replica.has_votes && !mutant!("a permit given over a vote")
+        };
         if let Ok(until) = self.reads_until(slot)
             && now < until
             && !self.replica(slot).is_none_or(is_dirty)
@@ -211,15 +219,18 @@ impl Server {
         }
         let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
         let op = asked.op;
-        if let Some((client, number)) = asked.request() {
-            let last = self.newest_request(slot, client, cx.storage);
-            let known = last.and_then(|last| known_request(replica, last, number));
-            if let Some((pending, reply)) = known {
-                writable?;
-                return Ok(self.reply_after(slot, pending, Waiter { op, reply }));
+        if let Some(request) = asked.request()
+            && let Some(mut known) = self.known(slot, request, cx.storage)
+        {
+            writable?;
+            let is_update = matches!(asked.ask, Ask::Update { .. });
+            if let Some(kept) = self.kept_reply(slot, request, cx.storage).filter(|_| is_update) {
+                let reply = Reply::Updated { reply: kept[..].into(), has_written: true };
+                known = (replica.pending.last(), reply);
             }
+            return Ok(self.reply_after(slot, known.0, Waiter { op, reply: known.1 }));
         }
-        if self.is_behind_refused_update(slot, cx.now) {
+        if self.is_behind_refused_update(slot, cx.now) || self.is_diverted(asked.request()) {
             return Err(Refusal::Stopped);
         }
         if let Ask::Update { update, .. } = &asked.ask {
@@ -229,6 +240,11 @@ impl Server {
                 self.updates_refused_at.insert(slot, cx.now);
             }
             return done;
+        }
+        if self.is_locked(slot, &asked.key, true) {
+            let key = asked.key.clone();
+            self.block(asked, slot, key, true);
+            return Ok(None);
         }
         let newest = newest(replica, &asked.key, cx.storage);
         let Some(write) = asked.write() else { unreachable!("reads do not come here") };
@@ -245,7 +261,7 @@ impl Server {
         let expires_at_ms = write.expires_at_ms;
         let value = match asked.ask {
             Ask::Put { value, .. } => Some(value),
-            Ask::Get | Ask::Delete { .. } | Ask::Update { .. } => None,
+            Ask::Get | Ask::Delete { .. } | Ask::Update { .. } | Ask::Step(_) => None,
         };
         let proposal = Proposal { key: asked.key, value, expires_at_ms, request };
         let lsn = self.propose(slot, proposal, cx).map_err(Refusal::from)?;
@@ -311,7 +327,7 @@ impl Server {
     }
 
     /// Replies to a write that changes nothing with what is stored.
-    fn report_state(
+    pub(super) fn report_state(
         &mut self,
         op: OpId,
         slot: SlotId,
@@ -337,6 +353,27 @@ impl Server {
         let published = storage.request(slot, client);
         let last = pending.into_iter().chain(published).max_by_key(|entry| entry.lsn);
         old_messages::remembered(last)
+    }
+
+    /// Returns the reply to a request that was executed before, and the lsn of its record if that is pending.
+    pub(super) fn known(
+        &self,
+        slot: SlotId,
+        (client, number): (u64, u64),
+        storage: &dyn Storage,
+    ) -> Option<(Option<Lsn>, Reply)> {
+        known_request(self.replica(slot)?, self.newest_request(slot, client, storage)?, number)
+    }
+
+    /// Returns the reply that was recorded with a request's changes (R47).
+    pub(super) fn kept_reply(
+        &self,
+        slot: SlotId,
+        request: (u64, u64),
+        storage: &mut dyn Storage,
+    ) -> Option<Bytes> {
+        let found = self.find(slot, &ledger::reply_key(request), (true, 0), storage).ok()?;
+        ledger::reply_in(&found.value?, request.1).map(Bytes::from)
     }
 
     /// Returns the reply, unless the operation must wait until the `pending` record is committed.

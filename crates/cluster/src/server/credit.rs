@@ -11,7 +11,7 @@
 //! own and pass large ones, except those of the same key or client.
 //!
 //! Scripts and transactions also wait here for their turn: a step runs one of them at most, and only a
-//! step that the host makes for clients.
+//! step that the host makes for clients. And operations wait here for keys that are locked (`locks`).
 
 use std::time::Duration;
 
@@ -21,11 +21,12 @@ use crate::rules::flow_control;
 use crate::server::credit_queue::Waiting;
 use crate::server::server_machine::{Context, Server};
 use crate::server::wait_queue::Operation;
+use crate::storage::Storage;
 use crate::types::{ServerId, SlotId};
 use crate::window::{Credit, is_small};
 
 /// How long a write may wait. It is longer than a stalled follower remains a member.
-const WAIT_MAX: Duration = Duration::from_secs(5);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The most writes that a step checks and leaves waiting.
 const PASSED_COUNT_MAX: usize = 256;
@@ -39,17 +40,35 @@ impl Server {
         has_waited: bool,
         cx: &mut Context<'_>,
     ) {
-        if matches!(asked.ask, Ask::Get) {
-            return self.start_operation(slot, asked, cx);
-        }
         let write = Waiting::new(slot, asked, cx.now);
-        let index = if has_waited { 0 } else { self.credit_queue.count() };
-        if self.may_begin(&write, index, cx) && self.take_turn(write.is_script, cx) {
-            return self.start_operation(slot, write.asked, cx);
-        }
-        if let Err(op) = self.credit_queue.insert(index, write) {
+        let index = if has_waited || write.is_step() { 0 } else { self.credit_queue.count() };
+        let may_begin = !write.is_write() || self.may_begin(&write, index, cx);
+        if may_begin && self.take_turn(write.is_script, cx) {
+            self.begin(write, index, cx);
+        } else if let Err(op) = self.credit_queue.insert(index, write) {
             Self::reply(op, Reply::Refused(Refusal::Busy), cx);
         }
+    }
+
+    /// Begins an operation. If it meets a locked key, it waits at `index`. Returns whether it does.
+    fn begin(&mut self, write: Waiting, index: usize, cx: &mut Context<'_>) -> bool {
+        let Waiting { slot, asked, since, is_script, awaited } = write;
+        let role_number = awaited.and_then(|awaited| awaited.upto).map(|(number, _)| number);
+        let has_seen_votes = role_number == self.replica(slot).map(|replica| replica.role_number);
+        // Only the direct path can change keys of several slots.
+        self.is_admitted = self.config.is_standalone;
+        match self.is_admitted.then(|| self.execute_alone(slot, &asked, cx)).flatten() {
+            Some(reply) => Self::reply(asked.op, reply, cx),
+            None if !has_seen_votes
+                && asked.ask == Ask::Get
+                && self.holds_get(slot, asked.op, &asked.key) => {}
+            None => self.start_operation(slot, asked, cx),
+        }
+        self.is_admitted = false;
+        let Some((asked, awaited)) = self.blocked.take() else { return false };
+        let write = Waiting { slot, asked, since, is_script, awaited: Some(awaited) };
+        let inserted = self.credit_queue.insert(index, write);
+        inserted.map_err(|op| Self::reply(op, Reply::Refused(Refusal::Busy), cx)).is_ok()
     }
 
     /// Begins the waiting writes that have credit now, and refuses those that have waited too long.
@@ -65,17 +84,18 @@ impl Server {
             let is_next = !self.deferred.unleased.contains(&write.slot);
             let (is_script, is_late) = (write.is_script, cx.now.since(write.since) >= WAIT_MAX);
             let awaits_turn = is_script && self.wants_turn && !self.has_turn;
-            let may_begin = is_next
-                && !awaits_turn
-                && self.may_begin(write, index, cx)
-                && self.take_turn(is_script, cx);
-            if !may_begin && !is_late {
+            let may_begin =
+                is_next && !awaits_turn && (!write.is_write() || self.may_begin(write, index, cx));
+            let is_free = write.awaited.clone().map_or(Ok(true), |it| self.is_free(&it, cx.now));
+            let may_begin = may_begin && is_free == Ok(true) && self.take_turn(is_script, cx);
+            if !may_begin && !is_late && is_free.is_ok() {
                 index += 1;
                 continue;
             }
+            let refusal = if is_free == Ok(true) { Refusal::Busy } else { Refusal::Locked };
             match self.credit_queue.remove(index) {
-                Some(write) if may_begin => self.start_operation(write.slot, write.asked, cx),
-                Some(write) => Self::reply(write.asked.op, Reply::Refused(Refusal::Busy), cx),
+                Some(write) if may_begin => index += usize::from(self.begin(write, index, cx)),
+                Some(write) => Self::reply(write.asked.op, Reply::Refused(refusal), cx),
                 None => return,
             }
         }
@@ -89,8 +109,11 @@ impl Server {
             // One that will be refused need not wait for that.
             Credit::Small | Credit::None => self.may_write(write.slot).is_err(),
         };
+        // A standalone server's writes have no client id, so only one line keeps each client's order.
+        let is_behind = self.config.is_standalone && before_count > 0
+            || self.credit_queue.precedes(write, before_count);
         flow_control::may_begin(has_credit)
-            && !flow_control::must_stay_behind(self.credit_queue.precedes(write, before_count))
+            && !flow_control::must_stay_behind(is_behind && !write.is_step())
     }
 
     /// Returns whether this step has time for a write. If not, it asks the host for another step.
@@ -106,13 +129,15 @@ impl Server {
 
     /// Returns whether a write will be small. An update may write the key's whole value again.
     fn is_small_write(&self, Waiting { slot, asked, .. }: &Waiting, cx: &Context<'_>) -> bool {
-        let stored_len = || {
-            let pending = self.replica(*slot).and_then(|it| it.pending.newest(&asked.key));
-            pending
-                .map_or_else(|| cx.storage.record_len(*slot, &asked.key), |it| it.info.record_len)
-        };
-        let stored_len = if matches!(asked.ask, Ask::Update { .. }) { stored_len() } else { 0 };
+        let is_update = matches!(asked.ask, Ask::Update { .. });
+        let stored_len = if is_update { self.stored_len(*slot, &asked.key, cx.storage) } else { 0 };
         is_small(asked.byte_len() + stored_len, self.config.window_len_min)
+    }
+
+    /// Returns the bytes of a key's newest record, which may be pending.
+    pub(super) fn stored_len(&self, slot: SlotId, key: &[u8], storage: &dyn Storage) -> usize {
+        let pending = self.replica(slot).and_then(|it| it.pending.newest(key));
+        pending.map_or_else(|| storage.record_len(slot, key), |it| it.info.record_len)
     }
 
     /// Returns the least credit among the followers of a slot.

@@ -1,8 +1,9 @@
-//! Writes that wait for credit, in the order of their arrival.
+//! Writes that wait for credit, and operations that wait for a locked key, in the order of their arrival.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::event::{Ask, OpId};
+use crate::server::locks::Awaited;
 use crate::server::wait_queue::Operation;
 use crate::types::{SlotId, Time};
 
@@ -19,6 +20,8 @@ pub(super) struct Waiting {
     pub(super) since: Time,
     /// Whether it is a script or a transaction, which may use any keys of its slot.
     pub(super) is_script: bool,
+    /// The locked key that it has met.
+    pub(super) awaited: Option<Awaited>,
 }
 
 /// The waiting writes.
@@ -33,15 +36,31 @@ impl Waiting {
     pub(super) fn new(slot: SlotId, asked: Operation, since: Time) -> Self {
         let is_script = match &asked.ask {
             Ask::Update { update, .. } => update.0.is_script(),
-            Ask::Get | Ask::Put { .. } | Ask::Delete { .. } => false,
+            Ask::Get | Ask::Put { .. } | Ask::Delete { .. } | Ask::Step(_) => false,
         };
-        Self { slot, asked, since, is_script }
+        Self { slot, asked, since, is_script, awaited: None }
+    }
+
+    /// Returns whether it is a step of a transaction. Steps and other operations pass each other,
+    /// because a step may end the lock that the others wait for.
+    pub(super) fn is_step(&self) -> bool {
+        matches!(self.asked.ask, Ask::Step(_))
+    }
+
+    /// Returns whether it may append records, and so needs credit.
+    pub(super) fn is_write(&self) -> bool {
+        match &self.asked.ask {
+            Ask::Get => false,
+            Ask::Step(step) => step.is_write(),
+            Ask::Put { .. } | Ask::Delete { .. } | Ask::Update { .. } => true,
+        }
     }
 
     /// Returns whether the order of two writes matters: for a key, or for a client's request ids.
     fn is_related(&self, other: &Self) -> bool {
         let client = |write: &Self| write.asked.request().map(|(client, _)| client);
         self.slot == other.slot
+            && !self.is_step()
             && (self.is_script
                 || other.is_script
                 || self.asked.key == other.asked.key

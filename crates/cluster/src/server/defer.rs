@@ -20,15 +20,10 @@ impl Server {
     /// Begins an operation, or lets it wait if its slot will soon be served, here or elsewhere.
     pub(super) fn take_operation(&mut self, slot: SlotId, asked: Operation, cx: &mut Context<'_>) {
         let is_read = matches!(asked.ask, Ask::Get);
-        let reply = match &asked.ask {
-            Ask::Update { update, .. } if update.0.is_script() && !self.has_turn => None,
-            Ask::Update { update, request } => {
-                let reply = self.update_alone(slot, &asked.key, &*update.0, *request, cx.storage);
-                self.has_turn &= reply.is_none() || !update.0.is_script();
-                reply
-            }
-            _ => asked.write().and_then(|write| self.write_alone(slot, &write, cx.storage)),
-        };
+        let is_script = matches!(&asked.ask, Ask::Update { update, .. } if update.0.is_script());
+        let reply =
+            (!is_script || self.has_turn).then(|| self.execute_alone(slot, &asked, cx)).flatten();
+        self.has_turn &= reply.is_none() || !is_script;
         if let Some(reply) = reply {
             return Self::reply(asked.op, reply, cx);
         }

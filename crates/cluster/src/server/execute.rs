@@ -7,28 +7,32 @@
 //! | one key | one record, committed when written | one record, replicated |
 //! | several keys | one atomic batch, committed when written | one atomic batch, replicated (R25) |
 //!
-//! Only a standalone server lets an update use keys of other slots.
+//! Only a standalone server lets an update use keys of other slots. In a cluster it is refused, as is one that
+//! takes too long, and its router then runs it as a transaction. An update that meets a locked key waits, and runs again.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use hashring::Token;
 use smallvec::SmallVec;
 
 use crate::event::{Outcome, Refusal, Reply};
+use crate::ledger::{self, REPLY_COUNT, REPLY_LEN_MAX};
 use crate::replica::Waiter;
 use crate::rules::old_messages;
 use crate::server::clients::{Newest, newest};
 use crate::server::primary::Proposal;
 use crate::server::server_machine::{Context, Server};
 use crate::server::wait_queue::Operation;
+use crate::steps::{CHANGES_LEN_MAX, Edit, READ_LEN_MAX};
 use crate::storage::Storage;
 use crate::storage_types::{Entry, Refused};
 use crate::types::{Bytes, Lsn, Record, SlotId};
 use crate::update::{Compute, Current, NewState, Records};
 use crate::write::Write;
 
-/// Most bytes of the values that an update reads in a cluster. Leases wait meanwhile.
-const READ_LEN_MAX: usize = 64 << 20;
+/// How long the updates that were sent behind one that must run as a transaction are refused.
+const DIVERTED_FOR: Duration = Duration::from_secs(1);
 
 /// Shorter values do not count against [`READ_LEN_MAX`]: all keys of an update have 4 MiB of them.
 const COUNTED_LEN_MIN: usize = 4096;
@@ -52,6 +56,8 @@ struct Ran {
     reply: Vec<u8>,
     /// The newest pending record that it has read.
     pending: Option<Lsn>,
+    /// The locked key that it has met, and whether it would write it. The run then counts for nothing.
+    locked: Option<(SlotId, Bytes, bool)>,
 }
 
 /// The newest records, while an update runs.
@@ -84,6 +90,12 @@ impl Ran {
     fn has_put(&self) -> bool {
         self.changes.iter().any(|change| change.state != NewState::Absent)
     }
+
+    /// Returns the bytes of its changes, as [`CHANGES_LEN_MAX`] counts them.
+    fn changes_len(&self, home_key: &[u8]) -> usize {
+        let writes = self.changes.iter().map(|change| change.as_write(home_key, None));
+        writes.map(|it| Edit::HEAD_LEN + it.key.len() + it.value.map_or(0, <[u8]>::len)).sum()
+    }
 }
 
 impl Run<'_> {
@@ -91,11 +103,24 @@ impl Run<'_> {
         Err(*self.refusal.get_or_insert(refusal))
     }
 
+    /// Checks that a key is in reach, and not locked.
+    #[inline]
+    fn check(&mut self, slot: SlotId, key: &[u8], is_write: bool) -> Result<(), Refusal> {
+        if slot != self.home.0 && !self.server.config.is_standalone {
+            let refusal = if self.leave() { Refusal::NeedsLocks } else { Refusal::CrossSlot };
+            return self.refuse(refusal);
+        }
+        if self.server.is_locked(slot, key, is_write) {
+            self.ran.locked.get_or_insert_with(|| (slot, key.into(), is_write));
+            return self.refuse(Refusal::Locked);
+        }
+        Ok(())
+    }
+
     /// Returns the key's newest record if that is pending, or why the key cannot be used.
     fn pending(&mut self, slot: SlotId, key: &[u8]) -> Result<Option<Newest>, Refusal> {
-        let may_leave = self.server.config.is_standalone;
-        let replica = self.server.replica(slot);
-        let replica = replica.filter(|it| slot == self.home.0 || may_leave && it.is_alone());
+        self.check(slot, key, false)?;
+        let replica = self.server.replica(slot).filter(|it| slot == self.home.0 || it.is_alone());
         let Some(replica) = replica else { return self.refuse(Refusal::Stopped) };
         if replica.pending.is_empty() {
             return Ok(None);
@@ -158,14 +183,27 @@ impl Records for Run<'_> {
             // Only a read shows whether the failure has lost this record.
             self.read(slot, key, &mut |_| ())?;
         }
-        Ok(self.storage.newest(slot, key))
+        let vanished = || Entry { lsn: self.storage.horizon(slot), is_live: false };
+        Ok(Some(self.storage.newest(slot, key).unwrap_or_else(vanished)))
     }
 
     fn write(&mut self, slot: SlotId, key: &[u8], state: NewState) {
-        if state != NewState::Same {
+        if state != NewState::Same && self.check(slot, key, true).is_ok() {
             let key = ((slot, key) != self.home).then(|| key.into());
             self.ran.changes.push(Change { slot, key, state });
         }
+    }
+
+    fn commit_point(&self, slot: SlotId) -> Lsn {
+        self.server.replica(slot).map(|replica| replica.commit).unwrap_or_default()
+    }
+
+    fn leave(&mut self) -> bool {
+        let may_leave = self.server.map.has_transactions();
+        if may_leave {
+            self.refusal.get_or_insert(Refusal::NeedsLocks);
+        }
+        may_leave
     }
 }
 
@@ -179,12 +217,24 @@ impl Server {
         let (ran, refusal, counted, counted_len) = Default::default();
         let mut run = Run { server: self, storage, home, ran, refusal, counted, counted_len };
         run.ran.reply = compute.run(home.0, home.1, &mut run);
-        let has_left = run.ran.changes.iter().any(|change| change.slot != home.0);
+        let is_limited = run.ran.changes.len() > 1 && !self.config.is_standalone;
         match run.refusal {
+            None if is_limited && run.ran.changes_len(home.1) > CHANGES_LEN_MAX => {
+                Err(Refusal::TooManyBytes)
+            }
+            None | Some(Refusal::Locked) => Ok(run.ran),
             Some(refusal) => Err(refusal),
-            None if has_left && !self.config.is_standalone => Err(Refusal::Stopped),
-            None => Ok(run.ran),
         }
+    }
+
+    /// Returns whether a write was sent behind an update that must run as a transaction, in the same
+    /// round of its router. It must not overtake that update (R30).
+    pub(super) fn is_diverted(&self, request: Option<(u64, u64)>) -> bool {
+        request.is_some_and(|(client, number)| {
+            let is_behind =
+                |first: u64| number > first && number / REPLY_COUNT == first / REPLY_COUNT;
+            self.diverted.get(&client).is_some_and(|(first, _)| is_behind(*first))
+        })
     }
 
     /// Executes an update if this also commits it, as [`write_alone`](Self::write_alone) does with a
@@ -201,6 +251,7 @@ impl Server {
         let needs_id = request.is_some() && (compute.is_script() || compute.is_retry());
         self.replica_alone(slot, request, storage).filter(|_| !needs_id)?;
         let ran = match self.run((slot, key), compute, storage) {
+            Ok(ran) if ran.locked.is_some() => return None,
             Ok(ran) if ran.has_put() && storage.is_full() => {
                 return Some(Reply::Refused(Refusal::Full));
             }
@@ -236,16 +287,35 @@ impl Server {
         (compute, writable): (&dyn Compute, Result<(), Refusal>),
         cx: &mut Context<'_>,
     ) -> Result<Option<Reply>, Refusal> {
-        let ran = self.run((slot, &asked.key), compute, cx.storage)?;
-        let (has_put, has_written) = (ran.has_put(), !ran.changes.is_empty());
-        let Ran { changes, reply, pending } = ran;
-        let reply = Reply::Updated { reply: reply.into(), has_written };
         let fence = asked.request().filter(|_| old_messages::must_fence(compute.is_retry()));
+        let (mut ran, needs_locks) = match self.run((slot, &asked.key), compute, cx.storage) {
+            Err(Refusal::NeedsLocks) => (Ran::default(), true),
+            ran => (ran?, false),
+        };
+        if let Some((slot, key, is_write)) = ran.locked.take() {
+            self.block(asked, slot, key, is_write);
+            return Ok(None);
+        }
+        if needs_locks {
+            let until = cx.now + DIVERTED_FOR;
+            self.diverted.extend(asked.request().map(|(client, number)| (client, (number, until))));
+            // The transaction has another number, so an earlier try must be fenced off first.
+            fence
+                .filter(|_| !mutant!("a retry sent away without a fence"))
+                .ok_or(Refusal::NeedsLocks)?;
+        }
+        let (has_put, has_written) = (ran.has_put(), !ran.changes.is_empty());
+        let kept = self.reply_record(slot, (&asked, compute), &ran, cx.storage);
+        let Ran { changes, reply, pending, .. } = ran;
+        let reply = match needs_locks {
+            true => Reply::Refused(Refusal::NeedsLocks),
+            false => Reply::Updated { reply: reply.into(), has_written },
+        };
         if has_written || pending.is_some() && self.has_failed || fence.is_some() {
             writable?;
         }
         let proposals = match fence {
-            _ if has_written => Self::proposals(&asked, slot, changes)?,
+            _ if has_written => Self::proposals(&asked, slot, changes, kept)?,
             Some((client, number)) => {
                 let request = Some(Outcome::Void.request((client, number.saturating_add(1))));
                 vec![Proposal { key: Bytes::from([]), value: None, expires_at_ms: None, request }]
@@ -258,11 +328,31 @@ impl Server {
         Ok(None)
     }
 
+    /// Returns the record of an update's reply, if a successor may be asked for that (R47). It is left out
+    /// where it could make the update fail.
+    fn reply_record(
+        &self,
+        slot: SlotId,
+        (asked, compute): (&Operation, &dyn Compute),
+        ran: &Ran,
+        storage: &dyn Storage,
+    ) -> Option<Edit> {
+        let (request, until_ms) = asked.request().zip(compute.reply_until_ms())?;
+        let is_kept = !ran.changes.is_empty()
+            && ran.reply.len() <= REPLY_LEN_MAX
+            && ran.reply.len() + ran.changes_len(&asked.key) <= CHANGES_LEN_MAX
+            && self.map.has_transactions()
+            && self.check_room(slot, true, storage).is_ok()
+            && !mutant!("a reply that is not recorded");
+        is_kept.then(|| ledger::reply_record(request, &ran.reply, until_ms))
+    }
+
     /// Returns the records of an update's changes. The first has its request id.
     fn proposals(
         asked: &Operation,
         slot: SlotId,
         changes: Changes,
+        reply: Option<Edit>,
     ) -> Result<Vec<Proposal>, Refusal> {
         if changes.iter().any(|change| change.slot != slot) {
             return Err(Refusal::Stopped);
@@ -273,6 +363,6 @@ impl Server {
             let key = key.unwrap_or_else(|| Bytes::clone(&asked.key));
             Proposal { key, value: value.map(Bytes::from), expires_at_ms, request: request.take() }
         };
-        Ok(changes.into_iter().map(proposal).collect())
+        Ok(changes.into_iter().map(proposal).chain(reply.map(Proposal::from)).collect())
     }
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::event::{Action, Link};
+use crate::ledger::FIRST_VOTE;
 use crate::message::{CommitPoint, Message, SlotMessage, State};
 use crate::replica::Replica;
 use crate::rules::{complete_copies, old_messages, reconciliation, whole_groups, withdrawals};
@@ -191,6 +192,8 @@ impl Server {
         }
         let Some(replica) = self.replica_mut(slot) else { return };
         replica.publish_upto(commit, cx.storage);
+        // A copy may have brought votes, and it is read only after this message.
+        replica.note_votes(cx.storage);
         if let Some(role) = replica.as_follower_mut() {
             role.has_reads = has_reads && !role.has_stopped && !role.is_learner;
         }
@@ -314,6 +317,9 @@ impl Replica {
     pub(super) fn publish_upto(&mut self, commit: Lsn, storage: &mut dyn Storage) {
         while let Some(item) = self.pending.pop_upto(commit) {
             storage.publish(self.slot, item.info.lsn, &item.info.key);
+            if *item.info.key == FIRST_VOTE {
+                self.note_votes(storage);
+            }
         }
         if commit > self.commit {
             // A server that receives a commit point has everything up to it.
@@ -322,6 +328,11 @@ impl Replica {
             self.held = self.held.max(commit);
             storage.set_commit_point(self.slot, commit);
         }
+    }
+
+    /// Looks whether the slot has an open vote.
+    pub(super) fn note_votes(&mut self, storage: &dyn Storage) {
+        self.has_votes = storage.newest(self.slot, &FIRST_VOTE).is_some_and(|it| it.is_live);
     }
 
     /// Returns the first records above an lsn, and whether they are the last, or `None` if one cannot be read. A learner leaves out

@@ -5,6 +5,8 @@
 //!
 //! Servers of version 0.1.0 do not know such messages. While one of them holds the slot, such changes are refused.
 
+use bitcask::reserved::is_reserved;
+
 use crate::event::Refusal;
 use crate::message::SlotMessage;
 use crate::peer::Peer;
@@ -28,7 +30,7 @@ impl Server {
         {
             return self.propose(slot, proposal, cx).map_err(Refusal::from);
         }
-        if !self.do_followers_know_groups(slot) {
+        if !self.map.has_transactions() && !self.do_followers_know_groups(slot) {
             return Err(Refusal::Stopped);
         }
         let Some(replica) = self.replica_mut(slot) else { return Err(Refusal::NotResponsible) };
@@ -47,7 +49,10 @@ impl Server {
             .collect();
         let position = whole_groups::append(cx.storage, slot, &records).map_err(Refusal::from)?;
         primary.next += 1;
-        primary.last_group = lsn;
+        // Readers see no reserved key, so one change beside them is visible at one moment.
+        if records.iter().filter(|record| !is_reserved(&record.key)).nth(1).is_some() {
+            primary.last_group = lsn;
+        }
         records.iter().for_each(|record| replica.pending.insert(info(record), position));
         self.await_sync(slot, position);
         let mut last = None;

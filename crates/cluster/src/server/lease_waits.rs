@@ -95,6 +95,6 @@ impl Server {
             let value = record.and_then(|record| Some((record.value?, record.lsn)));
             return Self::reply(asked.op, Reply::Value(value), cx);
         }
-        self.start_operation(slot, asked, cx);
+        self.admit(slot, asked, false, cx);
     }
 }

@@ -180,6 +180,7 @@ impl Server {
         cx: &mut Context<'_>,
     ) {
         self.drop_waiters(usize::from(slot.index()), cx);
+        self.drop_locks(slot, cx);
         let Some(replica) = self.replica_mut(slot) else { return };
         if replica.term != listed.term || replica.as_follower().is_none_or(|h| h.is_learner) {
             replica.listed_at = cx.now;
@@ -198,6 +199,7 @@ impl Server {
 
     /// Becomes a slot's primary. It serves nothing until all members are reconciled (R18).
     fn begin_primary(&mut self, slot: SlotId, listed: &Slot, cx: &mut Context<'_>) {
+        self.drop_locks(slot, cx);
         let followers = self.followers(listed, cx.now);
         if let Some(last) = self.replica(slot).and_then(|replica| replica.pending.end()) {
             self.await_sync(slot, last);
@@ -335,7 +337,7 @@ impl Reply {
     pub fn is_reading(&self) -> bool {
         match self {
             Self::Value(_) | Self::Missing | Self::ConditionFailed(_) => true,
-            Self::Updated { has_written, .. } => !has_written,
+            Self::Updated { has_written, .. } | Self::Answered { has_written, .. } => !has_written,
             _ => false,
         }
     }
@@ -349,11 +351,13 @@ impl Reply {
             | Self::Replaced(_)
             | Self::Deleted
             | Self::Updated { has_written: true, .. }
+            | Self::Answered { has_written: true, .. }
             | Self::Unknown => Self::Unknown,
             Self::Value(_)
             | Self::Missing
             | Self::ConditionFailed(_)
             | Self::Updated { has_written: false, .. }
+            | Self::Answered { has_written: false, .. }
             | Self::Refused(_) => Self::Refused(crate::event::Refusal::Stopped),
         }
     }

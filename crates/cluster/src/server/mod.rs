@@ -8,6 +8,7 @@
 //! | `clients` | reads and writes of clients |
 //! | `execute` | updates: commands, transactions and scripts |
 //! | `unreplicated` | writes to slots that no other server holds |
+//! | `locks`, `votes` | transactions over several slots, as the primary of one |
 //! | `defer`, `lease_waits` | operations that wait until their slot is served again |
 //! | `credit`, `credit_queue` | writes that wait until their followers have room |
 //! | `primary` | as a slot's primary: new records, commits |
@@ -44,6 +45,7 @@ mod heartbeat_links;
 mod lease_waits;
 mod load_report;
 mod loads;
+mod locks;
 mod map_changes;
 mod member_changes;
 mod primary;
@@ -54,8 +56,10 @@ mod stalls;
 mod standstill;
 mod transfer;
 mod unreplicated;
+mod votes;
 mod wait_queue;
 
+pub use locks::TransactionCounts;
 pub use server_machine::{Identity, Server};
 pub use slot_status::{Role, SlotStatus};
 pub use wait_queue::Waits;

@@ -182,6 +182,9 @@ impl Server {
         let Some(replica) = self.replica_mut(slot) else { return };
         replica.publish_upto(upto, cx.storage);
         let reports_state = replica.primary().is_some_and(|p| p.waiters.report_state(upto));
+        if replica.has_votes {
+            withdrawals::before_voting(&self.permits, slot);
+        }
         // Acknowledgements prove that the write is committed. They do not prove that this server may still read (R13).
         let reads = match safe_reads::needs_leases(reports_state) {
             true => self.may_read(slot, cx.now),

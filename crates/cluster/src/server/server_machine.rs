@@ -8,6 +8,7 @@ use std::sync::Arc;
 use crate::clocks::Clocks;
 use crate::config::Config;
 use crate::event::{Action, Event, Refusal, Reply, StopReason};
+use crate::lock_table::LockTable;
 use crate::map::{Delta, Map};
 use crate::message::{Change, SyncTimes};
 use crate::pauses::Pauses;
@@ -16,6 +17,7 @@ use crate::permit::{Permits, UsedPermits};
 use crate::replica::{Primary, Replica};
 use crate::server::credit_queue::CreditQueue;
 use crate::server::load_report::Loads;
+use crate::server::locks::{Awaited, TransactionCounts};
 use crate::server::standstill::Standstill;
 use crate::server::wait_queue::{Operation, UnservedSlots, WaitQueue};
 use crate::slot_set::SlotSet;
@@ -112,6 +114,20 @@ pub struct Server {
     pub(super) credit_queue: CreditQueue,
     /// Whether they are checked when this step ends.
     pub(super) has_new_credit: bool,
+    /// Whether the operation that is beginning has had its turn among them, on a standalone server.
+    pub(super) is_admitted: bool,
+    /// The operation that has just met a locked key, until it has its place among them.
+    pub(super) blocked: Option<(Operation, Awaited)>,
+    /// The transactions of the slots that have any, with this server as primary.
+    pub(super) locks: BTreeMap<SlotId, LockTable>,
+    /// Slots whose requests for locks are checked when this step ends.
+    pub(super) unlocked: SlotSet,
+    pub(super) locks_checked_at: Time,
+    /// The highest age of an attempt that it has seen.
+    pub(super) age_max: u64,
+    pub(super) counts: TransactionCounts,
+    /// Clients whose update must run as a transaction: its number, and until when that counts.
+    pub(super) diverted: BTreeMap<u64, (u64, Time)>,
     /// Whether this step may still run a script or a transaction.
     pub(super) has_turn: bool,
     /// Whether the host was asked for a turn, and has not given it yet.
@@ -278,6 +294,14 @@ impl Server {
             deferred_reads: WaitQueue::default(),
             credit_queue: CreditQueue::default(),
             has_new_credit: false,
+            is_admitted: false,
+            blocked: None,
+            locks: BTreeMap::new(),
+            unlocked: SlotSet::default(),
+            locks_checked_at: Time(0),
+            age_max: 0,
+            counts: TransactionCounts::default(),
+            diverted: BTreeMap::new(),
             has_turn: false,
             wants_turn: false,
             updates_refused_at: BTreeMap::new(),
@@ -396,6 +420,9 @@ impl Server {
             self.admit_waiting(cx);
             self.progress_touched(cx);
         }
+        if !self.locks.is_empty() {
+            self.grant_locks(cx);
+        }
         self.is_moving = false;
         self.send_requested_changes(cx);
         self.send_acks(cx);
@@ -425,6 +452,7 @@ impl Server {
         self.send_beacons(cx);
         self.send_commit_points(cx);
         self.end_waits(cx);
+        self.check_locks(cx);
         self.request_pages(cx);
         self.detect_failures(cx);
         self.raise_floors(cx);
@@ -477,6 +505,9 @@ impl Server {
             self.drop_waiters(index, cx);
         }
         self.refuse_deferred(cx);
+        while let Some(slot) = self.locks.keys().next().copied() {
+            self.drop_locks(slot, cx);
+        }
         self.permits.withdraw_all();
         self.has_stopped = true;
         cx.actions.push(Action::Stop(reason));

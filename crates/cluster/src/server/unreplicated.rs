@@ -5,10 +5,11 @@
 
 use std::hint::black_box;
 
-use crate::event::{Outcome, Reply};
+use crate::event::{Ask, Outcome, Reply};
 use crate::replica::{Phase, Replica};
 use crate::rules::commits;
-use crate::server::server_machine::Server;
+use crate::server::server_machine::{Context, Server};
+use crate::server::wait_queue::Operation;
 use crate::storage::Storage;
 use crate::storage_types::Refused;
 use crate::types::{Lsn, SlotId, Time};
@@ -29,6 +30,21 @@ impl Server {
         }
     }
 
+    /// Executes a write or an update if this also commits it.
+    pub(super) fn execute_alone(
+        &mut self,
+        slot: SlotId,
+        asked: &Operation,
+        cx: &mut Context<'_>,
+    ) -> Option<Reply> {
+        match &asked.ask {
+            Ask::Update { update, request } => {
+                self.update_alone(slot, &asked.key, &*update.0, *request, cx.storage)
+            }
+            _ => asked.write().and_then(|write| self.write_alone(slot, &write, cx.storage)),
+        }
+    }
+
     /// Carries out a write if this also commits it. The host sends the returned reply after writing what [`Storage::commit`]
     /// accepted. `None`: nothing was done, and the host must send the write as an event.
     pub fn write_alone(
@@ -38,7 +54,8 @@ impl Server {
         storage: &mut dyn Storage,
     ) -> Option<Reply> {
         let has_room = write.value.is_none() || !storage.is_full();
-        let replica = self.replica_alone(slot, write.request, storage).filter(|_| has_room)?;
+        let is_free = has_room && !self.is_locked(slot, write.key, true);
+        let replica = self.replica_alone(slot, write.request, storage).filter(|_| is_free)?;
         let newest = storage.newest(slot, write.key).filter(|newest| newest.is_live);
         match write.outcome(newest.map(|newest| newest.lsn)) {
             Ok(outcome) => outcome.reply(replica.commit_write(write, outcome, storage)?),
@@ -54,8 +71,8 @@ impl Server {
         write: &Write<'_>,
         storage: &mut dyn Storage,
     ) -> Option<Reply> {
-        let replica =
-            self.replica_alone(slot, write.request, storage).filter(|_| !storage.is_full())?;
+        let is_free = !storage.is_full() && !self.is_locked(slot, write.key, true);
+        let replica = self.replica_alone(slot, write.request, storage).filter(|_| is_free)?;
         Outcome::Replaced.reply(replica.commit_write(write, Outcome::Replaced, storage)?)
     }
 
@@ -105,7 +122,7 @@ impl Server {
             && !self.has_stopped
             && self.resigning.is_empty()
             && self.deferred.is_empty()
-            && self.credit_queue.count() == 0
+            && (self.credit_queue.count() == 0 || self.is_admitted)
             && self.ecs.min_copies <= 1;
         let replica = self.replica_mut(slot).filter(|replica| is_usual && replica.is_alone())?;
         let last = request.and_then(|(client, _)| storage.request(slot, client));

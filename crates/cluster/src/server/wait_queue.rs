@@ -72,7 +72,7 @@ impl Operation {
     /// Returns the operation as a write, if its effect does not depend on a computation.
     pub(super) fn write(&self) -> Option<Write<'_>> {
         let (value, expires_at_ms, condition, request) = match &self.ask {
-            Ask::Get | Ask::Update { .. } => return None,
+            Ask::Get | Ask::Update { .. } | Ask::Step(_) => return None,
             Ask::Put { value, expires_at_ms, condition, request } => {
                 (Some(&**value), *expires_at_ms, *condition, *request)
             }
@@ -84,7 +84,7 @@ impl Operation {
     /// Returns the client's id and number.
     pub(super) fn request(&self) -> Option<(u64, u64)> {
         match &self.ask {
-            Ask::Get => None,
+            Ask::Get | Ask::Step(_) => None,
             Ask::Put { request, .. } | Ask::Delete { request } | Ask::Update { request, .. } => {
                 *request
             }
@@ -96,6 +96,7 @@ impl Operation {
         let value_len = match &self.ask {
             Ask::Put { value, .. } => value.len(),
             Ask::Update { update, .. } => update.0.byte_len(),
+            Ask::Step(step) => step.byte_len(),
             Ask::Get | Ask::Delete { .. } => 0,
         };
         self.key.len() + value_len

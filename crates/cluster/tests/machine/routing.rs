@@ -33,6 +33,7 @@ impl Played {
                 shape: name.as_bytes()[0].into(),
                 access: if name == "GET" { Access::Read } else { Access::Write },
                 is_script: name == "RUN",
+                is_spanning: name == "MSET",
             }));
         }
         played.step(Event::Tick);

@@ -138,7 +138,7 @@ fn exec(call: &Call<'_>, cx: &mut Context<'_>, _: &mut Writer<'_>) -> Outcome<()
     let transaction =
         Transaction { steps: steps.collect(), watched: watched.into_iter().collect() };
     let exec = Call::of(call.command, [], call.cx);
-    cx.session.request = Some(cx.session.request_of(exec, Some(Box::new(transaction)), cx.server));
+    cx.session.request = Some(cx.session.request_of(exec, Some(Box::new(transaction))));
     Ok(())
 }
 

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// Longest time of the processor for one script: a quarter of a lease.
-const TIME_MAX: Duration = Duration::from_millis(100);
+/// Longest time of the processor for a script under the server's lock: a quarter of a lease.
+pub(super) const TIME_MAX: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
@@ -33,18 +33,23 @@ fn processor_time() -> Duration {
 /// Runs `work`, whose scripts have the time of one together, because the server does nothing else
 /// meanwhile.
 pub(crate) fn share_time<T>(work: impl FnOnce() -> T) -> T {
+    with_limit(TIME_MAX, work)
+}
+
+/// Runs `work`, whose scripts have `limit` together, unless this thread has a limit already.
+pub(super) fn with_limit<T>(limit: Duration, work: impl FnOnce() -> T) -> T {
     if DEADLINE.get().is_some() {
         return work();
     }
-    let not_before = Instant::now() + TIME_MAX;
-    DEADLINE.set(Some(Deadline { until: processor_time() + TIME_MAX, not_before }));
+    let not_before = Instant::now() + limit;
+    DEADLINE.set(Some(Deadline { until: processor_time() + limit, not_before }));
     let done = work();
     DEADLINE.set(None);
     done
 }
 
 /// Returns whether the time of this thread's scripts is over. If it is, it stays over.
-pub(super) fn is_over() -> bool {
+pub(crate) fn is_over() -> bool {
     let Some(Deadline { until, not_before }) = DEADLINE.get() else { return false };
     let now = Instant::now();
     if now < not_before {

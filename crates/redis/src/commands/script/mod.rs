@@ -40,7 +40,7 @@ mod tables;
 mod values;
 mod vm;
 
-pub(crate) use deadline::share_time;
-pub(crate) use pool::take_turn;
+pub(crate) use deadline::{is_over as is_time_over, share_time};
+pub(crate) use pool::take_turn_for;
 pub(crate) use run::check;
 pub(crate) use source::{Script, sha1_hex};

@@ -2,10 +2,11 @@
 //!
 //! Any thread that holds the state machine's lock may run a script, and most have small stacks. So a
 //! thread borrows a state and switches to its stack, which takes a few nanoseconds. One script runs
-//! under the state machine's lock and one beside it ([`take_turn`]), so there are at most two states.
+//! under the state machine's lock and two beside it ([`take_turn_for`]), so there are at most three states.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use corosensei::stack::DefaultStack;
 
@@ -24,15 +25,18 @@ static IDLE: Mutex<Vec<(DefaultStack, Option<Vm>)>> = Mutex::new(Vec::new());
 /// Held by the thread that runs or compiles a script without the state machine's lock.
 static TURN: Mutex<()> = Mutex::new(());
 
+/// The same for a script that has proved long, so that short ones do not wait for it.
+static LONG_TURN: Mutex<()> = Mutex::new(());
+
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Runs scripts without the state machine's lock. Threads take turns, or each could use all the memory
 /// of a script, and a processor.
-pub(crate) fn take_turn<T>(work: impl FnOnce() -> T) -> T {
-    let _turn = lock(&TURN);
-    deadline::share_time(work)
+pub(crate) fn take_turn_for<T>(long_limit: Option<Duration>, work: impl FnOnce() -> T) -> T {
+    let _turn = lock(if long_limit.is_some() { &LONG_TURN } else { &TURN });
+    deadline::with_limit(long_limit.unwrap_or(deadline::TIME_MAX), work)
 }
 
 /// Gives a state to `work`, on a large stack and for the time of a script.

@@ -2,7 +2,7 @@
 
 use resp::Writer;
 
-use super::pool::{take_turn, with_vm};
+use super::pool::{take_turn_for, with_vm};
 use super::source::Script;
 use super::vm::Stop;
 use crate::call::{Call, Outcome};
@@ -43,6 +43,6 @@ impl<'a> Script<'a> {
 
 /// Checks that a source can be compiled in the time of a script.
 pub(crate) fn check(source: &[u8]) -> Outcome<()> {
-    let compiled = take_turn(|| with_vm(|vm| vm.compiled(source, None).map(drop)));
+    let compiled = take_turn_for(None, || with_vm(|vm| vm.compiled(source, None).map(drop)));
     compiled.map_err(|stop| String::from_utf8_lossy(&stop.text).into_owned().into())
 }

@@ -1,0 +1,113 @@
+//! What a [`Transaction`](super::Transaction) is told, and what it asks of its host.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use super::fetched::Ran;
+use crate::event::Reply;
+use crate::map::Map;
+use crate::router::Outcome;
+use crate::settlement::Settlement;
+use crate::steps::{Name, Step};
+use crate::types::{Bytes, ServerId, SlotId, Time};
+
+/// What must be known of a request before it runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Plan {
+    /// The keys that it names. It may use others too.
+    pub keys: Vec<Bytes>,
+    /// Whether it needs to know only whether keys have values.
+    pub is_blind: bool,
+    /// Whether it may change keys.
+    pub is_write: bool,
+    /// The client's id and number (R24). Without them, a lost commit has an unknown outcome.
+    pub request: Option<(u64, u64)>,
+    /// If the client may send it again, to any server: until when its reply is kept, in milliseconds
+    /// since 1970. Its home is then the slot of its first key, also if it changes nothing (R47).
+    pub reply_until_ms: Option<u64>,
+    /// Most bytes of values that it may read unless memory is claimed for more; `None` if it is.
+    pub small_len_max: Option<usize>,
+    /// Whether this server has all slots. It then needs no votes, and has no limits of keys and bytes.
+    pub is_standalone: bool,
+    /// How long a long run may take.
+    pub long_run_max: Duration,
+}
+
+/// Names the attempts of one process. The numbers are a Lamport clock, which also gives their ages.
+#[derive(Debug)]
+pub struct Names {
+    run: u64,
+    last: AtomicU64,
+}
+
+impl Names {
+    /// Returns the names of the process with this random number.
+    #[must_use]
+    pub fn new(run: u64) -> Self {
+        Self { run, last: AtomicU64::new(0) }
+    }
+
+    pub(super) fn next(&self) -> Name {
+        Name { run: self.run, number: self.last.fetch_add(1, Ordering::Relaxed) + 1 }
+    }
+
+    /// Makes later attempts younger than one of this age.
+    pub(super) fn see(&self, age: u64) {
+        // No clock gets this far, so nonsense cannot make it wrap round.
+        self.last.fetch_max(age.min(u64::MAX / 2), Ordering::Relaxed);
+    }
+}
+
+/// What the server knows now.
+#[derive(Clone, Copy, Debug)]
+pub struct View<'a> {
+    /// Its map.
+    pub map: &'a Map,
+    /// When it and all its peers last made progress.
+    pub well_at: Time,
+    /// Its time of day, in milliseconds since 1970-01-01 UTC.
+    pub now_ms: u64,
+    /// The names of its attempts.
+    pub names: &'a Names,
+}
+
+/// Names a step that was sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct StepId {
+    /// Its slot.
+    pub slot: SlotId,
+    pub(super) round: u64,
+}
+
+/// An event for a transaction.
+#[derive(Debug)]
+pub enum Event {
+    /// It begins, or the time of [`Action::WakeAt`] has come.
+    Tick,
+    /// A step has ended. One that was never sent is refused; one whose connection broke is unknown.
+    Replied(StepId, Reply),
+    /// The result of [`Action::Run`].
+    Ran(Ran),
+}
+
+/// An action for the host to execute.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Send a step to its slot's primary, at most once, and report [`Event::Replied`].
+    Send(StepId, ServerId, Step),
+    /// Send a step whose reply does not matter.
+    Tell(SlotId, Step),
+    /// Give the update to [`Transaction::run`](super::Transaction::run), and report [`Event::Ran`].
+    Run {
+        /// The time of day for the update. It is the same for all runs of an attempt.
+        now_ms: u64,
+        /// Whether it gets the long time limit.
+        is_long: bool,
+    },
+    /// Settle an attempt in the background.
+    Settle(Settlement),
+    /// Send [`Event::Tick`] at this time, in place of any earlier wish.
+    WakeAt(Time),
+    /// The transaction has ended. One whose outcome is unknown must not be tried again with another id.
+    End(Outcome),
+}

@@ -1,0 +1,467 @@
+//! The coordinator of one transaction.
+//!
+//! An attempt that loses its locks is followed by another at once. One that meets a refusal ends the
+//! transaction, and the caller tries again later. Only a commit is sent again here, because only its
+//! answer says what has happened.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use hashring::Token;
+
+use super::event::{Action, Event, Plan, StepId, View};
+use super::fetched::{self, Fetched, Ran};
+use crate::event::{Refusal, Reply};
+use crate::map::Map;
+use crate::router::{Outcome, Router};
+use crate::settlement::Settlement;
+use crate::steps::{
+    Answer, CHANGES_LEN_MAX, Commit, Edit, Found, KEY_COUNT_MAX, Lock, Name, READ_LEN_MAX, Read,
+    Step,
+};
+use crate::types::{Bytes, ServerId, SlotId, Time, millis};
+use crate::update::Compute;
+
+/// How long locks outlast a coordinator that is gone.
+const LOCK_LIFETIME: Duration = Duration::from_millis(800);
+
+/// How often they are renewed.
+const RENEW_EVERY: Duration = Duration::from_millis(300);
+
+/// How often the map is checked while steps are under way.
+const CHECK_EVERY: Duration = Duration::from_millis(100);
+
+/// Attempts that read without locks, and attempts that have an age of their own. An attempt with the age
+/// of the first takes the locks of others, who would do the same in turn.
+const OPTIMIST_COUNT: u32 = 3;
+
+/// No attempt begins after this time.
+const ATTEMPTS_FOR: Duration = Duration::from_secs(20);
+
+/// A run that misses keys may ask for others than the next. Together they may be this many times the limit.
+const GUESS_FACTOR: usize = 4;
+
+/// Bytes of values that each slot may return without a claim, however many slots there are.
+const SLOT_LEN_MIN: usize = 4096;
+
+/// The coordinator of one transaction.
+#[derive(Debug)]
+pub struct Transaction {
+    plan: Plan,
+    phase: Phase,
+    begun_at: Time,
+    attempt_count: u32,
+    /// The age of the first attempt.
+    first_age: u64,
+    is_long: bool,
+    /// How often it names one key at most. Its reply may have that key's value as often.
+    use_count_max: usize,
+    attempt: Attempt,
+    /// The steps of the present round that are not answered: where each went, and the keys that it reads.
+    open: BTreeMap<SlotId, (ServerId, Vec<Bytes>)>,
+    round: u64,
+    round_since: Time,
+}
+
+#[derive(Debug, Default)]
+struct Attempt {
+    /// Its name and age, if it takes locks.
+    locks: Option<(Name, u64)>,
+    /// The slots in which it may have locks.
+    slots: BTreeSet<SlotId>,
+    renewed_at: Time,
+    fetched: Fetched,
+    /// The bytes of the values, and whether some were too large to be sent.
+    len: usize,
+    is_large: bool,
+    now_ms: Option<u64>,
+    /// The run that counts.
+    ran: Option<Ran>,
+    commit: Option<(SlotId, Commit)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    New,
+    Reading,
+    Running,
+    /// It makes sure that a run without changes saw one moment.
+    Checking,
+    Voting,
+    /// `lost_at` is when a try of the commit first got no answer.
+    Committing {
+        lost_at: Option<Time>,
+    },
+    Ended,
+}
+
+/// The environment of a step.
+struct Context<'a> {
+    now: Time,
+    view: View<'a>,
+    actions: &'a mut Vec<Action>,
+}
+
+/// Sorts keys by their slots.
+fn by_slot(keys: impl Iterator<Item = (SlotId, Bytes)>) -> BTreeMap<SlotId, Vec<Bytes>> {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    keys.for_each(|(slot, key)| all.entry(slot).or_default().push(key));
+    all
+}
+
+impl Transaction {
+    /// Returns a transaction that begins at the first [`Event::Tick`].
+    #[must_use]
+    pub fn new(plan: Plan) -> Self {
+        let mut keys: Vec<_> = plan.keys.iter().collect();
+        keys.sort_unstable();
+        Self {
+            use_count_max: keys.chunk_by(|a, b| a == b).map(<[_]>::len).max().unwrap_or(1),
+            plan,
+            phase: Phase::New,
+            begun_at: Time(0),
+            attempt_count: 0,
+            first_age: 0,
+            is_long: false,
+            attempt: Attempt::default(),
+            open: BTreeMap::new(),
+            round: 0,
+            round_since: Time(0),
+        }
+    }
+
+    /// Runs the update on the keys that the present attempt has read.
+    #[must_use]
+    pub fn run(&self, compute: &dyn Compute, map: &Map) -> Ran {
+        let first = self.plan.keys.first().map_or(&[][..], |key| key);
+        let limits = (self.key_count_max(), self.is_long);
+        fetched::run(compute, (&self.attempt.fetched, map.ring()), first, limits)
+    }
+
+    /// Handles one event and appends the actions that follow from it.
+    pub fn step(&mut self, now: Time, event: Event, view: View<'_>, actions: &mut Vec<Action>) {
+        let cx = &mut Context { now, view, actions };
+        match (event, self.phase) {
+            (Event::Tick, Phase::New) => {
+                self.begun_at = now;
+                self.begin_attempt(cx);
+            }
+            (Event::Tick, Phase::Committing { .. }) if self.open.is_empty() => self.send_commit(cx),
+            (Event::Tick, _) if !self.open.is_empty() => self.check_round(cx),
+            (Event::Replied(id, reply), _) if id.round == self.round => {
+                self.take(id.slot, reply, cx)
+            }
+            (Event::Ran(ran), Phase::Running) => self.take_run(ran, cx),
+            _ => {}
+        }
+    }
+
+    fn key_count_max(&self) -> usize {
+        if self.plan.is_standalone { usize::MAX } else { KEY_COUNT_MAX }
+    }
+
+    fn begin_attempt(&mut self, cx: &mut Context<'_>) {
+        self.release(cx);
+        if cx.now.since(self.begun_at) >= ATTEMPTS_FOR {
+            return self.refuse(Refusal::Locked, cx);
+        }
+        let name = cx.view.names.next();
+        if self.attempt_count == 0 {
+            self.first_age = name.number;
+        }
+        let is_optimist = self.attempt_count < OPTIMIST_COUNT;
+        let age = match () {
+            // Too much work would be lost with its locks.
+            () if self.is_long => 0,
+            () if is_optimist => name.number,
+            () => self.first_age,
+        };
+        let needs_locks = self.plan.is_write || self.is_long || !is_optimist;
+        let locks = needs_locks.then_some((name, age));
+        self.attempt = Attempt { locks, renewed_at: cx.now, ..Attempt::default() };
+        self.attempt_count += 1;
+        let keys: BTreeSet<_> = self.plan.keys.iter().cloned().collect();
+        if keys.len() > self.key_count_max() {
+            return self.refuse(Refusal::TooManyKeys, cx);
+        }
+        self.fetch(keys, !self.plan.is_blind, cx);
+    }
+
+    /// Reads keys, and locks them if the attempt takes locks.
+    fn fetch(&mut self, keys: BTreeSet<Bytes>, wants_values: bool, cx: &mut Context<'_>) {
+        if !keys.is_empty() && !cx.view.map.has_transactions() {
+            return self.refuse(Refusal::CrossSlot, cx);
+        }
+        let slot_of = |key: &[u8]| cx.view.map.ring().slot_of(Token::of_key(key));
+        let keys = by_slot(keys.into_iter().map(|key| (slot_of(&key), key)));
+        let share = |len: usize| (len / self.use_count_max / keys.len().max(1)).max(SLOT_LEN_MIN);
+        let len_max = self.plan.small_len_max.map_or(self.read_len_max(), share);
+        let long_run_max = if self.is_long { self.plan.long_run_max } else { Duration::ZERO };
+        // A long run may have to wait for another.
+        let lifetime_ms = millis(LOCK_LIFETIME + 2 * long_run_max);
+        let step = |(slot, keys)| {
+            let (len_max, now_ms) = (wants_values.then_some(len_max as u64), cx.view.now_ms);
+            let read = Read { keys, len_max, now_ms };
+            let Some((name, age)) = self.attempt.locks else { return (slot, Step::Look(read)) };
+            let is_first = self.attempt.slots.insert(slot);
+            (slot, Step::Lock(Lock { name, age, lifetime_ms, is_first, read }))
+        };
+        let steps = keys.into_iter().map(step).collect();
+        self.begin_round(Phase::Reading, steps, cx);
+    }
+
+    fn read_len_max(&self) -> usize {
+        if self.plan.is_standalone { usize::MAX } else { READ_LEN_MAX }
+    }
+
+    fn begin_round(&mut self, phase: Phase, steps: Vec<(SlotId, Step)>, cx: &mut Context<'_>) {
+        (self.phase, self.round, self.round_since) = (phase, self.round + 1, cx.now);
+        self.open.clear();
+        let primary = |(slot, _): &(SlotId, Step)| cx.view.map.slot(*slot).primary_id();
+        let Some(primaries) = steps.iter().map(primary).collect::<Option<Vec<_>>>() else {
+            return self.fail(Reply::Refused(Refusal::Stopped), cx);
+        };
+        for ((slot, step), to) in steps.into_iter().zip(primaries) {
+            let keys = match &step {
+                Step::Look(read) | Step::Lock(Lock { read, .. }) => read.keys.clone(),
+                _ => Vec::new(),
+            };
+            self.open.insert(slot, (to, keys));
+            cx.actions.push(Action::Send(StepId { slot, round: self.round }, to, step));
+        }
+        match self.open.is_empty() {
+            true => self.end_round(cx),
+            false => self.wait(cx),
+        }
+    }
+
+    /// Waits for the round, and keeps the locks meanwhile.
+    fn wait(&mut self, cx: &mut Context<'_>) {
+        let Attempt { locks, slots, renewed_at, .. } = &mut self.attempt;
+        if let Some((name, _)) = locks.filter(|_| cx.now.since(*renewed_at) >= RENEW_EVERY) {
+            *renewed_at = cx.now;
+            cx.actions.extend(slots.iter().map(|slot| Action::Tell(*slot, Step::Renew(name))));
+        }
+        cx.actions.push(Action::WakeAt(cx.now + CHECK_EVERY));
+    }
+
+    /// Stops waiting for a server that has been replaced, and for all when the time is over.
+    fn check_round(&mut self, cx: &mut Context<'_>) {
+        let View { map, well_at, .. } = cx.view;
+        let is_replaced =
+            self.open.iter().any(|(slot, it)| map.slot(*slot).primary_id() != Some(it.0));
+        if is_replaced
+            || Router::has_timed_out(cx.now, self.round_since, well_at, Router::RETRY_MAX)
+        {
+            return self.fail(Reply::Unknown, cx);
+        }
+        self.wait(cx);
+    }
+
+    /// Takes the reply to a step of the present round.
+    fn take(&mut self, slot: SlotId, reply: Reply, cx: &mut Context<'_>) {
+        let Some((_, keys)) = self.open.remove(&slot) else { return };
+        let Reply::Answered { answer, .. } = reply else { return self.fail(reply, cx) };
+        match (*answer, self.phase) {
+            (Answer::Found(found, age), Phase::Reading) if found.len() == keys.len() => {
+                cx.view.names.see(age);
+                let values = found.iter().filter_map(|found| found.value.as_ref());
+                self.attempt.len += values.map(|value| value.len()).sum::<usize>();
+                self.attempt
+                    .fetched
+                    .extend(keys.into_iter().zip(found.into_iter().map(|it| (slot, it))));
+            }
+            (Answer::Found(found, _), Phase::Checking) if found.len() == keys.len() => {
+                if !keys.iter().zip(&found).all(|(key, found)| self.attempt.is_same(key, found)) {
+                    return self.begin_attempt(cx);
+                }
+            }
+            (Answer::Large(len), Phase::Reading) => {
+                let len = usize::try_from(len).unwrap_or(usize::MAX);
+                (self.attempt.len, self.attempt.is_large) =
+                    (self.attempt.len.saturating_add(len), true);
+            }
+            (Answer::Yes, _) => {}
+            (Answer::No, _) => return self.begin_attempt(cx),
+            (Answer::Repeated(kept), Phase::Committing { .. }) => {
+                return self.end_repeated(kept, cx);
+            }
+            _ => return self.fail(Reply::Unknown, cx),
+        }
+        if self.open.is_empty() {
+            self.end_round(cx);
+        }
+    }
+
+    /// Handles a step that was refused or lost.
+    fn fail(&mut self, reply: Reply, cx: &mut Context<'_>) {
+        let lost_at = match (self.phase, reply) {
+            (Phase::Committing { lost_at: Some(at) }, _) if !mutant!("a lost commit given up") => {
+                at
+            }
+            (_, Reply::Refused(refusal)) => return self.refuse(refusal, cx),
+            (Phase::Committing { .. }, _) => cx.now,
+            _ => return self.refuse(Refusal::Stopped, cx),
+        };
+        self.open.clear();
+        let is_late = cx.now.since(lost_at) >= Router::RETRY_MAX;
+        if is_late || self.plan.request.is_none() {
+            // The slots that have voted will ask the home slot.
+            self.attempt.slots.clear();
+            return self.end(Outcome::Replied(Reply::Unknown), cx);
+        }
+        self.phase = Phase::Committing { lost_at: Some(lost_at) };
+        cx.actions.push(Action::WakeAt(cx.now + Router::RETRY_PAUSE));
+    }
+
+    /// Goes on, since all steps of the round have succeeded.
+    fn end_round(&mut self, cx: &mut Context<'_>) {
+        let Attempt { len, is_large, .. } = self.attempt;
+        match self.phase {
+            Phase::Reading if len > self.read_len_max() => self.refuse(Refusal::TooLarge, cx),
+            Phase::Reading if is_large => {
+                self.end(Outcome::Large(len.saturating_mul(self.use_count_max)), cx);
+            }
+            Phase::Reading if self.attempt.ran.is_some() => self.conclude(cx),
+            Phase::Reading => {
+                self.phase = Phase::Running;
+                let now_ms = *self.attempt.now_ms.get_or_insert(cx.view.now_ms);
+                cx.actions.push(Action::Run { now_ms, is_long: self.is_long });
+            }
+            Phase::Checking => self.end_with_run(false, cx),
+            Phase::Voting => self.send_commit(cx),
+            Phase::Committing { .. } => {
+                let Some((home, Commit { name, others, .. })) = self.attempt.commit.take() else {
+                    unreachable!("it was sent")
+                };
+                self.attempt
+                    .slots
+                    .retain(|slot| *slot != home && others.binary_search(slot).is_err());
+                if !others.is_empty() && !self.plan.is_standalone {
+                    let (slots, home) = (others, Some(home));
+                    let settlement = Settlement::Resolve { name, slots, is_committed: true, home };
+                    cx.actions.push(Action::Settle(settlement));
+                }
+                self.end_with_run(true, cx);
+            }
+            Phase::New | Phase::Running | Phase::Ended => {}
+        }
+    }
+
+    fn take_run(&mut self, mut ran: Ran, cx: &mut Context<'_>) {
+        let fetched = &self.attempt.fetched;
+        if !ran.missed.is_empty() {
+            let count_max = self.key_count_max().saturating_mul(GUESS_FACTOR);
+            return match fetched.len() + ran.missed.len() > count_max {
+                true => self.refuse(Refusal::TooManyKeys, cx),
+                false => self.fetch(std::mem::take(&mut ran.missed), true, cx),
+            };
+        }
+        let len: usize = ran.edits.iter().map(|(_, edit)| edit.byte_len()).sum();
+        if ran.wants_time {
+            self.is_long = true;
+            self.begin_attempt(cx);
+        } else if ran.is_over {
+            self.refuse(Refusal::TooManyKeys, cx);
+        } else if len > CHANGES_LEN_MAX && ran.used.len() > 1 && !self.plan.is_standalone {
+            self.refuse(Refusal::TooManyBytes, cx);
+        } else {
+            // What it writes without reading needs a lock, and no other run.
+            let unlocked = ran.used.keys().filter(|key| !fetched.contains_key(*key));
+            let unlocked = unlocked.cloned().collect();
+            self.attempt.ran = Some(ran);
+            self.fetch(unlocked, false, cx);
+        }
+    }
+
+    /// Has the run that counts checked, or voted on.
+    fn conclude(&mut self, cx: &mut Context<'_>) {
+        let Attempt { locks, slots, ran: Some(ran), .. } = &mut self.attempt else {
+            unreachable!("it has run")
+        };
+        let used = by_slot(ran.used.iter().map(|(key, slot)| (*slot, key.clone())));
+        let Some((name, _)) = *locks else {
+            let is_checked = ran.used.len() > 1 && !mutant!("a snapshot of one round");
+            let look = |keys| Step::Look(Read { keys, len_max: None, now_ms: cx.view.now_ms });
+            let steps =
+                used.into_iter().filter(|_| is_checked).map(|(slot, keys)| (slot, look(keys)));
+            return self.begin_round(Phase::Checking, steps.collect(), cx);
+        };
+        let mut edits = BTreeMap::<_, Vec<_>>::new();
+        ran.edits.drain(..).for_each(|(slot, edit)| edits.entry(slot).or_default().push(edit));
+        // The home's changes are written once, and those of a vote twice.
+        let len =
+            |(_, edits): &(&SlotId, &Vec<Edit>)| edits.iter().map(Edit::byte_len).sum::<usize>();
+        let first = self.plan.keys.first().filter(|_| self.plan.reply_until_ms.is_some());
+        let first = first.map(|key| cx.view.map.ring().slot_of(Token::of_key(key)));
+        let Some(home) = first.or(edits.iter().max_by_key(len).map(|(slot, _)| *slot)) else {
+            slots.retain(|slot| !used.contains_key(slot));
+            let steps = used.into_keys().map(|slot| (slot, Step::Resolve(name, false)));
+            return self.begin_round(Phase::Checking, steps.collect(), cx);
+        };
+        let takes_part =
+            |slot: &SlotId| edits.contains_key(slot) || !mutant!("no vote for what was read");
+        let others: Vec<_> =
+            used.into_keys().filter(|slot| *slot != home).filter(takes_part).collect();
+        let voters = others.iter().filter(|_| !self.plan.is_standalone);
+        let vote =
+            |slot: &SlotId| (*slot, Step::Vote(name, home, edits.remove(slot).unwrap_or_default()));
+        let votes = voters.map(vote).collect();
+        let edits =
+            edits.into_iter().flat_map(|(slot, all)| all.into_iter().map(move |it| (slot, it)));
+        let reply = self.plan.reply_until_ms.map(|until_ms| (ran.reply[..].into(), until_ms));
+        let (request, edits) = (self.plan.request, edits.collect());
+        self.attempt.commit = Some((home, Commit { name, request, others, edits, reply }));
+        self.begin_round(Phase::Voting, votes, cx);
+    }
+
+    fn send_commit(&mut self, cx: &mut Context<'_>) {
+        let lost_at = if let Phase::Committing { lost_at } = self.phase { lost_at } else { None };
+        let steps = self.attempt.commit.iter().map(|(home, it)| (*home, Step::Commit(it.clone())));
+        self.begin_round(Phase::Committing { lost_at }, steps.collect(), cx);
+    }
+
+    /// Ends a request that the home slot has executed before, and of which it keeps no commit record. So
+    /// either this attempt is resolved everywhere, or it was another, and this one never commits.
+    fn end_repeated(&mut self, kept: Option<Bytes>, cx: &mut Context<'_>) {
+        let reply = match kept {
+            Some(reply) => Reply::Updated { reply: reply[..].into(), has_written: true },
+            None if self.plan.reply_until_ms.is_some() => Reply::Unknown,
+            None => return self.end_with_run(true, cx),
+        };
+        self.end(Outcome::Replied(reply), cx);
+    }
+
+    fn end_with_run(&mut self, has_written: bool, cx: &mut Context<'_>) {
+        let reply = self.attempt.ran.take().map(|ran| ran.reply).unwrap_or_default();
+        self.end(Outcome::Replied(Reply::Updated { reply: reply.into(), has_written }), cx);
+    }
+
+    fn refuse(&mut self, refusal: Refusal, cx: &mut Context<'_>) {
+        self.end(Outcome::Replied(Reply::Refused(refusal)), cx);
+    }
+
+    fn end(&mut self, outcome: Outcome, cx: &mut Context<'_>) {
+        self.release(cx);
+        self.open.clear();
+        self.phase = Phase::Ended;
+        cx.actions.push(Action::End(outcome));
+    }
+
+    /// Ends the locks and votes that the attempt may still have. It must not be committed in their slots.
+    fn release(&mut self, cx: &mut Context<'_>) {
+        let slots: Vec<_> = std::mem::take(&mut self.attempt.slots).into_iter().collect();
+        if let Some((name, _)) = self.attempt.locks.filter(|_| !slots.is_empty()) {
+            let settlement = Settlement::Resolve { name, slots, is_committed: false, home: None };
+            cx.actions.push(Action::Settle(settlement));
+        }
+    }
+}
+
+impl Attempt {
+    /// Returns whether a key is as it was when it was first read.
+    fn is_same(&self, key: &Bytes, found: &Found) -> bool {
+        let state = |found: &Found| (found.version, found.is_live);
+        self.fetched.get(key).is_none_or(|(_, first)| state(first) == state(found))
+    }
+}

@@ -1,0 +1,39 @@
+//! Transactions: an update over keys of any slots, all or nothing, at one moment and once.
+//!
+//! The server that a client has asked is the *coordinator*. Each *attempt* is a two-phase commit whose
+//! decision is a record in one of its slots, the *home*. So there is no server that must come back.
+//!
+//! ```text
+//! lock ───▶ all slots of its keys: locks in memory, and the values                  one round trip
+//!           run the update; lock the keys that it has missed, and run it again
+//! vote ───▶ each slot that it has used but the home: its locks and changes          one sync
+//! commit ─▶ the home, if its locks still stand: its changes, and a commit record    one sync; the reply
+//! resolve ▶ the other slots apply their votes, and the home forgets the commit      in the background
+//! ```
+//!
+//! An update that changes nothing is answered when all its locks are found standing. One that cannot
+//! change anything takes no locks: it reads all keys twice, and equal versions are the state of the
+//! moment between (R45).
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `event` | requests, events and actions |
+//! | `machine` | the coordinator: rounds of steps, attempts and time limits |
+//! | `fetched` | runs the update on the keys that have been read |
+//!
+//! The primaries' side is in `server/locks.rs` and `server/votes.rs`, and the end in [`Settlement`].
+
+mod event;
+mod fetched;
+mod machine;
+
+pub use crate::codec::Wire;
+pub use crate::ledger::FIRST_VOTE;
+pub use crate::settlement::Settlement;
+pub use crate::steps::{
+    Answer, CHANGES_LEN_MAX, Commit, Edit, Found, KEY_COUNT_MAX, Lock, Name, READ_LEN_MAX, Read,
+    Step,
+};
+pub use event::{Action, Event, Names, Plan, StepId, View};
+pub use fetched::Ran;
+pub use machine::Transaction;
