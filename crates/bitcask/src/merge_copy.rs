@@ -6,6 +6,7 @@
 //! | is the newest published one of its key | copies it |
 //! | is such a one, and its value expired a minute ago | writes a tombstone with the same lsn |
 //! | is older | leaves it out, and lowers the count of the key's older values |
+//! | is older than the slot's clearing | leaves it out: no count includes it (R50) |
 //! | is left out, but holds the newest request of its client | writes a record of the request alone, so that a retry is still recognised (R24) |
 //! | belongs to a dropped slot | leaves it out |
 //!
@@ -27,7 +28,7 @@ use crate::lsn::Lsn;
 use crate::record::Head;
 use crate::record_info::{Content, RecordInfo};
 use crate::rules::expired_values::has_expired_everywhere;
-use crate::rules::{damage, pending_records, requests};
+use crate::rules::{clearings, damage, pending_records, requests};
 use crate::scan::{Item, Scan};
 use crate::slot_id::Generation;
 use crate::write::Request;
@@ -174,7 +175,8 @@ impl<'a> MergeCopier<'a> {
         let is_newest = slot.table.find(hash, key).is_some_and(|newest| newest.is_at(entry));
         let has_pending = || slot.pending.iter().any(|(pending, _)| pending == *key);
         if !pending_records::must_copy_published(is_newest, has_pending) {
-            if !slot.pending.forget_copy(entry.lsn, key) && !entry.is_tombstone {
+            let is_counted = clearings::is_counted(slot.table.is_cleared(entry));
+            if !slot.pending.forget_copy(entry.lsn, key) && !entry.is_tombstone && is_counted {
                 slot.table.remove_older_value(hash, key);
             }
             return Needed::Nothing;
@@ -219,7 +221,9 @@ impl<'a> MergeCopier<'a> {
         let hash = self.engine.keydir.hash(key);
         match slot.table.find(hash, key) {
             Some(newest) if newest.is_at(entry) => slot.table.revive(hash, key, entry),
-            Some(_) if !entry.is_tombstone => slot.table.add_older_value_count(hash, key, 1),
+            Some(_) if !entry.is_tombstone && !slot.table.is_cleared(entry) => {
+                slot.table.add_older_value_count(hash, key, 1)
+            }
             Some(_) | None => {}
         }
     }

@@ -23,10 +23,14 @@ mod planted {
     use std::cell::Cell;
 
     /// Every defect that can be planted.
-    pub const MUTANTS: [&str; 43] = [
+    pub const MUTANTS: [&str; 47] = [
         "append behind a partial record",
         "backup claims records that it lacks",
         "checksum without place",
+        "cleared record taken when it comes late",
+        "cleared value lowers the count of a later key",
+        "clearing ends reserved keys",
+        "clearing swept",
         "commit point before its records",
         "commit point falls",
         "commit point owed for ever",

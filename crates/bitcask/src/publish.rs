@@ -21,6 +21,7 @@ use crate::keydir::{Pending, Published, Slot};
 use crate::lsn::Lsn;
 use crate::record::REQUEST_RECORD_LEN;
 use crate::record_info::{Content, RecordInfo};
+use crate::reserved::CLEARING;
 use crate::rules::{pending_records, requests};
 use crate::slot_id::{Generation, SlotId};
 use crate::store::Store;
@@ -29,7 +30,7 @@ use crate::store::Store;
 const CHUNK_COUNT: usize = 64;
 
 /// How a published record changed the live bytes of files.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 struct Effect {
     /// The record is the newest of its key, or carries the newest request alone.
     is_live: bool,
@@ -37,6 +38,8 @@ struct Effect {
     replaced: Option<Entry>,
     /// The file with an older record of the request alone, which is dead now.
     freed_in: Option<FileId>,
+    /// The records that a clearing has ended.
+    cleared: Vec<Entry>,
 }
 
 impl Engine {
@@ -71,6 +74,7 @@ impl Engine {
         } else {
             self.count_dead(effect.replaced);
         }
+        self.count_dead(effect.cleared);
         self.count_dead_request(effect.freed_in);
     }
 
@@ -87,6 +91,9 @@ impl Engine {
                     (effect.is_live, effect.replaced) = (true, Some(old));
                 }
             }
+            if info.entry.is_reserved && effect.is_live && info.key == CLEARING {
+                effect.cleared = slot.table.clear(info.entry.lsn, self.keydir.hasher());
+            }
         } else {
             slot.table.note_lsn(info.entry.lsn);
         }
@@ -98,9 +105,9 @@ impl Engine {
         effect
     }
 
-    /// Counts a record that the table pointed to as dead.
-    fn count_dead(&self, entry: Option<Entry>) {
-        if let Some(entry) = entry {
+    /// Counts records that the table pointed to as dead.
+    fn count_dead(&self, entries: impl IntoIterator<Item = Entry>) {
+        for entry in entries {
             self.files.with(entry.file, |file| file.uncount_newest(&entry));
         }
     }
@@ -154,7 +161,7 @@ impl Engine {
             slot,
             &RecordInfo { generation, content, entry, expires_at_ms, request, key, bytes: None },
         );
-        if content == Content::Key {
+        if content == Content::Key && !slot.table.is_cleared(&entry) {
             slot.table.add_older_value_count(self.keydir.hash(key), key, copy_count);
         }
         effect
@@ -169,6 +176,7 @@ impl Engine {
             Content::Request | Content::Remembered => {}
         });
         self.count_dead(effect.replaced);
+        self.count_dead(effect.cleared);
         self.count_dead_request(effect.freed_in);
     }
 }

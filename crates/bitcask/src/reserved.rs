@@ -9,6 +9,10 @@
 /// The first bytes of every reserved key. The first one is in no UTF-8 text.
 pub const PREFIX: [u8; 12] = *b"\xff\x9c\xd3\x47\xb1\x6e\xe8\x2a\x95\xc4\x7b\xf6";
 
+/// The key of a slot's *clearing*: [`PREFIX`] and `x`. Its tombstone acts as one for every unreserved
+/// key of the slot, so publishing it ends all their records with lower lsns (R50). It is never swept.
+pub const CLEARING: &[u8] = b"\xff\x9c\xd3\x47\xb1\x6e\xe8\x2a\x95\xc4\x7b\xf6x";
+
 /// Returns whether a key is reserved.
 #[must_use]
 #[inline]

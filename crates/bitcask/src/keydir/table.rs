@@ -15,6 +15,9 @@
 //! them. Older tombstones are not counted: they hide nothing, so one that was [swept](Table::sweep) may stay in its file. A counter that has reached its top
 //! means "many" until the next opening counts again.
 //!
+//! A [clearing](crate::reserved::CLEARING) removes the entries that it ends, and with them their counts. If it is published after a
+//! later record of a key, that key's count stays too high until the next opening, which only keeps a tombstone longer.
+//!
 //! The table also has a cache of records. **Whatever changes a key's entry also overwrites or removes its record in the cache**, so the cache always agrees with
 //! the files.
 
@@ -32,7 +35,7 @@ use crate::keydir::cache_budget::CacheBudget;
 use crate::keydir::record_cache::RecordCache;
 use crate::lsn::Lsn;
 use crate::reserved::is_reserved;
-use crate::rules::{newest_wins, tombstones};
+use crate::rules::{clearings, newest_wins, tombstones};
 
 /// Bytes of an entry before its key.
 pub(crate) const ENTRY_LEN: usize = 24;
@@ -94,6 +97,7 @@ impl Placed<'_> {
         self.entry.is_tombstone
             && !self.is_vacant
             && tombstones::is_unneeded(self.entry.lsn, floor, self.older_count)
+            && !clearings::is_never_swept(self.key)
     }
 }
 
@@ -151,6 +155,8 @@ pub(crate) struct Table {
     /// Walks in progress: while there are any, entries keep their places.
     walk_count: usize,
     highest: Lsn,
+    /// The lsn of the newest published clearing; zero if there is none.
+    clearing: Lsn,
     cache: RecordCache,
     /// Since the last sweep, there is a new tombstone that hides nothing.
     has_unneeded: bool,
@@ -258,6 +264,9 @@ impl Table {
         hasher: &RandomState,
     ) -> Published {
         self.highest = self.highest.max(new.lsn);
+        if clearings::is_ignored(self.is_cleared(new)) {
+            return Published::Outdated;
+        }
         let Some(at) = self.place(hash, key) else {
             self.insert(hash, key, (new, expires_at_ms), 0, hasher);
             return Published::Inserted;
@@ -284,6 +293,35 @@ impl Table {
             None => self.cache.forget(hash),
         }
         Published::Replaced(old)
+    }
+
+    /// Removes the entries that a clearing with this lsn ends, and returns them. It must be the newest.
+    pub(crate) fn clear(&mut self, lsn: Lsn, hasher: &RandomState) -> Vec<Entry> {
+        self.clearing = lsn;
+        let (mut at, mut ended) = (0, Vec::with_capacity(self.index.len()));
+        while let Some(placed) = read_entry(&self.arena, at) {
+            let (entry, len) = (placed.entry, placed.len());
+            if !placed.is_vacant && self.is_cleared(&entry) {
+                self.vacate(at);
+                ended.push(entry);
+            }
+            at += len;
+        }
+        let arena = &self.arena;
+        self.index.retain(|at| read_entry(arena, *at as usize).is_some_and(|it| !it.is_vacant));
+        self.cache = RecordCache::default();
+        self.compact_if_worth(hasher);
+        ended
+    }
+
+    /// Returns whether a published clearing has ended the record.
+    pub(crate) fn is_cleared(&self, entry: &Entry) -> bool {
+        clearings::ends(self.clearing, entry)
+    }
+
+    /// Returns the lsn of the newest published clearing; zero if there is none.
+    pub(crate) fn clearing(&self) -> Lsn {
+        self.clearing
     }
 
     fn insert(
@@ -437,17 +475,22 @@ impl Table {
     }
 
     fn remove(&mut self, hash: u64, at: usize, hasher: &RandomState) {
-        let Some(placed) = read_entry(&self.arena, at) else { return };
-        let (entry, older_count, len) = (placed.entry, placed.older_count, placed.len());
-        let flags = VACANT | if placed.is_wide() { WIDE } else { 0 };
         if let Ok(found) = self.index.find_entry(hash, |place| *place as usize == at) {
             found.remove();
         }
-        self.uncount(&entry, older_count);
         self.uncache(hash);
+        self.vacate(at);
+        self.compact_if_worth(hasher);
+    }
+
+    /// Takes an entry out of the arena and the counts. The caller takes it out of the index and the cache.
+    fn vacate(&mut self, at: usize) {
+        let Some(placed) = read_entry(&self.arena, at) else { return };
+        let (entry, older_count, len) = (placed.entry, placed.older_count, placed.len());
+        let flags = VACANT | if placed.is_wide() { WIDE } else { 0 };
+        self.uncount(&entry, older_count);
         put_at(&mut self.arena, at + FLAGS_AT, &flags.to_le_bytes());
         self.vacant_len += len;
-        self.compact_if_worth(hasher);
     }
 
     fn compact_if_worth(&mut self, hasher: &RandomState) {
@@ -547,8 +590,9 @@ impl Table {
         self.index.len() - self.tombstone_count
     }
 
+    /// Returns how many tombstones there are, without that of a clearing, which never goes.
     pub(crate) fn tombstone_count(&self) -> usize {
-        self.tombstone_count
+        self.tombstone_count.saturating_sub(usize::from(self.clearing > Lsn(0)))
     }
 
     /// Returns how many tombstones hide a value that is still in a file: only a merge lets them go.

@@ -11,6 +11,7 @@
 //! | `durable_writes` | what is synced, and what a failed sync means | R3 |
 //! | `damage` | what counts as damage, and what becomes of it | R4 |
 //! | `tombstones` | how long a tombstone is needed | R5 |
+//! | `clearings` | which records the clearing of a slot ends | R50 |
 //! | `expired_values` | when an expired value may go | R5 |
 //! | `merges` | what merges and backups keep | R7 |
 //! | `requests` | which requests are remembered | R24 |
@@ -18,6 +19,7 @@
 //!
 //! The functions take plain values. The files here import shared types, the disk and the manifest, and never the engine.
 
+pub(crate) mod clearings;
 pub(crate) mod commit_points;
 pub(crate) mod damage;
 pub(crate) mod durable_writes;

@@ -207,7 +207,8 @@ impl Store {
     #[doc(hidden)]
     #[must_use]
     pub fn horizon(&self, slot: SlotId) -> Lsn {
-        self.engine.keydir.lock(slot).tombstone_floor
+        let slot = self.engine.keydir.lock(slot);
+        slot.tombstone_floor.max(slot.table.clearing())
     }
 
     /// Returns the highest lsn of all records published, pending or found at opening.

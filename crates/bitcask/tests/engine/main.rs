@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod basics;
+mod clearings;
 mod copies;
 mod corpus;
 mod damage;

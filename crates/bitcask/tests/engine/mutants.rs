@@ -4,10 +4,10 @@ use std::panic::catch_unwind;
 
 use bitcask::{MUTANTS, Planted};
 
-use crate::{copies, defects as check, ended, requests};
+use crate::{clearings, copies, defects as check, ended, requests};
 
 /// Which test guards against which defect.
-const GUARDS: [(&str, fn()); 43] = [
+const GUARDS: [(&str, fn()); 47] = [
     (
         "append behind a partial record",
         check::what_is_acknowledged_after_a_failed_append_is_not_lost_behind_its_remains,
@@ -16,6 +16,16 @@ const GUARDS: [(&str, fn()); 43] = [
         copies::back_up_while_writing(Some("backup claims records that it lacks"));
     }),
     ("checksum without place", check::a_record_in_the_place_of_another_is_not_taken),
+    (
+        "cleared record taken when it comes late",
+        clearings::a_clearing_ends_older_records_in_any_order_r50,
+    ),
+    (
+        "cleared value lowers the count of a later key",
+        clearings::a_key_that_is_written_and_deleted_after_a_clearing_stays_deleted,
+    ),
+    ("clearing ends reserved keys", clearings::a_clearing_ends_older_records_in_any_order_r50),
+    ("clearing swept", clearings::a_clearing_outlasts_the_tombstone_floor),
     (
         "commit point before its records",
         copies::a_commit_point_on_disk_is_never_ahead_of_the_sync_of_its_records,
