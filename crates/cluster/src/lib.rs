@@ -32,6 +32,7 @@ mod mutants;
 
 mod backup_label;
 mod capabilities;
+mod clearing;
 mod clocks;
 mod codec;
 mod config;
@@ -77,6 +78,7 @@ mod write;
 
 pub use backup_label::BackupLabel;
 pub use capabilities::Capabilities;
+pub use clearing::Clearing;
 pub use clocks::{AgreedTime, SKEW_MAX_MS};
 pub use config::{Config, ConfigError};
 pub use event::{

@@ -14,7 +14,10 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use bitcask::reserved::CLEARING;
+
 use crate::message::RequestEntry;
+use crate::rules::clearings;
 use crate::storage_types::{PendingInfo, Position};
 use crate::types::{Bytes, Lsn, Request};
 
@@ -42,6 +45,8 @@ pub(crate) struct Pending {
     index: OnceCell<Box<Index>>,
     /// Approximate bytes of all records.
     len: usize,
+    /// Whether a clearing may be among the records. Others do not pay for the search.
+    may_have_clearing: bool,
 }
 
 /// The index of the records by key and by client.
@@ -79,6 +84,7 @@ impl Index {
 impl Pending {
     pub(crate) fn insert(&mut self, info: PendingInfo, position: Position) {
         self.len += info.record_len;
+        self.may_have_clearing |= *info.key == *CLEARING;
         if let Some(index) = self.index.get_mut() {
             index.insert(&info);
         }
@@ -137,6 +143,7 @@ impl Pending {
         }
         if self.items.is_empty() {
             self.index.take();
+            self.may_have_clearing = false;
             self.items.shrink_to(KEPT_COUNT_MAX);
         }
     }
@@ -181,8 +188,17 @@ impl Pending {
         self.newest(key).is_some()
     }
 
-    /// Returns the newest pending record of a key.
+    /// Returns the newest pending record of a key. That may be a clearing, which is a tombstone of
+    /// every key (R50).
     pub(crate) fn newest(&self, key: &[u8]) -> Option<&Item> {
+        let own = self.newest_named(key);
+        if !self.may_have_clearing || !clearings::covers(key) {
+            return own;
+        }
+        self.newest_named(CLEARING).into_iter().chain(own).max_by_key(|item| item.info.lsn)
+    }
+
+    fn newest_named(&self, key: &[u8]) -> Option<&Item> {
         let Some(index) = self.index() else {
             return self.items.iter().rev().find(|item| *item.info.key == *key);
         };

@@ -4,6 +4,7 @@
 //! them; until then, look-ups inside the state machine find them here. If they cannot be written, no client has had a reply yet, and the
 //! replies become *unknown*.
 
+use bitcask::reserved::CLEARING;
 use bitcask::{EntryInfo, Error, Found, Prepared, SlotId, Store, Write};
 
 /// Slots in one word of the set.
@@ -46,7 +47,9 @@ impl ImmediateCommits {
         if let Some(word) = self.slots.get_mut(usize::from(index / WORD_LEN)) {
             *word |= 1 << (index % WORD_LEN);
         }
-        Ok(prepared.len_max() >= LEN_MAX || prepared.count() >= COUNT_MAX)
+        let is_enough = prepared.len_max() >= LEN_MAX || prepared.count() >= COUNT_MAX;
+        // Look-ups of other keys would not find a staged clearing (R50).
+        Ok(is_enough || write.key == CLEARING)
     }
 
     /// Writes several records so that a crash leaves all of them or none, and makes them visible.

@@ -21,6 +21,8 @@ pub enum Owner {
     Probe,
     /// Who counts pairs up.
     Pair,
+    /// Who clears slots.
+    Clearer,
     /// A writer of the load.
     Bulk(usize),
     /// The router of a connection at a server.
@@ -150,7 +152,7 @@ impl World {
         match owner {
             Owner::Client(client) => self.servers.len() + 1 + client,
             Owner::Router { node, .. } => node,
-            Owner::Probe | Owner::Pair | Owner::Bulk(_) => {
+            Owner::Clearer | Owner::Probe | Owner::Pair | Owner::Bulk(_) => {
                 self.servers.len() + 1 + self.clients.len()
             }
         }
@@ -269,6 +271,7 @@ impl World {
             }
             Owner::Bulk(writer) => self.bulk_answered(writer, attempt, &reply),
             Owner::Router { index, .. } => self.tried(index, attempt, Some(reply)),
+            Owner::Clearer => self.clearing_answered(self.attempts[attempt].slot, number, &reply),
             Owner::Probe => self.probed(attempt, &reply),
             Owner::Pair => self.pair_counted(self.attempts[attempt].slot, number, &reply),
         }

@@ -24,12 +24,13 @@ use bitcask::{
     Config, CrashMode, Error, Fault, FaultKind, MergeConfig, SimWorld, Store, SyncPolicy,
 };
 use cluster::{
-    Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, Request,
+    Bytes, Clearing, Current, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, Request,
     RequestEntry, SlotId, Storage, Write,
 };
 use fastrand::Rng;
 use node::{NodeStorage, engine_slot as id};
 
+use crate::clearings::is_cleared;
 use crate::disk::{Crash, Disk, Step};
 
 /// A record of the ledger: before which position it was appended; 0: found at the start.
@@ -178,6 +179,11 @@ impl EngineStorage {
         self.ledger.get(&slot)?.get(&(lsn, Bytes::from(key)))
     }
 
+    /// Returns the lsn of the newest clearing that ends a key, pending or not.
+    fn clearing_of(&self, slot: SlotId, key: &[u8]) -> Option<Lsn> {
+        is_cleared(key).then(|| self.newest_of(slot, Clearing::KEY))?
+    }
+
     /// Returns whether the record of this name was appended before what was told durable.
     fn is_told(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> bool {
         self.noted(slot, lsn, key)
@@ -296,6 +302,12 @@ impl Disk for EngineStorage {
 
     fn holds(&self, slot: SlotId, record: &Record, is_durable: bool) -> bool {
         let good = |lsn, key: &[u8]| !is_durable || self.is_told(slot, lsn, key);
+        if self
+            .clearing_of(slot, &record.key)
+            .is_some_and(|it| it > record.lsn && good(it, Clearing::KEY))
+        {
+            return true;
+        }
         if let Some(entry) = self.newest(slot, &record.key)
             && entry.lsn >= record.lsn
             && good(entry.lsn, &record.key)
@@ -321,7 +333,8 @@ impl Disk for EngineStorage {
     fn newest_of(&self, slot: SlotId, key: &[u8]) -> Option<Lsn> {
         let published = self.newest(slot, key).map(|entry| entry.lsn);
         let pending = self.store().pending(id(slot));
-        pending.iter().filter(|info| info.key == key).map(|info| info.lsn).max().max(published)
+        let pending = pending.iter().filter(|info| info.key == key).map(|info| info.lsn).max();
+        pending.max(published).max(self.clearing_of(slot, key))
     }
 
     fn records(&self, slot: SlotId, above: Lsn, upto: Lsn) -> Vec<&Record> {

@@ -20,8 +20,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::coordinator::Entry;
-use cluster::{Ask, Bytes, Epoch, Lsn, Record, Reply, Role, SlotId, SlotStatus, Version};
+use cluster::{Ask, Bytes, Clearing, Epoch, Lsn, Record, Reply, Role, SlotId, SlotStatus, Version};
 
+use crate::clearings::is_cleared;
 use crate::client::{Client, slot_of};
 use crate::disk::{Ends, Step};
 use crate::node::{Host, State};
@@ -50,7 +51,18 @@ pub struct SlotTruth {
 impl SlotTruth {
     /// Returns the newest committed lsn of a key.
     pub fn newest(&self, key: &[u8]) -> Option<Lsn> {
-        self.by_key.get(key)?.last().copied()
+        self.newest_upto(key, Lsn(u64::MAX))
+    }
+
+    /// Returns the keys that have committed records.
+    pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.by_key.keys()
+    }
+
+    /// Returns the committed lsns of a key, and those of the clearings that end it.
+    fn lsns(&self, key: &[u8]) -> impl Iterator<Item = &BTreeSet<Lsn>> {
+        let clearings = self.by_key.get(Clearing::KEY).filter(|_| is_cleared(key));
+        self.by_key.get(key).into_iter().chain(clearings)
     }
 
     /// Returns the newest committed value of a key.
@@ -86,11 +98,12 @@ impl SlotTruth {
     }
 
     fn record(&self, lsn: Lsn, key: &Bytes) -> &Record {
-        &self.named[&(lsn, key.clone())]
+        let own = self.named.get(&(lsn, key.clone()));
+        own.unwrap_or_else(|| &self.named[&(lsn, Clearing::KEY.into())])
     }
 
     fn newest_upto(&self, key: &[u8], upto: Lsn) -> Option<Lsn> {
-        self.by_key.get(key)?.range(..=upto).next_back().copied()
+        self.lsns(key).filter_map(|lsns| lsns.range(..=upto).next_back()).max().copied()
     }
 }
 
@@ -222,6 +235,9 @@ impl World {
                 );
                 self.fail(text);
             }
+        }
+        if *record.key == *Clearing::KEY {
+            self.clearing_committed(slot, record);
         }
         let truth = &mut self.truth[at(slot)];
         let name = truth.name_of(record);
@@ -422,11 +438,12 @@ impl World {
         let wrong = match (reply, &attempt.ask) {
             (Reply::Value(Some((_, lsn))), Ask::Get) => Some(*lsn) < floor || !is_known(lsn),
             (Reply::Value(None), Ask::Get) => floor.is_some_and(|floor| {
-                let since = truth.by_key.get(key).into_iter().flat_map(|lsns| lsns.range(floor..));
+                let since = truth.lsns(key).flat_map(|lsns| lsns.range(floor..));
                 !since.into_iter().any(|lsn| truth.record(*lsn, key).is_over(self.now / MS))
             }),
             (Reply::Stored(lsn) | Reply::Replaced(lsn), Ask::Put { .. }) => !is_known(lsn),
             (Reply::Deleted | Reply::Missing, Ask::Delete { .. }) => false,
+            (Reply::Deleted, Ask::Update { .. }) => **key != *Clearing::KEY,
             (Reply::ConditionFailed(_), Ask::Put { condition: Some(_), .. }) => false,
             (Reply::Refused(_) | Reply::Unknown, _) => false,
             (Reply::Updated { .. } | Reply::Stored(_) | Reply::Replaced(_), Ask::Update { .. }) => {

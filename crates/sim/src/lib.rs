@@ -34,6 +34,8 @@ pub mod ambush;
 #[cfg(feature = "simulator")]
 pub mod asks;
 #[cfg(feature = "simulator")]
+pub mod clearings;
+#[cfg(feature = "simulator")]
 pub mod client;
 #[cfg(feature = "simulator")]
 pub mod disk;

@@ -146,6 +146,8 @@ pub struct Plan {
     pub has_pairs: bool,
     /// Whether connections send pipelines through the routers of servers.
     pub has_pipelines: bool,
+    /// Whether slots are cleared.
+    pub has_clearings: bool,
     /// What slows the cluster down or sets its servers apart.
     pub strain: Strain,
     /// Whether the story is told in full.
@@ -224,6 +226,7 @@ impl Plan {
             tide: None,
             has_pairs: false,
             has_pipelines: false,
+            has_clearings: false,
             strain,
             is_traced: false,
             look_every: 64,

@@ -76,6 +76,8 @@ pub enum What {
     FaultEnd { index: usize },
     /// A slot's pair of counters takes its next step.
     Pair { slot: u16 },
+    /// A slot is to be cleared.
+    Clear { slot: u16 },
     /// A connection that sends pipelines is woken.
     Pipeline { index: usize },
     /// A process dies in its next step.

@@ -125,8 +125,12 @@ impl World {
         }
         self.check_end();
         self.check_pipelines();
+        let checked = || match self.plan.has_clearings {
+            true => crate::check::check_registers(&self.history),
+            false => crate::check::check(&self.history).map(drop),
+        };
         if self.violation.is_none()
-            && let Err(text) = crate::check::check(&self.history)
+            && let Err(text) = checked()
         {
             self.fail(text);
         }

@@ -15,6 +15,7 @@
 //! | `ecs` `group` | the coordinator's host, or in its place the nodes of a replicated ECS |
 //! | `asks` `client` `pairs` | the clients' host, the clients, and who changes two keys at once |
 //! | `pipelines` | connections whose commands any server forwards |
+//! | `clearings` | who clears slots |
 //! | `network` `faults` `ambush` `hang` | what goes wrong |
 //! | `operator` | who puts it right |
 //! | `invariants` `history` `check` | what must not |
@@ -30,6 +31,7 @@ use cluster::{Action, Map, ServerId, SlotId};
 use fastrand::Rng;
 
 use crate::asks::Attempt;
+use crate::clearings::Clearings;
 use crate::client::{Client, ClientAction, ClientEvent, Mix};
 use crate::ecs::EcsHost;
 use crate::faults::Faults;
@@ -101,6 +103,8 @@ pub struct World {
     pub pairs: Vec<Pair>,
     /// The connections that send pipelines.
     pub pipelines: Pipelines,
+    /// What is known of each slot's clearings.
+    pub clearings: Vec<Clearings>,
     /// The writers of the load.
     pub crowd: Crowd,
     /// What is measured.
@@ -173,6 +177,7 @@ impl World {
             truth: (0..plan.slots).map(|_| SlotTruth::default()).collect(),
             pairs: (0..pair_count).map(|slot| Pair::new(slot, plan.slots)).collect(),
             pipelines: Pipelines::new(plan.rng(21)),
+            clearings: vec![Clearings::default(); usize::from(plan.slots)],
             crowd: Crowd::default(),
             probes: Probes::default(),
             violation: None,
@@ -225,6 +230,9 @@ impl World {
         }
         for slot in (0..self.plan.slots).filter(|_| self.plan.has_pairs) {
             self.queue.push(SECOND + u64::from(slot) * MS, What::Pair { slot });
+        }
+        for slot in (0..self.plan.slots).filter(|_| self.plan.has_clearings) {
+            self.queue.push(SECOND, What::Clear { slot });
         }
         if !self.plan.kinds.is_empty() {
             self.queue.push(FAULTS_FROM, What::Fault);
@@ -338,6 +346,7 @@ impl World {
             What::CheckDone => self.look(),
             What::Probe { slot } => self.probe(slot),
             What::Pipeline { index } => self.tick_pipeline(index),
+            What::Clear { slot } => self.clear(slot),
             What::Strike => self.strike(),
             What::Pair { slot } => self.count_pair(slot),
         }

@@ -56,6 +56,10 @@ pub struct Args {
     #[arg(long = "pairs", global = true)]
     pub has_pairs: bool,
 
+    /// Have slots cleared, on the engine itself
+    #[arg(long = "clearings", global = true, conflicts_with_all = ["is_elastic", "has_group", "has_pairs"])]
+    pub has_clearings: bool,
+
     /// Threads, each with a run of its own; 0: one a processor
     #[arg(long, value_name = "N", default_value_t = 0, global = true)]
     pub threads: usize,

@@ -59,6 +59,9 @@ pub fn timed<T>(work: impl FnOnce() -> T) -> (T, Duration) {
 
 /// Returns the plan of a seed, as it is asked for.
 pub fn plan(seed: u64, args: &Args) -> Plan {
+    if args.has_clearings {
+        return Plan::with_clearings(seed);
+    }
     let storage = match args.storage {
         Storage::Model => Under::Model,
         Storage::Bitcask => Under::Engine,
@@ -136,9 +139,10 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     };
     say(&format!("seed {seed} FAILED: {violation}"));
     let pairs = if args.has_pairs { " --pairs" } else { "" };
+    let clearings = if args.has_clearings { " --clearings" } else { "" };
     let ecs = if args.has_group { " --ecs" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{ecs} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{ecs}{clearings} --trace\n"
     ));
 }
 

@@ -22,11 +22,13 @@
 //! | `membership` | when members join and are removed | R17, R21, R22 |
 //! | `hand_over` | what the old primary of a slot may still do | R23 |
 //! | `whole_groups` | how several keys change together | R25 |
+//! | `clearings` | what a record that clears a slot means before it is committed | R50 |
 //! | `swim` | how gossip finds out which servers are alive | SWIM, Lifeguard |
 //! | `scaling` | when the cluster grows, shrinks and moves data | |
 
 pub(crate) mod accusations;
 pub(crate) mod agreed_time;
+pub(crate) mod clearings;
 pub(crate) mod commits;
 pub(crate) mod complete_copies;
 pub(crate) mod flow_control;

@@ -12,11 +12,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bitcask::reserved::CLEARING;
+
 use crate::followers::{Follower, RecordReport, Stage, Transfer};
 use crate::message::{SlotMessage, State};
 use crate::peer::Meaning;
 use crate::replica::{Phase, Replica};
-use crate::rules::{complete_copies, leftovers, reconciliation, whole_groups};
+use crate::rules::{clearings, complete_copies, leftovers, reconciliation, whole_groups};
 use crate::server::member_changes::requested_learner;
 use crate::server::primary::Proposal;
 use crate::server::server_machine::{Context, Server};
@@ -238,8 +240,13 @@ impl Server {
             records.partition_point(|record| reconciliation::is_adopted(record.lsn, commit));
         let is_kept = replica.keep_all(records.get(..count).unwrap_or_default(), cx.storage);
         let outdated = records.iter().filter(|record| replica.is_outdated(record, cx.storage));
-        let outdated: Vec<_> =
+        let mut outdated: Vec<_> =
             outdated.map(|record| ((record.lsn, record.key.clone()), record.request)).collect();
+        let mut names = outdated.iter().map(|(name, _)| name);
+        if let Some(&(lsn, _)) = names.rfind(|(_, key)| clearings::must_outrank(key)) {
+            let keys = keys_below(cx.storage, slot, lsn).into_iter();
+            outdated.extend(keys.map(|key| ((lsn, key), None)));
+        }
         if let Some(primary) = replica.primary_mut() {
             primary.outdated.extend(outdated);
         }
@@ -366,6 +373,10 @@ impl Server {
         let floor = cx.storage.tombstone_floor(slot);
         let held = report.held.max(report.commit);
         let base = complete_copies::continued_from(held, floor, report.is_empty);
+        let clearing = replica.newest_lsn(CLEARING, cx.storage);
+        let is_leftover = |(lsn, key): &(Lsn, Bytes)| **key == *CLEARING && Some(*lsn) > clearing;
+        let base =
+            base.filter(|_| !clearings::must_copy_anew(report.records.keys().any(is_leftover)));
         if base.is_none() {
             self.send_slot(id, at, SlotMessage::Fresh, cx);
             report.records.clear();
@@ -429,7 +440,9 @@ impl Server {
             }
             return;
         }
-        let is_newer = !record.is_request_only() && newest.is_none_or(|lsn| lsn < record.lsn);
+        let is_newer = !record.is_request_only()
+            && newest.is_none_or(|lsn| lsn < record.lsn)
+            && clearings::may_write_again(&record.key);
         let request = self.request_override(slot, record, cx.storage);
         // The replacement of this record's request must be durable before the record becomes visible.
         let last = record.request.and_then(|r| self.newest_request(slot, r.client, cx.storage));
@@ -477,7 +490,7 @@ impl Server {
     fn newest_record(&self, slot: SlotId, key: &Bytes, storage: &dyn Storage) -> Option<Record> {
         let replica = self.replica(slot)?;
         match leftovers::newest_pending(replica.pending.newest(key)) {
-            Some(item) => storage.read_pending(slot, item.info.lsn, key),
+            Some(item) => storage.read_pending(slot, item.info.lsn, &item.info.key),
             None => storage.read(slot, key),
         }
     }
@@ -507,9 +520,22 @@ impl Server {
     }
 }
 
+/// Returns the keys whose published records a clearing with this lsn would end (R50).
+fn keys_below(storage: &dyn Storage, slot: SlotId, lsn: Lsn) -> Vec<Bytes> {
+    let (mut keys, mut above) = (Vec::new(), Some(Lsn(0)));
+    while let Some(from) = above.filter(|from| *from < lsn) {
+        let page = storage.page(slot, from, PAGE_LEN);
+        let ended =
+            page.records.into_iter().filter(|it| it.lsn < lsn && clearings::covers(&it.key));
+        keys.extend(ended.map(|record| record.key));
+        above = page.next;
+    }
+    keys
+}
+
 impl Replica {
     /// Returns the lsn of the newest record of a key, pending ones included.
-    fn newest_lsn(&self, key: &Bytes, storage: &dyn Storage) -> Option<Lsn> {
+    fn newest_lsn(&self, key: &[u8], storage: &dyn Storage) -> Option<Lsn> {
         let pending = leftovers::newest_pending(self.pending.newest(key));
         let pending = pending.map(|item| item.info.lsn);
         pending.max(storage.newest(self.slot, key).map(|entry| entry.lsn))

@@ -12,6 +12,7 @@
 
 mod accusing;
 mod bounds;
+mod clearings;
 mod clocks;
 mod commits;
 mod credit;

@@ -58,6 +58,14 @@ pub fn check(history: &History) -> Result<Summary, String> {
     Ok(summary)
 }
 
+/// Runs only the checks that hold whatever a key is used for.
+pub fn check_registers(history: &History) -> Result<(), String> {
+    by_key(history).into_iter().try_for_each(|(key, operations)| {
+        let found = order::check(&operations).and_then(|()| linear::check(&operations));
+        found.map_err(|complaint| explain(key, &operations, &complaint))
+    })
+}
+
 fn check_key(key: &[u8], operations: &OfKey<'_>, summary: &mut Summary) -> Result<(), String> {
     summary.key_count += 1;
     order::check(operations)?;

@@ -1,0 +1,39 @@
+//! Clearings of a slot, in cases that simulated clusters do not meet (R50).
+
+use cluster::{Bytes, Clearing, Epoch, Lsn, Planted, Record, SlotMessage, State};
+
+use crate::host::{B, C, Host, ME, held, record, slot};
+
+/// Returns the keys that a new primary writes again. It has committed `old` and `new`, and a member
+/// of a recovered slot reports a clearing between them that was never committed.
+fn keys_written_again() -> Vec<Bytes> {
+    let mut host = Host::new(vec![(slot(0), held(3, B, &[ME], None))]);
+    let link = host.greet(B);
+    for record in [record(2, 1, "old", 1), record(3, 1, "new", 1)] {
+        host.tell(link, 3, SlotMessage::Prepare { commit: Some(record.lsn), record });
+    }
+    host.change(vec![], vec![(slot(0), held(4, ME, &[C], None))]);
+    host.connect_all();
+    let leftover = Record { key: Clearing::KEY.into(), value: None, ..record(2, 2, "", 0) };
+    let (commit, records) = (Epoch(2).lsn(1), vec![leftover]);
+    let state = State { commit, held: Lsn(0), is_empty: false, records, is_last: true };
+    host.tell(host.out(C), 4, SlotMessage::State(state));
+    host.ack(host.out(C));
+    let again = host.sent().into_iter().filter_map(|message| match message {
+        SlotMessage::Prepare { record, .. } if record.lsn.epoch() == 4 => Some(record.key),
+        _ => None,
+    });
+    again.collect()
+}
+
+#[test]
+fn keys_under_a_members_leftover_clearing_are_written_again_and_the_clearing_is_not_r50() {
+    let expected = [Bytes::from(*b"old")];
+    assert_eq!(keys_written_again(), expected);
+    for name in
+        ["a leftover clearing written again", "keys left under a member's leftover clearing"]
+    {
+        let _planted = Planted::new(name);
+        assert_ne!(keys_written_again(), expected, "{name}");
+    }
+}
