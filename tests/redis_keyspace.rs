@@ -4,7 +4,7 @@ use std::os::unix::fs::FileExt as _;
 use std::{fs, iter};
 
 use crate::harness::resp::Resp;
-use crate::harness::{Cluster, Server, eventually};
+use crate::harness::{Cluster, Server, eventually, figure};
 
 /// Sets keys in one pipeline. `rest` follows each key.
 fn set_all(connection: &mut Resp, prefix: &str, count: usize, rest: &str) {
@@ -52,6 +52,51 @@ fn commands_about_keys_read_no_values() {
         let len = read_len(servers) - before;
         assert!(len < value.len(), "{len} bytes were read at {} servers", servers.len());
     }
+}
+
+/// Sets keys, a thousand in each pipeline.
+fn set_thousands(connection: &mut Resp, count: usize) {
+    (0..count).for_each(|part| set_all(connection, &format!("k{part}-"), 1_000, "v"));
+}
+
+fn magic(server: &Server) -> Vec<u8> {
+    fs::read(server.dir().join("MANIFEST")).unwrap()[..8].to_vec()
+}
+
+#[test]
+fn flushall_of_many_keys_writes_one_record_a_slot_and_a_restart_brings_none_back_r50() {
+    let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::of(3));
+    for servers in [&mut alone[..], &mut cluster.servers] {
+        let mut connection = Resp::connect(servers[0].address());
+        set_thousands(&mut connection, 50);
+        set_all(&mut connection, "last", 1, "v");
+        assert_eq!(connection.words("FLUSHALL"), "+OK\r\n");
+        assert_eq!(connection.number("DBSIZE"), Some(0));
+        assert_eq!(connection.words("GET k7-7"), "$-1\r\n");
+        assert_eq!(connection.words("SET k1-1 new NX"), "+OK\r\n");
+        for server in servers.iter_mut() {
+            eventually("it has one key", || figure(&server.ask("info"), "keys") == 1);
+            let info = server.ask("info");
+            assert_eq!(figure(&info, "tombstones"), 0);
+            // A clearing has less than 100 bytes.
+            assert!(figure(&info, "live_bytes") < 4_096 * 100, "{info}");
+        }
+        servers.iter_mut().for_each(Server::kill);
+        servers.iter_mut().for_each(Server::start_again);
+        let keys = || Resp::connect(servers[0].address()).words("KEYS *");
+        eventually("only the new key is there", || keys() == "*1\r\n$4\r\nk1-1\r\n");
+    }
+}
+
+#[test]
+fn flushall_of_50_000_keys_leaves_the_folder_readable_for_earlier_versions() {
+    let server = Server::start(&[]);
+    let mut connection = Resp::connect(server.address());
+    set_thousands(&mut connection, 50);
+    assert_eq!(connection.words("FLUSHALL"), "+OK\r\n");
+    assert_eq!(connection.number("DBSIZE"), Some(0));
+    assert_eq!(magic(&server), b"RCMANI3\n");
+    assert!(connection.words("CLEAR key 0").starts_with("-ERR unknown command"));
 }
 
 #[test]

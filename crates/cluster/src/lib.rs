@@ -32,7 +32,6 @@ mod mutants;
 
 mod backup_label;
 mod capabilities;
-mod clearing;
 mod clocks;
 mod codec;
 mod config;
@@ -78,7 +77,6 @@ mod write;
 
 pub use backup_label::BackupLabel;
 pub use capabilities::Capabilities;
-pub use clearing::Clearing;
 pub use clocks::{AgreedTime, SKEW_MAX_MS};
 pub use config::{Config, ConfigError};
 pub use event::{

@@ -95,6 +95,7 @@ mod planted {
         ("a group appended record by record", "R25"),
         ("a group sent record by record", "R25"),
         ("a permit kept while a group is published", "R25"),
+        ("a clearing passes locks", "R50"),
         ("a pending clearing overlooked", "R50"),
         ("a learner keeps a leftover clearing", "R50"),
         ("a leftover clearing written again", "R50"),

@@ -60,6 +60,8 @@ pub(crate) mod flag {
     pub(crate) const AT_PRIMARY: u32 = 1 << 18;
     /// Argument 2 is an offset, up to which the value grows.
     pub(crate) const OFFSET: u32 = 1 << 19;
+    /// It clears the slot at the position in argument 2.
+    pub(crate) const CLEARS: u32 = 1 << 20;
 
     /// The words of Redis's flags.
     pub(super) const WORDS: [(&str, u32); 6] = [

@@ -16,6 +16,7 @@ use resp::{Arg, parse_integer};
 
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::{Run, flag};
+use crate::commands::all_keys::CLEAR;
 use crate::commands::transactions::{EXEC, VERSION};
 use crate::request::{KEY_COUNT_MAX, Request, Scope, Step, Transaction};
 use crate::table::find;
@@ -44,6 +45,10 @@ fn push_call<'r>(call: &'r Call<'_>, args: &mut Vec<Arg<'r>>) {
 /// Returns the command of these arguments.
 fn read_call<'a>(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Call<'a>> {
     let name = args.first().map_or(&[][..], |name| name);
+    if name == CLEAR.name.as_bytes() && CLEAR.has_right_arity(args.len()) {
+        // Its key is reserved, which the check of keys would refuse.
+        return Ok(Call { command: &CLEAR, args, cx, script: None });
+    }
     let command = if name == VERSION.name.as_bytes() { Some(&VERSION) } else { find(name) };
     let command = command.filter(|command| {
         let is_whole = command.has_right_arity(args.len() + usize::from(command.is(flag::SUB)));

@@ -149,6 +149,15 @@ impl<'a> Request<'a> {
         if self.is_simple() { self.call.key() } else { self.keys().next().unwrap_or_default() }
     }
 
+    /// Returns which of 4,096 positions on the ring is in the slot that it clears, if it clears one. Its key
+    /// is the same in every slot.
+    #[must_use]
+    #[inline]
+    pub fn cleared_position(&self) -> Option<u16> {
+        let position = self.call.command.is(flag::CLEARS).then(|| self.call.arg(2))?;
+        parse_integer(position)?.try_into().ok()
+    }
+
     /// Returns whether it names no other key than the first.
     #[must_use]
     #[inline]
@@ -303,6 +312,11 @@ impl<'a> Request<'a> {
 
     fn run_steps(&self, records: &mut dyn Records, out: &mut Vec<u8>) -> Outcome<()> {
         let CallContext { now_ms, protocol, .. } = self.call.cx;
+        if self.call.command.is(flag::CLEARS) {
+            records.write(self.call.key(), None);
+            Writer::new(out, protocol).simple("OK");
+            return Ok(());
+        }
         if self.call.command.is(flag::AT_PRIMARY) {
             let mut version = records.version(self.call.key(), now_ms)?;
             if !version.is_live {

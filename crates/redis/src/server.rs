@@ -92,6 +92,9 @@ pub trait Server {
     /// Returns how many keys this server is the primary of, and how many of these expire.
     fn own_key_counts(&self) -> (usize, usize);
 
+    /// Returns the number of slots, if all servers can clear a slot with one record.
+    fn clearable_slot_count(&self) -> Option<u16>;
+
     /// Gives a script to the other servers, as far as they can be reached.
     fn spread_script(&mut self, source: &[u8]);
 

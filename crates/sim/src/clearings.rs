@@ -8,8 +8,8 @@
 
 use std::sync::Arc;
 
-use bitcask::reserved::is_reserved;
-use cluster::{Ask, Clearing, Record, Reply, SlotId, Update};
+use bitcask::reserved::{CLEARING, is_reserved};
+use cluster::{Ask, Compute, NewState, Record, Records, Reply, SlotId, Update};
 
 use crate::asks::Owner;
 use crate::history::{Kind, Operation, Status, Told};
@@ -30,6 +30,26 @@ pub struct Clearings {
     answered: u64,
     /// The number of the last request that was committed.
     committed: u64,
+}
+
+/// The update that `FLUSHALL` sends to each slot.
+#[derive(Debug)]
+struct Clear;
+
+impl Compute for Clear {
+    fn byte_len(&self) -> usize {
+        0
+    }
+
+    fn run(&self, slot: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        records.write(slot, CLEARING, NewState::Absent);
+        Vec::new()
+    }
+}
+
+/// Returns the request that clears a slot. Its key is [`CLEARING`].
+pub fn clearing(request: Option<(u64, u64)>) -> Ask {
+    Ask::Update { update: Update(Arc::new(Clear)), request }
 }
 
 /// Returns whether a clearing ends the records of a key.
@@ -57,9 +77,8 @@ impl World {
             return;
         };
         let number = self.clearings[usize::from(index)].answered + 1;
-        let (update, request) = (Update(Arc::new(Clearing)), Some((CLIENT.into(), number)));
-        let ask = Ask::Update { update, request };
-        self.ask(Owner::Clearer, number, node, slot, Clearing::KEY.into(), ask);
+        let ask = clearing(Some((CLIENT.into(), number)));
+        self.ask(Owner::Clearer, number, node, slot, CLEARING.into(), ask);
     }
 
     /// A try is answered.

@@ -20,11 +20,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use bitcask::reserved::CLEARING;
 use bitcask::{
     Config, CrashMode, Error, Fault, FaultKind, MergeConfig, SimWorld, Store, SyncPolicy,
 };
 use cluster::{
-    Bytes, Clearing, Current, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, Request,
+    Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, Request,
     RequestEntry, SlotId, Storage, Write,
 };
 use fastrand::Rng;
@@ -181,7 +182,7 @@ impl EngineStorage {
 
     /// Returns the lsn of the newest clearing that ends a key, pending or not.
     fn clearing_of(&self, slot: SlotId, key: &[u8]) -> Option<Lsn> {
-        is_cleared(key).then(|| self.newest_of(slot, Clearing::KEY))?
+        is_cleared(key).then(|| self.newest_of(slot, CLEARING))?
     }
 
     /// Returns whether the record of this name was appended before what was told durable.
@@ -304,7 +305,7 @@ impl Disk for EngineStorage {
         let good = |lsn, key: &[u8]| !is_durable || self.is_told(slot, lsn, key);
         if self
             .clearing_of(slot, &record.key)
-            .is_some_and(|it| it > record.lsn && good(it, Clearing::KEY))
+            .is_some_and(|it| it > record.lsn && good(it, CLEARING))
         {
             return true;
         }

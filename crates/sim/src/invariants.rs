@@ -19,8 +19,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bitcask::reserved::CLEARING;
 use cluster::coordinator::Entry;
-use cluster::{Ask, Bytes, Clearing, Epoch, Lsn, Record, Reply, Role, SlotId, SlotStatus, Version};
+use cluster::{Ask, Bytes, Epoch, Lsn, Record, Reply, Role, SlotId, SlotStatus, Version};
 
 use crate::clearings::is_cleared;
 use crate::client::{Client, slot_of};
@@ -61,7 +62,7 @@ impl SlotTruth {
 
     /// Returns the committed lsns of a key, and those of the clearings that end it.
     fn lsns(&self, key: &[u8]) -> impl Iterator<Item = &BTreeSet<Lsn>> {
-        let clearings = self.by_key.get(Clearing::KEY).filter(|_| is_cleared(key));
+        let clearings = self.by_key.get(CLEARING).filter(|_| is_cleared(key));
         self.by_key.get(key).into_iter().chain(clearings)
     }
 
@@ -99,7 +100,7 @@ impl SlotTruth {
 
     fn record(&self, lsn: Lsn, key: &Bytes) -> &Record {
         let own = self.named.get(&(lsn, key.clone()));
-        own.unwrap_or_else(|| &self.named[&(lsn, Clearing::KEY.into())])
+        own.unwrap_or_else(|| &self.named[&(lsn, CLEARING.into())])
     }
 
     fn newest_upto(&self, key: &[u8], upto: Lsn) -> Option<Lsn> {
@@ -236,7 +237,7 @@ impl World {
                 self.fail(text);
             }
         }
-        if *record.key == *Clearing::KEY {
+        if *record.key == *CLEARING {
             self.clearing_committed(slot, record);
         }
         let truth = &mut self.truth[at(slot)];
@@ -443,7 +444,7 @@ impl World {
             }),
             (Reply::Stored(lsn) | Reply::Replaced(lsn), Ask::Put { .. }) => !is_known(lsn),
             (Reply::Deleted | Reply::Missing, Ask::Delete { .. }) => false,
-            (Reply::Deleted, Ask::Update { .. }) => **key != *Clearing::KEY,
+            (Reply::Deleted, Ask::Update { .. }) => **key != *CLEARING,
             (Reply::ConditionFailed(_), Ask::Put { condition: Some(_), .. }) => false,
             (Reply::Refused(_) | Reply::Unknown, _) => false,
             (Reply::Updated { .. } | Reply::Stored(_) | Reply::Replaced(_), Ask::Update { .. }) => {

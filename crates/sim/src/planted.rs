@@ -89,6 +89,7 @@ const FOUND_BY_HAND: &[&str] = &[
     "a group appended record by record",
     "a group sent record by record",
     "a permit kept while a group is published",
+    "a clearing passes locks",
     "a pending clearing overlooked",
     "a learner keeps a leftover clearing",
     "a leftover clearing written again",

@@ -34,7 +34,8 @@ pub(super) struct Job<'a> {
 
 impl<'a> Job<'a> {
     pub(super) fn new(node: &Node, request: Request<'a>) -> Self {
-        let token = Token::of_key(request.key());
+        let cleared = request.cleared_position().and_then(SlotId::new);
+        let token = cleared.map_or_else(|| Token::of_key(request.key()), SlotId::first_token);
         let access = match (request.is_write(), request.is_simple()) {
             (true, _) => Access::Write,
             (false, true) => Access::Read,

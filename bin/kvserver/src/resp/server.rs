@@ -208,6 +208,11 @@ impl redis::Server for Window<'_, '_> {
         (counts.live, counts.expiring)
     }
 
+    fn clearable_slot_count(&self) -> Option<u16> {
+        let map = self.connection.node.map();
+        map.has_transactions().then(|| map.slot_count())
+    }
+
     fn spread_script(&mut self, source: &[u8]) {
         let slots = self.connection.node.primaries(true).into_values();
         self.ask(slots, &[b"script|load"[..].into(), source.into()]);

@@ -8,6 +8,12 @@ pub(crate) fn covers(key: &[u8]) -> bool {
     !key.is_empty() && !is_reserved(key) && !mutant!("a pending clearing overlooked")
 }
 
+/// Returns whether a write of this key waits until no key of its slot is locked or voted on. A clearing
+/// writes all of them, and a transaction would bring back what it has read (R42, R50).
+pub(crate) fn needs_all_locks(key: &[u8]) -> bool {
+    key == CLEARING && !mutant!("a clearing passes locks")
+}
+
 /// Returns whether a learner begins with an empty copy: if it has a clearing that was never
 /// committed. Publishing that would end keys that the members have (R50).
 pub(crate) fn must_copy_anew(has_leftover_clearing: bool) -> bool {

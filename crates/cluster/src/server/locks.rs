@@ -4,6 +4,7 @@
 //! |---|---|---|---|
 //! | a read | goes on | goes on | waits |
 //! | a write | waits | waits | waits |
+//! | the clearing of its slot | waits | waits | waits |
 //! | a younger attempt | waits | waits | waits |
 //! | an older attempt | takes the lock | waits | waits |
 //!
@@ -15,6 +16,7 @@ use std::time::Duration;
 
 use crate::event::{Action, Ask, OpId, Refusal, Reply};
 use crate::lock_table::{Candidate, Holder, LockTable};
+use crate::rules::clearings;
 use crate::server::credit::WAIT_MAX;
 use crate::server::server_machine::{Context, Server};
 use crate::server::wait_queue::Operation;
@@ -64,7 +66,11 @@ pub struct TransactionCounts {
 impl Server {
     /// Returns the attempt that keeps a read or a write from a key.
     fn holder_of(&self, slot: SlotId, key: &[u8], is_write: bool) -> Option<(Name, &Holder)> {
-        let (name, holder) = self.locks.get(&slot)?.owner(key)?;
+        let table = self.locks.get(&slot)?;
+        if clearings::needs_all_locks(key) {
+            return table.holders.first_key_value().map(|(name, holder)| (*name, holder));
+        }
+        let (name, holder) = table.owner(key)?;
         let is_kept = match &holder.open {
             Some(open) if open.vote.writes(key) && !is_write => !mutant!("a read passes a vote"),
             Some(open) if open.vote.writes(key) => !mutant!("a write passes a vote"),

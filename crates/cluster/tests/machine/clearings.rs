@@ -1,6 +1,11 @@
 //! Clearings of a slot, in cases that simulated clusters do not meet (R50).
 
-use cluster::{Bytes, Clearing, Epoch, Lsn, Planted, Record, SlotMessage, State};
+use bitcask::reserved::CLEARING;
+use cluster::txn::{Lock, Name, Read, Step};
+use cluster::{
+    Ask, Bytes, Epoch, Event, Lsn, OpId, Planted, Record, SlotMessage, State, Storage as _,
+};
+use sim::clearings::clearing;
 
 use crate::host::{B, C, Host, ME, held, record, slot};
 
@@ -14,7 +19,7 @@ fn keys_written_again() -> Vec<Bytes> {
     }
     host.change(vec![], vec![(slot(0), held(4, ME, &[C], None))]);
     host.connect_all();
-    let leftover = Record { key: Clearing::KEY.into(), value: None, ..record(2, 2, "", 0) };
+    let leftover = Record { key: CLEARING.into(), value: None, ..record(2, 2, "", 0) };
     let (commit, records) = (Epoch(2).lsn(1), vec![leftover]);
     let state = State { commit, held: Lsn(0), is_empty: false, records, is_last: true };
     host.tell(host.out(C), 4, SlotMessage::State(state));
@@ -36,4 +41,29 @@ fn keys_under_a_members_leftover_clearing_are_written_again_and_the_clearing_is_
         let _planted = Planted::new(name);
         assert_ne!(keys_written_again(), expected, "{name}");
     }
+}
+
+/// Returns whether a clearing is appended while an attempt has a lock, and after it has voted, and after its end.
+fn is_appended_by_then() -> [bool; 3] {
+    let (mut host, link) = crate::reads::unleased();
+    host.echo(link);
+    let name = Name { run: 1, number: 1 };
+    let read = Read { keys: vec![Bytes::from(*b"k")], ..Read::default() };
+    let lock = Lock { name, age: 1, lifetime_ms: 1_000, is_first: true, read };
+    host.ask("", Ask::Step(Box::new(Step::Lock(lock))));
+    let (op, key, ask) = (OpId(99), CLEARING.into(), clearing(None));
+    host.step(Event::Client { op, slot: slot(0), key, ask });
+    [Step::Renew(name), Step::Vote(name, slot(1), Vec::new()), Step::Resolve(name, true)].map(
+        |step| {
+            host.ask("", Ask::Step(Box::new(step)));
+            host.storage.pending(slot(0)).iter().any(|info| *info.key == *CLEARING)
+        },
+    )
+}
+
+#[test]
+fn a_clearing_waits_for_the_locks_and_votes_of_its_slot_r50() {
+    assert_eq!(is_appended_by_then(), [false, false, true]);
+    let _planted = Planted::new("a clearing passes locks");
+    assert_eq!(is_appended_by_then(), [true; 3]);
 }

@@ -5,10 +5,12 @@
 
 use std::ops::ControlFlow;
 
+use bitcask::SLOT_COUNT;
+use bitcask::reserved::CLEARING;
 use resp::{Writer, parse_integer};
 
 use crate::call::{Call, CallContext, Failure, Outcome, RESULT_GONE, count};
-use crate::command::Run::Session;
+use crate::command::Run::{One, Session};
 use crate::command::{Command, command, flag};
 use crate::glob;
 use crate::request::{KEY_COUNT_MAX, Request};
@@ -25,6 +27,17 @@ pub(super) static COMMANDS: &[Command] = &[
     command("randomkey", 1, "readonly", (0, 0, 0), Session(randomkey), "generic 1.0.0", "Returns any key").with(flag::ALL_KEYS | flag::NEEDS_READ),
     command("scan", -2, "readonly", (0, 0, 0), Session(scan), "generic 2.8.0", "Returns the keys in parts").with(flag::ALL_KEYS | flag::NEEDS_READ),
 ];
+
+/// Writes the clearing of a slot (R50): `clear <its key> <one of 4,096 positions on the ring>`. It is not in the
+/// table, so only servers can send it. [`Request::run`] executes it.
+pub(crate) static CLEAR: Command =
+    command("clear", 3, "write", (1, 1, 1), One(|_, _, _| Err(Failure::SYNTAX)), "", "")
+        .with(flag::CLEARS | flag::BLIND | flag::DELETES)
+        .confirms_its_change();
+
+/// `FLUSHALL` deletes up to this many keys one by one, which takes less than half a second. That
+/// leaves the folders in a format that earlier versions read, and an empty slot untouched.
+const DELETED_COUNT_MAX: usize = 50_000;
 
 /// Keys that `SCAN` looks at if it is not told otherwise.
 const COUNT_DEFAULT: usize = 10;
@@ -129,6 +142,24 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
         [mode] if is_flush_mode(mode) => {}
         _ => return Err(Failure::SYNTAX),
     }
+    match cx.server.clearable_slot_count() {
+        Some(count) if cx.server.key_count()? > DELETED_COUNT_MAX => clear_slots(call, count, cx)?,
+        _ => delete_keys(call, cx)?,
+    }
+    out.simple("OK");
+    Ok(())
+}
+
+/// Writes one record to each slot, which ends all its keys.
+fn clear_slots(call: &Call<'_>, slot_count: u16, cx: &mut Context<'_>) -> Outcome<()> {
+    let positions = (0..SLOT_COUNT).step_by(usize::from(SLOT_COUNT / slot_count));
+    let positions: Vec<_> = positions.map(|position| position.to_string()).collect();
+    let calls = positions.iter().map(|it| Call::of(&CLEAR, [CLEARING, it.as_bytes()], call.cx));
+    check_replies(&cx.server.execute(calls.map(Request::of).collect()), &mut false)
+}
+
+/// Lists the keys, and deletes them.
+fn delete_keys(call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
     let del = table::find(b"del").ok_or(Failure::SYNTAX)?;
     let stretch_len = CURSOR_END / STRETCH_COUNT;
     let mut stretches: Vec<_> =
@@ -154,20 +185,22 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
         let deletes = parts
             .map(|keys| Request::of(Call::of(del, keys.iter().map(Vec::as_slice), unlimited)))
             .collect();
-        let replies = cx.server.execute(deletes);
-        has_deleted |= replies.iter().any(|reply| reply.starts_with(b":"));
-        // A delete whose count was lost in a failover is done all the same.
-        let errors =
-            replies.iter().filter_map(|reply| reply.strip_prefix(b"-")).map(<[u8]>::trim_ascii);
-        if let Some(error) = errors.into_iter().find(|error| *error != RESULT_GONE.as_bytes()) {
-            return Err(after_deletes(
-                String::from_utf8_lossy(error).into_owned().into(),
-                has_deleted,
-            ));
-        }
+        check_replies(&cx.server.execute(deletes), &mut has_deleted)?;
     }
-    out.simple("OK");
     Ok(())
+}
+
+/// Returns the first error among the replies to deletes, and notes whether any was done.
+fn check_replies(replies: &[Vec<u8>], has_deleted: &mut bool) -> Outcome<()> {
+    *has_deleted |= replies.iter().any(|reply| !reply.starts_with(b"-"));
+    let errors = replies.iter().filter_map(|reply| reply.strip_prefix(b"-"));
+    // A delete whose count was lost in a failover is done all the same.
+    match errors.map(<[u8]>::trim_ascii).find(|error| *error != RESULT_GONE.as_bytes()) {
+        Some(error) => {
+            Err(after_deletes(String::from_utf8_lossy(error).into_owned().into(), *has_deleted))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Cuts the keys of a page, which come slot by slot, into those of each slot.
