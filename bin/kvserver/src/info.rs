@@ -5,11 +5,10 @@
 use std::borrow::Cow;
 
 use bitcask::{Stats, SyncPolicy};
-use node::sync_times;
+use node::{failed_requests, sync_times};
 use protocol::InfoPair;
 
 use crate::context::ServerContext;
-use crate::failed_requests;
 use crate::request_counts::Kind;
 
 /// Returns all metrics. `more` are those that depend on whether the server is standalone.

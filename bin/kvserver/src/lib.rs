@@ -14,18 +14,16 @@
 //! | `lines`, `resp` | the two front ends |
 //! | `context`, `server_facts` | the state that connections share |
 //! | `info`, `monitoring` | the reply to `info`; metrics and health checks |
-//! | `request_counts`, `failed_requests`, `latencies`, `timed_service`, `merge_report` | counts for `info`, how long requests take, and reports of merges |
+//! | `request_counts`, `latencies`, `timed_service` | counts for `info`, and how long requests take |
 
 mod args;
 mod context;
 mod error;
-mod failed_requests;
 mod first_line;
 mod idle_timeouts;
 mod info;
 mod latencies;
 mod lines;
-mod merge_report;
 mod monitoring;
 mod request_counts;
 mod resp;

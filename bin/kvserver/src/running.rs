@@ -4,9 +4,6 @@
 //! kernel. Then it opens the store. A server in a cluster waits for the ECS if its folder has no map yet. Then it
 //! accepts connections. Stop: it waits for connections to end, ends its threads, and seals the store.
 
-mod descriptors;
-mod disk_watch;
-
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -17,7 +14,8 @@ use bitcask::{Lsn, Recovery, SlotId, Store};
 use cluster::lines::Secret;
 use crossbeam_channel::Sender;
 use net::{HttpServer, Listener, Server};
-use node::{End, Metadata, Node, Start, Threads, highest_epoch, sync_times, wall_clock};
+use node::descriptors::{connection_count_max, refusal_count};
+use node::{DiskWatch, End, Metadata, Node, Start, Threads, highest_epoch, sync_times, wall_clock};
 use process::read_secret;
 use protocol::Limits;
 
@@ -33,8 +31,6 @@ use crate::request_counts::Counts;
 use crate::resp::RedisService;
 use crate::server_facts::ServerFacts;
 use crate::timed_service::TimedService;
-use descriptors::{connection_count_max, refusal_count};
-use disk_watch::DiskWatch;
 
 /// Time that connections have to finish when the server stops.
 const DRAIN: Duration = Duration::from_secs(10);

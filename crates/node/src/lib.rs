@@ -27,6 +27,8 @@
 //! | `peers`, `heartbeats`, `gossip` | serve them |
 //! | `ecs_connection`, `ecs_welcome`, `ecs_address`, `standalone` | the ECS, and that of a server without one |
 //! | `ecs_outage`, `unreachable_peers`, `accept_watch` | notice and log problems |
+//! | `disk_watch`, `merge_report`, `descriptors` | watch the disk, log merges, and reserve file descriptors |
+//! | `failed_requests` | counts the requests that are refused or have an unknown outcome |
 //! | `queries` | answers questions about the cluster |
 //! | `clock`, `wall_clock` | the clock of leases, and the time of day |
 //! | `threads` | starts and stops the server |
@@ -35,10 +37,13 @@ mod accept;
 mod accept_watch;
 mod batch;
 mod clock;
+pub mod descriptors;
+mod disk_watch;
 mod ecs_address;
 mod ecs_connection;
 mod ecs_outage;
 mod ecs_welcome;
+pub mod failed_requests;
 mod gossip;
 mod heartbeats;
 mod host;
@@ -49,6 +54,7 @@ mod links;
 mod local;
 mod lock;
 mod machine;
+mod merge_report;
 mod metadata;
 mod operations;
 mod peers;
@@ -71,6 +77,7 @@ pub mod wall_clock;
 
 pub use accept::{Accepted, PeerConnection};
 pub use batch::{Batch, Outcome};
+pub use disk_watch::DiskWatch;
 pub use ecs_address::EcsAddress;
 pub use host::{End, Node};
 pub use key_pages::CURSOR_END;

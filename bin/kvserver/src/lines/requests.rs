@@ -12,10 +12,10 @@ use bitcask::Intent;
 use cluster::{Condition, Refusal, Reply as MachineReply, SlotId, Write};
 use hashring::Token;
 use net::Replies;
-use node::{BATCH_COUNT_MAX, Batch, Node, Operation, Outcome, Task};
+use node::{BATCH_COUNT_MAX, Batch, Node, Operation, Outcome, Task, failed_requests};
 use protocol::{Dialect, Reply};
 
-use crate::{failed_requests, recycle};
+use crate::recycle;
 
 /// The kind of a request, as far as the reply needs it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,15 +12,17 @@ use cluster::router::Access;
 use cluster::txn::KEY_COUNT_MAX;
 use cluster::{Refusal, Reply};
 use net::{LARGE_REPLY_LEN, Replies};
-use node::{BATCH_COUNT_MAX, Client, KeyRead, Node, Pipeline, Pool, Routable as _};
+use node::{
+    BATCH_COUNT_MAX, Client, KeyRead, Node, Pipeline, Pool, Routable as _, failed_requests,
+};
 use redis::{Call, Command, Failure, Merge, Meter, Request, after_deletes};
 use resp::{Arg, Protocol, Writer, read_reply};
 
 use super::job::Job;
 use super::replies::{UNKNOWN, encode, error, refusal_text};
 use crate::context::ServerContext;
+use crate::recycle;
 use crate::request_counts::Kind;
-use crate::{failed_requests, recycle};
 
 /// Bytes of each buffer that is kept between windows.
 const KEPT_LEN_MAX: usize = 16 * 1024;

@@ -23,14 +23,16 @@ const REFUSAL_COUNT_MAX: u64 = 256;
 const REFUSAL_SHARE: u64 = 64;
 
 /// Returns how many connections beyond the limit a standalone server keeps for a moment, to refuse them.
-pub(crate) fn refusal_count() -> usize {
+#[must_use]
+pub fn refusal_count() -> usize {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     usize::try_from((limit / REFUSAL_SHARE).clamp(1, REFUSAL_COUNT_MAX)).unwrap_or(1)
 }
 
 /// Returns how many connections clients may have: `wanted`, or fewer if the files in `dir` and `peer_count`
 /// connections beyond the limit leave fewer descriptors.
-pub(crate) fn connection_count_max(wanted: usize, dir: &Path, peer_count: usize) -> usize {
+#[must_use]
+pub fn connection_count_max(wanted: usize, dir: &Path, peer_count: usize) -> usize {
     let Some(limit) = getrlimit(Resource::Nofile).current else { return wanted };
     let file_count = fs::read_dir(dir).map_or(0, Iterator::count) as u64;
     let left = usize::try_from(left(limit, file_count, peer_count as u64)).unwrap_or(usize::MAX);

@@ -14,7 +14,7 @@ use bitcask::Store;
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 
 use crate::merge_report::MergeReport;
-use node::{sync_times, wall_clock};
+use crate::{sync_times, wall_clock};
 
 /// Pause between two checks. A fast disk can write about 100 MiB in this time, which the reserve covers.
 const PERIOD: Duration = Duration::from_millis(250);
@@ -24,7 +24,7 @@ const REPORT_EVERY: Duration = Duration::from_secs(30);
 
 /// The thread that checks the free space.
 #[derive(Debug)]
-pub(crate) struct DiskWatch {
+pub struct DiskWatch {
     stop: Sender<()>,
     thread: JoinHandle<()>,
 }
@@ -34,7 +34,7 @@ impl DiskWatch {
     ///
     /// # Errors
     /// The operating system's error if no thread can be started.
-    pub(crate) fn start(store: &Store, dir: PathBuf) -> io::Result<Self> {
+    pub fn start(store: &Store, dir: PathBuf) -> io::Result<Self> {
         let (stop, stopped) = bounded(0);
         let store = store.clone();
         let mut logged = LoggedState::default();
@@ -56,7 +56,7 @@ impl DiskWatch {
     }
 
     /// Ends the thread.
-    pub(crate) fn stop(self) {
+    pub fn stop(self) {
         drop(self.stop);
         if self.thread.join().is_err() {
             log::error!("the thread that checks the free space panicked");

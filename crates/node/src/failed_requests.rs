@@ -11,7 +11,7 @@ static REFUSED: AtomicU64 = AtomicU64::new(0);
 static UNKNOWN: AtomicU64 = AtomicU64::new(0);
 
 /// Counts a reply of the state machine that goes to a client, if it is a failure.
-pub(crate) fn note(reply: &Reply) {
+pub fn note(reply: &Reply) {
     match reply {
         Reply::Unknown => note_unknown(1),
         Reply::Refused(Refusal::NotResponsible | Refusal::TooLarge | Refusal::OldRequest) => {}
@@ -21,15 +21,17 @@ pub(crate) fn note(reply: &Reply) {
     }
 }
 
-pub(crate) fn note_refused() {
+/// Counts a refusal.
+pub fn note_refused() {
     REFUSED.fetch_add(1, Relaxed);
 }
 
-pub(crate) fn note_unknown(count: usize) {
+/// Counts writes whose outcome is unknown.
+pub fn note_unknown(count: usize) {
     UNKNOWN.fetch_add(count as u64, Relaxed);
 }
 
 /// Returns how many were refused, and how many unknown.
-pub(crate) fn counts() -> (u64, u64) {
+pub fn counts() -> (u64, u64) {
     (REFUSED.load(Relaxed), UNKNOWN.load(Relaxed))
 }
