@@ -66,6 +66,11 @@ impl Server {
         }
         self.is_admitted = false;
         let Some((asked, awaited)) = self.blocked.take() else { return false };
+        if self.is_hopeless(&awaited, cx.now) {
+            self.divert(&asked, cx.now);
+            Self::reply(asked.op, Reply::Refused(Refusal::Locked), cx);
+            return false;
+        }
         let write = Waiting { slot, asked, since, is_script, awaited: Some(awaited) };
         let inserted = self.credit_queue.insert(index, write);
         inserted.map_err(|op| Self::reply(op, Reply::Refused(Refusal::Busy), cx)).is_ok()
@@ -95,7 +100,12 @@ impl Server {
             let refusal = if is_free == Ok(true) { Refusal::Busy } else { Refusal::Locked };
             match self.credit_queue.remove(index) {
                 Some(write) if may_begin => index += usize::from(self.begin(write, index, cx)),
-                Some(write) => Self::reply(write.asked.op, Reply::Refused(refusal), cx),
+                Some(write) => {
+                    if refusal == Refusal::Locked {
+                        self.divert(&write.asked, cx.now);
+                    }
+                    Self::reply(write.asked.op, Reply::Refused(refusal), cx);
+                }
                 None => return,
             }
         }

@@ -27,11 +27,11 @@ use crate::server::wait_queue::Operation;
 use crate::steps::{CHANGES_LEN_MAX, Edit, READ_LEN_MAX};
 use crate::storage::Storage;
 use crate::storage_types::{Entry, Refused};
-use crate::types::{Bytes, Lsn, Record, SlotId};
+use crate::types::{Bytes, Lsn, Record, SlotId, Time};
 use crate::update::{Compute, Current, NewState, Records};
 use crate::write::Write;
 
-/// How long the updates that were sent behind one that must run as a transaction are refused.
+/// How long the updates that were sent behind a diverted one are refused.
 const DIVERTED_FOR: Duration = Duration::from_secs(1);
 
 /// Shorter values do not count against [`READ_LEN_MAX`]: all keys of an update have 4 MiB of them.
@@ -227,8 +227,14 @@ impl Server {
         }
     }
 
-    /// Returns whether a write was sent behind an update that must run as a transaction, in the same
-    /// round of its router. It must not overtake that update (R30).
+    /// Notes that a write is refused and will be tried again. The writes that its router has sent behind
+    /// it in the same round must not overtake it (R30).
+    pub(super) fn divert(&mut self, asked: &Operation, now: Time) {
+        let mark = |(client, number)| (client, (number, now + DIVERTED_FOR));
+        self.diverted.extend(asked.request().map(mark));
+    }
+
+    /// Returns whether a write is behind one that was [diverted](Self::divert).
     pub(super) fn is_diverted(&self, request: Option<(u64, u64)>) -> bool {
         request.is_some_and(|(client, number)| {
             let is_behind =
@@ -297,8 +303,7 @@ impl Server {
             return Ok(None);
         }
         if needs_locks {
-            let until = cx.now + DIVERTED_FOR;
-            self.diverted.extend(asked.request().map(|(client, number)| (client, (number, until))));
+            self.divert(&asked, cx.now);
             // The transaction has another number, so an earlier try must be fenced off first.
             fence
                 .filter(|_| !mutant!("a retry sent away without a fence"))

@@ -24,8 +24,7 @@ use crate::settlement::Settlement;
 use crate::steps::{Answer, Lock, Name};
 use crate::types::{Bytes, Lsn, SlotId, Time};
 
-/// A vote that is open for this long waits for a slot that is unavailable. Nobody waits for it, because
-/// a waiting command holds up those behind it on its connection.
+/// A vote that is open for this long waits for a slot that is unavailable.
 const STUCK_AFTER: Duration = Duration::from_secs(2);
 
 /// How often an old vote is asked about, and how often all tables are checked.
@@ -121,9 +120,18 @@ impl Server {
                 self.take_locks(awaited.slot, name);
                 Ok(true)
             }
-            Some((_, holder)) if self.is_stuck(holder, now) => Err(Refusal::Locked),
+            Some(_) if self.is_hopeless(awaited, now) => Err(Refusal::Locked),
             Some(_) => Ok(false),
         }
+    }
+
+    /// Returns whether a key may stay locked for seconds. A command that waited for it would hold up all
+    /// others on the link that has brought it, so it is refused, and its router tries again.
+    pub(super) fn is_hopeless(&self, awaited: &Awaited, now: Time) -> bool {
+        self.holder_of(awaited.slot, &awaited.key, awaited.is_write).is_some_and(|(_, holder)| {
+            let is_long = holder.lifetime > STUCK_AFTER && !holder.has_expired(now);
+            self.is_stuck(holder, now) || is_long && !self.config.is_standalone
+        })
     }
 
     fn is_stuck(&self, holder: &Holder, now: Time) -> bool {

@@ -190,7 +190,9 @@ impl Transaction {
     /// Reads keys, and locks them if the attempt takes locks.
     fn fetch(&mut self, keys: BTreeSet<Bytes>, wants_values: bool, cx: &mut Context<'_>) {
         if !keys.is_empty() && !cx.view.map.has_transactions() {
-            return self.refuse(Refusal::CrossSlot, cx);
+            // A server that has just started may not have its cluster's map yet.
+            let has_map = cx.view.map.slots().any(|(_, slot)| slot.primary.is_some());
+            return self.refuse(if has_map { Refusal::CrossSlot } else { Refusal::Stopped }, cx);
         }
         let slot_of = |key: &[u8]| cx.view.map.ring().slot_of(Token::of_key(key));
         let keys = by_slot(keys.into_iter().map(|key| (slot_of(&key), key)));
