@@ -82,7 +82,8 @@ pub trait Routable {
     }
 
     /// Calls `run`, which runs it outside the state machine's lock, for `limit` if it has proved long.
-    fn run_apart<T>(&self, _limit: Option<Duration>, run: impl FnOnce() -> T) -> T {
+    /// All runs of a transaction have the same seed.
+    fn run_apart<T>(&self, _limit: Option<Duration>, _seed: u64, run: impl FnOnce() -> T) -> T {
         run()
     }
 }

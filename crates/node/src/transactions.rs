@@ -87,6 +87,7 @@ impl Node {
             ..plan
         });
         let (mut events, mut actions) = (vec![Event::Tick], Vec::new());
+        let seed = fastrand::u64(..);
         let (mut round, mut wake_at, mut unsynced) = ((Vec::new(), batch_of(0)), Time(0), None);
         loop {
             let (map, now, now_ms) = (self.map(), clock::now(), wall_clock::now_ms());
@@ -106,7 +107,7 @@ impl Node {
                         };
                         let limit = is_long.then_some(self.long_run_max);
                         events.push(Event::Ran(
-                            request.run_apart(limit, || transaction.run(program, &map)),
+                            request.run_apart(limit, seed, || transaction.run(program, &map)),
                         ));
                     }
                     Action::End(router::Outcome::Replied(reply)) => {

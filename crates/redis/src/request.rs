@@ -13,7 +13,7 @@ use resp::{Arg, Writer, parse_integer};
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::change::Current;
 use crate::command::{Command, Merge, Run, flag};
-use crate::commands::script::{is_time_over, share_time, take_turn_for};
+use crate::commands::script::{is_time_over, seed_random, share_time, take_turn_for};
 use crate::keyspace::{Guarded, Keyspace as _, Records, Version, execute};
 use crate::overlay::Overlay;
 use crate::permissions::check_key;
@@ -295,8 +295,9 @@ impl<'a> Request<'a> {
     }
 
     /// Calls `run`, which runs it outside the server's lock. Its scripts get `limit` of the processor's
-    /// time, or the usual time if that is `None`.
-    pub fn run_apart<T>(&self, limit: Option<Duration>, run: impl FnOnce() -> T) -> T {
+    /// time, or the usual time if that is `None`. Runs with the same `seed` draw the same random numbers.
+    pub fn run_apart<T>(&self, limit: Option<Duration>, seed: u64, run: impl FnOnce() -> T) -> T {
+        seed_random(seed);
         if self.calls().any(Call::is_script) { take_turn_for(limit, run) } else { run() }
     }
 

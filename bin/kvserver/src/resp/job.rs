@@ -130,8 +130,8 @@ impl Routable for Job<'_> {
         Plan { keys, is_blind, is_write, ..Plan::default() }
     }
 
-    fn run_apart<T>(&self, limit: Option<Duration>, run: impl FnOnce() -> T) -> T {
-        self.request.run_apart(limit, run)
+    fn run_apart<T>(&self, limit: Option<Duration>, seed: u64, run: impl FnOnce() -> T) -> T {
+        self.request.run_apart(limit, seed, run)
     }
 }
 

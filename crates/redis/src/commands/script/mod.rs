@@ -31,6 +31,7 @@ mod limits;
 mod msgpack;
 mod pattern;
 mod pool;
+mod random;
 mod redis_library;
 mod run;
 mod source;
@@ -42,5 +43,6 @@ mod vm;
 
 pub(crate) use deadline::{is_over as is_time_over, share_time};
 pub(crate) use pool::take_turn_for;
+pub(crate) use random::seed as seed_random;
 pub(crate) use run::check;
 pub(crate) use source::{Script, sha1_hex};

@@ -225,6 +225,24 @@ end)
 table.foreach = relocating(function(list, work) return foreach(list, counted(work)) end)
 table.foreachi = relocating(function(list, work) return foreachi(list, counted(work)) end)
 
+-- C's generator is shared by all threads, so a script that runs again would draw other numbers. The originals check the arguments.
+local random, randomseed, floor = math.random, math.randomseed, math.floor
+math.random = relocating(function(...)
+    random(...)
+    local low, high = ...
+    if low == nil then
+        return host.random()
+    elseif high == nil then
+        low, high = 1, low
+    end
+    low = modf(low)
+    return floor(host.random() * (modf(high) - low + 1)) + low
+end)
+math.randomseed = relocating(function(...)
+    randomseed(...)
+    host.seed((modf((...))))
+end)
+
 string.dump = nil
 getmetatable("").__metatable = false
 

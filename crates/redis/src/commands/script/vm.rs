@@ -12,7 +12,7 @@ use super::json_settings::Shared;
 use super::limits::{self, TOO_LONG};
 use super::redis_library::{self, ScriptProtocol};
 use super::source::Script;
-use super::{bit, deadline, json, msgpack, string_library, structs, values};
+use super::{bit, deadline, json, msgpack, random, string_library, structs, values};
 use crate::keyspace::Keyspace;
 
 /// Most compiled scripts of a state, and most bytes of their sources. The least recently used ones
@@ -78,6 +78,12 @@ fn host_functions(lua: &Lua) -> mlua::Result<Table> {
     let host = lua.create_table()?;
     host.set("check", lua.create_function(|lua, ()| limits::check(lua))?)?;
     host.set("after_collection", lua.create_function(|lua, ()| limits::after_collection(lua))?)?;
+    host.set("random", lua.create_function(|_, ()| Ok(random::next()))?)?;
+    let seed = |_: &Lua, seed: f64| {
+        random::seed(seed.to_bits());
+        Ok(())
+    };
+    host.set("seed", lua.create_function(seed)?)?;
     let is_lua = |_: &Lua, work: Function| Ok(work.info().what != "C");
     host.set("is_lua", lua.create_function(is_lua)?)?;
     let first = |args: &Arguments<'_>| args.get(1).cloned().unwrap_or(Value::Nil);
