@@ -57,7 +57,7 @@ check_rows() {
 
 check_programs() {
     local program
-    for program in etcd:etcd-server jq:jq; do
+    for program in "$@"; do
         command -v "${program%:*}" >/dev/null && continue
         echo "SKIPPED: ${program%:*} is not installed (Debian: apt-get install ${program#*:}); nothing was measured"
         exit 0
@@ -138,16 +138,20 @@ see_spent() {
         print (user[1] + kernel[1]) * 60 + user[2] + kernel[2] }' "$dir/times")
 }
 
+# What tables need to know of the figures of a row.
+# shellcheck disable=SC2016
+readonly jq_functions='
+    def median: sort | (.[(length - 1) / 2 | floor] + .[length / 2 | floor]) / 2;
+    def of(server; figure): map(select(.server == server) | figure);
+    def grouped: round | tostring | [while(length > 0; .[:-3]) | .[-3:]] | reverse | join(",");
+    def cell(server):
+        "\(of(server; .ops) | median | grouped) (\(of(server; .p50) | median | grouped), \(of(server; .p99) | median | grouped) µs)";
+    def rounded: (. * 100 | round) as $n | "\($n / 100 | floor).\("0\($n % 100)"[-2:])";
+    def ratio(server): [of("ringcask"; .ops), of(server; .ops)] | transpose | map(.[0] / .[1]) | median | rounded;'
+
 row_of_table() {
-    jq -rs --arg title "$1" '
-        def median: sort | (.[(length - 1) / 2 | floor] + .[length / 2 | floor]) / 2;
-        def of(server; figure): map(select(.server == server) | figure);
-        def grouped: round | tostring | [while(length > 0; .[:-3]) | .[-3:]] | reverse | join(",");
-        def cell(server):
-            "\(of(server; .ops) | median | grouped) (\(of(server; .p50) | median | grouped), \(of(server; .p99) | median | grouped) µs)";
-        def rounded: (. * 100 | round) as $n | "\($n / 100 | floor).\("0\($n % 100)"[-2:])";
-        ([of("ringcask"; .ops), of("etcd"; .ops)] | transpose | map(.[0] / .[1])) as $ratios
-        | "| \($title) | \(cell("ringcask")) | \(cell("etcd")) | \($ratios | median | rounded) × "
+    jq -rs --arg title "$1" "$jq_functions"'
+        "| \($title) | \(cell("ringcask")) | \(cell("etcd")) | \(ratio("etcd")) × "
             + "| \(of("ringcask"; .processors) | median | rounded) | \(of("etcd"; .processors) | median | rounded) |"
     ' <<<"$figures"
 }
@@ -162,6 +166,7 @@ head_of_table() {
 
 measure() {
     local name connections title round common
+    head_of_table
     start always3
     while IFS=: read -r name _ connections _ _ title; do
         name=${name// /}
@@ -177,14 +182,21 @@ measure() {
     done < <(etcd_rows)
 }
 
-parse "$@"
-check_rows
-check_programs
-build
-build_etcd_client
-check_quiet
-trap stop EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
-head_of_table
-measure
+# run_beside_etcd PROGRAM:PACKAGE …: measures, if these programs are installed.
+run_beside_etcd() {
+    check_programs "$@"
+    build
+    build_etcd_client
+    check_quiet
+    trap stop EXIT
+    trap 'exit 130' INT
+    trap 'exit 143' TERM
+    measure
+}
+
+# scripts/bench-transactions.sh reads this file for its functions.
+if [ "${BASH_SOURCE[0]}" = "$0" ]; then
+    parse "$@"
+    check_rows
+    run_beside_etcd etcd:etcd-server jq:jq
+fi

@@ -19,6 +19,7 @@ rows=()
 parent=$top/target
 dir=
 before=
+has_transactions=
 pids=()
 third=()
 declare -A addresses=()
@@ -28,6 +29,7 @@ declare -A addresses=()
 # clusters: an ECS and three kvservers beside a Redis with two replicas and WAIT 2 (`always3`, `second3`), or beside a Redis
 # Cluster of three primaries, which keeps one copy of each key (`never3`). The last groups compare two things by redis-benchmark,
 # in a table of their own. Of them `resp_sync` and `resp_three` sync every write, and there Redis does not wait for its replicas.
+# The rows of `txn` are transactions on three servers, with their number of keys as the mix: see bench-transactions.sh.
 readonly grid="
 get-50-1    : memory :  50 :  1 : get : GET, 50 connections
 set-50-1    : memory :  50 :  1 : set : SET, 50 connections
@@ -63,6 +65,9 @@ resp3-set-1   : resp_three : 50 :  1 : set : SET on three servers, synced, depth
 resp3-set-16  : resp_three : 50 : 16 : set : SET on three servers, synced, depth 16, Ringcask and Redis
 resp3-get-16  : resp_three : 50 : 16 : get : GET on three servers, depth 16, Ringcask and Redis
 resp3-script  : resp_three : 50 :  1 : script : that script on three servers, synced, Ringcask and Redis
+txn-2-1       : txn :  1 :  1 : 2 : 2 keys, 1 connection
+txn-2-50      : txn : 50 :  1 : 2 : 2 keys, 50 connections
+txn-5-50      : txn : 50 :  1 : 5 : 5 keys, 50 connections
 empty-get-1   : empty  : 50 :  1 : get : GET, depth 1, a server that does no work and Redis
 empty-get-16  : empty  : 50 : 16 : get : GET, depth 16, a server that does no work and Redis
 tls-set-1     : tls    : 50 :  1 : set : SET, depth 1, with and without TLS
@@ -509,6 +514,10 @@ measure() {
     while IFS=: read -r name kind connections depth mix title; do
         name=${name// /} kind=${kind// /}
         is_wanted "$name" || continue
+        if [ "$kind" = txn ]; then
+            has_transactions=true
+            continue
+        fi
         if is_pair "$kind"; then
             [[ $servers == *redis* && $servers == *ringcask* ]] || continue
             is_pair "$group" || printf '\n| redis-benchmark, 50 connections | first | second | first ÷ second |\n|---|---|---|---|\n'
@@ -542,6 +551,8 @@ main() {
     trap 'exit 130' INT
     trap 'exit 143' TERM
     measure
+    stop
+    [ -z "$has_transactions" ] || RINGCASK_BINARIES=$binaries to_its_end "$top/scripts/bench-transactions.sh" "$@"
 }
 
 # scripts/bench-etcd.sh reads this file for its functions.

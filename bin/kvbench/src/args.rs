@@ -102,6 +102,10 @@ pub(crate) struct Args {
     #[arg(long, value_name = "COPIES", default_value_t = 0)]
     pub(crate) redis_wait: u32,
 
+    /// In Redis's protocol, send each set as MULTI, this many SETs and EXEC. Their keys are the set's with `+0`, `+1` and so on
+    #[arg(long, value_name = "COUNT", default_value_t = 0, conflicts_with = "load")]
+    pub(crate) transaction_keys: u16,
+
     /// Store every key once before the measurement
     #[arg(long)]
     pub(crate) load: bool,

@@ -45,6 +45,7 @@ fn workload(load: &Workload) -> Value {
         "spread_reads": load.spreads_reads,
         "pin": load.is_pinned,
         "redis_wait": load.redis_wait,
+        "transaction_keys": load.transaction_keys,
         "rate": load.rate,
         "warmup_seconds": load.warmup.as_secs_f64(),
         "seconds": seconds,

@@ -72,6 +72,8 @@ pub(crate) struct Workload {
     pub(crate) is_pinned: bool,
     /// Number of replicas that Redis must confirm before a batch with sets counts as answered.
     pub(crate) redis_wait: u32,
+    /// The keys that each set stores in a transaction; 0 means plain sets.
+    pub(crate) transaction_keys: u16,
     /// Requests a second over all connections.
     pub(crate) rate: Option<u64>,
     pub(crate) warmup: Duration,
@@ -108,6 +110,12 @@ impl TryFrom<Args> for Plan {
             std::iter::once(first).chain(args.compare.iter().cloned()).collect();
         check_limits(&args)?;
         check_keys(&args, &targets)?;
+        let are_redis = targets.iter().all(|target| target.protocol == Protocol::Redis);
+        if args.transaction_keys > 0 && !(are_redis && args.mix.name == MixName::Set) {
+            return Err(Error::Usage(
+                "--transaction-keys needs --proto redis and --mix set".into(),
+            ));
+        }
         let choice = match (args.dist, args.mix.name) {
             (None, MixName::Ycsb('d')) => Choice::Latest,
             // Neither scans nor inserts use this choice.
@@ -126,6 +134,7 @@ impl TryFrom<Args> for Plan {
             spreads_reads: args.spread_reads,
             is_pinned: args.pin,
             redis_wait: args.redis_wait,
+            transaction_keys: args.transaction_keys,
             rate: args.rate,
             warmup: args.warmup,
             until: args.ops.map_or(Until::Duration(args.duration), Until::Ops),

@@ -215,7 +215,10 @@ impl<'a> TargetBench<'a> {
                     Protocol::Ringcask => {
                         spawn(scope, Worker::new(Ringcask, &shared, progress, setup))
                     }
-                    Protocol::Redis => spawn(scope, Worker::new(Redis, &shared, progress, setup)),
+                    Protocol::Redis => {
+                        let wire = Redis { transaction_keys: self.workload.transaction_keys };
+                        spawn(scope, Worker::new(wire, &shared, progress, setup))
+                    }
                     Protocol::Memcached => {
                         spawn(scope, Worker::new(Memcached, &shared, progress, setup))
                     }

@@ -1,11 +1,12 @@
-//! The two requests of etcd's gRPC interface that are needed here, and which member leads.
+//! The requests of etcd's gRPC interface that are needed here, and which member leads.
 //!
 //! | request | path | answer |
 //! |---|---|---|
 //! | `PutRequest { key = 1, value = 2 }` | `/etcdserverpb.KV/Put` | `{ header = 1 }` |
+//! | `TxnRequest { success = 2 }`, each `{ request_put = 2 }` | `/etcdserverpb.KV/Txn` | `{ succeeded = 2 }` |
 //! | `StatusRequest {}` | `/etcdserverpb.Maintenance/Status` | `{ header = 1, version = 2, leader = 4 }` |
 //!
-//! Both headers say which member answers (2) and the revision its store is at (3); each put makes the next one. The
+//! Headers say which member answers (2) and the revision its store is at (3); each put or transaction makes the next one. The
 //! messages are written out, with the fields that are used: a reader skips others, and no compiler of interface files is
 //! needed. Source: etcd's `rpc.proto`, version 3.
 
@@ -37,6 +38,24 @@ struct PutRequest {
 struct PutResponse {
     #[prost(message, optional, tag = "1")]
     header: Option<Header>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct TxnRequest {
+    #[prost(message, repeated, tag = "2")]
+    success: Vec<RequestOp>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct RequestOp {
+    #[prost(message, optional, tag = "2")]
+    request_put: Option<PutRequest>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct TxnResponse {
+    #[prost(bool, tag = "2")]
+    succeeded: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -91,6 +110,14 @@ impl Connection {
         let answer: PutResponse =
             self.ask("/etcdserverpb.KV/Put", PutRequest { key, value }).await?;
         answer.header.map(|_| ()).ok_or_else(|| "a put was answered without a header".into())
+    }
+
+    /// Puts a value under several keys in one transaction.
+    pub(crate) async fn put_all(&mut self, keys: Vec<Vec<u8>>, value: Vec<u8>) -> Result<()> {
+        let put = |key| RequestOp { request_put: Some(PutRequest { key, value: value.clone() }) };
+        let request = TxnRequest { success: keys.into_iter().map(put).collect() };
+        let answer: TxnResponse = self.ask("/etcdserverpb.KV/Txn", request).await?;
+        answer.succeeded.then_some(()).ok_or_else(|| "a transaction has failed".into())
     }
 
     async fn status(&mut self) -> Result<StatusResponse> {

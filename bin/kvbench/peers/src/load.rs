@@ -24,6 +24,8 @@ pub(crate) struct Load {
     pub(crate) connections: u16,
     pub(crate) keys: u32,
     pub(crate) value_len: usize,
+    /// The puts of each transaction; 0 means plain puts.
+    pub(crate) transaction_keys: u16,
     pub(crate) warmup: Duration,
     pub(crate) duration: Duration,
 }
@@ -83,7 +85,13 @@ async fn put_on(mut connection: Connection, load: Load, measured_at: Instant) ->
     while begun_at < measured_at + load.duration {
         let key = key(rng.u32(..load.keys));
         let value = std::iter::repeat_with(|| rng.alphanumeric() as u8).take(load.value_len);
-        connection.put(key, value.collect()).await?;
+        match load.transaction_keys {
+            0 => connection.put(key, value.collect()).await?,
+            count => {
+                let keys = (0..count).map(|index| [&key[..], format!("+{index}").as_bytes()].concat());
+                connection.put_all(keys.collect(), value.collect()).await?;
+            }
+        }
         let answered_at = Instant::now();
         if begun_at < measured_at {
             found.warmed += 1;

@@ -56,6 +56,9 @@ struct Args {
     /// Length of a value, bytes
     #[arg(long, default_value_t = 100)]
     value_bytes: usize,
+    /// Put this many keys in each request, as a transaction
+    #[arg(long, value_name = "COUNT", default_value_t = 0)]
+    transaction_keys: u16,
     /// Seconds before anything is measured
     #[arg(long, value_name = "SECONDS", default_value = "1", value_parser = seconds)]
     warmup: Duration,
@@ -79,6 +82,7 @@ async fn measure(args: &Args) -> Result<Value> {
         connections: args.connections,
         keys: args.keys,
         value_len: args.value_bytes,
+        transaction_keys: args.transaction_keys,
         warmup: args.warmup,
         duration: args.duration,
     };

@@ -6,7 +6,31 @@ use super::{Kind, Outcome, Step, Wire};
 
 /// Redis's protocol.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Redis;
+pub(crate) struct Redis {
+    /// The keys that each set stores in a transaction; 0 means plain sets.
+    pub(crate) transaction_keys: u16,
+}
+
+impl Redis {
+    /// Parses the replies to a transaction. That to `EXEC` tells its outcome.
+    fn transaction_reply(self, input: &[u8]) -> Step<'_> {
+        let (mut len, mut last) = (0, Reply::Null);
+        for _ in 0..u32::from(self.transaction_keys) + 2 {
+            match read_reply(input.get(len..).unwrap_or_default()) {
+                Ok(Some((reply, reply_len))) => (len, last) = (len + reply_len, reply),
+                Ok(None) => return Step::More,
+                Err(_) => return Step::Nonsense,
+            }
+        }
+        match last {
+            Reply::Error(text) => Step::Reply { len, outcome: Outcome::Refused(text) },
+            Reply::Array(all) if all.iter().all(|it| matches!(it, Reply::Simple(b"OK"))) => {
+                Step::Reply { len, outcome: Outcome::Stored }
+            }
+            _ => Step::Nonsense,
+        }
+    }
+}
 
 impl Wire for Redis {
     fn get(self, out: &mut Vec<u8>, key: &[u8]) {
@@ -14,6 +38,18 @@ impl Wire for Redis {
     }
 
     fn set(self, out: &mut Vec<u8>, key: &[u8], value_len: usize, fill: impl FnOnce(&mut Vec<u8>)) {
+        if self.transaction_keys > 0 {
+            let mut value = Vec::with_capacity(value_len);
+            fill(&mut value);
+            write_request(out, [&b"MULTI"[..]]);
+            for index in 0..self.transaction_keys {
+                write_request(
+                    out,
+                    [b"SET", &[key, format!("+{index}").as_bytes()].concat()[..], &value],
+                );
+            }
+            return write_request(out, [&b"EXEC"[..]]);
+        }
         let mut writer = Writer::new(out, Protocol::Resp2);
         writer.array(3);
         writer.bulk("SET");
@@ -22,6 +58,9 @@ impl Wire for Redis {
     }
 
     fn reply<'a>(self, kind: Kind, _key: &[u8], input: &'a [u8], _searched: usize) -> Step<'a> {
+        if self.transaction_keys > 0 {
+            return self.transaction_reply(input);
+        }
         let (reply, len) = match read_reply(input) {
             Ok(Some(found)) => found,
             Ok(None) => return Step::More,
@@ -58,27 +97,42 @@ mod tests {
     use super::super::testing::{check, check_nonsense, in_any_chunks};
     use super::*;
 
+    const PLAIN: Redis = Redis { transaction_keys: 0 };
+
+    #[test]
+    fn a_transaction_is_one_request_with_the_outcome_of_its_exec() {
+        let (wire, mut out) = (Redis { transaction_keys: 2 }, Vec::new());
+        wire.set(&mut out, b"k", 1, |out| out.push(b'v'));
+        let text = String::from_utf8(out).unwrap();
+        let words: Vec<_> = text.lines().filter(|line| !line.starts_with(['*', '$'])).collect();
+        assert_eq!(words.join(" "), "MULTI SET k+0 v SET k+1 v EXEC");
+        let replies = |last: &str| format!("+OK\r\n+QUEUED\r\n+QUEUED\r\n{last}").into_bytes();
+        check(wire, Kind::Set, &replies("*2\r\n+OK\r\n+OK\r\n"), Outcome::Stored);
+        check(wire, Kind::Set, &replies("-OOM y\r\n"), Outcome::Refused(b"OOM y"));
+        check_nonsense(wire, &[(Kind::Set, &replies("*-1\r\n"))]);
+    }
+
     #[test]
     fn requests_are_arrays_of_bulk_strings() {
         let mut out = Vec::new();
-        Redis.get(&mut out, b"key");
+        PLAIN.get(&mut out, b"key");
         assert_eq!(out, b"*2\r\n$3\r\nGET\r\n$3\r\nkey\r\n");
         out.clear();
-        Redis.set(&mut out, b"key", 5, |out| out.extend_from_slice(b"value"));
+        PLAIN.set(&mut out, b"key", 5, |out| out.extend_from_slice(b"value"));
         assert_eq!(out, b"*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$5\r\nvalue\r\n");
     }
 
     #[test]
     fn replies_are_read_in_any_chunks() {
-        check(Redis, Kind::Get, b"$5\r\nvalue\r\n", Outcome::Value(b"value"));
-        check(Redis, Kind::Get, b"$0\r\n\r\n", Outcome::Value(b""));
-        check(Redis, Kind::Get, b"$4\r\na\r\nb\r\n", Outcome::Value(b"a\r\nb"));
-        check(Redis, Kind::Get, b"$-1\r\n", Outcome::NotFound);
-        check(Redis, Kind::Get, b"-ERR x\r\n", Outcome::Refused(b"ERR x"));
-        check(Redis, Kind::Set, b"+OK\r\n", Outcome::Stored);
-        check(Redis, Kind::Set, b"-OOM y\r\n", Outcome::Refused(b"OOM y"));
+        check(PLAIN, Kind::Get, b"$5\r\nvalue\r\n", Outcome::Value(b"value"));
+        check(PLAIN, Kind::Get, b"$0\r\n\r\n", Outcome::Value(b""));
+        check(PLAIN, Kind::Get, b"$4\r\na\r\nb\r\n", Outcome::Value(b"a\r\nb"));
+        check(PLAIN, Kind::Get, b"$-1\r\n", Outcome::NotFound);
+        check(PLAIN, Kind::Get, b"-ERR x\r\n", Outcome::Refused(b"ERR x"));
+        check(PLAIN, Kind::Set, b"+OK\r\n", Outcome::Stored);
+        check(PLAIN, Kind::Set, b"-OOM y\r\n", Outcome::Refused(b"OOM y"));
         let long = [b"$40\r\n".as_slice(), &[b'v'; 40], b"\r\n"].concat();
-        check(Redis, Kind::Get, &long, Outcome::Value(&[b'v'; 40]));
+        check(PLAIN, Kind::Get, &long, Outcome::Value(&[b'v'; 40]));
     }
 
     #[test]
@@ -94,7 +148,7 @@ mod tests {
     #[test]
     fn what_another_server_would_answer_is_nonsense() {
         check_nonsense(
-            Redis,
+            PLAIN,
             &[
                 (Kind::Get, b"END\r\n"),
                 (Kind::Get, b"error unknown verb\r\n"),
@@ -108,6 +162,6 @@ mod tests {
                 (Kind::Get, b"$111111111111111111111111111111111111"),
             ],
         );
-        assert_eq!(in_any_chunks(Redis, Kind::Get, b"key", b""), Step::More);
+        assert_eq!(in_any_chunks(PLAIN, Kind::Get, b"key", b""), Step::More);
     }
 }
