@@ -44,6 +44,7 @@ mod redis_pipelines;
 mod redis_replies;
 mod redis_routing;
 mod redis_scripts;
+mod redis_transactions;
 mod released;
 mod replication;
 mod settings;

@@ -54,10 +54,7 @@ fn check_one_slot(connection: &mut Resp) {
     let [a, b] = keys_of_one_slot();
     for (request, reply) in [
         (format!("MSET {a} 1 {b} 2"), "+OK\r\n"),
-        (
-            format!("MSETNX {a} 1 {a}x 2"),
-            "-CROSSSLOT Keys in request don't hash to the same slot\r\n",
-        ),
+        (format!("MSETNX {a} 1 {a}x 2"), ":0\r\n"),
         (format!("MSETNX {b} 3 {a} 4"), ":0\r\n"),
         (
             format!(
@@ -132,8 +129,7 @@ fn every_server_of_a_cluster_takes_every_key() {
         let replies = [0; 4].map(|_| String::from_utf8(connection.reply()).unwrap());
         assert_eq!(replies, ["+OK\r\n", "$3\r\nnew\r\n", ":5\r\n", "$5\r\nnewer\r\n"]);
     }
-    // What must happen at one moment works for keys of one slot.
-    assert!(connection.words("MSET key1 a key2 b").starts_with("-CROSSSLOT "));
+    assert_eq!(connection.words("MSET key1 a key2 b"), "+OK\r\n");
     check_one_slot(connection);
     for (request, reply) in [
         ("WATCH counter", "+OK\r\n"),
@@ -263,7 +259,7 @@ fn clients_command() -> Command {
 
 #[test]
 fn what_a_script_may_not_do_harms_nobody_else() {
-    let flags = ["--sync", "never", "--max-value-bytes", "100000"];
+    let flags = ["--sync", "never", "--max-value-bytes", "100000", "--max-script-ms", "100"];
     let alone = Server::start(&flags);
     let cluster = Setup::of(3).with_servers(&flags).start();
     let long_key = "k".repeat(2000);
@@ -334,13 +330,9 @@ fn run_clients(programs: &[String], addresses: &[String]) -> Command {
     command
 }
 
-/// Returns the programs whose first comment has one of these words.
-fn programs(words: &[&str]) -> Vec<String> {
+fn programs() -> Vec<String> {
     let list = clients_command().arg("--list").output().unwrap();
-    let list = String::from_utf8(list.stdout).unwrap();
-    let found = list.lines().filter_map(|line| line.split_once(' '));
-    let found = found.filter(|(_, word)| words.contains(word));
-    found.map(|(name, _)| name.to_owned()).collect()
+    String::from_utf8(list.stdout).unwrap().lines().map(str::to_owned).collect()
 }
 
 fn succeed(mut command: Command) {
@@ -364,14 +356,12 @@ fn real_clients_and_what_people_build_on_them_work_unmodified() {
         _ => panic!("{said}"),
     }
     let is_special = |name: &String| name.contains("cluster") || name.contains("survives");
-    let mut plain = programs(&["any", "alone"]);
-    plain.retain(|name| !is_special(name));
+    let (special, plain): (Vec<_>, Vec<_>) = programs().into_iter().partition(is_special);
     let alone = Server::start(&["--redis-port", "0"]);
     succeed(run_clients(&plain, &[redis_address(&alone).to_string()]));
     drop(alone);
 
     let cluster = Setup::of(3).with_servers(&["--redis-port", "0"]).start();
-    let (special, plain): (Vec<_>, Vec<_>) = programs(&["any"]).into_iter().partition(is_special);
     succeed(run_clients(&plain, &[redis_address(&cluster.servers[0]).to_string()]));
     let cluster_clients: Vec<_> =
         special.iter().filter(|name| name.contains("cluster")).cloned().collect();

@@ -16,7 +16,8 @@ use crate::harness::binaries::scratch;
 use crate::harness::cluster::free_port;
 use crate::harness::resp::Resp;
 use crate::harness::tool::Group;
-use crate::harness::{Server, eventually, eventually_some, has_command, skip};
+use crate::harness::{Server, Setup, eventually, eventually_some, has_command, skip};
+use crate::redis_scripts::SHORT_SCRIPTS;
 use resp::{Reply, read_reply, split_words};
 use std::collections::BTreeMap;
 use std::fs;
@@ -25,6 +26,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
+
+const FLAGS: [&str; 6] = ["--sync", "never", "--redis-port", "0", "--max-script-ms", "500"];
 
 /// A server under comparison, and the connections of the present case.
 struct Side {
@@ -158,6 +161,16 @@ pub(crate) fn redis_address(server: &Server) -> SocketAddr {
 
 #[test]
 fn every_reply_is_that_of_redis_or_a_listed_difference() {
+    compare_all(|compare| compare(&Server::start(&FLAGS)));
+}
+
+#[test]
+fn a_cluster_gives_the_same_replies_as_a_standalone_server() {
+    compare_all(|compare| compare(&Setup::of(3).with_servers(&FLAGS).start().servers[0]));
+}
+
+/// Compares the replies to all files. `with_server` starts a server for each.
+fn compare_all(with_server: fn(&dyn Fn(&Server) -> Vec<String>) -> Vec<String>) {
     if !has_command("redis-server") {
         return skip("the reference is Debian's package redis-server");
     }
@@ -165,10 +178,11 @@ fn every_reply_is_that_of_redis_or_a_listed_difference() {
     let files = fs::read_dir(folder).expect("the requests are there");
     let compare = |file: fs::DirEntry| {
         let (_redis, theirs, _folder) = start_redis();
-        let server = Server::start(&["--sync", "never", "--redis-port", "0"]);
-        let sides = [theirs, redis_address(&server)];
-        let sides = sides.map(|address| Side { address, connections: BTreeMap::new() });
-        differences(&file.path(), sides)
+        with_server(&|server| {
+            let sides = [theirs, redis_address(server)];
+            let sides = sides.map(|address| Side { address, connections: BTreeMap::new() });
+            differences(&file.path(), sides)
+        })
     };
     let found: Vec<String> = thread::scope(|scope| {
         let files = files.map(|file| file.expect("a folder can be read"));
@@ -180,7 +194,7 @@ fn every_reply_is_that_of_redis_or_a_listed_difference() {
 
 #[test]
 fn the_libraries_of_scripts_keep_to_the_limits_of_scripts() {
-    let server = Server::start(&["--sync", "never"]);
+    let server = Server::start(&SHORT_SCRIPTS);
     let mut connection = Resp::connect(server.address());
     let undone = "so nothing of it was done";
     for (script, reply) in [

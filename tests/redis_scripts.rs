@@ -21,6 +21,9 @@ fn a_connection_runs_thousands_of_scripts_standalone_and_at_every_server_of_a_cl
 
 const TOO_LONG: &str = "-ERR the script took too long, so nothing of it was done\r\n";
 
+/// Flags with which a script ends after 100 ms.
+pub(crate) const SHORT_SCRIPTS: [&str; 4] = ["--sync", "never", "--max-script-ms", "100"];
+
 /// How the errors of all limits end.
 const UNDONE: &str = "so nothing of it was done\r\n";
 
@@ -98,7 +101,7 @@ fn process_figure(server: &Server, file: &str, word: &str) -> usize {
 
 /// Returns the hundredths of a second for which a server has had a processor. Unlike the time that
 /// has passed, they do not grow with the load of the machine.
-fn tick_count(server: &Server) -> u64 {
+pub(crate) fn tick_count(server: &Server) -> u64 {
     let text = fs::read_to_string(format!("/proc/{}/stat", server.pid().as_raw_nonzero())).unwrap();
     let fields = text.rsplit_once(')').unwrap().1.split_whitespace();
     fields.skip(11).take(2).map(|field| field.parse::<u64>().unwrap()).sum()
@@ -141,7 +144,7 @@ fn twelve_clients_that_recurse_through_gsub_abort_no_server() {
 
 #[test]
 fn no_script_escapes_its_limits_and_none_that_reaches_them_changes_anything() {
-    let server = Server::start(&["--sync", "never"]);
+    let server = Server::start(&SHORT_SCRIPTS);
     let mut client = Resp::connect(server.address());
     let slow_to_compile = format!("local a return {}a", "a or ".repeat(100_000));
     for script in ENDLESS.iter().copied().chain([&*slow_to_compile]) {
@@ -164,7 +167,7 @@ fn no_script_escapes_its_limits_and_none_that_reaches_them_changes_anything() {
 #[test]
 fn the_scripts_of_a_transaction_share_their_limits_and_only_the_late_ones_are_undone() {
     const COUNT: usize = 20_000;
-    let server = Server::start(&["--sync", "never"]);
+    let server = Server::start(&SHORT_SCRIPTS);
     let mut client = Resp::connect(server.address());
     let edit = "redis.call('append', 'k', 'b') redis.call('rename', 'k', 'other') ";
     let endless = load(&mut client, &format!("{edit} while true do end"));

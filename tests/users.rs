@@ -145,6 +145,9 @@ fn redis_clients_reach_no_other_keys_by_scripts_transactions_or_lists() {
             EVAL return(redis.call('get',KEYS[1])) 1 wo:1 => NOPERM
             EVAL return(redis.pcall('get','wo:1')==ARGV[1]) 1 own:1 hidden => $-1
             EVAL redis.pcall('set','ro:1',1) 1 own:1 => $-1
+            EVAL return(redis.call('incr','own:2')+redis.call('incr','own:3')) 1 own:1 => :2
+            EVAL return(redis.call('get','wo:1')) 1 own:2 => NOPERM
+            EVAL return(redis.call('get','wo:1')) 1 own:3 => NOPERM
             MULTI => OK
             GET ro:1 => QUEUED
             EVAL redis.call('set','ro:1',1) 0 => QUEUED

@@ -1,4 +1,4 @@
-// any: a web application in Express whose sessions connect-redis keeps.
+// A web application in Express whose sessions connect-redis keeps.
 const assert = require('node:assert/strict');
 const { RedisStore } = require('connect-redis');
 const express = require('express');

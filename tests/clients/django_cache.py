@@ -1,4 +1,4 @@
-# alone: Django's own Redis cache. `set_many` writes several keys, and `clear` deletes everything on the server.
+# Django's own Redis cache. `set_many` writes several keys, and `clear` deletes everything on the server.
 import sys
 from unittest import TestCase
 

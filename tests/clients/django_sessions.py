@@ -1,4 +1,4 @@
-# any: Django's sessions in its own Redis cache.
+# Django's sessions in its own Redis cache.
 import sys
 from unittest import TestCase
 

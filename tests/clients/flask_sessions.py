@@ -1,4 +1,4 @@
-# any: a web application in Flask with Flask-Caching and Flask-Session.
+# A web application in Flask with Flask-Caching and Flask-Session.
 import sys
 from unittest import TestCase
 

@@ -1,4 +1,4 @@
-// any: ioredis' commands, transactions, pipelines, scans and scripts.
+// ioredis' commands, transactions, pipelines, scans and scripts.
 const assert = require('node:assert/strict');
 const Redis = require('ioredis');
 

@@ -1,4 +1,4 @@
-// any: ioredis' cluster client, with the addresses of all servers.
+// ioredis' cluster client, with the addresses of all servers.
 const assert = require('node:assert/strict');
 const { Cluster } = require('ioredis');
 

@@ -1,4 +1,4 @@
-// any: node-redis' commands, transactions, WATCH, pipelines, scans and scripts.
+// node-redis' commands, transactions, WATCH, pipelines, scans and scripts.
 const assert = require('node:assert/strict');
 const { createClient, defineScript, WatchError } = require('redis');
 

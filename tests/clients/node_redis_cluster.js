@@ -1,4 +1,4 @@
-// any: node-redis' cluster client, with the addresses of all servers.
+// node-redis' cluster client, with the addresses of all servers.
 const assert = require('node:assert/strict');
 const { createCluster } = require('redis');
 

@@ -1,4 +1,4 @@
-// any: rate-limiter-flexible over ioredis.
+// rate-limiter-flexible over ioredis.
 const assert = require('node:assert/strict');
 const Redis = require('ioredis');
 const { RateLimiterRedis } = require('rate-limiter-flexible');

@@ -1,4 +1,4 @@
-# any: the package limits with its fixed window. Its moving window needs lists, and its sliding window several keys.
+# The package limits with its fixed window. Its moving window needs lists, and its sliding window several keys.
 import sys
 import time
 from unittest import TestCase

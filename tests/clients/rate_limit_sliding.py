@@ -1,4 +1,4 @@
-# alone: the package limits with its sliding window, whose scripts read and write two keys.
+# The package limits with its sliding window, whose scripts read and write two keys.
 import sys
 from unittest import TestCase
 

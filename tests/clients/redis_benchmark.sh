@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# any: redis-benchmark, one command at a time and 16 at once. Its MSET names one key ten times.
+# redis-benchmark, one command at a time and 16 at once. Its MSET names one key ten times.
 set -euo pipefail
 for pipeline in 1 16; do
     output=$(redis-benchmark -h "${1%:*}" -p "${1##*:}" \

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# any: redis-cli's pipe mode with 10,000 commands, its scans and statistics, and values of any bytes.
+# redis-cli's pipe mode with 10,000 commands, its scans and statistics, and values of any bytes.
 set -euo pipefail
 cli=(redis-cli -h "${1%:*}" -p "${1##*:}")
 folder=$(mktemp -d)

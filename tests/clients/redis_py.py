@@ -1,4 +1,4 @@
-# any: redis-py's strings, times to live, pipelines, WATCH, scans and Lock, with RESP2 and RESP3.
+# redis-py's strings, times to live, pipelines, WATCH, scans and Lock, with RESP2 and RESP3.
 import sys
 import threading
 import time

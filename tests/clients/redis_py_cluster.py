@@ -1,4 +1,4 @@
-# any: redis-py's cluster client, with the addresses of all servers.
+# redis-py's cluster client, with the addresses of all servers.
 import sys
 from unittest import TestCase
 
@@ -28,4 +28,9 @@ with client.pipeline() as pipeline:
 wanted = sorted(key.encode() for key in [*keys, "redis_py_cluster:counter"])
 expect.assertEqual(sorted(client.scan_iter("redis_py_cluster:*")), sorted(wanted * len(addresses)))
 expect.assertEqual(sorted(client.scan_iter("redis_py_cluster:*", target_nodes=client.get_default_node())), wanted)
+
+# The client groups these by their tag, which means nothing to the servers.
+tagged = {f"{{redis_py_tag{i % 3}}}:{i}": str(i).encode() for i in range(60)}
+expect.assertEqual(client.mset_nonatomic(tagged), [True] * 3)
+expect.assertEqual(client.mget_nonatomic(list(tagged)), list(tagged.values()))
 client.close()

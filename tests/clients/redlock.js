@@ -1,4 +1,4 @@
-// any: redlock over ioredis: lock, extend, unlock, and a lock that another owner holds.
+// redlock over ioredis: lock, extend, unlock, a lock that another owner holds, and one of two resources.
 const assert = require('node:assert/strict');
 const Redis = require('ioredis');
 const Redlock = require('redlock');
@@ -29,6 +29,13 @@ async function main() {
     };
     await Promise.all(Array.from({ length: 10 }, work));
     assert.equal(await client.exists(name), 0);
+
+    const both = await hasty.lock([name, 'redlock:other'], 10_000);
+    assert.deepEqual(await client.mget(name, 'redlock:other'), [both.value, both.value]);
+    await assert.rejects(hasty.lock(['redlock:third', 'redlock:other'], 1000), Redlock.LockError);
+    await both.extend(100_000);
+    await both.unlock();
+    assert.equal(await client.exists(name, 'redlock:other', 'redlock:third'), 0);
     await client.quit();
 }
 

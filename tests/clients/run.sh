@@ -2,7 +2,7 @@
 # Runs programs of this folder, which use real Redis clients, against servers that are already running.
 #
 #   run.sh PROGRAM… -- HOST:PORT [HOST:PORT …]
-#   run.sh --list       prints each program and where it works: on one server `alone`, or on `any` cluster too
+#   run.sh --list       prints the programs. Each works on a standalone server and on a cluster, or needs a cluster
 #   run.sh --install    installs the clients and runs nothing
 #
 # Prints `ok NAME` or `FAILED NAME` for each program, with its output if it failed. A program named *_cluster gets every
@@ -23,11 +23,9 @@ wrong_usage() {
 }
 
 list() {
-    local file word
+    local file
     for file in "$here"/*.{js,py,sh}; do
-        [ "$file" != "$here/run.sh" ] || continue
-        word=$(sed -nE '1,2s/^(#|\/\/) (alone|any): .*/\2/p' "$file")
-        echo "${file##*/} ${word:?"$file does not say where it works"}"
+        [ "$file" = "$here/run.sh" ] || echo "${file##*/}"
     done
 }
 
@@ -95,7 +93,7 @@ esac
 known=$(list)
 programs=()
 while [ $# -gt 0 ] && [ "$1" != -- ]; do
-    [[ $'\n'$known == *$'\n'"$1 "* ]] || wrong_usage "there is no program $1"
+    grep -qxF -- "$1" <<<"$known" || wrong_usage "there is no program $1"
     programs+=("$1")
     shift
 done

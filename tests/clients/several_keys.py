@@ -1,4 +1,4 @@
-# alone: redis-py's commands, transactions and scripts over several keys at once.
+# redis-py's commands, transactions and scripts over several keys at once.
 import sys
 from unittest import TestCase
 

@@ -1,4 +1,4 @@
-// any: ioredis writes through one server while somebody kills another one of its cluster. Nothing acknowledged may get lost.
+// ioredis writes through one server while somebody kills another one of its cluster. Nothing acknowledged may get lost.
 // Arguments: the address, and for how many seconds to write (default: 8). Prints `writing` once it writes.
 const assert = require('node:assert/strict');
 const { randomUUID } = require('node:crypto');
