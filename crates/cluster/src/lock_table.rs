@@ -35,6 +35,8 @@ pub(crate) struct OpenVote {
 pub(crate) struct Committed {
     pub(crate) name: Name,
     pub(crate) others: Vec<SlotId>,
+    /// The lsn of its record. While that is pending, a failover may undo it.
+    pub(crate) lsn: Lsn,
     /// When the others are told next.
     pub(crate) due_at: Time,
 }

@@ -152,6 +152,7 @@ mod planted {
         ("a no that leaves the locks standing", "R41"),
         ("a vote dropped without an answer", "R41"),
         ("a lost commit given up", "R41"),
+        ("a pending commit told to the others", "R41"),
         ("a read passes a vote", "R42"),
         ("a get passes a vote's pending changes", "R42"),
         ("a replica reads over a vote", "R42"),

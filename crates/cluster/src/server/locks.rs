@@ -240,7 +240,7 @@ impl Server {
         for (slot, table) in &mut self.locks {
             let commit = self.replicas.get(usize::from(slot.index())).map(|it| it.commit);
             table.resolving.retain(|(lsn, _)| Some(*lsn) > commit);
-            settle_overdue(*slot, table, cx);
+            settle_overdue((*slot, commit), table, cx);
             if !table.candidates.is_empty() {
                 self.unlocked.insert(*slot);
             }
@@ -281,7 +281,11 @@ impl Server {
 }
 
 /// Asks about the votes that are due, tells of the commits that are, and ends abandoned locks.
-fn settle_overdue(slot: SlotId, table: &mut LockTable, cx: &mut Context<'_>) {
+fn settle_overdue(
+    (slot, committed): (SlotId, Option<Lsn>),
+    table: &mut LockTable,
+    cx: &mut Context<'_>,
+) {
     let mut abandoned = Vec::new();
     for (name, holder) in &mut table.holders {
         match &mut holder.open {
@@ -295,7 +299,9 @@ fn settle_overdue(slot: SlotId, table: &mut LockTable, cx: &mut Context<'_>) {
         }
     }
     abandoned.into_iter().for_each(|name| _ = table.release(name));
-    for commit in table.commits.iter_mut().flatten().filter(|commit| commit.due_at <= cx.now) {
+    let is_decided = |lsn| Some(lsn) <= committed || mutant!("a pending commit told to the others");
+    let commits = table.commits.iter_mut().flatten();
+    for commit in commits.filter(|commit| commit.due_at <= cx.now && is_decided(commit.lsn)) {
         commit.due_at = cx.now + TELL_EVERY;
         let (name, slots, home) = (commit.name, commit.others.clone(), Some(slot));
         cx.actions.push(Action::Settle(Settlement::Resolve {

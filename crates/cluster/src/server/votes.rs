@@ -284,7 +284,7 @@ impl Server {
         let lsn = self.propose_group(slot, proposals, cx)?;
         if let Some(place) = place {
             let (table, due_at) = (self.locks.entry(slot).or_default(), cx.now + TELL_EVERY);
-            fill(&mut table.commits, place, Committed { name, others, due_at });
+            fill(&mut table.commits, place, Committed { name, others, lsn, due_at });
             table.tidy_at = due_at;
         }
         Ok(Done::Written(lsn))
@@ -396,7 +396,7 @@ impl Server {
             let Some(vote) = Vote::from_bytes(value) else { continue };
             table.open(place, OpenVote { vote, since: cx.now, due_at: cx.now });
         }
-        let commit = |(name, others)| Committed { name, others, due_at: cx.now };
+        let commit = |(name, others)| Committed { name, others, lsn: Lsn(0), due_at: cx.now };
         table.commits.extend(commits.iter().map(|it| <(_, _)>::from_bytes(it).map(commit)));
         if !table.is_empty() {
             self.locks.insert(slot, table);
