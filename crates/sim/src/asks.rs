@@ -27,6 +27,8 @@ pub enum Owner {
     Bulk(usize),
     /// The router of a connection at a server.
     Router { index: usize, node: usize },
+    /// A router, a coordinator or a settlement of transactions, at a server.
+    Transactions(usize),
 }
 
 /// One attempt.
@@ -48,6 +50,8 @@ pub struct Attempt {
     pub sent_at: Nanos,
     /// The newest committed lsn of the key when the request arrived.
     pub floor: Option<Lsn>,
+    /// It does not arrive before this time.
+    pub held_until: Nanos,
     /// The attempt that travels behind it on the same link.
     next: Option<usize>,
     reply: Option<Reply>,
@@ -124,6 +128,7 @@ impl World {
             ask,
             sent_at,
             floor: None,
+            held_until: 0,
             next: None,
             reply: None,
             is_arrived: false,
@@ -151,7 +156,7 @@ impl World {
     fn client_node(&self, owner: Owner) -> usize {
         match owner {
             Owner::Client(client) => self.servers.len() + 1 + client,
-            Owner::Router { node, .. } => node,
+            Owner::Router { node, .. } | Owner::Transactions(node) => node,
             Owner::Clearer | Owner::Probe | Owner::Pair | Owner::Bulk(_) => {
                 self.servers.len() + 1 + self.clients.len()
             }
@@ -175,6 +180,9 @@ impl World {
     pub fn request(&mut self, attempt: usize) {
         let a = &self.attempts[attempt];
         let (node, owner) = (a.node, a.owner);
+        if self.now < a.held_until {
+            return self.queue.push(a.held_until, What::Request { attempt });
+        }
         if self.net.is_blocked(self.client_node(owner), node) {
             self.lose_attempt(attempt, 1_500 * MS);
             if self.net_rng.u8(0..4) > 0 {
@@ -182,8 +190,9 @@ impl World {
             }
             return;
         }
-        // Servers ask for permits for Redis clients, and plans with pairs are those that have such clients.
-        if self.plan.has_pairs && matches!(a.ask, Ask::Get) && self.servers[node].rng.bool() {
+        // Servers ask for permits for Redis clients, and plans with pairs or transactions are those that have such clients.
+        let wants_permits = self.plan.has_pairs || self.plan.has_transactions;
+        if wants_permits && matches!(a.ask, Ask::Get) && self.servers[node].rng.bool() {
             self.step(node, cluster::Event::PermitWanted(a.slot));
         }
         if self.servers[node].machine.is_none() {
@@ -272,6 +281,7 @@ impl World {
             Owner::Bulk(writer) => self.bulk_answered(writer, attempt, &reply),
             Owner::Router { index, .. } => self.tried(index, attempt, Some(reply)),
             Owner::Clearer => self.clearing_answered(self.attempts[attempt].slot, number, &reply),
+            Owner::Transactions(node) => self.note_end(node, attempt, reply),
             Owner::Probe => self.probed(attempt, &reply),
             Owner::Pair => self.pair_counted(self.attempts[attempt].slot, number, &reply),
         }
@@ -302,6 +312,9 @@ impl World {
         self.tally.unknown += 1;
         if let Owner::Router { index, .. } = owner {
             self.tried(index, attempt, None);
+        }
+        if let Owner::Transactions(node) = owner {
+            self.note_end(node, attempt, Reply::Unknown);
         }
         if let Owner::Client(client) = owner {
             tell!(self, "client {client} loses op {attempt}");

@@ -30,6 +30,7 @@ use crate::node::{Host, State};
 use crate::pairs::is_of_pair;
 use crate::plan::Policy;
 use crate::queue::MS;
+use crate::transactions::is_of_transactions;
 use crate::words;
 use crate::world::World;
 
@@ -71,12 +72,17 @@ impl SlotTruth {
         self.record(self.newest(key)?, key).value.as_deref()
     }
 
+    /// Returns the committed records of a key.
+    pub fn records_of(&self, key: &Bytes) -> impl Iterator<Item = &Record> {
+        self.by_key.get(key).into_iter().flatten().map(|lsn| self.record(*lsn, key))
+    }
+
     /// Returns whether an operator has recovered the slot.
     pub fn was_recovered(&self) -> bool {
         self.recovered_at > Lsn(0)
     }
 
-    /// Returns the names of an lsn's records: one, or those of a pair.
+    /// Returns the names of an lsn's records: one, or those of an atomic batch.
     fn names_of(&self, lsn: Lsn) -> impl Iterator<Item = &Name> {
         self.named
             .range((lsn, Bytes::from([]))..)
@@ -84,11 +90,11 @@ impl SlotTruth {
             .take_while(move |n| n.0 == lsn)
     }
 
-    /// Returns the name of a record. Two records have one lsn only if they are a pair, or if one carries the request of the other.
+    /// Returns the name of a record. Two records have one lsn only in an atomic batch, or if one carries the request of the other.
     fn name_of(&self, record: &Record) -> Name {
         let is_it = |name: &&Name| match record.is_request_only() {
             true => self.named[*name].request == record.request,
-            false => !(is_of_pair(&name.1) && is_of_pair(&record.key)),
+            false => !(may_be_batched(&name.1) && may_be_batched(&record.key)),
         };
         let name = self.names_of(record.lsn).find(is_it).cloned();
         name.unwrap_or_else(|| (record.lsn, record.key.clone()))
@@ -122,6 +128,10 @@ impl Seen {
         let count = usize::from(slot_count);
         Self { version: Version(0), epochs: vec![Epoch(0); count], commits: vec![Lsn(0); count] }
     }
+}
+
+fn may_be_batched(key: &[u8]) -> bool {
+    is_of_pair(key) || is_of_transactions(key) || bitcask::reserved::is_reserved(key)
 }
 
 fn at(slot: SlotId) -> usize {
@@ -444,9 +454,10 @@ impl World {
             }),
             (Reply::Stored(lsn) | Reply::Replaced(lsn), Ask::Put { .. }) => !is_known(lsn),
             (Reply::Deleted | Reply::Missing, Ask::Delete { .. }) => false,
-            (Reply::Deleted, Ask::Update { .. }) => **key != *CLEARING,
+            (Reply::Deleted, Ask::Update { .. }) => !is_of_transactions(key) && **key != *CLEARING,
             (Reply::ConditionFailed(_), Ask::Put { condition: Some(_), .. }) => false,
             (Reply::Refused(_) | Reply::Unknown, _) => false,
+            (Reply::Answered { .. }, Ask::Step(_)) => false,
             (Reply::Updated { .. } | Reply::Stored(_) | Reply::Replaced(_), Ask::Update { .. }) => {
                 false
             }
@@ -559,7 +570,7 @@ impl World {
         if let Some(client) = self.clients.iter().position(waits) {
             return Some(format!("client {client} is not done"));
         }
-        if !self.pipelines.are_idle() {
+        if !self.pipelines.are_idle() || !self.transactions.are_idle() {
             return Some("a pipeline is not answered".to_owned());
         }
         let map = &self.ecs.map;
@@ -672,29 +683,6 @@ impl World {
         }
         if let Some(lost) = lost {
             self.fail(lost);
-        }
-    }
-
-    /// Takes note of slots whose last complete copy is gone as the plan allows.
-    pub fn excuse(&mut self) {
-        let is_lost = |id| {
-            let host = self.servers.iter().find(|host| host.id == id);
-            host.is_some_and(|host| host.state == State::Lost)
-        };
-        // What cannot be read at the only member can be read nowhere.
-        let is_torn = |member, slot| {
-            let host = self.servers.iter().find(|host| host.id == member);
-            host.is_some_and(|host| host.disk.is_damaged(slot))
-        };
-        for (id, slot) in self.ecs.map.slots() {
-            let may_forget = self.plan.policy != Policy::Always;
-            let is_gone = match slot.primary {
-                None => {
-                    slot.epoch > Epoch(0) && (may_forget || slot.former.iter().any(|f| is_lost(*f)))
-                }
-                Some(_) => slot.members().all(|member| is_lost(member) || is_torn(member, id)),
-            };
-            self.truth[at(id)].is_excused |= is_gone;
         }
     }
 }

@@ -94,6 +94,8 @@ pub mod swim;
 #[cfg(feature = "simulator")]
 pub mod trace;
 #[cfg(feature = "simulator")]
+pub mod transactions;
+#[cfg(feature = "simulator")]
 pub mod watch;
 #[cfg(feature = "simulator")]
 pub mod words;

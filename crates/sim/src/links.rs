@@ -113,6 +113,7 @@ impl World {
             tell!(self, "s{} → {to}  {}", node + 1, crate::words::message(&message));
         }
         if !self.plan.has_pairs
+            && !self.plan.has_transactions
             && !self.plan.strain.is_load_alone
             && crate::pairs::says_groups(&message)
         {

@@ -353,7 +353,7 @@ impl World {
             Action::SendBeacon(link, beacon) => {
                 self.send(node, link, cluster::Message::Beacon(beacon))
             }
-            Action::Settle(_) => unreachable!("no connection runs a transaction"),
+            Action::Settle(settlement) => self.settle(node, settlement),
             Action::WantTurn => {
                 self.queue.push(now, What::Turn { node, boot: self.servers[node].boot })
             }

@@ -148,6 +148,8 @@ pub struct Plan {
     pub has_pipelines: bool,
     /// Whether slots are cleared.
     pub has_clearings: bool,
+    /// Whether connections send transactions.
+    pub has_transactions: bool,
     /// What slows the cluster down or sets its servers apart.
     pub strain: Strain,
     /// Whether the story is told in full.
@@ -227,17 +229,23 @@ impl Plan {
             has_pairs: false,
             has_pipelines: false,
             has_clearings: false,
+            has_transactions: false,
             strain,
             is_traced: false,
             look_every: 64,
         }
     }
 
-    /// Returns the plan of a seed: mostly one with faults, sometimes one with load alone. A third has pipelines.
+    /// Returns the plan of a seed: mostly one with faults, sometimes one with load alone. A third has pipelines,
+    /// and two fifths have transactions.
     pub fn any(seed: u64) -> Self {
         match seed.is_multiple_of(20) {
             true => Self::loaded(seed),
-            false => Self { has_pipelines: seed.is_multiple_of(3), ..Self::new(seed) },
+            false => Self {
+                has_pipelines: seed.is_multiple_of(3),
+                has_transactions: matches!(seed % 5, 2 | 4),
+                ..Self::new(seed)
+            },
         }
     }
 

@@ -126,11 +126,12 @@ const FOUND_BY_HAND: &[&str] = &[
 fn complaint(name: &'static str, rule: &str) -> Option<String> {
     let seed = FOUND_BY.iter().find(|(found, _)| *found == name).map(|(_, seed)| *seed);
     let Some(seed) = seed else { return Some(format!("no seed finds {name:?}")) };
-    if run::run(&Plan::any(seed)).violation.is_some() {
+    let plan = Plan { has_transactions: false, ..Plan::any(seed) };
+    if run::run(&plan).violation.is_some() {
         return Some(format!("seed {seed} fails without {name:?}"));
     }
     let _planted = Planted::new(name);
-    let is_found = run::run(&Plan::any(seed)).violation.is_some();
+    let is_found = run::run(&plan).violation.is_some();
     (!is_found).then(|| format!("{name:?}, against {rule}, passes seed {seed}"))
 }
 

@@ -80,6 +80,8 @@ pub enum What {
     Clear { slot: u16 },
     /// A connection that sends pipelines is woken.
     Pipeline { index: usize },
+    /// Something of transactions happens at a server.
+    Transactions(usize, crate::transactions::Happening),
     /// A process dies in its next step.
     Dies { node: usize, boot: u32 },
     /// A server is put onto the ring.

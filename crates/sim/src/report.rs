@@ -51,6 +51,8 @@ pub struct Report {
     pub permitted: u64,
     /// Commands of pipelines that were executed.
     pub routed: u64,
+    /// Requests that coordinators of transactions have executed.
+    pub transactions: u64,
     /// Attempts refused.
     pub refused: u64,
     /// Attempts that ended unknown or with a lost connection.
@@ -75,6 +77,7 @@ impl Report {
         self.ok += other.ok;
         self.permitted += other.permitted;
         self.routed += other.routed;
+        self.transactions += other.transactions;
         self.refused += other.refused;
         self.unknown += other.unknown;
         self.excused += other.excused;

@@ -2,10 +2,11 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use cluster::SlotId;
+use cluster::{Epoch, SlotId};
 
 use crate::client::{Client, slot_of};
-use crate::plan::Plan;
+use crate::node::State;
+use crate::plan::{Plan, Policy};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::report::Report;
 use crate::world::{READER_COUNT, World};
@@ -90,13 +91,37 @@ impl World {
         let late = if is_any_excused { self.plan.heal_max } else { 0 };
         match self.unfinished() {
             None if self.is_reading => self.is_done = true,
-            None => self.read_all(),
+            None if self.are_transactions_settled() => self.read_all(),
+            None => {}
             Some(text) if self.now > self.deadline + late => {
                 self.fail(format!("no progress in time: {text}"));
             }
             Some(_) => {}
         }
         self.queue.push(self.now + 50 * MS, What::CheckDone);
+    }
+
+    /// Takes note of slots whose last complete copy is gone as the plan allows.
+    fn excuse(&mut self) {
+        let is_lost = |id| {
+            let host = self.servers.iter().find(|host| host.id == id);
+            host.is_some_and(|host| host.state == State::Lost)
+        };
+        // What cannot be read at the only member can be read nowhere.
+        let is_torn = |member, slot| {
+            let host = self.servers.iter().find(|host| host.id == member);
+            host.is_some_and(|host| host.disk.is_damaged(slot))
+        };
+        for (id, slot) in self.ecs.map.slots() {
+            let may_forget = self.plan.policy != Policy::Always;
+            let is_gone = match slot.primary {
+                None => {
+                    slot.epoch > Epoch(0) && (may_forget || slot.former.iter().any(|f| is_lost(*f)))
+                }
+                Some(_) => slot.members().all(|member| is_lost(member) || is_torn(member, id)),
+            };
+            self.truth[usize::from(id.index())].is_excused |= is_gone;
+        }
     }
 
     /// Fresh clients read every key once more.
@@ -125,6 +150,7 @@ impl World {
         }
         self.check_end();
         self.check_pipelines();
+        self.check_transactions();
         let checked = || match self.plan.has_clearings {
             true => crate::check::check_registers(&self.history),
             false => crate::check::check(&self.history).map(drop),

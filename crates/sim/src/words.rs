@@ -170,6 +170,9 @@ pub fn reply(reply: &Reply) -> String {
         Reply::Value(Some((value, lsn))) => {
             format!("value {} of {lsn}", String::from_utf8_lossy(value))
         }
+        Reply::Updated { reply, has_written } => {
+            format!("reply {}, written: {has_written}", String::from_utf8_lossy(reply))
+        }
         other => format!("{other:?}"),
     }
 }

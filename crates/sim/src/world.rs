@@ -16,6 +16,7 @@
 //! | `asks` `client` `pairs` | the clients' host, the clients, and who changes two keys at once |
 //! | `pipelines` | connections whose commands any server forwards |
 //! | `clearings` | who clears slots |
+//! | `transactions` | connections that use keys of several slots at once |
 //! | `network` `faults` `ambush` `hang` | what goes wrong |
 //! | `operator` | who puts it right |
 //! | `invariants` `history` `check` | what must not |
@@ -50,6 +51,7 @@ use crate::plan::{FAULTS_FROM, Plan, Under};
 use crate::queue::{MS, Nanos, Queue, SECOND, What};
 use crate::report::{Report, Violation};
 use crate::trace::Trace;
+use crate::transactions::Transactions;
 
 /// Clients that read everything at the end.
 pub const READER_COUNT: usize = 4;
@@ -105,6 +107,8 @@ pub struct World {
     pub pipelines: Pipelines,
     /// What is known of each slot's clearings.
     pub clearings: Vec<Clearings>,
+    /// The connections that send transactions.
+    pub transactions: Transactions,
     /// The writers of the load.
     pub crowd: Crowd,
     /// What is measured.
@@ -178,6 +182,7 @@ impl World {
             pairs: (0..pair_count).map(|slot| Pair::new(slot, plan.slots)).collect(),
             pipelines: Pipelines::new(plan.rng(21)),
             clearings: vec![Clearings::default(); usize::from(plan.slots)],
+            transactions: Transactions::new(plan.slots, plan.rng(22)),
             crowd: Crowd::default(),
             probes: Probes::default(),
             violation: None,
@@ -221,6 +226,7 @@ impl World {
         }
         self.begin_load();
         self.begin_pipelines();
+        self.begin_transactions();
         for node in 0..self.servers.len() {
             let at = self.net_rng.u64(0..=200 * MS);
             self.queue.push(at, What::Start { node, boot: 0 });
@@ -258,6 +264,7 @@ impl World {
             | What::Gathered { node, .. }
             | What::EcsConnect { node, .. }
             | What::Group(Happening::LinkClosed { node, .. })
+            | What::Transactions(node, _)
             | What::TellMap { node, .. } => Some(node),
             What::Group(
                 Happening::Tick { machine, .. }
@@ -347,6 +354,7 @@ impl World {
             What::Probe { slot } => self.probe(slot),
             What::Pipeline { index } => self.tick_pipeline(index),
             What::Clear { slot } => self.clear(slot),
+            What::Transactions(_, happening) => self.happen_to_transactions(happening),
             What::Strike => self.strike(),
             What::Pair { slot } => self.count_pair(slot),
         }

@@ -60,6 +60,10 @@ pub struct Args {
     #[arg(long = "clearings", global = true, conflicts_with_all = ["is_elastic", "has_group", "has_pairs"])]
     pub has_clearings: bool,
 
+    /// Have transactions in every seed
+    #[arg(long = "transactions", global = true)]
+    pub has_transactions: bool,
+
     /// Threads, each with a run of its own; 0: one a processor
     #[arg(long, value_name = "N", default_value_t = 0, global = true)]
     pub threads: usize,

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use cluster::{GROUP_MUTANTS, MUTANTS, Planted};
+use cluster::{GROUP_MUTANTS, MUTANTS, Planted, TRANSACTION_MUTANTS};
 
 use crate::args::Args;
 use crate::seeds::{bar, kind_of, plan, timed};
@@ -31,7 +31,11 @@ enum End {
 /// Tries all defects, or those whose names contain one of the words, and prints a table in markdown.
 pub fn run(args: &Args, words: &[String], seeds_max: u64) -> Outcome {
     let is_asked = |name: &str| words.is_empty() || words.iter().any(|word| name.contains(&**word));
-    let known = if args.has_group { GROUP_MUTANTS } else { MUTANTS };
+    let known = match (args.has_group, args.has_transactions) {
+        (true, _) => GROUP_MUTANTS,
+        (_, true) => TRANSACTION_MUTANTS,
+        _ => MUTANTS,
+    };
     let jobs: Vec<_> = known.iter().filter(|(name, _)| is_asked(name)).collect();
     if jobs.is_empty() {
         return Err("no such mutant".to_owned());

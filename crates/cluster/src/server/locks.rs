@@ -56,6 +56,8 @@ pub struct TransactionCounts {
     pub conflict_count: u64,
     /// Votes since its start.
     pub vote_count: u64,
+    /// Attempts whose locks stand now, with or without a vote.
+    pub holder_count: usize,
     /// Votes that are open now.
     pub open_count: usize,
     /// Those that stay open: the slot of each, the home slot that it waits for, and for how long.
@@ -257,6 +259,7 @@ impl Server {
     pub fn transaction_counts(&self, now: Time) -> TransactionCounts {
         let mut counts = self.counts.clone();
         for (slot, table) in &self.locks {
+            counts.holder_count += table.holders.values().filter(|it| !it.has_expired(now)).count();
             counts.open_count += table.open_votes().count();
             let ages = table.open_votes().map(|it| (*slot, it.vote.home, now.since(it.since)));
             counts.stuck.extend(ages.filter(|(.., age)| *age >= self.stuck_after()));

@@ -8,6 +8,8 @@
 //! | `order` | do versions only rise, and does nobody read what was not yet written? | one sweep over a key's events |
 //! | `once` | did every write take effect at most once, and every acknowledged one exactly once? | values, versions, counters |
 //!
+//! [`serial`] checks histories of transactions, which have a form of their own.
+//!
 //! All but the first know nothing of the search: a mistake would have to be made twice. They are cheap and come first; what
 //! they say is also shorter to read. All work on a [`History`] alone, so as well on one that was read from a file.
 
@@ -17,6 +19,7 @@ mod once;
 mod order;
 #[cfg(test)]
 mod samples;
+pub mod serial;
 mod unique;
 
 use std::collections::BTreeMap;

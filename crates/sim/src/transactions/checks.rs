@@ -1,0 +1,309 @@
+//! Compares what connections were told with the committed records.
+//!
+//! | rule | what must hold |
+//! |---|---|
+//! | R24, R46 | one run of a request at most takes effect, and that is the one whose reply the client has |
+//! | R11, R31 | no run of a refused request takes effect |
+//! | R41 | a run takes effect in all its keys or in none |
+//! | R30, R40 to R45 | those that do are strictly serializable, and keep each connection's order |
+//! | R47 | a reply is lost only with a time limit, or by a stated exception |
+//! | R41, R43 | soon after the faults no lock, vote or commit record is left |
+//!
+//! A value that has expired counts as the same version, which may be seen with or without it.
+//! Transactions join slots, so nothing is demanded once any slot has lost its last copy.
+
+use std::collections::BTreeMap;
+
+use bitcask::reserved::PREFIX;
+use cluster::{Lsn, Record, Reply};
+
+use super::Sent;
+use super::workload::{Kind, Run, Seen, run_in};
+use crate::check::serial::{self, Transaction};
+use crate::plan::Kind as Fault;
+use crate::queue::{MS, Nanos, SECOND};
+use crate::world::World;
+
+/// How long locks and votes may remain when the cluster is whole, and how long commit records may.
+const LOCKED_FOR_MAX: Nanos = 2 * SECOND;
+const RECORDS_FOR_MAX: Nanos = 4 * SECOND;
+
+/// No router gives a request up sooner.
+const TRIED_FOR_MIN: Nanos = 2_400 * MS;
+
+/// A state of a key, from its first record on. Repairs may write it again (R20).
+#[derive(Clone, Copy, Debug, Default)]
+struct Version {
+    lsn: Lsn,
+    /// The run that has written it. `None`: it has no value.
+    run: Option<usize>,
+    expires_at_ms: Option<u64>,
+}
+
+/// What is known at the end.
+struct Facts<'a> {
+    world: &'a World,
+    runs: &'a [Run],
+    /// The versions of each key.
+    versions: Vec<Vec<Version>>,
+    /// The sendings of each request.
+    sent: Vec<Vec<&'a Sent>>,
+}
+
+fn versions_of<'r>(records: impl Iterator<Item = &'r Record>) -> Vec<Version> {
+    let version = |Record { lsn, value, expires_at_ms, .. }: &Record| Version {
+        lsn: *lsn,
+        run: value.as_deref().map(run_in),
+        expires_at_ms: *expires_at_ms,
+    };
+    let mut all: Vec<_> = [Version::default()].into_iter().chain(records.map(version)).collect();
+    all.dedup_by_key(|version| version.run);
+    all
+}
+
+impl Version {
+    fn is_absent_at(&self, now: Nanos) -> bool {
+        self.run.is_none() || self.expires_at_ms.is_some_and(|at| at <= now / MS)
+    }
+}
+
+impl Sent {
+    /// Returns when its client learned that it was executed.
+    fn done_at(&self) -> Option<Nanos> {
+        let (at, reply) = self.reply.as_ref()?;
+        (!matches!(reply, Reply::Refused(_) | Reply::Unknown)).then_some(*at)
+    }
+
+    fn is_refused(&self) -> bool {
+        self.may_repeat || matches!(self.reply, Some((_, Reply::Refused(_))))
+    }
+}
+
+impl Facts<'_> {
+    fn describe(&self, request: usize) -> String {
+        let told = |sent: &&Sent| {
+            let reply = sent.reply.as_ref().map(|(at, it)| (*at, crate::words::reply(it)));
+            format!(", sent at {} and told {reply:?}", sent.call)
+        };
+        let told: String = self.sent[request].iter().map(told).collect();
+        format!("request {request}, {:?}{told}", self.world.transactions.requests[request])
+    }
+
+    /// Returns the run of each request that has written a value or whose reply a client has.
+    fn effective_runs(&self) -> Result<BTreeMap<usize, usize>, String> {
+        let written = self.versions.iter().flatten().filter_map(|version| version.run);
+        let replied = self.sent.iter().flatten().filter_map(|sent| match &sent.reply {
+            Some((_, Reply::Updated { reply, .. })) => Some(run_in(reply)),
+            _ => None,
+        });
+        let mut effective = BTreeMap::new();
+        for run in written.chain(replied) {
+            let request = self.runs[run].request;
+            if let Some(other) = effective.insert(request, run).filter(|other| *other != run) {
+                let request = self.describe(request);
+                return Err(format!("R24: runs {other} and {run} both count, of {request}"));
+            }
+        }
+        Ok(effective)
+    }
+
+    /// Returns the number of the version that a run has seen by `at`.
+    fn number_of(&self, seen: &Seen, at: Nanos) -> Option<usize> {
+        let versions = &self.versions[seen.key];
+        let number = versions.partition_point(|version| version.lsn <= seen.lsn) - 1;
+        let is_right = match (seen.is_live, versions[number]) {
+            (true, Version { run, .. }) => run.is_some_and(|run| seen.value.unwrap_or(run) == run),
+            (false, version) => version.is_absent_at(at),
+        };
+        is_right.then_some(number)
+    }
+
+    /// Returns the tombstone that follows what a run has read and deleted.
+    fn tombstone_of(&self, run: &Run) -> Option<serial::Version> {
+        let (key, number) = (run.delete?, self.number_of(&run.reads[0], 0)? + 1);
+        self.versions[key].get(number)?.run.is_none().then_some((key, number))
+    }
+
+    /// Adds the reads and writes of a run that has taken effect.
+    fn add_run(&self, number: usize, to: &mut Transaction) -> Result<(), String> {
+        let run = &self.runs[number];
+        for seen in &run.reads {
+            let found = self.number_of(seen, to.ret.unwrap_or(Nanos::MAX));
+            let found = found.ok_or_else(|| format!("R40: no committed record has {seen:?}"))?;
+            to.reads.push((seen.key, found));
+        }
+        for key in &run.puts {
+            let versions = self.versions[*key].iter().enumerate();
+            to.writes.extend(versions.filter(|it| it.1.run == Some(number)).map(|it| (*key, it.0)));
+        }
+        to.writes.extend(self.tombstone_of(run));
+        match to.writes.len() == run.puts.len() + run.delete.iter().len() {
+            true => Ok(()),
+            false => {
+                Err(format!("R41: only {:?} were written by run {number}, {run:?}", to.writes))
+            }
+        }
+    }
+
+    /// Adds what a get has found. Of a missing value it does not tell the version.
+    fn add_get(&self, sent: &Sent, to: &mut Transaction) -> Result<(), String> {
+        let key = self.world.transactions.requests[sent.request].keys[0];
+        match &sent.reply {
+            Some((at, Reply::Value(Some((value, lsn))))) => {
+                let seen = Seen { key, lsn: *lsn, is_live: true, value: Some(run_in(value)) };
+                to.reads.push((key, self.number_of(&seen, *at).ok_or("R13: no such record")?));
+            }
+            Some((at, Reply::Value(None))) => {
+                let fits = |it: &Version| it.lsn <= sent.newest && it.is_absent_at(*at);
+                to.reads_upto.extend(self.versions[key].iter().rposition(fits).map(|it| (key, it)));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Returns what a request has done. It is empty if it has done nothing.
+    fn transaction(&self, request: usize, run: Option<usize>) -> Result<Transaction, String> {
+        let sent = &self.sent[request];
+        let ret = sent.iter().filter_map(|sent| sent.done_at()).min();
+        let mut it = Transaction { call: sent[0].call, ret, ..Transaction::default() };
+        let kind = self.world.transactions.requests[request].kind;
+        match run {
+            Some(run) => self.add_run(run, &mut it)?,
+            None if kind == Kind::Get => self.add_get(sent[0], &mut it)?,
+            None if ret.is_some() && kind != Kind::Delete => {
+                return Err("R41: nothing is left of what was acknowledged".into());
+            }
+            None => {}
+        }
+        if !it.writes.is_empty() && sent.iter().all(|sent| sent.is_refused()) {
+            return Err("R11: what was refused has taken effect".into());
+        }
+        let earlier = sent[0].follows.iter().map(|id| &self.world.transactions.sent[*id]);
+        let counts =
+            |earlier: &&Sent| earlier.done_at().is_some() && (run.is_some() || ret.is_some());
+        it.follows.extend(earlier.filter(counts).map(|earlier| earlier.request));
+        Ok(it)
+    }
+
+    /// Returns the writer of a tombstone that no known run has written: an expiry, or a delete whose
+    /// reply is lost.
+    fn unknown_deleter(
+        &self,
+        at @ (key, number): serial::Version,
+        effective: &BTreeMap<usize, usize>,
+    ) -> Result<Transaction, String> {
+        let may_be_it = |run: &&Run| {
+            run.puts.is_empty()
+                && self.tombstone_of(run) == Some(at)
+                && !effective.contains_key(&run.request)
+                && !self.sent[run.request][0].is_refused()
+        };
+        let calls = self.runs.iter().filter(may_be_it).map(|run| self.sent[run.request][0].call);
+        let expiry = self.versions[key][number - 1].expires_at_ms.map(|_| 0);
+        let call = calls.chain(expiry).min();
+        let lsn = self.versions[key][number].lsn;
+        let call = call.ok_or_else(|| format!("R41: nobody has deleted key {key}, at {lsn}"))?;
+        Ok(Transaction { call, writes: vec![at], ..Transaction::default() })
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let effective = self.effective_runs()?;
+        let transaction = |request| {
+            let found = self.transaction(request, effective.get(&request).copied());
+            found.map_err(|what| format!("{what}: {}", self.describe(request)))
+        };
+        let mut all = (0..self.sent.len()).map(transaction).collect::<Result<Vec<_>, _>>()?;
+        let mut writer_counts: Vec<_> = self.versions.iter().map(|it| vec![0; it.len()]).collect();
+        all.iter().flat_map(|it| &it.writes).for_each(|(key, at)| writer_counts[*key][*at] += 1);
+        for (key, counts) in writer_counts.iter().enumerate() {
+            for (number, count) in counts.iter().enumerate().skip(1) {
+                match count {
+                    0 => all.push(self.unknown_deleter((key, number), &effective)?),
+                    1 => {}
+                    _ => return Err(format!("R40: version {number} of key {key} has two writers")),
+                }
+            }
+        }
+        let line = |id: usize| {
+            let request = if id < self.sent.len() { self.describe(id) } else { "a delete".into() };
+            format!("\n  {request}\n    run {:?}, {:?}", effective.get(&id), all[id])
+        };
+        serial::check(&all).map_err(|cycle| {
+            let lines: String = cycle.into_iter().map(line).collect();
+            format!("not strictly serializable: each must come before the next{lines}")
+        })
+    }
+}
+
+impl World {
+    fn are_transactions_checked(&self) -> bool {
+        self.plan.has_transactions
+            && !self.truth.iter().any(|it| it.is_excused || it.was_recovered())
+    }
+
+    /// Looks whether a script's reply is lost although it had to be kept (R47).
+    pub(super) fn check_kept_reply(&mut self, id: usize, reply: &Reply) {
+        let sent = &self.transactions.sent[id];
+        let request = &self.transactions.requests[sent.request];
+        let may_fail = |fault| self.plan.kinds.iter().any(|(kind, _)| *kind == fault);
+        let is_lost = match reply {
+            Reply::Unknown => self.now < sent.call + TRIED_FOR_MIN && request.own_id.is_none(),
+            Reply::Stored(_) | Reply::Replaced(_) | Reply::Deleted => {
+                request.keeps_reply && !may_fail(Fault::FullDisk) && !may_fail(Fault::Damage)
+            }
+            _ => false,
+        };
+        if is_lost && request.is_script() && !sent.may_lose_reply {
+            self.fail(format!("R47: the reply is lost: request {} got {reply:?}", sent.request));
+        }
+    }
+
+    /// Returns whether transactions have left nothing behind. Call it when the cluster is whole.
+    pub fn are_transactions_settled(&mut self) -> bool {
+        if !self.are_transactions_checked() {
+            return true;
+        }
+        let whole_for = self.now - *self.transactions.whole_at.get_or_insert(self.now);
+        let has_record = |kind: u8| {
+            let begin = [&PREFIX[..], &[kind]].concat();
+            self.truth.iter().any(|truth| {
+                truth.keys().any(|key| key.starts_with(&begin) && truth.value(key).is_some())
+            })
+        };
+        let has_locks = self.servers.iter().any(|host| {
+            let counts =
+                host.machine.as_ref().map(|it| it.transaction_counts(host.local(self.now)));
+            counts.is_some_and(|counts| counts.holder_count > 0)
+        });
+        let (what, time_max) = match () {
+            () if has_record(b'v') => ("R41: a vote", LOCKED_FOR_MAX),
+            () if has_locks => ("R41: a lock", LOCKED_FOR_MAX),
+            () if has_record(b'c') => ("R43: a commit record", RECORDS_FOR_MAX),
+            () => return true,
+        };
+        if whole_for > time_max {
+            self.fail(format!("{what} is left {} ms after the cluster is whole", whole_for / MS));
+        }
+        false
+    }
+
+    /// Compares all replies with the committed records.
+    pub fn check_transactions(&mut self) {
+        if !self.are_transactions_checked() {
+            return;
+        }
+        let workload = self.transactions.workload.clone();
+        let versions = workload
+            .keys
+            .iter()
+            .map(|(slot, key)| versions_of(self.truth[usize::from(slot.index())].records_of(key)));
+        let mut sent = vec![Vec::new(); self.transactions.requests.len()];
+        self.transactions.sent.iter().for_each(|it| sent[it.request].push(it));
+        let runs = workload.runs.lock().unwrap();
+        let facts = Facts { world: self, runs: &runs, versions: versions.collect(), sent };
+        if let Err(complaint) = facts.check() {
+            self.fail(complaint);
+        }
+    }
+}

@@ -1,0 +1,424 @@
+//! Connections that send transactions to any server, where the shipped [`Router`] and
+//! [`Transaction`](cluster::txn::Transaction) execute them (R40 to R47).
+//!
+//! | file | what |
+//! |---|---|
+//! | `workload` | the requests, and the log of their runs |
+//! | `mod` | connections and their routers |
+//! | `coordinators` | the host of transactions and settlements |
+//! | `checks` | what must hold at the end |
+//!
+//! Connections send their pipelines at about the same moments, so that few requests meet often. Beside
+//! the plan's faults they have *mishaps*: a step or a try is lost or late, or a coordinator vanishes.
+
+mod checks;
+mod coordinators;
+#[cfg(test)]
+mod planted;
+mod workload;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cluster::router::{Access, Action, Event, Outcome, Place, Router, Settings, Try, TryId, View};
+use cluster::txn::{Names, StepId};
+use cluster::{Ask, Lsn, Reply, ServerId, Time, Update};
+use fastrand::Rng;
+
+use crate::asks::Owner;
+use crate::plan::{Plan, Under};
+use crate::queue::{MS, Nanos, SECOND, What};
+use crate::tell;
+use crate::world::World;
+use coordinators::{Coordinator, Look, Settling};
+pub use workload::is_of_transactions;
+use workload::{Kind, Program, Request, Run, Workload};
+
+const CONNECTION_COUNT: usize = 4;
+
+/// Time between two moments at which connections send pipelines.
+const BURST_EVERY: Nanos = 250 * MS;
+
+/// The most time by which a mishap delays a step or a try.
+const LATE_MAX: Nanos = SECOND;
+
+/// Client ids of routers begin here, above all others. Those that requests bring begin at twice this.
+const CLIENT_FIRST: u64 = 1 << 41;
+
+/// What happens at a server. It waits while that stands still.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Happening {
+    /// The connection at this index is woken.
+    Wake(usize),
+    /// The coordinator of this number is woken.
+    Tick(usize),
+    /// A look is tried with a permit.
+    Look(usize),
+    /// An attempt has ended.
+    Ended(usize),
+}
+
+/// Who waits for an attempt.
+#[derive(Clone, Copy, Debug)]
+enum Waiter {
+    /// The router with this client id.
+    Router(u64, TryId),
+    Coordinator(usize, StepId),
+    Settlement(usize),
+}
+
+/// A request as one connection has sent it.
+#[derive(Debug)]
+struct Sent {
+    request: usize,
+    call: Nanos,
+    /// The commands of its pipeline that it must not overtake (R30).
+    follows: Vec<usize>,
+    reply: Option<(Nanos, Reply)>,
+    /// The newest committed lsn of its first key when it was answered.
+    newest: Lsn,
+    /// Whether the client was told that it may send its pipeline again (R31).
+    may_repeat: bool,
+    /// Whether its reply may be lost, by the exceptions of R47.
+    may_lose_reply: bool,
+}
+
+#[derive(Debug)]
+struct Connection {
+    node: usize,
+    boot: u32,
+    router: Router,
+    /// The commands of its present pipeline, and the next one to be answered.
+    ids: std::ops::Range<usize>,
+    next: usize,
+    well_at: Time,
+}
+
+/// The connections, their coordinators, and all that they have sent.
+#[derive(Debug)]
+pub struct Transactions {
+    workload: Arc<Workload>,
+    requests: Vec<Request>,
+    sent: Vec<Sent>,
+    /// Requests with ids of their own that are to be sent once more.
+    repeats: Vec<usize>,
+    connections: [Option<Connection>; CONNECTION_COUNT],
+    wake_at: [Nanos; CONNECTION_COUNT],
+    coordinators: BTreeMap<usize, Coordinator>,
+    settlements: BTreeMap<usize, Settling>,
+    looks: BTreeMap<usize, Look>,
+    /// The names of each life of a server.
+    names: BTreeMap<u64, Names>,
+    /// The attempts under way, with their replies once these have arrived.
+    waiters: BTreeMap<usize, (Waiter, Reply)>,
+    /// The last number given to a connection, a coordinator, a settlement or a look.
+    counter: usize,
+    /// Mishaps in a thousand occasions.
+    mishap_rate: u32,
+    /// When the cluster was first whole after the faults.
+    whole_at: Option<Nanos>,
+    rng: Rng,
+}
+
+impl Plan {
+    /// Returns the plan of a seed, with transactions.
+    pub fn with_transactions(seed: u64) -> Self {
+        Self { has_transactions: true, ..Self::new(seed) }
+    }
+}
+
+impl Transactions {
+    pub fn new(slot_count: u16, mut rng: Rng) -> Self {
+        Self {
+            workload: Arc::new(Workload::new(slot_count, &mut rng)),
+            requests: Vec::new(),
+            sent: Vec::new(),
+            repeats: Vec::new(),
+            connections: Default::default(),
+            wake_at: [0; CONNECTION_COUNT],
+            coordinators: BTreeMap::new(),
+            settlements: BTreeMap::new(),
+            looks: BTreeMap::new(),
+            names: BTreeMap::new(),
+            waiters: BTreeMap::new(),
+            counter: 0,
+            mishap_rate: [0, 10, 40][rng.usize(..3)],
+            whole_at: None,
+            rng,
+        }
+    }
+
+    /// Returns whether all commands are answered, or have died with their server.
+    pub fn are_idle(&self) -> bool {
+        self.connections.iter().flatten().all(|connection| connection.router.is_idle())
+    }
+
+    fn next_number(&mut self) -> usize {
+        self.counter += 1;
+        self.counter
+    }
+
+    /// Returns the index of the connection with this client id, unless it has ended.
+    fn index_of(&self, client: u64) -> Option<usize> {
+        let is_it = |it: &Connection| it.router.ids().0 == client;
+        self.connections.iter().position(|it| it.as_ref().is_some_and(is_it))
+    }
+
+    fn program(&self, request: usize, now: Nanos, is_retry: bool) -> Program {
+        let (workload, request) =
+            (self.workload.clone(), (request, self.requests[request].clone()));
+        Program { workload, request, now_ms: now / MS, is_retry }
+    }
+
+    /// Draws the next request of a pipeline that begins at `first`, and returns its number.
+    fn draw(&mut self, (index, first): (usize, usize), now: Nanos, has_expiry: bool) -> usize {
+        if let Some(request) = self.repeats.pop_if(|_| self.rng.u8(..4) == 0) {
+            return request;
+        }
+        let before = self.sent[first..].last().map(|sent| &self.requests[sent.request]);
+        let (mut request, number) =
+            (self.workload.draw(before, &mut self.rng), self.requests.len());
+        if has_expiry && self.rng.u8(..8) == 0 {
+            request.expires_at_ms = Some(now / MS + self.rng.u64(1..300));
+        }
+        if request.is_script() && request.access() == Access::Write && self.rng.u8(..8) == 0 {
+            request.own_id = Some((2 * CLIENT_FIRST + index as u64, number as u64));
+            self.repeats.push(number);
+        }
+        self.requests.push(request);
+        number
+    }
+
+    /// Returns whether the second request of a pipeline must not overtake the first (R30).
+    fn is_ordered(&self, pair: [usize; 2]) -> bool {
+        let pair = pair.map(|request| &self.requests[request]);
+        let is_spanning = pair.iter().any(|it| self.workload.command(it).is_spanning);
+        // A repetition takes effect where its request did.
+        pair[1].own_id.is_none()
+            && (is_spanning || pair[0].keys.iter().any(|key| pair[1].keys.contains(key)))
+    }
+
+    /// Draws a pipeline, and returns the events that submit it.
+    fn draw_pipeline(&mut self, index: usize, now: Nanos, has_expiry: bool) -> Vec<Event> {
+        let (first, count) = (self.sent.len(), [1, 1, 1, 2, 3, 5][self.rng.usize(..6)]);
+        let mut events = vec![Event::PipelineEnded];
+        for id in first..first + count {
+            let request = self.draw((index, first), now, has_expiry);
+            let is_ordered = |other: &usize| self.is_ordered([self.sent[*other].request, request]);
+            self.sent.push(Sent {
+                request,
+                call: now,
+                follows: (first..id).filter(is_ordered).collect(),
+                reply: None,
+                newest: Lsn(0),
+                may_repeat: false,
+                may_lose_reply: false,
+            });
+            events.push(Event::Submit(self.workload.command(&self.requests[request])));
+        }
+        let connection = self.connections[index].as_mut().unwrap();
+        (connection.ids, connection.next) = (first..first + count, first);
+        events.push(Event::Tick);
+        events
+    }
+}
+
+impl World {
+    /// Plans the first pipelines.
+    pub fn begin_transactions(&mut self) {
+        if self.plan.has_transactions {
+            (0..CONNECTION_COUNT).for_each(|index| self.wake_connection(index, SECOND));
+        }
+    }
+
+    /// Lets something happen at a server.
+    pub fn happen_to_transactions(&mut self, happening: Happening) {
+        match happening {
+            Happening::Wake(index) => self.tick_connection(index),
+            Happening::Tick(number) => self.tick_coordinator(number),
+            Happening::Look(number) => self.try_permit(number),
+            Happening::Ended(attempt) => {
+                match self.transactions.waiters.remove(&attempt).unwrap() {
+                    (Waiter::Router(client, id), reply) => self.end_try(client, id, reply),
+                    (Waiter::Coordinator(number, id), reply) => self.end_step(number, id, reply),
+                    (Waiter::Settlement(number), reply) => self.go_on_settling(number, reply),
+                }
+            }
+        }
+    }
+
+    /// An attempt from a server has ended.
+    pub fn note_end(&mut self, node: usize, attempt: usize, reply: Reply) {
+        if let Some((_, arrived)) = self.transactions.waiters.get_mut(&attempt) {
+            *arrived = reply;
+            self.queue.push(self.now, What::Transactions(node, Happening::Ended(attempt)));
+        }
+    }
+
+    fn wake_connection(&mut self, index: usize, at: Nanos) {
+        let node = self.transactions.connections[index].as_ref().map_or(0, |it| it.node);
+        self.transactions.wake_at[index] = at;
+        self.queue.push(at, What::Transactions(node, Happening::Wake(index)));
+    }
+
+    fn await_burst(&mut self, index: usize) {
+        let rng = &mut self.transactions.rng;
+        let offset = rng.u64(..[MS, 4 * MS, 20 * MS][rng.clone().usize(..3)]);
+        self.wake_connection(index, (self.now / BURST_EVERY + 1) * BURST_EVERY + offset);
+    }
+
+    /// A connection's time has come: it connects, sends a pipeline, or goes on with one.
+    fn tick_connection(&mut self, index: usize) {
+        if self.now < self.transactions.wake_at[index] {
+            return;
+        }
+        self.transactions.wake_at[index] = Nanos::MAX;
+        let connection = self.transactions.connections[index].take();
+        let connection = connection.filter(|it| self.is_alive(it.node, it.boot));
+        let is_busy = connection.as_ref().is_some_and(|it| !it.router.is_idle());
+        self.transactions.connections[index] = connection.or_else(|| self.open_connection());
+        if is_busy {
+            self.route(index, vec![Event::Tick]);
+        } else if self.healed_at == 0 && self.transactions.connections[index].is_none() {
+            self.await_burst(index);
+        } else if self.healed_at == 0 {
+            // The engine has its own clock.
+            let has_expiry = self.plan.storage == Under::Model;
+            let events = self.transactions.draw_pipeline(index, self.now, has_expiry);
+            self.route(index, events);
+        }
+    }
+
+    /// Connects to any server, if that runs and knows transactions.
+    fn open_connection(&mut self) -> Option<Connection> {
+        let node = self.transactions.rng.usize(..self.servers.len());
+        let host = &self.servers[node];
+        host.machine.as_ref().filter(|machine| machine.map().has_transactions())?;
+        let is_strict = self.transactions.rng.u8(..4) == 0;
+        let settings = Settings { own: host.id, is_standalone: false, is_strict };
+        let client = CLIENT_FIRST + self.transactions.next_number() as u64;
+        let router = Router::new(settings, (client, 0));
+        Some(Connection { node, boot: host.boot, router, ids: 0..0, next: 0, well_at: Time(0) })
+    }
+
+    fn end_try(&mut self, client: u64, id: TryId, reply: Reply) {
+        let Some(index) = self.transactions.index_of(client) else { return };
+        let first = self.transactions.connections[index].as_ref().unwrap().ids.start;
+        if matches!(reply, Reply::Refused(refusal) if !refusal.is_transient())
+            && let Some(sent) = self.transactions.sent.get_mut(first + id.index)
+        {
+            sent.may_lose_reply |= reply != Reply::Refused(cluster::Refusal::NeedsLocks);
+        }
+        self.route(index, vec![Event::Tried(id, Outcome::Replied(reply))]);
+    }
+
+    fn route(&mut self, index: usize, events: Vec<Event>) {
+        let connection = self.transactions.connections[index].as_mut().unwrap();
+        let host = &self.servers[connection.node];
+        let Some(machine) = host.machine.as_ref().filter(|_| host.boot == connection.boot) else {
+            return;
+        };
+        let (now, mut actions) = (host.local(self.now), Vec::new());
+        if machine.is_all_well(now) {
+            connection.well_at = now;
+        }
+        let view = View { map: machine.map(), well_at: connection.well_at };
+        events.into_iter().for_each(|event| connection.router.step(now, event, view, &mut actions));
+        let is_idle = connection.router.is_idle();
+        // The first and the last attempt for each server. They travel behind each other.
+        let mut links = BTreeMap::new();
+        for action in actions {
+            match action {
+                Action::Try(tried) => self.begin_try(index, tried, &mut links),
+                Action::Reply { reply, may_repeat } => self.note_reply(index, reply, may_repeat),
+                Action::WakeAt(at) => self.wake_connection(index, self.true_time(at, now)),
+                Action::Claim(_) => unreachable!("no value is large"),
+            }
+        }
+        links.into_values().for_each(|(first, _)| self.risk_mishap(first, 3));
+        if is_idle {
+            self.await_burst(index);
+        }
+    }
+
+    /// Returns when a server's clock, which shows `now`, will have reached `at`.
+    fn true_time(&self, at: Time, now: Time) -> Nanos {
+        self.now + at.since(now).as_nanos() as u64 * 102 / 100 + 1
+    }
+
+    fn node_of(&self, id: ServerId) -> usize {
+        self.servers.iter().position(|host| host.id == id).unwrap()
+    }
+
+    fn begin_try(&mut self, index: usize, tried: Try, links: &mut BTreeMap<usize, (usize, usize)>) {
+        let all = &self.transactions;
+        let connection = all.connections[index].as_ref().unwrap();
+        let (from, client) = (connection.node, connection.router.ids().0);
+        let id = connection.ids.start + tried.id.index;
+        let number = all.sent[id].request;
+        let node = match tried.place {
+            Place::Coordinator => return self.begin_coordinator(index, number, tried),
+            Place::Replica => from,
+            Place::Primary(id) => self.node_of(id),
+        };
+        let (Request { kind, keys, expires_at_ms, .. }, request) =
+            (&all.requests[number], tried.request);
+        let ask = match kind {
+            _ if !tried.is_update => Ask::Get,
+            Kind::Put => {
+                let run = Run { request: number, puts: keys.clone(), ..Run::default() };
+                let (value, expires_at_ms) = (all.workload.log(run).into(), *expires_at_ms);
+                Ask::Put { value, expires_at_ms, condition: None, request }
+            }
+            _ => {
+                let update = Update(Arc::new(all.program(number, self.now, tried.is_retry)));
+                Ask::Update { update, request }
+            }
+        };
+        let (key, attempt) = (all.workload.keys[keys[0]].clone(), self.attempts.len());
+        let before = links.get(&node).map(|(_, last)| *last);
+        links.entry(node).or_insert((attempt, attempt)).1 = attempt;
+        let waiter = (Waiter::Router(client, tried.id), Reply::Unknown);
+        self.transactions.waiters.insert(attempt, waiter);
+        self.ask_behind(before, (Owner::Transactions(from), id as u64), node, key, ask);
+    }
+
+    /// Returns whether there is a mishap now. It is `factor` times as likely as usual.
+    fn has_mishap(&mut self, factor: u32) -> bool {
+        let Transactions { rng, mishap_rate, .. } = &mut self.transactions;
+        rng.u32(..1000) < factor * *mishap_rate && self.healed_at == 0
+    }
+
+    /// Now and then delays an attempt that was just sent, breaks its connection, or does both.
+    fn risk_mishap(&mut self, attempt: usize, factor: u32) {
+        if !self.has_mishap(factor) {
+            return;
+        }
+        let rng = &mut self.transactions.rng;
+        let (kind, late) = (rng.u8(..3), rng.u64(..LATE_MAX) >> rng.u8(..8));
+        if kind > 0 {
+            self.attempts[attempt].held_until = self.now + late;
+        }
+        if kind < 2 {
+            self.lose_attempt(attempt, MS / 2);
+        }
+    }
+
+    fn note_reply(&mut self, index: usize, reply: Reply, may_repeat: bool) {
+        let all = &mut self.transactions;
+        let connection = all.connections[index].as_mut().unwrap();
+        let (id, ids) = (connection.next, connection.ids.clone());
+        connection.next += 1;
+        // A later write of the slot makes a primary forget an earlier one that has left no reply.
+        all.sent[id].may_lose_reply |= ids.len() > 1 && reply == Reply::Unknown;
+        if may_repeat && matches!(reply, Reply::Refused(refusal) if refusal.is_transient()) {
+            all.sent[ids].iter_mut().for_each(|sent| sent.may_repeat = true);
+        }
+        let number = all.sent[id].request;
+        let (slot, key) = &all.workload.keys[all.requests[number].keys[0]];
+        all.sent[id].newest = self.truth[usize::from(slot.index())].newest(key).unwrap_or_default();
+        tell!(self, "request {number} is answered: {}", crate::words::reply(&reply));
+        self.check_kept_reply(id, &reply);
+        self.transactions.sent[id].reply = Some((self.now, reply));
+    }
+}

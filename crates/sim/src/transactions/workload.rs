@@ -1,0 +1,277 @@
+//! What connections ask for: commands, scripts and transactions over a few keys of a few slots.
+//!
+//! Each run of a request is logged with what it has read and written. Its number in that log is both
+//! its reply and the value that it writes. So the committed records say which runs took effect.
+
+use std::sync::{Arc, Mutex};
+
+use cluster::router::{Access, Command};
+use cluster::txn::Plan;
+use cluster::{Bytes, Compute, Lsn, NewState, Records, Refusal, SlotId};
+use fastrand::Rng;
+use hashring::Token;
+
+use crate::client::slot_of;
+
+/// How long replies are kept: longer than a run lasts.
+const REPLY_KEPT_MS: u64 = 600_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Get,
+    Put,
+    /// Reads its key and writes it.
+    Change,
+    /// Deletes its key if that has a value.
+    Delete,
+    /// Reads its keys.
+    Snapshot,
+    /// Asks whether its keys have values.
+    Exists,
+    /// Reads its key, and the one that the value names.
+    Peek,
+    /// Reads and writes its keys.
+    Transfer,
+    /// Writes its keys without reading them.
+    Store,
+    /// Reads its first key and writes the others.
+    Copy,
+    /// Reads its keys, and half the time writes the last.
+    Maybe,
+    /// Deletes its first key and writes the others.
+    Move,
+    /// Reads its key and writes the one that the value names, now and then its own too.
+    Follow,
+}
+
+const KINDS: [Kind; 18] = {
+    use Kind::*;
+    [
+        Get, Get, Get, Put, Change, Delete, Snapshot, Snapshot, Exists, Peek, Transfer, Transfer,
+        Store, Copy, Maybe, Move, Follow, Follow,
+    ]
+};
+
+/// A request. One with an id of its own is sent twice.
+#[derive(Clone, Debug)]
+pub struct Request {
+    pub kind: Kind,
+    /// The keys that it names, by their numbers.
+    pub keys: Vec<usize>,
+    /// Whether it asks for more time.
+    pub is_slow: bool,
+    pub keeps_reply: bool,
+    pub own_id: Option<(u64, u64)>,
+    /// When the values that it writes expire.
+    pub expires_at_ms: Option<u64>,
+}
+
+/// What a run has found under a key.
+#[derive(Clone, Copy, Debug)]
+pub struct Seen {
+    pub key: usize,
+    pub lsn: Lsn,
+    pub is_live: bool,
+    /// The value, if it was read.
+    pub value: Option<usize>,
+}
+
+/// One run of a request.
+#[derive(Clone, Debug, Default)]
+pub struct Run {
+    pub request: usize,
+    pub reads: Vec<Seen>,
+    pub puts: Vec<usize>,
+    /// The key that it deletes, which is the first that it has read.
+    pub delete: Option<usize>,
+}
+
+/// The keys with their slots, and all runs so far.
+#[derive(Debug)]
+pub struct Workload {
+    pub keys: Vec<(SlotId, Bytes)>,
+    pub runs: Mutex<Vec<Run>>,
+}
+
+/// A try of a request, as it is executed.
+#[derive(Debug)]
+pub struct Program {
+    pub workload: Arc<Workload>,
+    pub request: (usize, Request),
+    pub now_ms: u64,
+    pub is_retry: bool,
+}
+
+/// Returns whether a key is one of this workload.
+pub fn is_of_transactions(key: &[u8]) -> bool {
+    key.starts_with(b"txn")
+}
+
+/// Returns the run that a value or a reply names.
+pub fn run_in(bytes: &[u8]) -> usize {
+    std::str::from_utf8(bytes).unwrap().parse().unwrap()
+}
+
+impl Workload {
+    /// Draws two to four slots, with two keys in each.
+    pub fn new(slot_count: u16, rng: &mut Rng) -> Self {
+        let count = rng.usize(2..=4);
+        let keys_of = |index| {
+            let all = (0..).map(|number| Bytes::from(format!("txn{number}").into_bytes()));
+            let all = all.map(|key| (slot_of(&key, slot_count), key));
+            all.filter(move |(slot, _)| slot.index() == index).take(2)
+        };
+        let keys = rng.choose_multiple(0..slot_count, count).into_iter().flat_map(keys_of);
+        Self { keys: keys.collect(), runs: Mutex::default() }
+    }
+
+    /// Logs a run, and returns its number as a value.
+    pub fn log(&self, run: Run) -> Vec<u8> {
+        let mut runs = self.runs.lock().unwrap();
+        runs.push(run);
+        (runs.len() - 1).to_string().into_bytes()
+    }
+
+    /// Draws a request, often of the kind or for the first key of the one before it.
+    pub fn draw(&self, before: Option<&Request>, rng: &mut Rng) -> Request {
+        let kind =
+            before.filter(|_| rng.bool()).map_or(KINDS[rng.usize(..KINDS.len())], |it| it.kind);
+        let mut keys: Vec<_> = (0..self.keys.len()).collect();
+        rng.shuffle(&mut keys);
+        if let Some(before) = before.filter(|_| rng.bool()) {
+            keys.sort_by_key(|key| *key != before.keys[0]);
+        }
+        let has_one = is_simple(kind) || matches!(kind, Kind::Peek | Kind::Follow);
+        keys.truncate(if has_one { 1 } else { [2, 2, 2, 3, 4][rng.usize(..5)] });
+        let is_slow = !is_simple(kind) && rng.u8(..24) == 0;
+        let keeps_reply = kind != Kind::Put && rng.bool();
+        Request { kind, keys, is_slow, keeps_reply, own_id: None, expires_at_ms: None }
+    }
+
+    /// Returns what the router must know of a request.
+    pub fn command(&self, request: &Request) -> Command {
+        let (slot, key) = &self.keys[request.keys[0]];
+        let has_one_slot = request.keys.iter().all(|key| self.keys[*key].0 == *slot);
+        Command {
+            slot: *slot,
+            key: (request.keys.len() == 1).then(|| Command::hash_of(Token::of_key(key))),
+            shape: request.kind as u64,
+            access: request.access(),
+            is_script: request.is_script(),
+            is_spanning: !has_one_slot || request.own_id.is_some(),
+        }
+    }
+
+    /// Returns what a coordinator must know of a request to which its router has given this id.
+    pub fn plan(&self, request: &Request, id: Option<(u64, u64)>, now_ms: u64) -> Plan {
+        Plan {
+            keys: request.keys.iter().map(|key| self.keys[*key].1.clone()).collect(),
+            is_blind: matches!(request.kind, Kind::Exists | Kind::Store),
+            is_write: request.access() == Access::Write,
+            request: request.own_id.or(id),
+            reply_until_ms: request.own_id.map(|_| now_ms + REPLY_KEPT_MS),
+            ..Plan::default()
+        }
+    }
+}
+
+fn is_simple(kind: Kind) -> bool {
+    matches!(kind, Kind::Get | Kind::Put | Kind::Change | Kind::Delete)
+}
+
+impl Request {
+    pub fn access(&self) -> Access {
+        match self.kind {
+            Kind::Get => Access::Read,
+            Kind::Snapshot | Kind::Exists | Kind::Peek => Access::Inspect,
+            _ => Access::Write,
+        }
+    }
+
+    pub fn is_script(&self) -> bool {
+        !is_simple(self.kind)
+    }
+}
+
+impl Program {
+    /// Reads a key and notes what is there. Returns a number that depends on it.
+    fn read(&self, key: usize, records: &mut dyn Records, run: &mut Run) -> Result<usize, Refusal> {
+        let ((slot, name), mut seen) = (&self.workload.keys[key], None);
+        let is_blind = self.request.1.kind == Kind::Exists;
+        if !is_blind {
+            records.read(*slot, name, &mut |found| {
+                let value = found.map(|it| run_in(it.value));
+                seen = found.map(|it| Seen { key, lsn: it.version, is_live: true, value });
+            })?;
+        }
+        if seen.is_none() {
+            let newest = records.newest(*slot, name, self.now_ms)?;
+            seen = newest.map(|it| Seen { key, lsn: it.lsn, is_live: it.is_live, value: None });
+        }
+        run.reads.extend(seen);
+        Ok(seen.and_then(|seen| seen.value).unwrap_or(0))
+    }
+
+    fn decide(&self, records: &mut dyn Records) -> Result<Run, Refusal> {
+        let (request, Request { kind, keys, .. }) = &self.request;
+        let mut run = Run { request: *request, ..Run::default() };
+        let read_count = match kind {
+            Kind::Put | Kind::Store => 0,
+            Kind::Copy | Kind::Move => 1,
+            _ => keys.len(),
+        };
+        let mut sum = 0;
+        for key in &keys[..read_count] {
+            sum += self.read(*key, records, &mut run)?;
+        }
+        let named = sum % self.workload.keys.len();
+        if *kind == Kind::Peek || *kind == Kind::Follow && sum % 3 > 0 {
+            self.read(named, records, &mut run)?;
+        }
+        run.puts = match kind {
+            Kind::Put | Kind::Change | Kind::Transfer | Kind::Store => keys.clone(),
+            Kind::Copy | Kind::Move => keys[1..].to_vec(),
+            Kind::Maybe if sum % 2 == 0 => keys[keys.len() - 1..].to_vec(),
+            Kind::Follow if sum % 5 < 2 && named != keys[0] => vec![keys[0], named],
+            Kind::Follow => vec![named],
+            _ => Vec::new(),
+        };
+        let deleted = run.reads.first().filter(|_| matches!(kind, Kind::Delete | Kind::Move));
+        run.delete = deleted.filter(|seen| seen.is_live).map(|seen| seen.key);
+        Ok(run)
+    }
+}
+
+impl Compute for Program {
+    fn byte_len(&self) -> usize {
+        size_of::<Self>()
+    }
+
+    fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        let Request { is_slow, expires_at_ms, .. } = self.request.1;
+        let Ok(run) = self.decide(records) else { return Vec::new() };
+        if is_slow && records.leave() {
+            return Vec::new();
+        }
+        let value = self.workload.log(run.clone());
+        let put = |key| (key, NewState::Value { value: value.clone(), expires_at_ms });
+        let delete = run.delete.map(|key| (key, NewState::Absent));
+        for (key, state) in run.puts.into_iter().map(put).chain(delete) {
+            let (slot, name) = &self.workload.keys[key];
+            records.write(*slot, name, state);
+        }
+        value
+    }
+
+    fn is_script(&self) -> bool {
+        self.request.1.is_script()
+    }
+
+    fn is_retry(&self) -> bool {
+        self.is_retry
+    }
+
+    fn reply_until_ms(&self) -> Option<u64> {
+        self.request.1.keeps_reply.then_some(self.now_ms + REPLY_KEPT_MS)
+    }
+}
