@@ -145,6 +145,8 @@ mod planted {
         ("lost locks granted anew", "R40"),
         ("lost locks called intact", "R40"),
         ("no vote for what was read", "R40"),
+        ("locks kept in a new term", "R40"),
+        ("an expired value changed", "R40"),
         ("a step answered before its record is committed", "R41"),
         ("a step answered without commit and leases", "R41"),
         ("votes lost at a failover", "R41"),
@@ -163,9 +165,15 @@ mod planted {
         ("a write passes what a vote has read", "R42"),
         ("a commit forgotten early", "R43"),
         ("a lock taken from a vote", "R44"),
+        ("a lock taken from an older attempt", "R44"),
+        ("locks granted before waiting writes", "R44"),
         ("a snapshot of one round", "R45"),
+        ("a snapshot that never takes locks", "R45"),
         ("a retry sent away without a fence", "R46"),
+        ("an update that was sent away overtaken", "R46"),
         ("a reply that is not recorded", "R47"),
+        ("a repeated request committed again", "R47"),
+        ("a repetition with another home", "R47"),
     ];
 
     /// Every defect of gossip that can be planted, with the rule that it breaks, for the gossip simulation.

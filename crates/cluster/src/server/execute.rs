@@ -240,6 +240,7 @@ impl Server {
             let is_behind =
                 |first: u64| number > first && number / REPLY_COUNT == first / REPLY_COUNT;
             self.diverted.get(&client).is_some_and(|(first, _)| is_behind(*first))
+                && !mutant!("an update that was sent away overtaken")
         })
     }
 

@@ -209,7 +209,8 @@ impl Server {
         let owners = lock.read.keys.iter().filter_map(|key| table.owner(key));
         let mut losers = Vec::new();
         for (name, holder) in owners.filter(|(name, _)| *name != lock.name) {
-            let is_younger = (holder.age, name) > (lock.age, lock.name);
+            let is_younger = (holder.age, name) > (lock.age, lock.name)
+                || mutant!("a lock taken from an older attempt");
             match holder.open {
                 Some(_) if self.is_stuck(holder, cx.now) => return Err(Refusal::Locked),
                 Some(_) if mutant!("a lock taken from a vote") => losers.push(name),

@@ -180,7 +180,9 @@ impl Server {
         cx: &mut Context<'_>,
     ) {
         self.drop_waiters(usize::from(slot.index()), cx);
-        self.drop_locks(slot, cx);
+        if !mutant!("locks kept in a new term") {
+            self.drop_locks(slot, cx);
+        }
         let Some(replica) = self.replica_mut(slot) else { return };
         if replica.term != listed.term || replica.as_follower().is_none_or(|h| h.is_learner) {
             replica.listed_at = cx.now;
@@ -199,7 +201,9 @@ impl Server {
 
     /// Becomes a slot's primary. It serves nothing until all members are reconciled (R18).
     fn begin_primary(&mut self, slot: SlotId, listed: &Slot, cx: &mut Context<'_>) {
-        self.drop_locks(slot, cx);
+        if !mutant!("locks kept in a new term") {
+            self.drop_locks(slot, cx);
+        }
         let followers = self.followers(listed, cx.now);
         if let Some(last) = self.replica(slot).and_then(|replica| replica.pending.end()) {
             self.await_sync(slot, last);

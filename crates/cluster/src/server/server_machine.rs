@@ -416,6 +416,9 @@ impl Server {
         if std::mem::take(&mut self.has_new_lease) {
             self.end_waits(cx);
         }
+        if mutant!("locks granted before waiting writes") {
+            self.grant_locks(cx);
+        }
         if std::mem::take(&mut self.has_new_credit) {
             self.admit_waiting(cx);
             self.progress_touched(cx);

@@ -184,7 +184,8 @@ impl Server {
             return mutant!("an attempt goes on without its locks");
         };
         let is_live = |key: &[u8]| newest(replica, key, storage).is_some_and(|it| it.is_live);
-        edits.all(|it| holder.keys.get(&it.key).is_some_and(|was| !was || is_live(&it.key)))
+        let stays = |key: &[u8]| is_live(key) || mutant!("an expired value changed");
+        edits.all(|it| holder.keys.get(&it.key).is_some_and(|was| !was || stays(&it.key)))
     }
 
     /// Checks that a slot has a free place, and disk space for a record that must stay.
@@ -237,7 +238,8 @@ impl Server {
         }
         let kept = request.filter(|_| reply.is_some());
         let kept = kept.and_then(|request| self.kept_reply(slot, request, cx.storage));
-        if kept.is_some() || request.is_some_and(|it| self.known(slot, it, cx.storage).is_some()) {
+        let is_known = request.is_some_and(|it| self.known(slot, it, cx.storage).is_some());
+        if (kept.is_some() || is_known) && !mutant!("a repeated request committed again") {
             self.release(slot, name);
             return Ok(Done::Told(Answer::Repeated(kept)));
         }

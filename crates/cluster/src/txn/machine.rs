@@ -176,7 +176,8 @@ impl Transaction {
             () if is_optimist => name.number,
             () => self.first_age,
         };
-        let needs_locks = self.plan.is_write || self.is_long || !is_optimist;
+        let is_starved = !is_optimist && !mutant!("a snapshot that never takes locks");
+        let needs_locks = self.plan.is_write || self.is_long || is_starved;
         let locks = needs_locks.then_some((name, age));
         self.attempt = Attempt { locks, renewed_at: cx.now, ..Attempt::default() };
         self.attempt_count += 1;
@@ -395,6 +396,7 @@ impl Transaction {
         let len =
             |(_, edits): &(&SlotId, &Vec<Edit>)| edits.iter().map(Edit::byte_len).sum::<usize>();
         let first = self.plan.keys.first().filter(|_| self.plan.reply_until_ms.is_some());
+        let first = first.filter(|_| !mutant!("a repetition with another home"));
         let first = first.map(|key| cx.view.map.ring().slot_of(Token::of_key(key)));
         let Some(home) = first.or(edits.iter().max_by_key(len).map(|(slot, _)| *slot)) else {
             slots.retain(|slot| !used.contains_key(slot));

@@ -26,7 +26,9 @@ mod reads;
 mod routing;
 mod stalls;
 mod standstill;
+mod transactions;
 mod updates;
+mod votes;
 mod walks;
 
 use sim::one_server::host;

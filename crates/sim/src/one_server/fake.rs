@@ -12,7 +12,8 @@ use crate::disk::SimStorage;
 /// A storage of which records can be made unreadable, and which counts what costs a sync.
 #[derive(Debug)]
 pub struct Fake {
-    inner: SimStorage,
+    /// The storage itself.
+    pub inner: SimStorage,
     /// Records that are here and cannot be read.
     pub unreadable: BTreeSet<Lsn>,
     /// Bytes that slots are said to have.

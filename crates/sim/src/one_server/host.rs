@@ -152,6 +152,14 @@ impl Host {
         self.step(Event::FromEcs(FromEcs::Push(delta)));
     }
 
+    /// The coordinator says that all servers know transactions.
+    pub fn raise_level(&mut self) {
+        // A version must change something.
+        let listed = vec![(C, self.machine.map().servers()[&C].clone())];
+        let delta = Delta { level: cluster::Level::OWN, ..self.delta(listed, vec![]) };
+        self.step(Event::FromEcs(FromEcs::Push(delta)));
+    }
+
     /// The coordinator tells of another ring, and of slots that changed with it.
     pub fn change_ring(&mut self, ring: hashring::Ring, slots: Vec<(SlotId, Slot)>) {
         let delta = self.delta(vec![], slots);
@@ -311,11 +319,15 @@ impl Host {
 
     /// A client asks about slot 0; returns what it is told at once, if anything.
     pub fn ask(&mut self, key: &str, ask: Ask) -> Option<Reply> {
-        self.op += 1;
-        let op = OpId(self.op);
-        let key = Bytes::from(key.as_bytes());
-        self.step(Event::Client { op, slot: slot(0), key, ask });
+        let op = self.send(slot(0), key.as_bytes(), ask);
         self.reply(op)
+    }
+
+    /// A client asks about any slot.
+    pub fn send(&mut self, slot: SlotId, key: &[u8], ask: Ask) -> OpId {
+        self.op += 1;
+        self.step(Event::Client { op: OpId(self.op), slot, key: key.into(), ask });
+        OpId(self.op)
     }
 
     /// Returns what an operation was told.

@@ -20,7 +20,6 @@ use cluster::{Lsn, Record, Reply};
 use super::Sent;
 use super::workload::{Kind, Run, Seen, run_in};
 use crate::check::serial::{self, Transaction};
-use crate::plan::Kind as Fault;
 use crate::queue::{MS, Nanos, SECOND};
 use crate::world::World;
 
@@ -246,11 +245,11 @@ impl World {
     pub(super) fn check_kept_reply(&mut self, id: usize, reply: &Reply) {
         let sent = &self.transactions.sent[id];
         let request = &self.transactions.requests[sent.request];
-        let may_fail = |fault| self.plan.kinds.iter().any(|(kind, _)| *kind == fault);
+        let has_been = |fault| self.faults.told.iter().any(|told| told.contains(fault));
         let is_lost = match reply {
             Reply::Unknown => self.now < sent.call + TRIED_FOR_MIN && request.own_id.is_none(),
             Reply::Stored(_) | Reply::Replaced(_) | Reply::Deleted => {
-                request.keeps_reply && !may_fail(Fault::FullDisk) && !may_fail(Fault::Damage)
+                request.keeps_reply && !has_been("is full") && !has_been("cannot read")
             }
             _ => false,
         };

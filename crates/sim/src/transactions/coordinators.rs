@@ -16,7 +16,7 @@ use crate::queue::{MS, Nanos, What};
 use crate::tell;
 use crate::world::World;
 
-/// How long a long run may take.
+/// How long a long run takes at most.
 const LONG_RUN_MAX: Nanos = 200 * MS;
 
 /// A transaction under way.
@@ -67,7 +67,8 @@ impl World {
     pub(super) fn begin_coordinator(&mut self, index: usize, request: usize, tried: Try) {
         let all = &mut self.transactions;
         let plan = all.workload.plan(&all.requests[request], tried.request, self.now / MS);
-        let long_run_max = Duration::from_nanos(LONG_RUN_MAX);
+        // With the higher limit its locks last so long that writes are refused instead of waiting.
+        let long_run_max = Duration::from_nanos([LONG_RUN_MAX, 650 * MS][request % 2]);
         let transaction = Transaction::new(Plan { long_run_max, ..plan });
         let connection = all.connections[index].as_ref().unwrap();
         let (node, tried) = (connection.node, (connection.router.ids().0, tried.id));
