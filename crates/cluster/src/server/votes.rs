@@ -86,6 +86,10 @@ impl Server {
             Done::Now(answer) => Ok(Some(Reply::answered(answer, false))),
             Done::Told(answer) => {
                 let pending = self.replica(slot).and_then(|replica| replica.pending.last());
+                if pending.is_some() && self.has_failed {
+                    // Those records are never committed, and may count after a restart (R11).
+                    return Err(Refusal::Broken);
+                }
                 let reply = Reply::answered(answer, false);
                 match mutant!("a step answered without commit and leases") {
                     true => Ok(Some(reply)),

@@ -172,6 +172,18 @@ fn a_vote_stays_until_its_home_slot_has_decided_r41() {
 }
 
 #[test]
+fn a_step_does_not_wait_for_a_record_that_a_failed_disk_will_never_commit() {
+    let mut host = alone();
+    ask(&mut host, lock(1, "k"));
+    host.syncs = false;
+    assert_eq!(ask(&mut host, commit(1, "k")), None);
+    host.step(Event::StorageFailed);
+    for step in [Step::Decide(name(1)), Step::Look(read("k")), Step::Resolve(name(2), false)] {
+        assert_eq!(reply(&mut host, step), Some(Reply::Refused(Refusal::Broken)));
+    }
+}
+
+#[test]
 fn a_get_waits_for_a_vote_and_then_until_its_changes_are_published_r42() {
     assert_caught(&["a read passes a vote", "a get passes a vote's pending changes"], || {
         let mut host = replicated();
