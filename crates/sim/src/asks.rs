@@ -195,6 +195,7 @@ impl World {
         if wants_permits && matches!(a.ask, Ask::Get) && self.servers[node].rng.bool() {
             self.step(node, cluster::Event::PermitWanted(a.slot));
         }
+        self.strike_at_step(attempt);
         if self.servers[node].machine.is_none() {
             return self.lose_attempt(attempt, 20 * MS);
         }

@@ -292,7 +292,8 @@ impl World {
         self.cut_off(node);
     }
 
-    fn cut_off(&mut self, a: usize) {
+    /// Cuts a node off from all servers and the ECS.
+    pub fn cut_off(&mut self, a: usize) {
         self.separate(self.parties().into_iter().filter(|b| *b != a).map(|b| (a, b)).collect());
     }
 

@@ -57,6 +57,8 @@ struct Rounds {
     replies: BTreeMap<OpId, Reply>,
     /// The attempts that have asked for locks.
     attempts: BTreeSet<Name>,
+    /// What coordinators get in place of the next replies to commits, the last one first.
+    mishaps: Vec<Reply>,
 }
 
 impl Rounds {
@@ -66,7 +68,7 @@ impl Rounds {
         host.syncs = false;
         let (clients, steps, settlements, replies, attempts) = Default::default();
         let names = (0..16).map(Names::new).collect();
-        Self { host, names, clients, steps, settlements, replies, attempts }
+        Self { host, names, clients, steps, settlements, replies, attempts, mishaps: Vec::new() }
     }
 
     fn send(&mut self, slot: SlotId, step: Step) -> OpId {
@@ -86,7 +88,8 @@ impl Rounds {
     fn begin(&mut self, client: usize, script: Script) -> Option<Reply> {
         let plan =
             Plan { keys: script.0.clone(), is_write: !script.1.is_empty(), ..Plan::default() };
-        self.clients.insert(client, (Transaction::new(plan), script));
+        let request = Some((client as u64, self.host.last_op().0));
+        self.clients.insert(client, (Transaction::new(Plan { request, ..plan }), script));
         self.step(client, Event::Tick)
     }
 
@@ -97,7 +100,11 @@ impl Rounds {
         for action in actions {
             match action {
                 Action::Send(id, _, step) => {
+                    let mishap = self.mishaps.pop_if(|_| matches!(step, Step::Commit(_)));
                     let op = self.send(id.slot, step);
+                    if let Some(reply) = mishap {
+                        return self.step(client, Event::Replied(id, reply));
+                    }
                     self.steps.insert(op, (client, id));
                 }
                 Action::Tell(slot, step) => _ = self.send(slot, step),
@@ -186,6 +193,19 @@ fn changes_of_several_keys_have_15_mib_and_not_one_byte_more() {
         let op = host.send(slot(0), &key_of(0), ask);
         assert_eq!(refusal_in(&host.reply(op).unwrap()), refusal, "in one slot");
     }
+}
+
+#[test]
+fn a_commit_whose_reply_is_lost_is_sent_until_it_is_answered_and_counts_once_r41() {
+    assert_caught(&["a lost commit given up"], || {
+        let mut rounds = Rounds::new();
+        rounds.mishaps = vec![Reply::Refused(Refusal::Stopped), Reply::Unknown];
+        rounds.begin(0, Script(vec![key_of(0), key_of(1)], vec![1, 1]));
+        let play = |_| rounds.play().pop().map(|it| it.1).or_else(|| rounds.step(0, Event::Tick));
+        let reply = (0..9).find_map(play).unwrap();
+        let counts = rounds.host.machine.transaction_counts(rounds.host.now);
+        refusal_in(&reply).is_none() && counts.commit_count == 1
+    });
 }
 
 /// Lets clients change two of four keys again and again. Returns the commits of each, and all attempts.

@@ -11,7 +11,8 @@ use cluster::{Ask, Bytes, Refusal, Reply, ServerId, SlotId};
 
 use super::{Happening, Waiter};
 use crate::asks::Owner;
-use crate::disk::Disk;
+use crate::disk::{Crash, Disk};
+use crate::plan::Kind;
 use crate::queue::{MS, Nanos, What};
 use crate::tell;
 use crate::world::World;
@@ -186,6 +187,24 @@ impl World {
         self.transactions.waiters.extend(waiter.map(|it| (attempt, (it, Reply::Unknown))));
         self.ask(Owner::Transactions(from), 0, self.node_of(to), slot, Bytes::from([]), ask);
         self.risk_mishap(attempt, 1);
+    }
+
+    /// Now and then cuts a primary off or ends it just when a step arrives that writes. Drawn faults
+    /// seldom meet the millisecond in which its record is pending.
+    pub fn strike_at_step(&mut self, attempt: usize) {
+        let Ask::Step(step) = &self.attempts[attempt].ask else { return };
+        let writes = step.is_write() || matches!(**step, Step::Resolve(_, true));
+        if !writes || !self.is_time_for_faults() || !self.has_mishap(1) {
+            return;
+        }
+        let kind = self.transactions.rng.choice([Kind::Isolate, Kind::Kill, Kind::Power]);
+        let node = self.attempts[attempt].node;
+        match kind.filter(|kind| self.plan.kinds.iter().any(|(planned, _)| planned == kind)) {
+            Some(Kind::Kill) => self.down(node, Crash::Kill),
+            Some(Kind::Power) => self.down(node, Crash::Power),
+            Some(_) => self.cut_off(node),
+            None => {}
+        }
     }
 
     /// Answers a look by a permit, or sends it to the primary.

@@ -9,7 +9,8 @@
 //! | `checks` | what must hold at the end |
 //!
 //! Connections send their pipelines at about the same moments, so that few requests meet often. Beside
-//! the plan's faults they have *mishaps*: a step or a try is lost or late, or a coordinator vanishes.
+//! the plan's faults they have *mishaps*: a step or a try is lost or late, a coordinator vanishes, or a
+//! primary fails at a step.
 
 mod checks;
 mod coordinators;
