@@ -188,6 +188,16 @@ groups:
           description: >-
             Synchronize it (NTP). Values expire by the median of the servers' clocks, so a second wrong clock could lose data.
 
+      - alert: RingcaskVotesStuck
+        expr: ringcask_votes_stuck > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "votes of transactions stay open at {{ $labels.instance }}, and keep their keys locked"
+          description: >-
+            They wait for a slot that is not served, which `kvclient cluster status` names. Start its servers again.
+
       - alert: RingcaskSlow
         expr: >-
           histogram_quantile(0.99,

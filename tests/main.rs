@@ -8,6 +8,7 @@
 
 mod alerts;
 mod backups;
+mod backups_of_transactions;
 mod certificates;
 mod client_commands;
 mod clocks;

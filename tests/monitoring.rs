@@ -124,6 +124,7 @@ fn each_alert_comes_when_it_should_and_not_before() {
         ),
         ("RingcaskDiskSlow", "ringcask_disk_slow", "0x60 1x60"),
         ("RingcaskClockWrong", "ringcask_clock_skew_seconds", "0.9x60 -7200x60"),
+        ("RingcaskVotesStuck", "ringcask_votes_stuck", "0x60 1x60"),
         ("RingcaskSlow", &format!(r#"{slow},le="1"}}"#), "0x60 0+600x60"),
     ];
     assert_eq!(alerts.collect::<Vec<_>>(), cases.map(|(alert, ..)| alert));

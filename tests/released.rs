@@ -4,6 +4,7 @@
 //! of a cluster with its ECS, stopped in good order and killed. Beside each stands what the old servers answered to `read`
 //! of every key: value and version. Today's must answer the same.
 
+use crate::data_in_and_out::{folder, kvclient};
 use crate::harness::binaries::{binary, released, scratch, top};
 use crate::harness::cluster::SLOT_COUNT;
 use crate::harness::copies::assert_equal;
@@ -334,6 +335,9 @@ fn a_released_cluster_is_upgraded_while_it_serves_redis_and_line_clients() {
             let _end = End(&counting.is_over);
             upgrade(&mut cluster, ecs_turn, |cluster, turn| {
                 counting.follow(cluster);
+                let home = folder();
+                let words = ["backup", "--cluster", home.path().to_str().unwrap()];
+                kvclient(&cluster.servers[0], &words).succeeded();
                 counting.is_over.store(turn == 3, Ordering::Relaxed);
             });
         });

@@ -73,7 +73,7 @@ fn program(info: &Info) -> Option<String> {
     })
 }
 
-/// Returns the warnings about a server's disk, clock and certificate.
+/// Returns the warnings about a server's disk, clock, certificate and votes.
 fn warnings(address: &str, info: &Info) -> Vec<String> {
     let ms = |name: &str| number(info, name).unwrap_or(0_i64) / 1000;
     let slow = is_yes(info, "disk_slow").then(|| {
@@ -85,5 +85,15 @@ fn warnings(address: &str, info: &Info) -> Vec<String> {
         format!("the clock of {address} is {seconds} s {side}: synchronize the clocks (NTP)")
     });
     let certificate = certificate_warning(address, number(info, "certificate_expires_at_s"));
-    [slow, skew, certificate].into_iter().flatten().collect()
+    [slow, skew, certificate, stuck_votes(address, info)].into_iter().flatten().collect()
+}
+
+/// Returns a warning if the server has votes that stay open.
+fn stuck_votes(address: &str, info: &Info) -> Option<String> {
+    let count: u64 = number(info, "votes_stuck")?;
+    let mut oldest = info.get("oldest_stuck_vote")?.split(':').map(|it| it.parse::<u64>().ok());
+    let (slot, home, seconds) = (oldest.next()??, oldest.next()??, oldest.next()??);
+    Some(format!(
+        "votes of transactions stay open at {address} and keep their keys locked ({count}): that of slot {slot} has waited {seconds} s for slot {home}. They end when all slots are served"
+    ))
 }

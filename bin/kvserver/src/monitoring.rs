@@ -152,6 +152,11 @@ const METRICS: &[Metric] = &[
         "Slots of the whole cluster that cannot complete a write now, as far as this server knows.",
     ),
     plain("map_version", "ringcask_map_version", "Version of the cluster's map that is in force."),
+    plain("format_level", "ringcask_format_level", "Format level of that map."),
+    plain("transactions_committed", "ringcask_transactions_total", "Commits in its slots."),
+    plain("transaction_conflicts", "ringcask_conflicts_total", "Attempts that lost their locks."),
+    plain("votes_open", "ringcask_votes_open", "Votes of transactions that await their outcome."),
+    plain("votes_stuck", "ringcask_votes_stuck", "Votes that have been open for 2 s or more."),
     plain("ecs_connected", "ringcask_ecs_connected", "1 while the server is connected to the ECS."),
     plain("links", "ringcask_links", "Connections for replication with other servers."),
     plain(

@@ -13,7 +13,7 @@
 //! a new one. If two servers had the same id, one of them would lack writes that the other has acknowledged.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard};
 
 use crate::disk::{Disk, RealDisk};
 use crate::engine::Engine;
@@ -31,31 +31,69 @@ pub struct BackupReport {
     pub len: u64,
 }
 
-pub(crate) fn run(engine: &Engine, to: &Path) -> Result<BackupReport> {
-    let _no_merges = engine.lock_merging();
-    engine.health.check()?;
-    let mut state = engine.lock_manifest().state.clone();
-    engine.log.seal(&engine.log_context())?;
-    let target = engine.disk.create_folder(to).context("create", || to.to_owned())?;
-    state = merges::state_to_back_up(state, |before| crate::manifest::State {
-        files: before.files,
-        ..engine.lock_manifest().state.clone()
-    });
-    state.growing.clear();
-    // The file that was growing may have taken a record of a higher version before it was sealed.
-    state.version = engine.lock_manifest().state.version;
-    let mut report = BackupReport::default();
-    for file in engine.files.all().iter().filter(|file| state.files.contains(&file.id)) {
-        link(engine, &file.id.data_name(), to)?;
-        if file.has_hint() {
-            link(engine, &file.id.hint_name(), to)?;
-        }
-        report.file_count += 1;
-        report.len += file.data_end();
+/// A backup that has begun. No merge runs while it exists.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct OpenBackup<'s> {
+    engine: &'s Engine,
+    _no_merges: MutexGuard<'s, ()>,
+}
+
+/// The files of a backup, which are final.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct SealedFiles<'b> {
+    engine: &'b Engine,
+    state: manifest::State,
+}
+
+impl<'s> OpenBackup<'s> {
+    pub(crate) fn new(engine: &'s Engine) -> Self {
+        Self { engine, _no_merges: engine.lock_merging() }
     }
-    state.server = Some(new_id());
-    manifest::write_new(&target, engine.id, &state)?;
-    Ok(report)
+
+    /// Makes this the moment of the backup. It takes about one sync, and may be repeated. The
+    /// copy has the slots and commit points that were last persisted.
+    ///
+    /// # Errors
+    /// As [`Store::backup`](crate::Store::backup).
+    pub fn seal(&self) -> Result<SealedFiles<'_>> {
+        let engine = self.engine;
+        engine.health.check()?;
+        let mut state = engine.lock_manifest().state.clone();
+        engine.log.seal(&engine.log_context())?;
+        state = merges::state_to_back_up(state, |before| manifest::State {
+            files: before.files,
+            ..engine.lock_manifest().state.clone()
+        });
+        state.growing.clear();
+        // The file that was growing may have taken a record of a higher version before it was sealed.
+        state.version = engine.lock_manifest().state.version;
+        Ok(SealedFiles { engine, state })
+    }
+}
+
+impl SealedFiles<'_> {
+    /// Links the files into the new folder `to`.
+    ///
+    /// # Errors
+    /// As [`Store::backup`](crate::Store::backup).
+    pub fn link(self, to: &Path) -> Result<BackupReport> {
+        let Self { engine, mut state } = self;
+        let target = engine.disk.create_folder(to).context("create", || to.to_owned())?;
+        let mut report = BackupReport::default();
+        for file in engine.files.all().iter().filter(|file| state.files.contains(&file.id)) {
+            link(engine, &file.id.data_name(), to)?;
+            if file.has_hint() {
+                link(engine, &file.id.hint_name(), to)?;
+            }
+            report.file_count += 1;
+            report.len += file.data_end();
+        }
+        state.server = Some(new_id());
+        manifest::write_new(&target, engine.id, &state)?;
+        Ok(report)
+    }
 }
 
 /// Returns an id that no other store or server has: 128 random bits.

@@ -135,7 +135,7 @@ mod trim;
 mod verify;
 mod write;
 
-pub use backup::{BackupReport, renew_server_id};
+pub use backup::{BackupReport, OpenBackup, SealedFiles, renew_server_id};
 pub use batch::{Appended, Prepared};
 pub use clock::Clock;
 pub use config::{Config, MergeConfig, SyncPolicy};

@@ -17,6 +17,9 @@ pub struct BackupLabel {
     pub keys: u64,
     /// The slots, of 4,096, for which it has every write that was acknowledged before it began.
     pub slots: Vec<u16>,
+    /// Whether it was made without a pause of votes in a cluster that has transactions (R49).
+    #[serde(default)]
+    pub may_split_transactions: bool,
 }
 
 impl BackupLabel {

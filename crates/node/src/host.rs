@@ -86,6 +86,8 @@ pub struct Node {
     pub(crate) ranges: Mutex<Ranges>,
     /// Whether the server is stopping. It then opens no more connections.
     pub(crate) is_ending: AtomicBool,
+    /// Whether it takes part in a cluster's backup.
+    pub(crate) is_cutting: AtomicBool,
     /// Whether writes waited for credit at the last tick.
     pub(crate) is_throttled: AtomicBool,
     pub(crate) heartbeats: Arc<HeartbeatState>,

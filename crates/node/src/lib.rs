@@ -29,12 +29,14 @@
 //! | `ecs_outage`, `unreachable_peers`, `accept_watch` | notice and log problems |
 //! | `disk_watch`, `merge_report`, `descriptors` | watch the disk, log merges, and reserve file descriptors |
 //! | `failed_requests` | counts the requests that are refused or have an unknown outcome |
+//! | `backups` | copies the store, alone or as part of a cluster's backup |
 //! | `queries` | answers questions about the cluster |
 //! | `clock`, `wall_clock` | the clock of leases, and the time of day |
 //! | `threads` | starts and stops the server |
 
 mod accept;
 mod accept_watch;
+mod backups;
 mod batch;
 mod clock;
 pub mod descriptors;
@@ -76,6 +78,7 @@ mod unsynced_replies;
 pub mod wall_clock;
 
 pub use accept::{Accepted, PeerConnection};
+pub use backups::{Cut, CutProgress};
 pub use batch::{Batch, Outcome};
 pub use disk_watch::DiskWatch;
 pub use ecs_address::EcsAddress;

@@ -147,12 +147,17 @@ impl Node {
         let (waits, read_waits) = (machine.waits(), machine.read_waits());
         let replication_len: usize = core.links.values().map(net::Sender::queued_len).sum();
         let transactions = machine.transaction_counts(now);
+        let oldest = transactions.stuck.iter().max_by_key(|(.., age)| *age);
+        let oldest = oldest.map(|(slot, home, age)| {
+            format!("{}:{}:{}", slot.index(), home.index(), age.as_secs())
+        });
         vec![
             pair("server", self.id.to_string()),
             pair("cluster", format!("{:032x}", self.welcome.cluster)),
             pair("standing", standing.into()),
             pair("incarnation", machine.incarnation().to_string()),
             pair("map_version", machine.map().version().to_string()),
+            pair("format_level", machine.map().level().0.to_string()),
             pair("ecs", self.ecs_address().unwrap_or_default()),
             pair(
                 "ecs_nodes",
@@ -168,6 +173,7 @@ impl Node {
             pair("transaction_conflicts", transactions.conflict_count.to_string()),
             pair("votes_open", transactions.open_count.to_string()),
             pair("votes_stuck", transactions.stuck.len().to_string()),
+            pair("oldest_stuck_vote", oldest.unwrap_or_else(|| "-".into())),
             pair("slots_primary", primary.to_string()),
             pair("slots_backup", replica.to_string()),
             pair("slots_learner", learner.to_string()),

@@ -170,6 +170,7 @@ impl Start {
         let node = Arc::new(Node {
             inbox,
             has_sole_copies: AtomicBool::new(false),
+            is_cutting: AtomicBool::new(false),
             permits,
             turns: Arc::clone(&core.turns),
             map: Arc::clone(&core.map),

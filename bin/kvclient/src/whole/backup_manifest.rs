@@ -89,8 +89,8 @@ impl Manifest {
         let shown = folder.display();
         let names = copy_names(folder).map_err(|error| format!("cannot read {shown}: {error}"))?;
         let labelled = names.into_iter().filter_map(|name| {
-            let text = fs::read(folder.join(&name).join(BackupLabel::NAME)).ok()?;
-            Some((name, serde_json::from_slice::<BackupLabel>(&text).ok()?))
+            let label = label_of(&folder.join(&name))?;
+            Some((name, label))
         });
         let labelled: Vec<_> = labelled.collect();
         let times = labelled.iter().map(|(_, label)| label.began_at_ms);
@@ -123,6 +123,11 @@ impl Manifest {
             _ => Err(io::Error::other("it was written by a later version")),
         }
     }
+}
+
+/// Returns the label of a server's copy, if it has one.
+pub(crate) fn label_of(copy: &Path) -> Option<BackupLabel> {
+    serde_json::from_slice(&fs::read(copy.join(BackupLabel::NAME)).ok()?).ok()
 }
 
 /// Returns the names of the folders in `folder` that hold a store, in order. Hidden ones are left over from interrupted commands.

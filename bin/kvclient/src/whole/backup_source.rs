@@ -4,10 +4,11 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bitcask::{Config, Lsn, ReadOnlyDisk, Records, SlotId, Store};
+use cluster::txn::FIRST_VOTE;
 
 use crate::data::entry::{End, Entry, Found, Place};
 use crate::data::source::Source;
@@ -61,16 +62,7 @@ impl BackupSource {
         let Some(Chosen { index, folder, slots }) = self.copies.pop_front() else {
             return Ok(false);
         };
-        let disk = Arc::new(ReadOnlyDisk::open(&folder)?);
-        let config = Config {
-            key_len_max: Config::KEY_LEN_CEILING,
-            value_len_max: Config::VALUE_LEN_CEILING,
-            cache_len: 0,
-            reserve_len: 0,
-            has_background: false,
-            ..Config::default()
-        };
-        let (store, _) = Store::open_on(disk, config).map_err(io::Error::other)?;
+        let store = open(&folder)?;
         let slot_count = u64::from(bitcask::SLOT_COUNT);
         let first_part = u64::try_from(index).unwrap_or(u64::MAX).saturating_mul(slot_count);
         let first_part = first_part.saturating_add(self.first_part);
@@ -78,6 +70,38 @@ impl BackupSource {
         self.current = Some(Current { store, slots, first_part, left, records: None });
         Ok(true)
     }
+}
+
+/// Opens a copy without changing it.
+fn open(folder: &Path) -> io::Result<Store> {
+    let disk = Arc::new(ReadOnlyDisk::open(folder)?);
+    let config = Config {
+        key_len_max: Config::KEY_LEN_CEILING,
+        value_len_max: Config::VALUE_LEN_CEILING,
+        cache_len: 0,
+        reserve_len: 0,
+        has_background: false,
+        ..Config::default()
+    };
+    let (store, _) = Store::open_on(disk, config).map_err(io::Error::other)?;
+    Ok(store)
+}
+
+/// Publishes a slot's pending records. They may have been acknowledged: a server learns that a little
+/// later. A copy has all of an atomic batch or nothing (R25), so this splits none.
+fn publish_pending(store: &Store, slot: SlotId) {
+    for pending in store.pending(slot) {
+        store.publish_pending(slot, pending.lsn, &pending.key);
+    }
+}
+
+/// Returns whether a copy has a vote, pending or published, without its end.
+pub(super) fn has_open_vote(folder: &Path) -> io::Result<bool> {
+    let store = open(folder)?;
+    Ok(SlotId::all().filter(|slot| store.has_slot(*slot)).any(|slot| {
+        publish_pending(&store, slot);
+        store.entry(slot, &FIRST_VOTE).is_some_and(|entry| !entry.is_tombstone)
+    }))
 }
 
 impl Current {
@@ -88,10 +112,7 @@ impl Current {
             if part < from_part {
                 continue;
             }
-            // They may have been acknowledged: a server learns that a little later.
-            for pending in self.store.pending(slot) {
-                self.store.publish_pending(slot, pending.lsn, &pending.key);
-            }
+            publish_pending(&self.store, slot);
             let records = self.store.records(slot, Lsn::default()).map_err(io::Error::other)?;
             self.records = Some(records.without_reserved());
             return Ok(Some(part));

@@ -1,12 +1,11 @@
 //! `backup --cluster`: has every server copy its data at the same time, and writes down what is where.
 
 use std::collections::BTreeSet;
-use std::panic::resume_unwind;
 use std::path::Path;
-use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
-use client::{Backup, Client, Config, Error, Outcome, Range};
+use client::{Client, Config, Range};
+use cluster::Level;
 use indicatif::HumanBytes;
 
 use crate::answer::{Answer, explain};
@@ -15,6 +14,7 @@ use crate::exit_status::Status;
 use crate::{progress, server_info, show};
 
 use super::backup_manifest::{self, Manifest, NAME, ServerCopy, Slots};
+use super::cut::{self, Made, Part};
 
 /// How long a server may take. It links files, which is quick, but may have to wait for a merge to end.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(10 * 60);
@@ -33,17 +33,20 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     let ranges = client.keyrange_read()?;
     let servers: BTreeSet<String> = ranges.iter().map(|range| range.server.to_string()).collect();
     let copiers = servers.into_iter().map(|server| Copier::new(server, folder, client.config()));
-    let mut all = Copying { maps: vec![ranges], problems: Vec::new(), made: Vec::new() };
+    let mut all = Copying { maps: vec![ranges], ..Copying::default() };
     let mut copiers: Vec<Copier> = copiers.filter_map(|copier| all.reached(copier)).collect();
 
     let (began_at, began) = (End::after(Duration::ZERO), Instant::now());
-    let outcomes = copy_at_once(&mut copiers);
+    let outcomes = copy_at_once(&mut copiers, all.is_cut).map_err(|why| {
+        all.problems.push(why);
+        refused(all.problems.join("\n"))
+    })?;
     let (ended_at, took) = (End::after(Duration::ZERO), began.elapsed());
 
     let copies = copiers.into_iter().zip(outcomes);
     let mut copies: Vec<ServerCopy> =
         copies.filter_map(|(copier, outcome)| all.copied(copier, outcome)).collect();
-    for copy in &mut copies {
+    for copy in copies.iter_mut().filter(|_| !all.is_cut) {
         copy.slots = backup_manifest::runs(&complete(&all.maps, &copy.server));
     }
     let slots: Vec<Slots> = copies.iter().map(ServerCopy::slots).collect();
@@ -82,24 +85,28 @@ fn check(folder: &str) -> Result<(), Answer> {
     Ok(())
 }
 
-/// Has all servers copy their data at the same time.
-fn copy_at_once(copiers: &mut [Copier]) -> Vec<Outcome<Backup>> {
+/// Has all servers copy their data at the same time: by a cut, if the cluster has transactions.
+fn copy_at_once(copiers: &mut [Copier], is_cut: bool) -> Result<Vec<Made>, String> {
     let sign = progress::bar(progress::WAIT, "the servers are copying their data", None);
     sign.enable_steady_tick(Duration::from_millis(100));
-    let outcomes = std::thread::scope(|scope| {
-        let threads: Vec<_> =
-            copiers.iter_mut().map(|copier| scope.spawn(|| copier.copy())).collect();
-        let join = |thread: ScopedJoinHandle<'_, _>| {
-            thread.join().unwrap_or_else(|panic| resume_unwind(panic))
-        };
-        threads.into_iter().map(join).collect()
-    });
+    let outcomes = match is_cut {
+        true => cut::run(copiers.iter().map(Copier::part).collect()),
+        false => Ok(cut::at_once(copiers, Copier::copy)),
+    };
     sign.finish_and_clear();
     outcomes
 }
 
+/// Returns whether a server's `info` says that its cluster has transactions.
+fn has_transactions(info: &[(String, String)]) -> bool {
+    server_info::figure(info, "format_level").map(Level) >= Some(Level::TRANSACTIONS)
+}
+
 /// What has been learned while servers copy their data.
+#[derive(Default)]
 struct Copying {
+    /// Whether the cluster has transactions, so that the servers say which slots are whole.
+    is_cut: bool,
     /// Every server's map, before and after.
     maps: Vec<Vec<Range>>,
     problems: Vec<String>,
@@ -140,15 +147,23 @@ impl Copying {
                 return None;
             }
         }
+        self.is_cut = self.is_cut || copier.client.info().is_ok_and(|info| has_transactions(&info));
         Some(copier)
     }
 
     /// Asks a server that has copied its data for its map again. Returns the copy if there is one.
-    fn copied(&mut self, mut copier: Copier, outcome: Outcome<Backup>) -> Option<ServerCopy> {
-        let made = outcome.into_result().map_err(|error| error.to_string()).and_then(|backup| {
+    fn copied(&mut self, mut copier: Copier, outcome: Made) -> Option<ServerCopy> {
+        let made = outcome.and_then(|(len, slots)| {
             self.made.push(format!("{} on the machine of {}", copier.path, copier.server));
             self.maps.push(copier.client.keyrange_read().map_err(|error| error.to_string())?);
-            copier.copied(&backup).map_err(|error| error.to_string())
+            let info = copier.client.info().map_err(|error| error.to_string())?;
+            if has_transactions(&info) && !self.is_cut {
+                return Err(format!("{} has begun to use transactions; try again", copier.server));
+            }
+            let (Copier { server, path, name, .. }, slots) =
+                (copier, backup_manifest::runs(&slots));
+            let keys = server_info::figure(&info, "keys").unwrap_or_default();
+            Ok(ServerCopy { server, path, name, bytes: len, keys, slots })
         });
         made.map_err(|why| self.problems.push(why)).ok()
     }
@@ -175,20 +190,14 @@ impl Copier {
         Self { client: Client::new(vec![server.clone()], config.clone()), server, path, name }
     }
 
-    fn copy(&mut self) -> Outcome<Backup> {
-        self.client.backup(self.path.as_bytes(), BACKUP_TIMEOUT)
+    /// Makes a copy without a cut. The maps will say which slots are whole in it.
+    fn copy(&mut self) -> Made {
+        let backup = self.client.backup(self.path.as_bytes(), BACKUP_TIMEOUT).into_result();
+        backup.map(|backup| (backup.len, Slots::new())).map_err(|error| error.to_string())
     }
 
-    fn copied(&mut self, backup: &Backup) -> Result<ServerCopy, Error> {
-        let info = self.client.info()?;
-        let keys = server_info::figure(&info, "keys");
-        Ok(ServerCopy {
-            server: self.server.clone(),
-            path: self.path.clone(),
-            name: self.name.clone(),
-            bytes: backup.len,
-            keys: keys.unwrap_or_default(),
-            slots: Vec::new(),
-        })
+    fn part(&self) -> Part {
+        let config = Config { timeout: BACKUP_TIMEOUT, ..self.client.config().clone() };
+        Part::new(&self.server, &self.path, config)
     }
 }

@@ -11,11 +11,14 @@
 //! its server held it before and after, according to every server that was asked. A write is acknowledged only when all holders of its
 //! slot have it in their logs, so a complete copy has all writes that were acknowledged before.
 //!
+//! In a cluster with transactions the servers take the steps of a [`cut`] instead, and each says which slots are whole in its copy.
+//!
 //! A restore reads each slot from one copy, and reads as few copies as possible. So the data of up to three servers comes from one copy, of
 //! one moment.
 
 pub(crate) mod backup_manifest;
 mod backup_source;
 pub(crate) mod copy_cluster;
+mod cut;
 pub(crate) mod restore_cluster;
 pub(crate) mod verify_cluster;

@@ -12,7 +12,7 @@ use crate::signals::Signals;
 use crate::{import, offline, server_info, show};
 
 use super::backup_manifest::{self, Manifest, Slots};
-use super::backup_source::{BackupSource, Chosen};
+use super::backup_source::{self, BackupSource, Chosen};
 
 /// Checks the backup in `folder` and stores its entries, from part `from_part` on.
 pub(crate) fn run(client: &mut Client, folder: &Path, from_part: u64) -> io::Result<Status> {
@@ -82,7 +82,7 @@ fn choose(folder: &Path, manifest: &Manifest) -> (Vec<Chosen>, Slots) {
         // Of several with as many slots the first, so that another run chooses the same.
         there.sort_by_key(|copy| (copy.slots.len(), std::cmp::Reverse(copy.index)));
         let Some(best) = there.pop().filter(|copy| !copy.slots.is_empty()) else { break };
-        if is_whole(&best.folder) {
+        if is_whole(&best.folder) && is_settled(&best.folder) {
             left.retain(|slot| !best.slots.contains(slot));
             chosen.push(best);
         }
@@ -100,6 +100,26 @@ fn is_whole(folder: &Path) -> bool {
     };
     complain(&format!("{} is not used: {why}", folder.display()));
     false
+}
+
+/// Checks a copy that was not cut (R49) for open votes, and reports what it finds. In a copy that was,
+/// the slots with open votes are not listed as complete.
+fn is_settled(folder: &Path) -> bool {
+    let may_split = backup_manifest::label_of(folder).map(|label| label.may_split_transactions);
+    let found =
+        if may_split == Some(false) { Ok(false) } else { backup_source::has_open_vote(folder) };
+    let shown = folder.display();
+    match &found {
+        Ok(true) => complain(&format!(
+            "{shown} is not used: it has half a transaction, because it was not made by `backup --cluster` of version 0.1.5 or later"
+        )),
+        Ok(false) if may_split == Some(true) => complain(&format!(
+            "{shown} was not made by `backup --cluster` of version 0.1.5 or later: transactions of that moment may be restored in part"
+        )),
+        Ok(false) => {}
+        Err(error) => complain(&format!("{shown} is not used: {error}")),
+    }
+    matches!(found, Ok(false))
 }
 
 /// Returns about how many keys are read from a copy, for the progress bar.

@@ -36,6 +36,9 @@ const MAP_REQUEST: &[u8] = b"map";
 /// The request to ignore the ECS's groups below a generation; `ecs rebuild` uses it.
 const PROMISE_REQUEST: &[u8] = b"promise ";
 
+/// A step of a cluster's backup.
+const CUT_REQUEST: &[u8] = b"cut ";
+
 /// The request for this server's view of the others; operators use it while the ECS is down.
 const MEMBERS_REQUEST: &[u8] = b"members";
 
@@ -59,6 +62,7 @@ pub(crate) struct LineSession {
     /// The server's address that this client connected to.
     local_address: SocketAddr,
     scanner: Scanner,
+    cut: Option<node::Cut>,
     unsettled_writes: UnsettledKeys,
     unsettled_reads: UnsettledKeys,
     /// The last batch, which is reused when it is answered.
@@ -91,6 +95,7 @@ impl LineSession {
             login,
             local_address: peer.local,
             scanner: Scanner::default(),
+            cut: None,
             unsettled_writes: UnsettledKeys::default(),
             unsettled_reads: UnsettledKeys::default(),
             batch: Arc::default(),
@@ -166,13 +171,12 @@ impl LineSession {
             }
             return Next::Continue;
         }
-        if let Some(generation) =
-            line.strip_prefix(PROMISE_REQUEST).filter(|_| !commands.is_empty())
+        if !commands.is_empty()
+            && [PROMISE_REQUEST, CUT_REQUEST].iter().any(|it| line.starts_with(it))
         {
             self.submit(requests, replies);
-            match self.promise(generation) {
-                Ok(true) => replies.buffer().extend_from_slice(b"promise_success stored\r\n"),
-                Ok(false) => replies.buffer().extend_from_slice(b"promise_success unstored\r\n"),
+            match self.administer(line, replies) {
+                Ok(reply) => replies.buffer().extend(reply.bytes().chain(*b"\r\n")),
                 Err(why) => permissions::error(why).encode_into(common.dialect, replies.buffer()),
             }
             return Next::Continue;
@@ -215,13 +219,20 @@ impl LineSession {
         Next::Continue
     }
 
-    /// Executes the request `promise <generation>`. Returns whether the promise is on the disk.
-    fn promise(&self, generation: &[u8]) -> Result<bool, String> {
+    /// Executes the request `cut <step>` or `promise <generation>`, and returns its reply.
+    fn administer(&mut self, line: &[u8], replies: &mut Replies) -> Result<String, String> {
+        if let Some(step) = line.strip_prefix(CUT_REQUEST) {
+            self.login.check(Need::Admin).map_err(|denial| denial.to_string())?;
+            let json = backups::step_cut(&mut self.cut, step, (&self.node, &self.common), replies)?;
+            return Ok(format!("cut_success {json}"));
+        }
+        let generation = line.strip_prefix(PROMISE_REQUEST).unwrap_or_default();
         let need = if self.login.is_cluster() { Need::Login } else { Need::Admin };
         self.login.check(need).map_err(|denial| denial.to_string())?;
         let generation = str::from_utf8(generation).ok().and_then(|it| it.parse::<u32>().ok());
         let generation = generation.ok_or("usage: promise <generation>")?;
-        Ok(self.node.promise(generation.into()))
+        let how = if self.node.promise(generation.into()) { "stored" } else { "unstored" };
+        Ok(format!("promise_success {how}"))
     }
 
     /// Answers the reads, or adds them to the requests for the state machine.
@@ -447,6 +458,8 @@ impl LineSession {
                 return Next::Continue;
             }
             Ok(Request::Backup { path }) => {
+                // The backup would wait for it for ever.
+                self.cut = None;
                 replies.wait_completed();
                 backups::back_up(&self.node, &common, &path)
                     .encode_into(common.dialect, replies.buffer());

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::backup::{self, BackupReport};
+use crate::backup::{BackupReport, OpenBackup};
 use crate::error::Result;
 use crate::maintain;
 use crate::merge::{self, MergeReport};
@@ -35,7 +35,14 @@ impl Store {
     /// system. What was written until then stays there.
     pub fn backup(&self, to: &Path) -> Result<BackupReport> {
         self.persist_commit_points()?;
-        backup::run(&self.engine, to)
+        self.begin_backup().seal()?.link(to)
+    }
+
+    /// Begins a backup whose moment the caller chooses. It waits for a running merge.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn begin_backup(&self) -> OpenBackup<'_> {
+        OpenBackup::new(&self.engine)
     }
 
     /// Returns how many bytes puts may still take of the disk, beside the reserve; `None` if the disk does not tell.

@@ -167,7 +167,9 @@ impl Server {
 
     /// Answers the requests for locks that need not wait, the oldest first.
     pub(super) fn grant_locks(&mut self, cx: &mut Context<'_>) {
-        while let Some(slot) = self.unlocked.pop_first() {
+        while cx.now >= self.votes_paused_until
+            && let Some(slot) = self.unlocked.pop_first()
+        {
             let Some(table) = self.locks.get_mut(&slot) else { continue };
             let mut candidates = std::mem::take(&mut table.candidates);
             // A younger attempt must not take what an older one waits for.

@@ -9,6 +9,7 @@
 //! | `execute` | updates: commands, transactions and scripts |
 //! | `unreplicated` | writes to slots that no other server holds |
 //! | `locks`, `votes` | transactions over several slots, as the primary of one |
+//! | `cuts` | the moment of a cluster's backup |
 //! | `defer`, `lease_waits` | operations that wait until their slot is served again |
 //! | `credit`, `credit_queue` | writes that wait until their followers have room |
 //! | `primary` | as a slot's primary: new records, commits |
@@ -33,6 +34,7 @@ mod catch_up;
 mod clients;
 mod credit;
 mod credit_queue;
+mod cuts;
 mod damage;
 mod defer;
 mod ecs_requests;
@@ -59,6 +61,7 @@ mod unreplicated;
 mod votes;
 mod wait_queue;
 
+pub use cuts::Mark;
 pub use locks::TransactionCounts;
 pub use server_machine::{Identity, Server};
 pub use slot_status::{Role, SlotStatus};

@@ -123,6 +123,8 @@ pub struct Server {
     /// Slots whose requests for locks are checked when this step ends.
     pub(super) unlocked: SlotSet,
     pub(super) locks_checked_at: Time,
+    /// Until when it grants no locks and takes no votes, for a backup (R49).
+    pub(super) votes_paused_until: Time,
     /// The highest age of an attempt that it has seen.
     pub(super) age_max: u64,
     pub(super) counts: TransactionCounts,
@@ -299,6 +301,7 @@ impl Server {
             locks: BTreeMap::new(),
             unlocked: SlotSet::default(),
             locks_checked_at: Time(0),
+            votes_paused_until: Time(0),
             age_max: 0,
             counts: TransactionCounts::default(),
             diverted: BTreeMap::new(),

@@ -212,7 +212,8 @@ impl Server {
         cx: &mut Context<'_>,
     ) -> Result<Done, Refusal> {
         self.may_write(slot)?;
-        if !self.still_holds((slot, name), edits.iter(), cx.storage) {
+        let is_paused = cx.now < self.votes_paused_until;
+        if is_paused || !self.still_holds((slot, name), edits.iter(), cx.storage) {
             return Ok(Done::Now(Answer::No));
         }
         let place = self.place_in(slot, |table| &table.votes, cx.storage)?;
