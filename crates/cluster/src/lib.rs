@@ -53,6 +53,7 @@ mod listed;
 mod lock_table;
 mod map;
 mod message;
+mod packed_reply;
 mod pauses;
 mod peer;
 mod peer_health;

@@ -141,6 +141,16 @@ pub trait Compute: fmt::Debug + Send + Sync {
         None
     }
 
+    /// Returns a number that stands for a reply, if there is one. A small one needs no record of its own.
+    fn code_of(&self, _reply: &[u8]) -> Option<i64> {
+        None
+    }
+
+    /// Returns the reply that a [number](Self::code_of) stands for.
+    fn reply_of(&self, _code: i64) -> Vec<u8> {
+        Vec::new()
+    }
+
     /// Returns the new state of the only key, and the reply. New code implements [`run`](Self::run).
     fn compute(&self, _current: Option<Current<'_>>) -> Updated {
         Updated { state: NewState::Same, reply: Vec::new() }

@@ -171,6 +171,14 @@ impl Compute for Job<'_> {
         let is_derivable = self.request.repeated_reply().is_some();
         (!is_derivable).then(|| self.request.now_ms() + REPLY_KEPT_MS)
     }
+
+    fn code_of(&self, reply: &[u8]) -> Option<i64> {
+        resp::parse_integer(reply.strip_prefix(b":")?.strip_suffix(b"\r\n")?)
+    }
+
+    fn reply_of(&self, code: i64) -> Vec<u8> {
+        format!(":{code}\r\n").into_bytes()
+    }
 }
 
 /// The state machine's records, as commands see them.

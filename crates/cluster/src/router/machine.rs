@@ -398,9 +398,9 @@ impl Router {
         let mut left_count = 0;
         self.round += 1;
         // A number's remainder is its place among the round's writes to its slot, and names its reply (R47).
-        let first_number = (self.ids.1 / REPLY_COUNT + 1) * REPLY_COUNT;
+        let last_number = (self.ids.1 + count as u64) | (REPLY_COUNT - 1);
         for (index, position) in (self.answered_count..).zip(0..count) {
-            let (earlier, [routed, ..]) = run.split_at_mut(position) else { break };
+            let Some([routed, later @ ..]) = run.get_mut(position..count) else { break };
             if !is_open(routed) {
                 continue;
             }
@@ -416,10 +416,11 @@ impl Router {
             };
             let needs_number = routed.command.access == Access::Write && !is_standalone;
             if needs_number && !pipelines::keeps_its_number(routed.is_lost) {
-                let place =
-                    earlier.iter().filter(|it| it.command.slot == routed.command.slot).count();
-                let number = first_number + place as u64;
-                (routed.request, self.ids.1) = (Some((self.ids.0, number)), self.ids.1.max(number));
+                let is_behind = |it: &&Routed| {
+                    it.command.slot == routed.command.slot && it.command.access == Access::Write
+                };
+                let number = last_number - later.iter().filter(is_behind).count() as u64;
+                (routed.request, self.ids.1) = (Some((self.ids.0, number)), last_number);
             }
             (routed.state, left_count) = (State::Trying(place), left_count + 1);
             let Routed { request, is_lost: is_retry, may_be_large, .. } = *routed;

@@ -10,6 +10,7 @@
 use crate::event::{Action, Ask, OpId, Outcome, ReadTicket, Refusal, Reply};
 use crate::ledger::{self, FIRST_VOTE};
 use crate::message::RequestEntry;
+use crate::packed_reply;
 use crate::replica::{Phase, Primary, Replica, RoleState, Waiter};
 use crate::rules::{hand_over, lease_terms, membership, old_messages, reconciliation, safe_reads};
 use crate::server::member_changes::requested_learner;
@@ -18,6 +19,7 @@ use crate::server::server_machine::{Context, Server};
 use crate::server::wait_queue::Operation;
 use crate::storage::Storage;
 use crate::types::{Bytes, Lsn, ServerId, SlotId, Time};
+use crate::update::Compute;
 
 /// The newest record of a key on its primary.
 #[derive(Clone, Copy, Debug)]
@@ -223,8 +225,9 @@ impl Server {
             && let Some(mut known) = self.known(slot, request, cx.storage)
         {
             writable?;
-            let is_update = matches!(asked.ask, Ask::Update { .. });
-            if let Some(kept) = self.kept_reply(slot, request, cx.storage).filter(|_| is_update) {
+            if let Ask::Update { update, .. } = &asked.ask
+                && let Some(kept) = self.reply_to_repeat(slot, request, &*update.0, cx.storage)
+            {
                 let reply = Reply::Updated { reply: kept[..].into(), has_written: true };
                 known = (replica.pending.last(), reply);
             }
@@ -365,6 +368,20 @@ impl Server {
         known_request(self.replica(slot)?, self.newest_request(slot, client, storage)?, number)
     }
 
+    /// Returns the reply to an update that was executed before, from its request entry or its record (R47).
+    fn reply_to_repeat(
+        &self,
+        slot: SlotId,
+        request: (u64, u64),
+        compute: &dyn Compute,
+        storage: &mut dyn Storage,
+    ) -> Option<Bytes> {
+        match packed_reply::unpack(self.newest_request(slot, request.0, storage)?.request) {
+            (last, Some(code)) if last.number == request.1 => Some(compute.reply_of(code).into()),
+            _ => self.kept_reply(slot, request, storage),
+        }
+    }
+
     /// Returns the reply that was recorded with a request's changes (R47).
     pub(super) fn kept_reply(
         &self,
@@ -390,6 +407,7 @@ fn known_request(
     last: RequestEntry,
     number: u64,
 ) -> Option<(Option<Lsn>, Reply)> {
+    let last = RequestEntry { request: packed_reply::unpack(last.request).0, ..last };
     let outcome = Outcome::from_code(last.request.outcome)?;
     if last.request.number > number {
         // The request may have been done before the later one, whose outcome has replaced it.

@@ -18,6 +18,7 @@ use smallvec::SmallVec;
 
 use crate::event::{Outcome, Refusal, Reply};
 use crate::ledger::{self, REPLY_COUNT, REPLY_LEN_MAX};
+use crate::packed_reply;
 use crate::replica::Waiter;
 use crate::rules::old_messages;
 use crate::server::clients::{Newest, newest};
@@ -27,7 +28,7 @@ use crate::server::wait_queue::Operation;
 use crate::steps::{CHANGES_LEN_MAX, Edit, READ_LEN_MAX};
 use crate::storage::Storage;
 use crate::storage_types::{Entry, Refused};
-use crate::types::{Bytes, Lsn, Record, SlotId, Time};
+use crate::types::{Bytes, Lsn, Record, Request, SlotId, Time};
 use crate::update::{Compute, Current, NewState, Records};
 use crate::write::Write;
 
@@ -311,7 +312,7 @@ impl Server {
                 .ok_or(Refusal::NeedsLocks)?;
         }
         let (has_put, has_written) = (ran.has_put(), !ran.changes.is_empty());
-        let kept = self.reply_record(slot, (&asked, compute), &ran, cx.storage);
+        let records = self.request_records(slot, (&asked, compute), &ran, cx.storage);
         let Ran { changes, reply, pending, .. } = ran;
         let reply = match needs_locks {
             true => Reply::Refused(Refusal::NeedsLocks),
@@ -321,7 +322,7 @@ impl Server {
             writable?;
         }
         let proposals = match fence {
-            _ if has_written => Self::proposals(&asked, slot, changes, kept)?,
+            _ if has_written => Self::proposals(&asked, slot, changes, records)?,
             Some((client, number)) => {
                 let request = Some(Outcome::Void.request((client, number.saturating_add(1))));
                 vec![Proposal { key: Bytes::from([]), value: None, expires_at_ms: None, request }]
@@ -334,23 +335,32 @@ impl Server {
         Ok(None)
     }
 
-    /// Returns the record of an update's reply, if a successor may be asked for that (R47). It is left out
-    /// where it could make the update fail.
-    fn reply_record(
+    /// Returns an update's request entry, and the record of its reply if that needs one (R47). The record is
+    /// left out where it could make the update fail.
+    fn request_records(
         &self,
         slot: SlotId,
         (asked, compute): (&Operation, &dyn Compute),
         ran: &Ran,
         storage: &dyn Storage,
-    ) -> Option<Edit> {
-        let (request, until_ms) = asked.request().zip(compute.reply_until_ms())?;
+    ) -> (Option<Request>, Option<Edit>) {
+        let Some(request) = asked.request() else { return (None, None) };
+        let entry = Some(outcome_of(&ran.changes).request(request));
         let is_kept = !ran.changes.is_empty()
+            && self.map.has_transactions()
+            && !mutant!("a reply that is not recorded");
+        let Some(until_ms) = compute.reply_until_ms().filter(|_| is_kept) else {
+            return (entry, None);
+        };
+        let packed = compute.code_of(&ran.reply).and_then(|code| packed_reply::pack(request, code));
+        let needs_record = packed.is_none()
             && ran.reply.len() <= REPLY_LEN_MAX
             && ran.reply.len() + ran.changes_len(&asked.key) <= CHANGES_LEN_MAX
-            && self.map.has_transactions()
-            && self.check_room(slot, true, storage).is_ok()
-            && !mutant!("a reply that is not recorded");
-        is_kept.then(|| ledger::reply_record(request, &ran.reply, until_ms))
+            && self.check_room(slot, true, storage).is_ok();
+        (
+            packed.or(entry),
+            needs_record.then(|| ledger::reply_record(request, &ran.reply, until_ms)),
+        )
     }
 
     /// Returns the records of an update's changes. The first has its request id.
@@ -358,12 +368,11 @@ impl Server {
         asked: &Operation,
         slot: SlotId,
         changes: Changes,
-        reply: Option<Edit>,
+        (mut request, reply): (Option<Request>, Option<Edit>),
     ) -> Result<Vec<Proposal>, Refusal> {
         if changes.iter().any(|change| change.slot != slot) {
             return Err(Refusal::Stopped);
         }
-        let mut request = asked.request().map(|request| outcome_of(&changes).request(request));
         let proposal = |Change { key, state, .. }| {
             let (value, expires_at_ms) = state.parts();
             let key = key.unwrap_or_else(|| Bytes::clone(&asked.key));

@@ -6,6 +6,7 @@
 use std::hint::black_box;
 
 use crate::event::{Ask, Outcome, Reply};
+use crate::packed_reply;
 use crate::replica::{Phase, Replica};
 use crate::rules::commits;
 use crate::server::server_machine::{Context, Server};
@@ -126,8 +127,8 @@ impl Server {
             && self.ecs.min_copies <= 1;
         let replica = self.replica_mut(slot).filter(|replica| is_usual && replica.is_alone())?;
         let last = request.and_then(|(client, _)| storage.request(slot, client));
-        let is_known =
-            last.is_some_and(|last| Some(last.request.number) >= request.map(|(_, n)| n));
+        let last = last.map(|last| packed_reply::unpack(last.request).0.number);
+        let is_known = last.is_some() && last >= request.map(|(_, number)| number);
         (!is_known).then_some(replica)
     }
 }

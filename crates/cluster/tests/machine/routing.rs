@@ -117,7 +117,7 @@ fn a_lost_write_keeps_its_number_and_a_refused_one_gets_a_new_one_r24() {
         let mut played = Played::new("INCR a, INCR b", false);
         played.round(|one| if one.id.index == 0 { Reply::Unknown } else { REFUSED });
         let again: Vec<_> = played.tries.iter().map(|one| (one.request, one.is_retry)).collect();
-        again == [(Some((7, 128)), true), (Some((7, 256)), false)]
+        again == [(Some((7, 127)), true), (Some((7, 255)), false)]
     });
 }
 

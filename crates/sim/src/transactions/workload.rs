@@ -274,4 +274,12 @@ impl Compute for Program {
     fn reply_until_ms(&self) -> Option<u64> {
         self.request.1.keeps_reply.then_some(self.now_ms + REPLY_KEPT_MS)
     }
+
+    fn code_of(&self, reply: &[u8]) -> Option<i64> {
+        Some(run_in(reply) as i64).filter(|run| run % 2 == 0)
+    }
+
+    fn reply_of(&self, code: i64) -> Vec<u8> {
+        code.to_string().into_bytes()
+    }
 }
