@@ -169,8 +169,11 @@ fn a_cluster_gives_the_same_replies_as_a_standalone_server() {
     compare_all(|compare| compare(&Setup::of(3).with_servers(&FLAGS).start().servers[0]));
 }
 
+/// Returns the differences between a server and Redis.
+type Compare<'a> = &'a dyn Fn(&Server) -> Vec<String>;
+
 /// Compares the replies to all files. `with_server` starts a server for each.
-fn compare_all(with_server: fn(&dyn Fn(&Server) -> Vec<String>) -> Vec<String>) {
+fn compare_all(with_server: fn(Compare<'_>) -> Vec<String>) {
     if !has_command("redis-server") {
         return skip("the reference is Debian's package redis-server");
     }

@@ -150,12 +150,8 @@ impl Start {
         let syncs_before_reply = is_standalone && sync == SyncPolicy::Always;
         let unsynced_replies =
             syncs_before_reply.then(|| Arc::new(UnsyncedReplies::new(map.slot_count())));
-        let storage = NodeStorage::new(
-            self.store.clone(),
-            map.slot_count(),
-            is_standalone,
-            unsynced_replies.clone(),
-        );
+        let (store, unsynced) = (self.store.clone(), unsynced_replies.clone());
+        let storage = NodeStorage::new(store, map.slot_count(), is_standalone, unsynced);
         let config = if is_standalone { standalone::config(self.config) } else { self.config };
         let heartbeat_every = config.beacon_every;
         let machine = Server::new(config, identity, map, &storage);

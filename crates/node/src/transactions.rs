@@ -68,7 +68,7 @@ impl Node {
                 && slots.by_ref().take(KEY_COUNT_MAX - 1).all(|slot| Some(slot) == first)
                 && slots.next().is_none()
         };
-        !self.routing.is_standalone && !(may_leave && has_one_slot())
+        !(self.routing.is_standalone || may_leave && has_one_slot())
     }
 
     /// Executes a request as a transaction, and waits for it. Its outcome is the only one of `outer`.

@@ -261,7 +261,7 @@ impl Server {
     pub fn new(config: Config, identity: Identity, map: Map, storage: &dyn Storage) -> Self {
         let replicas = map.slots().map(|(slot, _)| Replica::new(slot)).collect();
         let permits = Arc::new(Permits::new(usize::from(map.slot_count())));
-        let mut server = Self {
+        Self {
             ecs: Ecs::default(),
             registering: None,
             own_asked: None,
@@ -327,13 +327,17 @@ impl Server {
             wants_to_leave: false,
             has_stopped: false,
             counter: 0,
-        };
+        }
+        .recovered(storage)
+    }
+
+    fn recovered(mut self, storage: &dyn Storage) -> Self {
         for slot in storage.slots() {
-            if let Some(replica) = server.replica_mut(slot) {
+            if let Some(replica) = self.replica_mut(slot) {
                 replica.recover(storage);
             }
         }
-        server
+        self
     }
 
     /// Handles one event and appends the actions that follow from it.
