@@ -47,6 +47,8 @@ pub(crate) struct Candidate {
     pub(crate) op: OpId,
     pub(crate) lock: Lock,
     pub(crate) since: Time,
+    /// When its coordinator was last heard. It waits no longer than its locks would last.
+    pub(crate) renewed_at: Time,
 }
 
 /// The transactions of a slot.
@@ -106,6 +108,13 @@ impl LockTable {
             *holder.keys.entry(key.clone()).or_default() |= was_live;
             self.owners.insert(key.clone(), lock.name);
         }
+    }
+
+    /// Notes that an attempt's coordinator is still there.
+    pub(crate) fn renew(&mut self, name: Name, now: Time) {
+        self.holders.get_mut(&name).into_iter().for_each(|it| it.until = now + it.lifetime);
+        let waiting = self.candidates.values_mut().filter(|it| it.lock.name == name);
+        waiting.for_each(|candidate| candidate.renewed_at = now);
     }
 
     /// Locks the keys of a vote until it is resolved.

@@ -167,6 +167,7 @@ mod planted {
         ("a lock taken from a vote", "R44"),
         ("a lock taken from an older attempt", "R44"),
         ("locks granted before waiting writes", "R44"),
+        ("locks granted to a coordinator that is gone", "R44"),
         ("a snapshot of one round", "R45"),
         ("a snapshot that never takes locks", "R45"),
         ("a retry sent away without a fence", "R46"),

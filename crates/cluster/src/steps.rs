@@ -97,7 +97,7 @@ pub enum Step {
     Look(Read),
     /// Locks keys, and reads them.
     Lock(Lock),
-    /// Makes an attempt's locks last for their lifetime from now on.
+    /// Makes an attempt's locks, and its request that waits for some, last for another lifetime.
     Renew(Name),
     /// Makes an attempt's locks and these changes durable, until the home slot has decided.
     Vote(Name, SlotId, Vec<Edit>),

@@ -161,7 +161,8 @@ impl Server {
     pub(super) fn ask_for_locks(&mut self, slot: SlotId, op: OpId, lock: Lock, now: Time) {
         self.age_max = self.age_max.max(lock.age);
         let candidates = &mut self.locks.entry(slot).or_default().candidates;
-        candidates.insert((lock.age, lock.name), Candidate { op, lock, since: now });
+        candidates
+            .insert((lock.age, lock.name), Candidate { op, lock, since: now, renewed_at: now });
         self.unlocked.insert(slot);
     }
 
@@ -174,7 +175,13 @@ impl Server {
             let mut candidates = std::mem::take(&mut table.candidates);
             // A younger attempt must not take what an older one waits for.
             let mut wanted = BTreeSet::new();
-            candidates.retain(|_, Candidate { op, lock, since }| {
+            candidates.retain(|_, Candidate { op, lock, since, renewed_at }| {
+                // Otherwise all requests of a dead server would have their turn, each for a lifetime.
+                let is_gone = cx.now.since(*renewed_at) >= Duration::from_millis(lock.lifetime_ms);
+                if is_gone && !mutant!("locks granted to a coordinator that is gone") {
+                    Self::reply(*op, Reply::Refused(Refusal::Locked), cx);
+                    return false;
+                }
                 let is_next = !lock.read.keys.iter().any(|key| wanted.contains(key));
                 let reply = match is_next.then(|| self.try_lock(slot, lock, cx)) {
                     Some(Ok(Some(answer))) => Reply::answered(answer, false),

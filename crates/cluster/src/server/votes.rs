@@ -68,8 +68,7 @@ impl Server {
                 Done::Later
             }
             Step::Renew(name) => {
-                let holder = self.locks.get_mut(&slot).and_then(|it| it.holders.get_mut(&name));
-                holder.into_iter().for_each(|holder| holder.until = cx.now + holder.lifetime);
+                self.locks.get_mut(&slot).into_iter().for_each(|it| it.renew(name, cx.now));
                 Done::Now(Answer::Yes)
             }
             Step::Vote(name, home, edits) => self.vote(slot, (name, home), edits, cx)?,

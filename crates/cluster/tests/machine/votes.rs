@@ -264,6 +264,21 @@ fn a_waiting_write_goes_between_two_holders_r44() {
     });
 }
 
+#[test]
+fn a_request_for_locks_waits_only_while_its_coordinator_renews_it_r44() {
+    assert_caught(&["locks granted to a coordinator that is gone"], || {
+        let mut host = alone();
+        let ops = [1, 2, 3].map(|number| {
+            ask(&mut host, lock(number, "k"));
+            host.last_op()
+        });
+        host.wait(ms(500));
+        ask(&mut host, Step::Renew(name(3)));
+        host.wait(ms(500));
+        ops.map(|op| host.reply(op).is_some_and(|it| it.answer().is_some())) == [true, false, true]
+    });
+}
+
 /// A script that must run as a transaction if the first field says so, and else writes its key. The
 /// second says whether this is a retry.
 #[derive(Debug)]
