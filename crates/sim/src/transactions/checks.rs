@@ -185,13 +185,16 @@ impl Facts<'_> {
         Ok(it)
     }
 
-    /// Returns the writer of a tombstone that no known run has written: an expiry, or a delete whose
-    /// reply is lost.
+    /// Returns the writer of a tombstone that no known run has written: a delete whose reply is lost.
     fn unknown_deleter(
         &self,
         at @ (key, number): serial::Version,
         effective: &BTreeMap<usize, usize>,
     ) -> Result<Transaction, String> {
+        if self.versions[key][number - 1].expires_at_ms.is_some() {
+            // A repair writes an expired value again as a tombstone, also under a lock (R20).
+            return Ok(Transaction::default());
+        }
         let may_be_it = |run: &&Run| {
             run.puts.is_empty()
                 && self.tombstone_of(run) == Some(at)
@@ -199,8 +202,7 @@ impl Facts<'_> {
                 && !self.sent[run.request][0].is_refused()
         };
         let calls = self.runs.iter().filter(may_be_it).map(|run| self.sent[run.request][0].call);
-        let expiry = self.versions[key][number - 1].expires_at_ms.map(|_| 0);
-        let call = calls.chain(expiry).min();
+        let call = calls.min();
         let lsn = self.versions[key][number].lsn;
         let call = call.ok_or_else(|| format!("R41: nobody has deleted key {key}, at {lsn}"))?;
         Ok(Transaction { call, writes: vec![at], ..Transaction::default() })

@@ -67,7 +67,7 @@ fn find(disk: &dyn Disk, slot: SlotId, key: &[u8], wants_value: bool) -> Option<
 impl World {
     pub(super) fn begin_coordinator(&mut self, index: usize, request: usize, tried: Try) {
         let all = &mut self.transactions;
-        let plan = all.workload.plan(&all.requests[request], tried.request, self.now / MS);
+        let plan = all.workload.plan(&all.requests[request], tried.request);
         // With the higher limit its locks last so long that writes are refused instead of waiting.
         let long_run_max = Duration::from_nanos([LONG_RUN_MAX, 650 * MS][request % 2]);
         let transaction = Transaction::new(Plan { long_run_max, ..plan });

@@ -13,8 +13,8 @@ use hashring::Token;
 
 use crate::client::slot_of;
 
-/// How long replies are kept: longer than a run lasts.
-const REPLY_KEPT_MS: u64 = 600_000;
+/// Replies are kept until the year 2100, because the engine goes by the real clock.
+const REPLY_UNTIL_MS: u64 = 4_102_444_800_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -163,13 +163,13 @@ impl Workload {
     }
 
     /// Returns what a coordinator must know of a request to which its router has given this id.
-    pub fn plan(&self, request: &Request, id: Option<(u64, u64)>, now_ms: u64) -> Plan {
+    pub fn plan(&self, request: &Request, id: Option<(u64, u64)>) -> Plan {
         Plan {
             keys: request.keys.iter().map(|key| self.keys[*key].1.clone()).collect(),
             is_blind: matches!(request.kind, Kind::Exists | Kind::Store),
             is_write: request.access() == Access::Write,
             request: request.own_id.or(id),
-            reply_until_ms: request.own_id.map(|_| now_ms + REPLY_KEPT_MS),
+            reply_until_ms: request.own_id.map(|_| REPLY_UNTIL_MS),
             ..Plan::default()
         }
     }
@@ -272,7 +272,7 @@ impl Compute for Program {
     }
 
     fn reply_until_ms(&self) -> Option<u64> {
-        self.request.1.keeps_reply.then_some(self.now_ms + REPLY_KEPT_MS)
+        self.request.1.keeps_reply.then_some(REPLY_UNTIL_MS)
     }
 
     fn code_of(&self, reply: &[u8]) -> Option<i64> {
