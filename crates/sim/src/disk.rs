@@ -586,6 +586,9 @@ impl Storage for SimStorage {
 
     /// They have one position, so a crash takes all of them or none.
     fn append_group(&mut self, slot: SlotId, records: &[Record]) -> Result<Position, Refused> {
+        if self.full && !self.failed && records.iter().any(|record| record.value.is_some()) {
+            return Err(Refused::Full);
+        }
         let before = self.appended;
         for record in records {
             self.appended = before;
