@@ -196,6 +196,17 @@ fn changes_of_several_keys_have_15_mib_and_not_one_byte_more() {
 }
 
 #[test]
+fn a_slot_that_was_only_read_votes_too_r40() {
+    assert_caught(&["no vote for what was read"], || {
+        let mut rounds = Rounds::new();
+        rounds.begin(0, Script(vec![key_of(0), key_of(1)], vec![1]));
+        let (_, reply) = (0..9).find_map(|_| rounds.play().pop()).unwrap();
+        let counts = rounds.host.machine.transaction_counts(rounds.host.now);
+        refusal_in(&reply).is_none() && counts.vote_count == 1
+    });
+}
+
+#[test]
 fn a_commit_whose_reply_is_lost_is_sent_until_it_is_answered_and_counts_once_r41() {
     assert_caught(&["a lost commit given up"], || {
         let mut rounds = Rounds::new();

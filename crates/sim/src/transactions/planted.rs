@@ -7,11 +7,10 @@ use crate::run;
 
 /// Defects that whole clusters find, each with its seed from `simulate --transactions mutants`.
 const FOUND_BY: &[(&str, u64)] = &[
-    ("no vote for what was read", 2),
     ("a replica reads over a vote", 3),
-    ("a snapshot of one round", 3),
+    ("a snapshot of one round", 1),
     ("a repeated request committed again", 1),
-    ("a repetition with another home", 1),
+    ("a repetition with another home", 3),
 ];
 
 /// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
