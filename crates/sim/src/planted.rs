@@ -37,7 +37,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("acknowledgement before fsync", 1),
     ("resend not idempotent: it cuts the log", 27),
     ("what is unacknowledged is not sent again", 1),
-    ("no grace after a restart", 463),
+    ("no grace after a restart", 144),
     ("an unreadable record left out", 2),
     ("promotion of a learner", 8),
     ("no reconciliation", 1),
