@@ -72,8 +72,13 @@ fn session_verbs() -> Vec<String> {
 fn the_soak_test_sends_every_verb_of_the_line_protocol() {
     let mut names = session_verbs();
     assert!(names.contains(&"members".to_owned()), "{names:?}");
-    names
-        .extend(Verb::ALL.map(Verb::name).into_iter().chain(["auth", "planted"]).map(String::from));
+    names.extend(
+        Verb::ALL
+            .map(Verb::name)
+            .into_iter()
+            .chain(["auth", "txn", "snapshot", "planted"])
+            .map(String::from),
+    );
     assert_eq!(unsent(Protocol::Lines, names), ["planted"], "add them to tests/soak/lines.txt");
 }
 

@@ -97,13 +97,14 @@ impl Connection {
         }
     }
 
-    /// Reads one line, or all lines of the answer to a `scan`.
+    /// Reads one line, or all lines of the answer to a `scan` or `snapshot`.
     fn line_reply(&mut self) -> io::Result<Vec<u8>> {
         let mut reply = Vec::new();
         loop {
             let start = reply.len();
             self.reader.read_until(b'\n', &mut reply)?;
-            if !reply[start..].starts_with(b"scan_item ") {
+            let line = &reply[start..];
+            if !line.starts_with(b"scan_item ") && !line.starts_with(b"snapshot_item ") {
                 return Ok(reply);
             }
         }

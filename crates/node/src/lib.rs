@@ -15,6 +15,7 @@
 //! | `pool` | lends memory to connections |
 //! | `local`, `links` | execute its tries here, and forward them |
 //! | `transactions`, `step_link` | run a request over several slots, and carry its steps |
+//! | `multi_key` | executes `txn` and `snapshot` of the line protocol as such requests |
 //! | `permitted_reads`, `key_pages` | read keys, and list them, without the lock |
 //! | `submit`, `inbox` | give operations to the state machine |
 //! | `batch`, `operations` | collect their outcomes |
@@ -58,6 +59,7 @@ mod lock;
 mod machine;
 mod merge_report;
 mod metadata;
+mod multi_key;
 mod operations;
 mod peers;
 mod permitted_reads;
@@ -86,6 +88,7 @@ pub use host::{End, Node};
 pub use key_pages::CURSOR_END;
 pub use local::{Attempt, Routable};
 pub use metadata::{Metadata, MetadataError};
+pub use multi_key::MultiKey;
 pub use operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 pub use permitted_reads::KeyRead;
 pub use pipeline::{Client, Pipeline};

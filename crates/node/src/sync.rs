@@ -162,6 +162,13 @@ impl Node {
         }
     }
 
+    /// Waits until a position is synced. Returns `false` if the disk has failed.
+    pub fn await_sync(&self, position: u64) -> bool {
+        let (sender, synced) = crossbeam_channel::bounded(1);
+        self.when_synced(Some(position), move |is_synced| _ = sender.send(is_synced));
+        synced.recv() == Ok(true)
+    }
+
     /// Waits until all writes that a reader may have seen are synced, or the disk fails.
     pub fn wait_synced(&self) {
         if let Some(unsynced) = &self.unsynced_replies {

@@ -15,6 +15,8 @@
 //! There are three dialects of replies ([`Dialect`]). A client recognises the dialect by the server's first line, and
 //! then uses [`Request::encode_in`] and [`Reply::parse_in`].
 //!
+//! The requests for several keys have types of their own: [`Transaction`], [`Snapshot`] and [`MultiKeyReply`].
+//!
 //! `docs/PROTOCOL.md` describes the format and every reply.
 
 mod credentials;
@@ -23,6 +25,7 @@ mod error;
 pub mod escape;
 mod framer;
 mod limits;
+mod multi_key;
 mod other_dialects;
 mod parser;
 mod ranges;
@@ -37,10 +40,13 @@ pub use dialect::{Dialect, UnknownDialect};
 pub use error::{Error, Fault, NOT_IN_DIALECT, Part};
 pub use framer::{Framer, Lines};
 pub use limits::{KEY_LEN_MAX, Limits, PATH_LEN_MAX, SCAN_COUNT_MAX, VALUE_LEN_MAX};
+pub use multi_key::{CLAUSE_COUNT_MAX, Change, Expected, MultiKeyError, Snapshot, Transaction};
 pub use other_dialects::Unsayable;
 pub use parser::peek;
 pub use ranges::{BadRanges, Range, parse_ranges, write_ranges};
-pub use reply::{InfoPair, NEEDS_CLUSTER, Reply, TLS_REQUIRED, TOO_MANY_CONNECTIONS};
+pub use reply::{
+    InfoPair, MultiKeyReply, NEEDS_CLUSTER, Reply, TLS_REQUIRED, TOO_MANY_CONNECTIONS,
+};
 pub use request::Request;
 pub use verb::Verb;
 pub use write_options::{Condition, With};

@@ -4,7 +4,7 @@
 //! there; a request that makes no sense must be followed by exactly its refusal. What a server decides (which
 //! value, which outcome) is not checked here.
 
-use protocol::{Dialect, Error, Limits, Reply, Request};
+use protocol::{Dialect, Error, Limits, MultiKeyReply, Reply, Request};
 
 const DOCUMENT: &str = include_str!("../../../docs/PROTOCOL.md");
 
@@ -55,7 +55,11 @@ fn the_sessions_of_the_document_hold_what_is_read_and_written() {
     for (dialect, lines) in sessions() {
         for (index, line) in lines.iter().enumerate() {
             checked_count += 1;
-            if is_reply(line, dialect) {
+            if let Some(reply) = MultiKeyReply::parse(line.as_bytes()) {
+                let mut out = Vec::new();
+                reply.encode_into(&mut out);
+                assert_eq!(String::from_utf8_lossy(&out), format!("{line}\r\n"));
+            } else if is_reply(line, dialect) {
                 if dialect == Dialect::Native {
                     let mut out = Vec::new();
                     Reply::parse(line.as_bytes()).unwrap().encode_into(dialect, &mut out);

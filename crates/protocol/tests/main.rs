@@ -4,6 +4,7 @@
 mod corpus;
 mod document;
 mod lines;
+mod multi_key;
 mod other_dialects;
 mod replies;
 mod requests;

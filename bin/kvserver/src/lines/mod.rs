@@ -5,10 +5,12 @@
 //! | `session` | a connection: finds requests, and keeps their order |
 //! | `requests` | gives reads and writes to the node, and encodes their replies |
 //! | `read_replies`, `scan`, `backups` | replies to reads by a permit, to `scan` and to `backup` |
+//! | `multi_key` | finds `txn` and `snapshot`, which the node executes |
 //! | `permissions` | what each request needs, and `auth` |
 //! | `unsettled_keys` | lets a connection see its own writes |
 
 mod backups;
+mod multi_key;
 mod permissions;
 mod read_replies;
 mod requests;

@@ -4,6 +4,9 @@ use access::{Denial, Login, LoginError, Need};
 use net::{Next, Replies};
 use protocol::{AUTH_SUCCESS, Credentials, Dialect, Reply, Request, With};
 
+/// Why a key with the reserved prefix is refused.
+pub(super) const RESERVED: &str = "the key is reserved for the servers' own use";
+
 /// Answers `line` if it is an `auth`; `None` if it is not.
 pub(super) fn answer_auth(
     login: &mut Login,
@@ -32,7 +35,7 @@ pub(super) fn refusal<'a>(
     let reason = match login.has_users().then(|| check(login, request, dialect)) {
         Some(Err(Denial::NoLogin)) => return Some(error(Denial::NoLogin)),
         Some(Err(denial)) => denial.to_string().into(),
-        _ if has_reserved_key(request) => "the key is reserved for the servers' own use".into(),
+        _ if has_reserved_key(request) => RESERVED.into(),
         _ => return None,
     };
     Some(match request {

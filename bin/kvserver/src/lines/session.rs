@@ -13,13 +13,13 @@ use cluster::Time;
 use hashring::Token;
 use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
 use node::wall_clock::now_ms;
-use node::{BATCH_COUNT_MAX, Batch, KeyRead, Node, engine_slot};
+use node::{BATCH_COUNT_MAX, Batch, KeyRead, MultiKey, Node, Pipeline, engine_slot};
 use protocol::{Condition, Error, Framer, Range, Reply, Request, With, write_ranges};
 
 use super::requests::{ClientRequest, ClientRequests, Kind};
 use super::scan::{Scanner, Source};
 use super::unsettled_keys::UnsettledKeys;
-use super::{backups, permissions, read_replies};
+use super::{backups, multi_key, permissions, read_replies};
 use crate::context::ServerContext;
 use crate::{info, recycle, request_counts};
 
@@ -71,6 +71,8 @@ pub(crate) struct LineSession {
     record: Vec<u8>,
     /// Bytes of values in replies that wait for earlier outcomes.
     waiting_values_len: usize,
+    /// Runs the multi-key requests of one read of the socket, which share its time limit.
+    pipeline: Option<Box<Pipeline>>,
     /// Memory for the operations of the next read.
     spare_requests: ClientRequests<'static>,
     spare_reads: Reads<'static>,
@@ -101,6 +103,7 @@ impl LineSession {
             batch: Arc::default(),
             record: Vec::new(),
             waiting_values_len: 0,
+            pipeline: None,
             spare_requests: ClientRequests::default(),
             spare_reads: Vec::new(),
         }
@@ -132,6 +135,7 @@ impl net::Session for LineSession {
         }
         self.read_all(&mut reads, &mut requests, replies);
         self.submit(&mut requests, replies);
+        self.pipeline = None;
         self.spare_reads = recycle(reads);
         self.spare_requests = requests.into_empty();
         replies.limit_stranger(self.login.is_pending());
@@ -209,14 +213,27 @@ impl LineSession {
                 {
                     return next;
                 }
-                if other.is_err() && refuse_http(line, NOT_HTTP, replies.buffer()) {
+                let multi_key = multi_key::accept(line, common, &self.login);
+                let is_invalid = other.is_err() && !matches!(multi_key, Some(Ok(_)));
+                if is_invalid && refuse_http(line, NOT_HTTP, replies.buffer()) {
                     return Next::Close;
                 }
                 common.counts.add(self.number, request_counts::Kind::Other);
-                return self.answer_other(other, replies);
+                match multi_key {
+                    Some(Ok(request)) => self.answer_multi_key(request, replies),
+                    Some(Err(refusal)) => replies.buffer().extend(refusal),
+                    None => return self.answer_other(other, replies),
+                }
             }
         }
         Next::Continue
+    }
+
+    /// Executes `txn` or `snapshot` after all earlier requests, and before all later ones.
+    fn answer_multi_key(&mut self, request: MultiKey<'_>, replies: &mut Replies) {
+        replies.wait_completed();
+        let new = || Box::new(Pipeline::new(&self.node, self.number));
+        request.answer(&self.node, self.pipeline.get_or_insert_with(new), replies);
     }
 
     /// Executes the request `cut <step>` or `promise <generation>`, and returns its reply.

@@ -429,11 +429,7 @@ impl<F: FnMut(&[u8], &mut Replies) -> bool> Client<Job<'_>> for Collector<'_, F>
     }
 
     fn hold(&mut self, position: u64) {
-        let (sender, synced) = crossbeam_channel::bounded(1);
-        self.node.when_synced(Some(position), move |is_synced| {
-            sender.send(is_synced).unwrap_or_default()
-        });
-        self.is_synced &= synced.recv() == Ok(true);
+        self.is_synced &= self.node.await_sync(position);
     }
 
     fn claim(&mut self, len: usize) -> bool {

@@ -4,9 +4,12 @@
 //! contains a value, and its line ends are written as spaces.
 
 pub(crate) mod encode;
+mod multi_key;
 mod parse;
 
 use std::borrow::Cow;
+
+pub use multi_key::MultiKeyReply;
 
 /// A name and its value in the answer to `info`.
 pub type InfoPair<'a> = (Cow<'a, str>, Cow<'a, str>);

@@ -1,0 +1,50 @@
+//! The requests `txn` and `snapshot`: finds them, and refuses those that must not run.
+
+use access::{Denial, Login, Need};
+use bitcask::reserved::is_reserved;
+use node::MultiKey;
+use protocol::{Dialect, MultiKeyError, MultiKeyReply, Snapshot, Transaction};
+
+use super::permissions::{self, RESERVED};
+use crate::context::ServerContext;
+
+/// Returns the request in `line`, or the reply that refuses it; `None` if it is neither of the two.
+pub(super) fn accept<'a>(
+    line: &'a [u8],
+    common: &ServerContext,
+    login: &Login,
+) -> Option<Result<MultiKey<'a>, Vec<u8>>> {
+    let (dialect, limits, mut out) = (common.dialect, &common.limits, Vec::new());
+    let (parsed, refusal): (_, fn(_) -> _) = match Transaction::parse(line, dialect, limits) {
+        Some(parsed) => (parsed.map(MultiKey::Transaction), MultiKeyReply::TxnError),
+        None => {
+            let parsed = Snapshot::parse(line, dialect, limits)?;
+            (parsed.map(MultiKey::Snapshot), MultiKeyReply::SnapshotError)
+        }
+    };
+    match parsed {
+        Err(MultiKeyError::Malformed(error)) => error.encode_into(dialect, &mut out),
+        Err(error) => refusal(error.to_string().into()).encode_into(&mut out),
+        Ok(request) => match check(login, &request) {
+            Err(Denial::NoLogin) => {
+                permissions::error(Denial::NoLogin).encode_into(Dialect::Native, &mut out);
+            }
+            Err(denial) => refusal(denial.to_string().into()).encode_into(&mut out),
+            Ok(()) if request.keys().any(is_reserved) => {
+                refusal(RESERVED.into()).encode_into(&mut out);
+            }
+            Ok(()) => return Some(Ok(request)),
+        },
+    }
+    Some(Err(out))
+}
+
+fn check(login: &Login, request: &MultiKey<'_>) -> Result<(), Denial> {
+    let MultiKey::Transaction(Transaction { conditions, changes, .. }) = request else {
+        return request.keys().try_for_each(|key| login.check(Need::Read(key)));
+    };
+    // Whoever may write a key learns its version from `with if=` too.
+    let may_see = |key| login.check(Need::Write(key)).or_else(|_| login.check(Need::Read(key)));
+    conditions.iter().try_for_each(|(key, _)| may_see(key))?;
+    changes.iter().try_for_each(|change| login.check(Need::Write(&change.key)))
+}
