@@ -260,6 +260,17 @@ fn assert_old_servers_hold_back(cluster: &Cluster) {
     assert_eq!(cluster.wait_for_group(1, 2).spare_count, 0);
 }
 
+/// Asserts that a server, old or new, refuses a transaction because the cluster is not upgraded yet.
+fn assert_refuses_transactions(server: &Server) {
+    let mut client = client::Client::at(server.address().to_string());
+    let outcome = client.transaction().put(b"half", b"1").put(b"other half", b"1").commit();
+    let client::Outcome::Refused(client::Error::Rejected { reason, .. }) = outcome else {
+        panic!("{outcome:?}")
+    };
+    assert!(reason.starts_with("transactions "), "{reason}");
+    assert_eq!(client.get(b"half").unwrap(), None);
+}
+
 /// Upgrades the cluster server by server while line clients write and read, the ECS at `ecs_turn`. Calls `after_each` with each turn.
 /// Two more nodes are started as soon as the ECS is upgraded, and get votes when the last server is.
 fn upgrade(cluster: &mut Cluster, ecs_turn: usize, after_each: impl Fn(&Cluster, usize)) {
@@ -277,6 +288,7 @@ fn upgrade(cluster: &mut Cluster, ecs_turn: usize, after_each: impl Fn(&Cluster,
                 let status = cluster.status();
                 assert_eq!(status.level, Some(Level::BASE));
                 assert_eq!(status.level_obstacles.len(), 3 - turn, "{:?}", status.level_obstacles);
+                cluster.running().for_each(assert_refuses_transactions);
             }
             if let Some(server) = cluster.servers.get_mut(turn) {
                 progress.wait_for(100);

@@ -153,16 +153,16 @@ pub(crate) fn scan(
     }
 }
 
-fn rejected(server: &str, reason: &str) -> Failure {
+pub(crate) fn rejected(server: &str, reason: &str) -> Failure {
     Failure::definite(Error::Rejected { server: server.to_owned(), reason: reason.to_owned() })
 }
 
-fn unknown_outcome(server: &str, reason: &str) -> Failure {
+pub(crate) fn unknown_outcome(server: &str, reason: &str) -> Failure {
     Failure::doubtful(Error::Doubt { server: server.to_owned(), reason: reason.to_owned() })
 }
 
 /// Reads a reply that any request can get.
-fn other(server: &str, reply: &Reply<'_>) -> Failure {
+pub(crate) fn other(server: &str, reply: &Reply<'_>) -> Failure {
     let not_now = |state| Failure::definite(Error::NotNow { server: server.to_owned(), state });
     match reply {
         Reply::Stopped => not_now(ServerState::Stopped),

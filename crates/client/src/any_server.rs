@@ -2,7 +2,7 @@
 //!
 //! They go to the *home* server, the first known server that can be reached. If it is lost, serves nothing or stays silent, the
 //! next server becomes the home. Each request has one deadline for all its attempts. A request that changes something is repeated
-//! only if it is certain that it was not carried out.
+//! only if it is certain that it was not carried out, or if it has an id.
 
 use std::io;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use protocol::{Reply, Request};
 
 use crate::answer::{Attempt, Failure};
 use crate::backoff::Backoff;
+use crate::connection::Line;
 use crate::deadline::Deadline;
 use crate::state::ClientState;
 use crate::{Error, ServerState};
@@ -29,6 +30,8 @@ pub(crate) enum Kind {
     Read,
     /// It may change something.
     Write,
+    /// It may change something, and has an id, so that servers execute it only once.
+    WriteWithId,
 }
 
 impl ClientState {
@@ -45,28 +48,44 @@ impl ClientState {
         F: FnMut(&str, &mut Reply<'_>) -> Option<Attempt<T>>,
     {
         let deadline = self.deadline(timeout);
-        let (mut backoff, mut patience) = (Backoff::new(), PATIENCE_MIN);
+        self.retry(kind, &deadline, |state, within| {
+            state.exchange(state.home, request, within, begin())
+        })
+    }
+
+    /// Calls `attempt` with a connection to the home server, until it succeeds or must not be repeated.
+    pub(crate) fn retry<T>(
+        &mut self,
+        kind: Kind,
+        deadline: &Deadline,
+        mut attempt: impl FnMut(&mut Self, &Deadline) -> Attempt<T>,
+    ) -> Attempt<T> {
+        let (mut backoff, mut is_doubtful) = (Backoff::new(), false);
+        let has_id = kind == Kind::WriteWithId;
+        let mut patience = if has_id { self.config.attempt_timeout } else { PATIENCE_MIN };
         loop {
-            let has_others = kind == Kind::Read && self.router.server_count() > 1;
-            let within = deadline.within(if has_others { patience } else { timeout });
-            let attempt = match self.find_home(&within) {
-                Ok(()) => self.exchange(self.home, request, &within, begin()),
-                Err(error) => Err(Failure::definite(error)),
-            };
-            let failure = match attempt {
+            let has_others = kind != Kind::Write && self.router.server_count() > 1;
+            let within = if has_others { deadline.within(patience) } else { deadline.clone() };
+            let found = self.find_home(&within).map_err(Failure::definite);
+            let mut failure = match found.and_then(|()| attempt(self, &within)) {
                 Ok(value) => return Ok(value),
                 Err(failure) => failure,
             };
+            // A refusal says nothing about an earlier attempt, which may still be executed.
+            is_doubtful |= has_id && !failure.is_definite;
+            failure.is_definite &= !is_doubtful;
+            self.has_strays |= is_doubtful;
             self.leave_home_after(&failure.error);
             let pause = backoff.next_pause();
             let is_late = has_others && matches!(failure.error, Error::Late { .. });
             if is_late {
                 patience = patience.saturating_mul(2);
             }
-            let is_safe = kind == Kind::Read || failure.is_definite;
+            let is_safe = kind != Kind::Write || failure.is_definite;
+            let may_tell = is_late || has_id && matches!(failure.error, Error::Doubt { .. });
             let has_time =
                 deadline.remaining().is_some_and(|left| left > pause.saturating_add(ATTEMPT_MIN));
-            if !((failure.error.is_retryable() || is_late) && is_safe && has_time) {
+            if !((failure.error.is_retryable() || may_tell) && is_safe && has_time) {
                 return Err(failure);
             }
             log::debug!("{}; trying again in {} ms", failure.error, pause.as_millis());
@@ -133,13 +152,30 @@ impl ClientState {
             return Err(Failure::definite(Error::Rejected { server: address, reason }));
         }
         let key = if let Request::Backup { path } = request { &**path } else { &[] };
-        let end = connection.queue(|out| request.encode_in(dialect, out));
+        self.link(server).connection = Some(connection);
+        let take = |address: &str, line: Line<'_>| match line.reply(key) {
+            Some(mut reply) => take(address, &mut reply),
+            None => Some(Err(Failure::doubtful(Error::nonsense(address, line.text)))),
+        };
+        self.exchange_lines(server, |out| request.encode_in(dialect, out), deadline, take)
+    }
+
+    /// Does the same with the line that `write` appends, and passes the reply on as it came.
+    pub(crate) fn exchange_lines<T>(
+        &mut self,
+        server: usize,
+        write: impl FnOnce(&mut Vec<u8>),
+        deadline: &Deadline,
+        mut take: impl FnMut(&str, Line<'_>) -> Option<Attempt<T>>,
+    ) -> Attempt<T> {
+        let address = self.router.address(server).to_owned();
+        let Some(mut connection) = self.link(server).connection.take() else {
+            return Err(Failure::definite(Error::Broken { server: address, source: None }));
+        };
+        let end = connection.queue(write);
         let attempt = loop {
             let result = match connection.line(deadline) {
-                Ok(line) => match line.reply(key) {
-                    Some(mut reply) => take(&address, &mut reply),
-                    None => Some(Err(Failure::doubtful(Error::nonsense(&address, line.text)))),
-                },
+                Ok(line) => take(&address, line),
                 Err(fault) => {
                     let error = self.error(server, fault, deadline.limit());
                     let is_definite = !connection.is_handed_over(end);

@@ -5,6 +5,7 @@
 //!   mput, mget, mdelete ─────▶ many ──────────┼──▶ Run ──▶ every server that has a part of it
 //!  pipeline ────────────────▶ a stream ──────┘
 //!   keyrange, info, scan, backup ──────────────────────▶ one server
+//!   transaction, snapshot ─────────────────────────────▶ one server, which asks the others
 //! ```
 //!
 //! `run` carries out operations on keys, `router` chooses the server for each (without I/O), and `any_server` sends the rest:

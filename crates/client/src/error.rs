@@ -54,7 +54,7 @@ pub enum Error {
         /// The reason it gave.
         reason: String,
     },
-    /// The condition of a put does not hold. Nothing was done.
+    /// The condition of a put or a transaction does not hold. Nothing was done.
     Conflict {
         /// The key's version, or `None` if it has no value.
         found: Option<u64>,

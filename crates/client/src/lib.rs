@@ -19,6 +19,8 @@
 //! |---|---|
 //! | store, read and delete one key | [`Client::put`], [`Client::get`], [`Client::delete`] |
 //! | store on a condition, or for a limited time | [`Client::put_with`], [`Client::read`] |
+//! | change several keys together, or not at all | [`Client::transaction`] |
+//! | read several keys at one moment | [`Client::snapshot`] |
 //! | read or write many keys in one call | [`Client::mget`], [`Client::mput`], [`Client::mdelete`] |
 //! | send a stream of requests | [`Client::pipeline`] |
 //! | read everything | [`Client::entries`] |
@@ -43,6 +45,26 @@
 //! [`Outcome::into_result`] turns it into a `Result` for `?`. Its error, [`WriteError`], still tells the last two apart. In a
 //! cluster, every write carries a request id, so a retry never does it twice. A read returns a value or an [`Error`].
 //!
+//! # Transactions
+//!
+//! A [`Transaction`] changes keys of any servers together, if its conditions hold. With a [snapshot](Client::snapshot) it makes a safe
+//! read-modify-write. `examples/transfer.rs` moves money this way, and begins again after a conflict.
+//!
+//! ```no_run
+//! # fn example(client: &mut client::Client) -> Result<(), Box<dyn std::error::Error>> {
+//! if let Some(job) = client.read(b"waiting:7")? {
+//!     client
+//!         .transaction()
+//!         .expect(b"waiting:7", job.version)
+//!         .delete(b"waiting:7")
+//!         .put(b"running:7", &job.value)
+//!         .commit()
+//!         .into_result()?;
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
 //! # Threads
 //!
 //! All calls block. A client belongs to one thread at a time, and there is no pool: give each thread a client of its own.
@@ -55,6 +77,8 @@
 //! | one attempt to connect, without looking up the name | 1 s ([`CONNECT_TIMEOUT_DEFAULT`]) |
 //! | one attempt on a server that sends nothing | 2 s ([`ATTEMPT_TIMEOUT_DEFAULT`]), less if another server can be asked |
 //! | a key, a value, a line of a reply | those of the protocol ([`Limits`]) |
+//! | a transaction | in a cluster 1,024 keys and 15 MiB of changes |
+//! | a snapshot | 64 MiB of values, and in a cluster 1,024 keys |
 //! | requests in a pipeline | 4,096, and 4 MiB of keys and values ([`WINDOW_COUNT`], [`WINDOW_LEN`]) |
 
 mod answer;
@@ -72,6 +96,7 @@ mod error;
 mod interrupt;
 mod link;
 mod map;
+mod multi_key;
 mod op;
 mod outcome;
 mod page;
@@ -91,6 +116,7 @@ pub use coordinator::Coordinator;
 pub use entries::Entries;
 pub use error::{Error, ServerState};
 pub use interrupt::Interrupt;
+pub use multi_key::Transaction;
 pub use outcome::{Outcome, WriteError};
 pub use page::{Cursor, LeftOut, Page};
 pub use pipeline::{Answer, Pipeline, WINDOW_COUNT, WINDOW_LEN};

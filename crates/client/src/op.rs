@@ -135,7 +135,7 @@ impl<'a> Op<'a> {
 }
 
 /// Returns a time to live in milliseconds, rounded up, and at least one.
-fn ttl_ms(ttl: std::time::Duration) -> u64 {
+pub(crate) fn ttl_ms(ttl: std::time::Duration) -> u64 {
     let ms = ttl.as_nanos().div_ceil(1_000_000);
     u64::try_from(ms).unwrap_or(u64::MAX).max(1)
 }

@@ -23,6 +23,8 @@ pub(crate) struct ClientState {
     links: Vec<Link>,
     /// The server for requests that any server can answer.
     pub(crate) home: usize,
+    /// The server that last listed the others, to which a transaction can go if that one fails.
+    pub(crate) listed_by: Option<usize>,
     /// The client's part of its request ids: a random number, which no other client is likely to have.
     pub(crate) client: u64,
     next_number: u64,
@@ -108,7 +110,7 @@ impl ClientState {
         }
         if self.router.forget_many() {
             self.close();
-            self.home = 0;
+            (self.home, self.listed_by) = (0, None);
         }
     }
 

@@ -68,6 +68,7 @@ fn a_write_as_a_result_tells_a_refusal_from_an_unknown_outcome() {
 #[test]
 fn the_code_on_the_front_page_is_that_of_the_first_steps() {
     let page = include_str!("../../src/lib.rs");
+    let (page, _) = page.split_once("# Transactions").unwrap();
     let example = include_str!("../../examples/first_steps.rs");
     let steps = page.lines().filter_map(|line| line.strip_prefix("//!     "));
     let steps: Vec<_> = steps.filter(|line| line.contains("client.")).collect();

@@ -7,6 +7,7 @@ mod coordinator;
 mod dialects;
 mod examples;
 mod late;
+mod multi_key;
 mod pipeline;
 mod single;
 mod support;
