@@ -29,6 +29,7 @@ mod gossip;
 mod growing;
 mod harness;
 mod life;
+mod line_transactions;
 mod liveness;
 mod lost_copies;
 mod memory;

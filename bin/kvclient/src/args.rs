@@ -60,6 +60,7 @@ const AFTER_HELP: &str = "\
 Keys and values on the command line are used byte for byte. Escapes work only at the prompt (see `help put` there).
 Options may stand anywhere, but those for encryption and users not in a value.
 Other words with a hyphen are part of a value, and so are all words after --.
+At the prompt and in a pipe, the lines between `begin` and `commit` are one transaction; `rollback` drops them.
 Exit codes: 0 done; 1 refused, failed or not found; 2 wrong usage; 3 a write may or may not have taken effect.
 
 Examples:
@@ -68,6 +69,8 @@ Examples:
   kvclient put code 4711 --ttl 10m    store for ten minutes
   kvclient get greeting               fetch; byte for byte unless to a terminal
   echo 'get greeting' | kvclient      one command per line
+  printf 'begin\\nput a 1\\nput b 2\\ncommit\\n' | kvclient
+                                      both puts, or none
   kvclient export all.txt             every record as a `put` line; --format csv makes a table
   kvclient cluster status             servers, shares, moves, and whether all copies are there
 ";

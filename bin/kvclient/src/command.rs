@@ -9,6 +9,7 @@ use std::ffi::OsString;
 use std::time::Instant;
 
 use log::LevelFilter;
+use protocol::Expected;
 
 use crate::answer::Answer;
 use crate::ask::Ask;
@@ -16,6 +17,7 @@ use crate::cluster::{self, ClusterArgs};
 use crate::export::{self, ExportArgs};
 use crate::help::{self, Topic};
 use crate::session::Session;
+use crate::transaction::{self, Verb};
 use crate::words::{WordError, split_word, value};
 use crate::{bench, foreign_commands, ttl};
 
@@ -28,6 +30,8 @@ pub(crate) enum Command<'l> {
     Disconnect,
     /// Send a request to the server.
     Ask(Ask<'l>),
+    /// Open, extend or end a transaction.
+    Transaction(Verb),
     /// Send a command to the cluster's coordinator.
     Cluster(ClusterArgs),
     /// Write entries to a file.
@@ -62,7 +66,8 @@ impl Command<'_> {
                 .client()
                 .map_or_else(|answer| answer, |client| export::answer(client, &args)),
             Self::Bench(flags) => bench::answer(&flags, session),
-            Self::Ask(ask) => ask.answer(session),
+            Self::Ask(ask) => transaction::ask(ask, session),
+            Self::Transaction(verb) => verb.answer(session),
         };
         log::debug!("took {:.3} ms", began_at.elapsed().as_secs_f64() * 1e3);
         answer
@@ -111,6 +116,10 @@ impl<'l> Words<'l> {
             "keys" if self.is_at_end() => Command::Ask(Ask::Keys(Cow::default())),
             "keys" => Command::Ask(Ask::Keys(self.word()?)),
             "ttl" => Command::Ask(Ask::Ttl(self.word()?)),
+            "begin" => Command::Transaction(Verb::Begin),
+            "expect" => self.expect()?,
+            "commit" => Command::Transaction(Verb::Commit),
+            "rollback" => Command::Transaction(Verb::Rollback),
             "ping" => Command::Ask(Ask::Ping),
             "export" => Command::Export(export::parse(&self.texts()?).ok_or_else(|| self.usage())?),
             "backup" => Command::Ask(Ask::Backup(text(&self.word()?))),
@@ -163,6 +172,11 @@ impl<'l> Words<'l> {
                 Ok(Command::Ask(Ask::Put { key, value, ttl }))
             }
         }
+    }
+
+    fn expect(&mut self) -> Result<Command<'l>, String> {
+        let (key, expected) = (self.word()?, Expected::from_word(&self.word()?));
+        Ok(Command::Transaction(Verb::Expect(key.into(), expected.ok_or_else(|| self.usage())?)))
     }
 
     /// Removes the option `--ttl` where `split` finds it, and returns its value.

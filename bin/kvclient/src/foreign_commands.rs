@@ -37,6 +37,10 @@ const ELSEWHERE: &[(&[&str], &str)] = &[
         &["members", "nodes", "servers", "ring", "plan", "join", "leave", "rebalance", "watch"],
         "commands about the cluster begin with `cluster`, see `help cluster`",
     ),
+    (
+        &["multi", "exec", "discard", "abort", "txn", "transaction", "start"],
+        "`begin` opens a transaction, `commit` or `rollback` ends it",
+    ),
     (&["open", "use", "server", "host"], "`connect <address> <port>` connects"),
     (&["auth", "login"], "start `kvclient --user NAME` to log in"),
     (&["close"], "`disconnect` closes the connection, `quit` leaves"),

@@ -57,6 +57,43 @@ From a shell, `kvclient get <key> > FILE` writes the value byte for byte.",
         detail: "`put <key> <value> --ttl <time>` stores a value that expires.",
     },
     Topic {
+        name: "begin",
+        usage: "begin",
+        summary: "open a transaction; see commit, rollback, expect",
+        detail: "\
+`put` and `delete` are then queued, and `commit` makes all of them or none:
+    begin
+    get alice
+    get bob
+    put alice 90
+    put bob 10
+    commit
+The commit is refused if a key that `get` has shown has changed since. Nothing
+is locked meanwhile. Other commands do not see what is queued.
+After any error the transaction has failed, and `commit` changes nothing.
+In a cluster it may have 1,024 keys and 15 MiB.",
+    },
+    Topic {
+        name: "expect",
+        usage: "expect <key> <state>",
+        summary: "add a condition to the transaction",
+        detail: "\
+The state is absent, present, or a version from `export --with-version`.
+`commit` checks it before it makes any change.",
+    },
+    Topic {
+        name: "commit",
+        usage: "commit",
+        summary: "make all changes since `begin` at one moment, or none",
+        detail: "The transaction ends, also if the commit is refused.",
+    },
+    Topic {
+        name: "rollback",
+        usage: "rollback",
+        summary: "drop all changes since `begin`",
+        detail: "Leaving without `commit` drops them too.",
+    },
+    Topic {
         name: "export",
         usage: "export <file> [options]",
         summary: "write entries to a file",
@@ -163,6 +200,9 @@ The names ALL and FATAL are accepted too. The default is warn.",
     },
 ];
 
+/// The commands that the list names in the line of `begin`, so that it fits a screen.
+const AFTER_BEGIN: [&str; 3] = ["expect", "commit", "rollback"];
+
 /// Returns the topic of a verb, in any case.
 pub(crate) fn topic(verb: &[u8]) -> Option<&'static Topic> {
     TOPICS.iter().find(|topic| topic.name.as_bytes().eq_ignore_ascii_case(verb))
@@ -176,7 +216,7 @@ pub(crate) fn text(topic: Option<&Topic>) -> String {
 
 fn overview() -> String {
     let mut text = String::from("Commands:\n");
-    for topic in TOPICS {
+    for topic in TOPICS.iter().filter(|topic| !AFTER_BEGIN.contains(&topic.name)) {
         text.push_str(&format!("  {:<26}{}\n", topic.usage, topic.summary));
     }
     text.push_str(

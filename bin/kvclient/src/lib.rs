@@ -13,7 +13,8 @@
 //! ```
 //!
 //! `options` finds the options among a command's words. `words` parses what is typed, and `show` prints stored bytes so that they
-//! can be typed again. `answer` turns results and errors into text. `exit_status` has the exit codes, and `signals` handles Ctrl-C.
+//! can be typed again. `transaction` queues the lines between `begin` and `commit`.
+//! `answer` turns results and errors into text. `exit_status` has the exit codes, and `signals` handles Ctrl-C.
 //!
 //! No input causes a panic. Writing to a closed pipe (`kvclient export - | head`) ends the program without a message.
 
@@ -48,6 +49,7 @@ mod server_info;
 mod session;
 mod show;
 mod signals;
+mod transaction;
 mod ttl;
 mod whole;
 mod words;

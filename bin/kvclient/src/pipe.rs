@@ -9,9 +9,9 @@ use std::io::{self, BufReader, Read, Write};
 use crate::answer::Answer;
 use crate::command::{self, Command};
 use crate::exit_status::Status;
-use crate::help;
 use crate::lines::{self, LINE_LEN_MAX, Line};
 use crate::session::Session;
+use crate::{help, transaction};
 
 /// Runs the commands in `input`. Returns the worst outcome.
 pub(crate) fn run(
@@ -23,6 +23,7 @@ pub(crate) fn run(
     match converse(&mut session, input, output, &mut worst) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error),
         // The input has ended, or the reader has closed the pipe.
+        _ if session.transaction.is_some() => Ok(worst.max(Status::Refused)),
         _ => Ok(worst),
     }
 }
@@ -50,11 +51,16 @@ fn converse(
             Ok(Some(command)) => command.answer(session),
             Err(error) => Answer::failed(Status::Usage, error),
         };
+        transaction::note(&line, &answer, session);
         *worst = answer.status.max(*worst);
         answer.write(output, "error:", true)?;
         if !input.buffer().contains(&b'\n') {
             output.flush()?;
         }
+    }
+    if let Some(answer) = transaction::abandon(session) {
+        *worst = answer.status.max(*worst);
+        answer.write(output, "error:", true)?;
     }
     output.flush()
 }

@@ -32,6 +32,7 @@ use crate::exit_status::Status;
 use crate::help::{self, TOPICS};
 use crate::session::Session;
 use crate::signals::Signals;
+use crate::transaction;
 
 /// How many lines of history are kept: some weeks of use.
 const HISTORY_COUNT_MAX: usize = 2_000;
@@ -73,15 +74,21 @@ pub(crate) fn run(mut session: Session, signals: &Signals) -> io::Result<Status>
                     match run_line(&mut session, line, is_colored, signals)? {
                         Then::GoOn => {}
                         Then::AskAgain => break,
-                        Then::Leave => return Ok(Status::Done),
+                        Then::Leave => return leave(&mut session, is_colored),
                     }
                 }
             }
             Err(ReadlineError::Interrupted) => {}
-            Err(ReadlineError::Eof) => return Ok(Status::Done),
+            Err(ReadlineError::Eof) => return leave(&mut session, is_colored),
             Err(error) => return Err(io::Error::other(error)),
         }
     }
+}
+
+/// Ends the prompt, and says so if that drops a transaction.
+fn leave(session: &mut Session, is_colored: bool) -> io::Result<Status> {
+    transaction::abandon(session).iter().try_for_each(|answer| show(answer, is_colored))?;
+    Ok(Status::Done)
 }
 
 /// What happens after a line.
@@ -118,6 +125,7 @@ fn run_line(
         Ok(Some(command)) => signals.during(|| command.answer(session)),
         Err(error) => (Answer::failed(Status::Usage, error), false),
     };
+    transaction::note(line.as_bytes(), &answer, session);
     show(&answer, is_colored)?;
     Ok(if was_interrupted { Then::AskAgain } else { Then::GoOn })
 }
@@ -255,6 +263,7 @@ mod tests {
         for (typed, start, candidates) in [
             ("pu", 0, &["put "][..]),
             ("K", 0, &["keys ", "keyrange", "keyrange_read"]),
+            ("com", 0, &["commit"]),
             ("inf", 0, &["info"]),
             ("help g", 5, &["get"]),
             ("loglevel d", 9, &["debug"]),

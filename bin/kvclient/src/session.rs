@@ -8,6 +8,7 @@ use client::{Client, Config};
 
 use crate::answer::Answer;
 use crate::exit_status::Status;
+use crate::transaction::Open;
 
 /// A client with its servers, connected or not.
 #[derive(Debug)]
@@ -17,6 +18,8 @@ pub(crate) struct Session {
     may_connect: bool,
     /// The flags for TLS and the user, for programs that it starts.
     pub(crate) flags: ClientFlags,
+    /// The transaction that `begin` has opened.
+    pub(crate) transaction: Option<Open>,
 }
 
 impl Session {
@@ -26,6 +29,7 @@ impl Session {
             client: Client::new(servers, config),
             may_connect: true,
             flags: ClientFlags::default(),
+            transaction: None,
         }
     }
 
@@ -44,10 +48,12 @@ impl Session {
 
     /// Returns the text of the prompt.
     pub(crate) fn prompt(&self) -> String {
-        match self.client.server() {
-            Some(server) => format!("{server}> "),
-            None => "not connected> ".to_owned(),
-        }
+        let state = match &self.transaction {
+            Some(open) if open.has_failed => " (failed transaction)",
+            Some(_) => " (transaction)",
+            None => "",
+        };
+        format!("{}{state}> ", self.client.server().unwrap_or("not connected"))
     }
 
     /// Returns the client, connected.
