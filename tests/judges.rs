@@ -24,6 +24,8 @@
 #[path = "faults/asks.rs"]
 mod asks;
 mod harness;
+#[path = "faults/ledger.rs"]
+mod ledger;
 #[path = "faults/load.rs"]
 mod load;
 #[path = "judges/plants.rs"]

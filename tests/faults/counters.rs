@@ -35,19 +35,19 @@ pub(crate) struct Counters {
 }
 
 /// A client that goes to the next server when one fails it.
-struct Caller {
+pub(crate) struct Caller {
     addresses: Vec<SocketAddr>,
     next: usize,
     connection: Option<Resp>,
 }
 
 impl Caller {
-    fn new(addresses: &[SocketAddr], first: usize) -> Self {
+    pub(crate) fn new(addresses: &[SocketAddr], first: usize) -> Self {
         Self { addresses: addresses.to_vec(), next: first, connection: None }
     }
 
     /// Returns the reply to a request; `None`: none came.
-    fn ask(&mut self, request: &str) -> Option<Vec<u8>> {
+    pub(crate) fn ask(&mut self, request: &str) -> Option<Vec<u8>> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => {
@@ -60,6 +60,11 @@ impl Caller {
         let reply = connection.try_ask(&words).ok()?;
         self.connection = Some(connection);
         Some(reply)
+    }
+
+    /// Closes the connection, which ends its transaction.
+    pub(crate) fn hang_up(&mut self) {
+        self.connection = None;
     }
 
     /// Returns the bytes of a reply from a cluster that is whole.

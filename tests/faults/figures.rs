@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::fault::Kind;
 use crate::history::{Operation, Status, Told};
+use crate::ledger;
 
 /// Operations that must have been done for each fault, or the history says little about it. This is no speed: a slow machine
 /// does ten times as many.
@@ -32,6 +33,8 @@ pub(crate) struct Figures {
     pub(crate) unknown_count: usize,
     /// Done for Redis clients.
     pub(crate) redis_count: usize,
+    /// What the bank's clients have done, by kind.
+    pub(crate) bank_counts: BTreeMap<&'static str, usize>,
     /// All that was judged, reads at the end among it.
     pub(crate) judged_count: usize,
     /// Faults, by kind.
@@ -80,6 +83,9 @@ impl Figures {
                 "fewer than {REDIS_COUNT_PER_FAULT_MIN} requests of Redis clients were done for each fault"
             ));
         }
+        let is_rare = |kind: &&str| self.bank_counts.get(kind) < Some(&self.fault_count());
+        let rare = ledger::KINDS.into_iter().filter(is_rare);
+        complaints.extend(rare.map(|kind| format!("the bank had more faults than {kind}")));
         if self.unknown_percent() > UNKNOWN_PERCENT_MAX {
             complaints.push(format!("more than {UNKNOWN_PERCENT_MAX} % of unknown outcome"));
         }
@@ -110,6 +116,9 @@ impl fmt::Display for Figures {
         writeln!(f, "operations judged         {:>9}", self.judged_count)?;
         writeln!(f, "done a second             {:>9.0}", self.ok_rate())?;
         writeln!(f, "done for Redis clients    {:>9}", self.redis_count)?;
+        for (kind, count) in &self.bank_counts {
+            writeln!(f, "bank: {kind:<20}{count:>9}")?;
+        }
         writeln!(f, "refused                   {:>9}", self.refused_count)?;
         writeln!(
             f,

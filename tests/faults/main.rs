@@ -24,6 +24,7 @@
 //! | [`cluster`] | the ECS and the servers, what the ECS says of them, and what it is asked to do |
 //! | [`load`], [`asks`] | client threads, and what they ask and note |
 //! | [`counters`], [`tallies`] | Redis clients that count up and want locks, and whether what they were told is right |
+//! | [`bank`], [`ledger`] | clients that move money in transactions, and whether it adds up |
 //! | [`fault`] | the faults: how each is made, proven and undone |
 //! | [`halfway`] | kills in the middle of a join or a leave |
 //! | [`elastic`] | rounds in which the ring grows and shrinks by itself |
@@ -56,6 +57,7 @@
 
 mod args;
 mod asks;
+mod bank;
 #[path = "../harness/binaries.rs"]
 mod binaries;
 mod cluster;
@@ -67,6 +69,7 @@ mod elastic;
 mod fault;
 mod figures;
 mod halfway;
+mod ledger;
 mod load;
 mod network;
 mod node;

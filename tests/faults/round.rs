@@ -20,6 +20,7 @@ use clap::ValueEnum as _;
 use fastrand::Rng;
 
 use crate::args::Args;
+use crate::bank::Bank;
 use crate::binaries::scratch;
 use crate::check;
 use crate::cluster::{Cluster, Movement, RING_COUNT_MIN};
@@ -126,11 +127,13 @@ impl Run {
         let plan = self.plan();
         let load = plan.start();
         let counters = Counters::start(plan.round, &plan.addresses);
+        let bank = Bank::open(plan.round, &plan.addresses)?;
         let began_at = Instant::now();
         let movement = self.begin_movement();
         let tide = (movement == Movement::Elastic).then(|| Tide::begin(&mut self.cluster));
         let down = self.faults(length, &load)?;
         let healing_at = Instant::now();
+        bank.check_locks()?;
         self.cluster.wait_until_whole()?;
         let healed = healing_at.elapsed();
         if let Some(tide) = tide {
@@ -140,6 +143,7 @@ impl Run {
         }
         let worked = began_at.elapsed().saturating_sub(down);
         self.figures.redis_count += counters.judge()?.known_count();
+        bank.judge()?.add_counts_to(&mut self.figures.bank_counts);
         let mut operations = load.stop();
         self.figures.note(&operations, worked);
         let keys: BTreeSet<String> =

@@ -1,0 +1,270 @@
+//! The bank: clients that move money between accounts in transactions, and add up all accounts.
+//!
+//! | clients | transfer with | add up with |
+//! |---|---|---|
+//! | half of them, by the library | `snapshot` and `txn` | `snapshot` |
+//! | the others, by Redis's protocol | `WATCH`, `MGET` and `MULTI`; or a script | `MGET` |
+//!
+//! All share the same accounts. [`ledger`](crate::ledger) judges what they were told.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use client::{Client, Condition, Config, Error, PutOptions};
+use fastrand::Rng;
+use hashring::{Ring, Token};
+use resp::{Reply, read_reply};
+
+use crate::cluster::SLOTS;
+use crate::counters::Caller;
+use crate::ledger::{self, ACCOUNT_COUNT, Ledger, OPENING_BALANCE, Transfer};
+use crate::patience::wait_for;
+
+const CLIENT_COUNT: u32 = 20;
+/// Between two turns of a client.
+const PAUSE: Duration = Duration::from_millis(80);
+/// In one of so many turns a client adds up all accounts.
+const TOTAL_EVERY: u32 = 8;
+/// How long a client of the library tries.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the cluster may take to serve all slots when no fault is left.
+const SERVED_MAX: Duration = Duration::from_secs(60);
+/// How long an account may stay locked after that.
+const LOCKED_MAX: Duration = Duration::from_secs(2);
+/// How long a write is tried that tests for a lock: a little longer than a server lets it wait.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
+/// Most keys of a snapshot.
+const SNAPSHOT_KEY_COUNT: usize = 1024;
+/// The transfer as a script. It does not declare its receipt.
+const SCRIPT: &str = "redis.call('DECRBY',KEYS[1],ARGV[1]);redis.call('INCRBY',KEYS[2],ARGV[1]);\
+                      return(redis.call('INCR',ARGV[2]))";
+/// How the errors begin that say that nothing was done.
+const REFUSALS: [&str; 4] = ["TRYAGAIN", "OOM", "NOREPLICAS", "ERR the command was not executed"];
+
+/// The bank of one round, with its clients at work.
+#[derive(Debug)]
+pub(crate) struct Bank {
+    accounts: Arc<[String]>,
+    addresses: Vec<String>,
+    is_over: Arc<AtomicBool>,
+    threads: Vec<JoinHandle<Ledger>>,
+}
+
+/// A client's way to the servers.
+enum Teller {
+    Lines(Box<Client>),
+    Redis(Caller),
+}
+
+fn client(addresses: &[String], first: usize, timeout: Duration) -> Client {
+    let mut addresses = addresses.to_vec();
+    let count = addresses.len();
+    addresses.rotate_left(first % count);
+    Client::new(addresses, Config { timeout, ..Config::default() })
+}
+
+fn number(bytes: &[u8]) -> i64 {
+    String::from_utf8_lossy(bytes).parse().expect("a balance is a number")
+}
+
+impl Bank {
+    /// Opens the accounts, and sets clients to work.
+    ///
+    /// # Errors
+    /// If the cluster takes no transaction.
+    pub(crate) fn open(round: u32, addresses: &[String]) -> Result<Self, String> {
+        let accounts: Arc<[_]> = (0..ACCOUNT_COUNT).map(|n| format!("b{round}-{n}")).collect();
+        let (mut opener, balance) = (client(addresses, 0, TIMEOUT), OPENING_BALANCE.to_string());
+        let mut opening = opener.transaction();
+        for account in accounts.iter().map(String::as_bytes) {
+            opening.expect_absent(account).put(account, balance.as_bytes());
+        }
+        let is_open = || matches!(opening.commit().error(), None | Some(Error::Conflict { .. }));
+        if !wait_for(SERVED_MAX, is_open) {
+            return Err(format!("the bank cannot open: {:?}", opening.commit()));
+        }
+        let sockets: Vec<_> = addresses.iter().map(|it| it.parse().expect("an address")).collect();
+        let is_over = Arc::<AtomicBool>::default();
+        let begin = |number: u32| {
+            let (is_over, accounts) = (Arc::clone(&is_over), Arc::clone(&accounts));
+            let teller = match (number % 2, number as usize / 2) {
+                (0, first) => Teller::Lines(client(addresses, first, TIMEOUT).into()),
+                (_, first) => Teller::Redis(Caller::new(&sockets, first)),
+            };
+            thread::spawn(move || work(teller, (round, number), &accounts, &is_over))
+        };
+        let threads = (0..CLIENT_COUNT).map(begin).collect();
+        Ok(Self { accounts, addresses: addresses.to_vec(), is_over, threads })
+    }
+
+    /// Waits until the slots of all accounts are served, and checks that no account is locked
+    /// [`LOCKED_MAX`] later. Call it after the last fault.
+    ///
+    /// # Errors
+    /// An account that takes no write although its *twin*, another key of its slot, does.
+    pub(crate) fn check_locks(&self) -> Result<(), String> {
+        let ring = Ring::new(SLOTS.parse().expect("a number"));
+        let slot = |key: &str| ring.slot_of(Token::of_key(key.as_bytes()));
+        let twin = |account: &String| {
+            (0..).map(|n| format!("twin{n}")).find(|twin| slot(twin) == slot(account))
+        };
+        let twins: Vec<_> = self.accounts.iter().filter_map(twin).collect();
+        let mut client = client(&self.addresses, 0, PROBE_TIMEOUT);
+        // It waits for locks like any write, and changes no account.
+        let mut is_free = |key: &str| {
+            let options = PutOptions { condition: Some(Condition::Absent), ttl: None };
+            let outcome = client.put_with(key.as_bytes(), b"0", options);
+            matches!(outcome.error(), None | Some(Error::Conflict { .. }))
+        };
+        if let Some(twin) = twins.iter().find(|twin| !wait_for(SERVED_MAX, || is_free(twin))) {
+            return Err(format!("no fault is left, and the slot of {twin} is not served"));
+        }
+        let served_at = Instant::now();
+        for (account, twin) in self.accounts.iter().zip(&twins) {
+            let is_freed =
+                wait_for(LOCKED_MAX.saturating_sub(served_at.elapsed()), || is_free(account));
+            if !is_freed && is_free(twin) && !is_free(account) {
+                return Err(format!("{account} is locked after {:.1?}", served_at.elapsed()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops the clients, reads what there is now, and judges. Returns what they were told.
+    ///
+    /// # Errors
+    /// What cannot be.
+    pub(crate) fn judge(self) -> Result<Ledger, String> {
+        self.is_over.store(true, Ordering::Relaxed);
+        let mut all = Ledger::default();
+        for thread in self.threads {
+            let told = thread.join().expect("no client panics");
+            all.transfers.extend(told.transfers);
+            all.totals.extend(told.totals);
+        }
+        let mut client = client(&self.addresses, 0, SERVED_MAX);
+        let mut read = |keys: &[String]| {
+            let parts = keys.chunks(SNAPSHOT_KEY_COUNT).map(|keys| client.snapshot(keys));
+            let parts: Result<Vec<_>, _> = parts.collect();
+            parts.map(|it| it.concat()).map_err(|error| format!("all is healed, and {error}"))
+        };
+        let receipts: Vec<_> = all.transfers.iter().map(|it| it.receipt.clone()).collect();
+        // A transfer whose outcome is unknown may still happen, and that changes the accounts' versions.
+        let mut accounts = read(&self.accounts)?;
+        loop {
+            let receipts: Vec<_> = read(&receipts)?.iter().map(Option::is_some).collect();
+            if std::mem::replace(&mut accounts, read(&self.accounts)?) == accounts {
+                let balances = accounts.iter().map(|it| number(&it.as_ref().expect("open").value));
+                return all.check(&balances.collect::<Vec<_>>(), &receipts).map(|()| all);
+            }
+        }
+    }
+}
+
+fn work(
+    mut teller: Teller,
+    (round, client): (u32, u32),
+    accounts: &[String],
+    is_over: &AtomicBool,
+) -> Ledger {
+    let mut ledger = Ledger::default();
+    let mut rng = Rng::with_seed(u64::from(round) << 32 | u64::from(client));
+    while !wait_for(PAUSE, || is_over.load(Ordering::Relaxed)) {
+        if rng.u32(..TOTAL_EVERY) == 0 {
+            ledger.totals.extend(teller.total(accounts));
+            continue;
+        }
+        let kind = match teller {
+            Teller::Lines(_) => ledger::TXN,
+            Teller::Redis(_) if rng.bool() => ledger::MULTI,
+            Teller::Redis(_) => ledger::SCRIPT,
+        };
+        let from = rng.usize(..ACCOUNT_COUNT);
+        let to = (from + rng.usize(1..ACCOUNT_COUNT)) % ACCOUNT_COUNT;
+        let receipt = format!("b{round}-{client}-{}", ledger.transfers.len());
+        let transfer = Transfer { kind, from, to, sum: rng.i64(1..1000), receipt, is_done: None };
+        let is_done = teller.transfer(&transfer, [&accounts[from], &accounts[to]]);
+        ledger.transfers.push(Transfer { is_done, ..transfer });
+    }
+    ledger
+}
+
+impl Teller {
+    /// Returns the total of all accounts with its kind, if they can be read.
+    fn total(&mut self, accounts: &[String]) -> Option<(&'static str, i64)> {
+        Some(match self {
+            Self::Lines(client) => {
+                let found = client.snapshot(accounts).ok()?;
+                (ledger::SNAPSHOT, found.iter().flatten().map(|it| number(&it.value)).sum())
+            }
+            Self::Redis(caller) => (ledger::MGET, mget(caller, &accounts.join(" "))?.iter().sum()),
+        })
+    }
+
+    /// Tries a transfer. Returns whether it is done; `None` if that is unknown.
+    fn transfer(&mut self, transfer: &Transfer, [from, to]: [&str; 2]) -> Option<bool> {
+        let Transfer { kind, sum, receipt, .. } = transfer;
+        let (caller, request) = match self {
+            Self::Lines(client) => return txn(client, transfer, [from, to].map(str::as_bytes)),
+            Self::Redis(caller) if *kind == ledger::SCRIPT => {
+                (caller, format!("EVAL {SCRIPT} 2 {from} {to} {sum} {receipt}"))
+            }
+            Self::Redis(caller) => {
+                if queue(caller, transfer, [from, to]).is_none() {
+                    caller.hang_up();
+                    return Some(false);
+                }
+                (caller, "EXEC".to_owned())
+            }
+        };
+        match read_reply(&caller.ask(&request)?).expect("a reply").expect("a whole one").0 {
+            Reply::Array(_) | Reply::Integer(1) => Some(true),
+            Reply::Null => Some(false),
+            Reply::Error(text) => {
+                REFUSALS.iter().any(|it| text.starts_with(it.as_bytes())).then_some(false)
+            }
+            other => panic!("{other:?} is the reply to {transfer:?}"),
+        }
+    }
+}
+
+fn txn(client: &mut Client, transfer: &Transfer, [from, to]: [&[u8]; 2]) -> Option<bool> {
+    let Ok(found) = client.snapshot([from, to]) else { return Some(false) };
+    let [Some(payer), Some(payee)] = &found[..] else { panic!("an account is gone: {transfer:?}") };
+    let outcome = client
+        .transaction()
+        .expect(from, payer.version)
+        .expect(to, payee.version)
+        .put(from, (number(&payer.value) - transfer.sum).to_string().as_bytes())
+        .put(to, (number(&payee.value) + transfer.sum).to_string().as_bytes())
+        .put(transfer.receipt.as_bytes(), b"1")
+        .commit();
+    (!outcome.is_unknown()).then_some(outcome.is_done())
+}
+
+/// Sends all of a transfer but its `EXEC`. Returns `None` if anything fails.
+fn queue(caller: &mut Caller, transfer: &Transfer, [from, to]: [&str; 2]) -> Option<()> {
+    caller.ask(&format!("WATCH {from} {to}")).filter(|reply| reply == b"+OK\r\n")?;
+    let balances = mget(caller, &format!("{from} {to}"))?;
+    let requests = [
+        "MULTI".to_owned(),
+        format!("SET {from} {}", balances[0] - transfer.sum),
+        format!("SET {to} {}", balances[1] + transfer.sum),
+        format!("SET {} 1", transfer.receipt),
+    ];
+    let is_taken = |request: &String| caller.ask(request).is_some_and(|it| it.starts_with(b"+"));
+    requests.iter().all(is_taken).then_some(())
+}
+
+/// Returns the balances of accounts, if they can be read.
+fn mget(caller: &mut Caller, accounts: &str) -> Option<Vec<i64>> {
+    let reply = caller.ask(&format!("MGET {accounts}"))?;
+    let Ok(Some((Reply::Array(values), _))) = read_reply(&reply) else { return None };
+    let balance = |value: &Reply<'_>| match value {
+        Reply::Bulk(value) => number(value),
+        other => panic!("{other:?} is no balance"),
+    };
+    Some(values.iter().map(balance).collect())
+}
