@@ -179,6 +179,7 @@ fn beyond_a_limit_of_a_cluster_nothing_is_done_and_the_connection_goes_on() {
         (many("snapshot", 1025, |n| format!("k{n}")), format!("snapshot_error {keys}")),
         (puts(16_385, "1"), "txn_error too many clauses or keys: the limit is 16384".into()),
         (puts(15, &"v".repeat(1 << 20)), format!("txn_error {bytes}")),
+        (format!("txn id=1:1 put k0 {}", "v".repeat(16 << 20)), format!("txn_error {bytes}")),
         (many("txn", 1024, |n| format!("if k{n} absent")), "txn_success".into()),
         (puts(1024, "1"), "txn_success".into()),
         (puts(15, &"v".repeat((1 << 20) - 100)), "txn_success".into()),

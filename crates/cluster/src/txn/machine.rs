@@ -361,12 +361,14 @@ impl Transaction {
             };
         }
         let len: usize = ran.edits.iter().map(|(_, edit)| edit.byte_len()).sum();
+        // One change may be as large as any value, unless the record of the reply shares its batch.
+        let is_batch = ran.used.len() > 1 || self.plan.reply_until_ms.is_some();
         if ran.wants_time {
             self.is_long = true;
             self.begin_attempt(cx);
         } else if ran.is_over {
             self.refuse(Refusal::TooManyKeys, cx);
-        } else if len > CHANGES_LEN_MAX && ran.used.len() > 1 && !self.plan.is_standalone {
+        } else if len > CHANGES_LEN_MAX && is_batch && !self.plan.is_standalone {
             self.refuse(Refusal::TooManyBytes, cx);
         } else {
             // What it writes without reading needs a lock, and no other run.
