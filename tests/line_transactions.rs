@@ -15,7 +15,9 @@ use client::{Client, Error, Outcome};
 use crate::harness::binaries::binary;
 use crate::harness::secrets::Secrets;
 use crate::harness::wait::DEADLINE;
-use crate::harness::{Cluster, Line, Server, eventually, figure, has_command, run, run_fed, skip};
+use crate::harness::{
+    Cluster, Line, Server, Setup, eventually, figure, has_command, run, run_fed, skip,
+};
 
 /// Returns a cluster of three whose servers all take transactions.
 fn cluster() -> Cluster {
@@ -190,6 +192,16 @@ fn beyond_a_limit_of_a_cluster_nothing_is_done_and_the_connection_goes_on() {
     let found = cluster.client(DEADLINE).snapshot(["k0", "k1", "k1023"]).unwrap();
     let lens: Vec<_> = found.into_iter().flatten().map(|it| it.value.len()).collect();
     assert_eq!(lens, [16 << 20, (1 << 20) - 100, 1]);
+}
+
+#[test]
+fn the_limit_of_a_value_is_not_that_of_a_transaction() {
+    let cluster = Setup::of(3).with_servers(&["--max-value-bytes", "10"]).start();
+    let request = many("txn id=1:1", 400, |n| format!("put k{n} 0123456789"));
+    eventually("it commits", || cluster.servers[0].ask(&request) == "txn_success");
+    let refusal = "txn_error value too long: 11 bytes, the limit is 10";
+    assert_eq!(cluster.servers[0].ask("txn delete k0 put k1 0123456789a"), refusal);
+    assert!(values(&mut cluster.client(DEADLINE), &["k0", "k399"]).iter().all(Option::is_some));
 }
 
 #[test]
