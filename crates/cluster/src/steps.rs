@@ -84,7 +84,7 @@ pub struct Commit {
     pub request: Option<(u64, u64)>,
     /// The other slots that take part.
     pub others: Vec<SlotId>,
-    /// The changes of the home slot. On a standalone server, those of all slots.
+    /// The changes of the home slot. On a standalone server, those of all slots, in their order.
     pub edits: Vec<(SlotId, Edit)>,
     /// The reply, if a client may repeat the request, and until when it is kept (R47).
     pub reply: Option<(Bytes, u64)>,

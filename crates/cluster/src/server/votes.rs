@@ -249,7 +249,8 @@ impl Server {
         }
         let here = if self.config.is_standalone { &others[..] } else { &[] };
         let holds = |slot: &SlotId| {
-            let edits = edits.iter().filter(|(of, _)| of == slot).map(|(_, edit)| edit);
+            let from = edits.iter().skip(edits.partition_point(|(of, _)| of < slot));
+            let edits = from.take_while(|(of, _)| of == slot).map(|(_, edit)| edit);
             self.still_holds((*slot, name), edits, cx.storage)
         };
         if !holds(&slot) || !here.iter().all(holds) {
