@@ -49,6 +49,8 @@ pub(crate) struct Bank {
     accounts: Arc<[String]>,
     addresses: Vec<String>,
     is_over: Arc<AtomicBool>,
+    /// Whether clients begin no turns.
+    is_paused: Arc<AtomicBool>,
     threads: Vec<JoinHandle<Ledger>>,
 }
 
@@ -86,17 +88,17 @@ impl Bank {
             return Err(format!("the bank cannot open: {:?}", opening.commit()));
         }
         let sockets: Vec<_> = addresses.iter().map(|it| it.parse().expect("an address")).collect();
-        let is_over = Arc::<AtomicBool>::default();
+        let [is_over, is_paused] = <[Arc<AtomicBool>; 2]>::default();
         let begin = |number: u32| {
-            let (is_over, accounts) = (Arc::clone(&is_over), Arc::clone(&accounts));
+            let (flags, accounts) = ([&is_over, &is_paused].map(Arc::clone), Arc::clone(&accounts));
             let teller = match (number % 2, number as usize / 2) {
                 (0, first) => Teller::Lines(client(addresses, first, TIMEOUT).into()),
                 (_, first) => Teller::Redis(Caller::new(&sockets, first)),
             };
-            thread::spawn(move || work(teller, (round, number), &accounts, &is_over))
+            thread::spawn(move || work(teller, (round, number), &accounts, flags))
         };
         let threads = (0..CLIENT_COUNT).map(begin).collect();
-        Ok(Self { accounts, addresses: addresses.to_vec(), is_over, threads })
+        Ok(Self { accounts, addresses: addresses.to_vec(), is_over, is_paused, threads })
     }
 
     /// Waits until the slots of all accounts are served, and checks that no account is locked
@@ -105,6 +107,8 @@ impl Bank {
     /// # Errors
     /// An account that takes no write although its *twin*, another key of its slot, does.
     pub(crate) fn check_locks(&self) -> Result<(), String> {
+        // New transactions would take locks of their own.
+        self.is_paused.store(true, Ordering::Relaxed);
         let ring = Ring::new(SLOTS.parse().expect("a number"));
         let slot = |key: &str| ring.slot_of(Token::of_key(key.as_bytes()));
         let twin = |account: &String| {
@@ -129,6 +133,7 @@ impl Bank {
                 return Err(format!("{account} is locked after {:.1?}", served_at.elapsed()));
             }
         }
+        self.is_paused.store(false, Ordering::Relaxed);
         Ok(())
     }
 
@@ -167,11 +172,14 @@ fn work(
     mut teller: Teller,
     (round, client): (u32, u32),
     accounts: &[String],
-    is_over: &AtomicBool,
+    [is_over, is_paused]: [Arc<AtomicBool>; 2],
 ) -> Ledger {
     let mut ledger = Ledger::default();
     let mut rng = Rng::with_seed(u64::from(round) << 32 | u64::from(client));
     while !wait_for(PAUSE, || is_over.load(Ordering::Relaxed)) {
+        if is_paused.load(Ordering::Relaxed) {
+            continue;
+        }
         if rng.u32(..TOTAL_EVERY) == 0 {
             ledger.totals.extend(teller.total(accounts));
             continue;
