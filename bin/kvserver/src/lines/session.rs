@@ -208,23 +208,34 @@ impl LineSession {
             Ok(Request::With(with)) => self.write(with, requests, replies),
             other => {
                 self.submit(requests, replies);
-                if let Some(next) =
-                    permissions::answer_auth(&mut self.login, line, common.dialect, replies)
-                {
-                    return next;
-                }
-                let multi_key = multi_key::accept(line, common, &self.login);
-                let is_invalid = other.is_err() && !matches!(multi_key, Some(Ok(_)));
-                if is_invalid && refuse_http(line, NOT_HTTP, replies.buffer()) {
-                    return Next::Close;
-                }
-                common.counts.add(self.number, request_counts::Kind::Other);
-                match multi_key {
-                    Some(Ok(request)) => self.answer_multi_key(request, replies),
-                    Some(Err(refusal)) => replies.buffer().extend(refusal),
-                    None => return self.answer_other(other, replies),
-                }
+                return self.answer_rest(line, other, common, replies);
             }
+        }
+        Next::Continue
+    }
+
+    /// Answers a line that is no read or write of one key.
+    fn answer_rest(
+        &mut self,
+        line: &[u8],
+        other: Result<Request<'_>, Error<'_>>,
+        common: &ServerContext,
+        replies: &mut Replies,
+    ) -> Next {
+        if let Some(next) = permissions::answer_auth(&mut self.login, line, common.dialect, replies)
+        {
+            return next;
+        }
+        let multi_key = multi_key::accept(line, common, &self.login);
+        let is_invalid = other.is_err() && !matches!(multi_key, Some(Ok(_)));
+        if is_invalid && refuse_http(line, NOT_HTTP, replies.buffer()) {
+            return Next::Close;
+        }
+        common.counts.add(self.number, request_counts::Kind::Other);
+        match multi_key {
+            Some(Ok(request)) => self.answer_multi_key(request, replies),
+            Some(Err(refusal)) => replies.buffer().extend(refusal),
+            None => return self.answer_other(other, replies),
         }
         Next::Continue
     }
