@@ -16,6 +16,10 @@ pub const CHANGES_LEN_MAX: usize = 15 << 20;
 /// Most bytes of the values that are read together in a cluster. Leases wait meanwhile.
 pub const READ_LEN_MAX: usize = 64 << 20;
 
+/// The age of an attempt whose run has proved long. It is the oldest, because too much work would be
+/// lost with its locks.
+pub(crate) const LONG_AGE: u64 = 0;
+
 /// Names one attempt of a transaction. No two have the same name (R40).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name {

@@ -83,7 +83,6 @@ impl Node {
             request: plan.request.or(attempt.request),
             small_len_max: (!attempt.may_be_large).then_some(LARGE_REPLY_LEN),
             is_standalone: self.routing.is_standalone,
-            long_run_max: self.long_run_max,
             ..plan
         });
         let (mut events, mut actions) = (vec![Event::Tick], Vec::new());
@@ -106,9 +105,13 @@ impl Node {
                             unreachable!("a put has one key")
                         };
                         let limit = is_long.then_some(self.long_run_max);
-                        events.push(Event::Ran(
-                            request.run_apart(limit, seed, || transaction.run(program, &map)),
-                        ));
+                        let run =
+                            || request.run_apart(limit, seed, || transaction.run(program, &map));
+                        events.push(Event::Ran(if is_long {
+                            self.renewing(&transaction, run)
+                        } else {
+                            run()
+                        }));
                     }
                     Action::End(router::Outcome::Replied(reply)) => {
                         return outer.add([(0, Outcome::Replied(reply))], unsynced);
@@ -128,6 +131,22 @@ impl Node {
                 unsynced = unsynced.max(wait(&mut round, wake_at, &mut events));
             }
         }
+    }
+
+    /// Calls `run`, while another thread renews a transaction's locks. Without that thread they may be
+    /// lost, which costs an attempt.
+    fn renewing<T>(self: &Arc<Self>, transaction: &Transaction, run: impl FnOnce() -> T) -> T {
+        let (running, ended) = crossbeam_channel::bounded::<()>(0);
+        let renew = move || {
+            while ended.recv_timeout(Transaction::RENEW_EVERY).is_err_and(|it| it.is_timeout()) {
+                self.send_in_background(transaction.renewals().collect(), &self.map());
+            }
+        };
+        thread::scope(|scope| {
+            let _alive =
+                (running, thread::Builder::new().name("renew".into()).spawn_scoped(scope, renew));
+            run()
+        })
     }
 
     /// Sends a round, except what permits answer. Returns the steps under way, and their batch.

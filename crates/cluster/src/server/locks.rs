@@ -21,7 +21,7 @@ use crate::server::credit::WAIT_MAX;
 use crate::server::server_machine::{Context, Server};
 use crate::server::wait_queue::Operation;
 use crate::settlement::Settlement;
-use crate::steps::{Answer, Lock, Name};
+use crate::steps::{Answer, LONG_AGE, Lock, Name};
 use crate::types::{Bytes, Lsn, SlotId, Time};
 
 /// A vote that is open for this long waits for a slot that is unavailable.
@@ -131,7 +131,8 @@ impl Server {
     /// others on the link that has brought it, so it is refused, and its router tries again.
     pub(super) fn is_hopeless(&self, awaited: &Awaited, now: Time) -> bool {
         self.holder_of(awaited.slot, &awaited.key, awaited.is_write).is_some_and(|(_, holder)| {
-            let is_long = holder.lifetime > STUCK_AFTER && !holder.has_expired(now);
+            let is_long =
+                holder.open.is_none() && holder.age == LONG_AGE && !holder.has_expired(now);
             self.is_stuck(holder, now) || is_long && !self.config.is_standalone
         })
     }

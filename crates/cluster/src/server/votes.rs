@@ -61,6 +61,9 @@ impl Server {
         cx: &mut Context<'_>,
     ) -> Result<Option<Reply>, Refusal> {
         self.may_resolve(slot)?;
+        // Nobody tries these again soon, so they wait for leases that are on their way.
+        let is_patient = matches!(step, Step::Decide(_) | Step::Resolve(_, true));
+        let again = is_patient.then(|| Ask::Step(Box::new(step.clone())));
         let done = match step {
             Step::Look(read) => self.look(slot, op, read, cx)?,
             Step::Lock(lock) => {
@@ -90,9 +93,10 @@ impl Server {
                     return Err(Refusal::Broken);
                 }
                 let reply = Reply::answered(answer, false);
-                match mutant!("a step answered without commit and leases") {
-                    true => Ok(Some(reply)),
-                    false => self.report_state(op, slot, pending, reply, cx.now),
+                match again.map(|ask| Operation { op, key: Bytes::from([]), ask }) {
+                    _ if mutant!("a step answered without commit and leases") => Ok(Some(reply)),
+                    Some(asked) => self.report_state_or_wait(slot, asked, pending, reply, cx.now),
+                    None => self.report_state(op, slot, pending, reply, cx.now),
                 }
             }
             Done::Written(lsn) => {

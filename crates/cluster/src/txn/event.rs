@@ -1,7 +1,6 @@
 //! What a [`Transaction`](super::Transaction) is told, and what it asks of its host.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use super::fetched::Ran;
 use crate::event::Reply;
@@ -29,8 +28,6 @@ pub struct Plan {
     pub small_len_max: Option<usize>,
     /// Whether this server has all slots. It then needs no votes, and has no limits of keys and bytes.
     pub is_standalone: bool,
-    /// How long a long run may take.
-    pub long_run_max: Duration,
 }
 
 /// Names the attempts of one process. The numbers are a Lamport clock, which also gives their ages.

@@ -16,17 +16,14 @@ use crate::map::Map;
 use crate::router::{Outcome, Router};
 use crate::settlement::Settlement;
 use crate::steps::{
-    Answer, CHANGES_LEN_MAX, Commit, Edit, Found, KEY_COUNT_MAX, Lock, Name, READ_LEN_MAX, Read,
-    Step,
+    Answer, CHANGES_LEN_MAX, Commit, Edit, Found, KEY_COUNT_MAX, LONG_AGE, Lock, Name,
+    READ_LEN_MAX, Read, Step,
 };
 use crate::types::{Bytes, ServerId, SlotId, Time, millis};
 use crate::update::Compute;
 
 /// How long locks outlast a coordinator that is gone.
 const LOCK_LIFETIME: Duration = Duration::from_millis(800);
-
-/// How often they are renewed.
-const RENEW_EVERY: Duration = Duration::from_millis(300);
 
 /// How often the map is checked while steps are under way.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -110,6 +107,9 @@ fn by_slot(keys: impl Iterator<Item = (SlotId, Bytes)>) -> BTreeMap<SlotId, Vec<
 }
 
 impl Transaction {
+    /// How often locks are renewed.
+    pub const RENEW_EVERY: Duration = Duration::from_millis(300);
+
     /// Returns a transaction that begins at the first [`Event::Tick`].
     #[must_use]
     pub fn new(plan: Plan) -> Self {
@@ -136,6 +136,12 @@ impl Transaction {
         let first = self.plan.keys.first().map_or(&[][..], |key| key);
         let limits = (self.key_count_max(), self.is_long);
         fetched::run(compute, (&self.attempt.fetched, map.ring()), first, limits)
+    }
+
+    /// Returns the steps that renew its locks. During a long run the host sends them by itself.
+    pub fn renewals(&self) -> impl Iterator<Item = (SlotId, Step)> {
+        let Attempt { locks, slots, .. } = &self.attempt;
+        locks.iter().flat_map(|(name, _)| slots.iter().map(|slot| (*slot, Step::Renew(*name))))
     }
 
     /// Handles one event and appends the actions that follow from it.
@@ -171,8 +177,7 @@ impl Transaction {
         }
         let is_optimist = self.attempt_count < OPTIMIST_COUNT;
         let age = match () {
-            // Too much work would be lost with its locks.
-            () if self.is_long => 0,
+            () if self.is_long => LONG_AGE,
             () if is_optimist => name.number,
             () => self.first_age,
         };
@@ -199,9 +204,7 @@ impl Transaction {
         let keys = by_slot(keys.into_iter().map(|key| (slot_of(&key), key)));
         let share = |len: usize| (len / self.use_count_max / keys.len().max(1)).max(SLOT_LEN_MIN);
         let len_max = self.plan.small_len_max.map_or(self.read_len_max(), share);
-        let long_run_max = if self.is_long { self.plan.long_run_max } else { Duration::ZERO };
-        // A long run may have to wait for another.
-        let lifetime_ms = millis(LOCK_LIFETIME + 2 * long_run_max);
+        let lifetime_ms = millis(LOCK_LIFETIME);
         let step = |(slot, keys)| {
             let (len_max, now_ms) = (wants_values.then_some(len_max as u64), cx.view.now_ms);
             let read = Read { keys, len_max, now_ms };
@@ -240,10 +243,9 @@ impl Transaction {
 
     /// Waits for the round, and keeps the locks meanwhile.
     fn wait(&mut self, cx: &mut Context<'_>) {
-        let Attempt { locks, slots, renewed_at, .. } = &mut self.attempt;
-        if let Some((name, _)) = locks.filter(|_| cx.now.since(*renewed_at) >= RENEW_EVERY) {
-            *renewed_at = cx.now;
-            cx.actions.extend(slots.iter().map(|slot| Action::Tell(*slot, Step::Renew(name))));
+        if cx.now.since(self.attempt.renewed_at) >= Self::RENEW_EVERY {
+            self.attempt.renewed_at = cx.now;
+            cx.actions.extend(self.renewals().map(|(slot, step)| Action::Tell(slot, step)));
         }
         cx.actions.push(Action::WakeAt(cx.now + CHECK_EVERY));
     }

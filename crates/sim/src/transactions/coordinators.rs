@@ -1,11 +1,8 @@
 //! The host of transactions and settlements, which does what `node` does in a real server.
 
-use std::time::Duration;
-
 use cluster::router::{Outcome, Try, TryId};
 use cluster::txn::{
-    Action, Answer, Event, Found, Names, Plan, Ran, Read, Settlement, Step, StepId, Transaction,
-    View,
+    Action, Answer, Event, Found, Names, Ran, Read, Settlement, Step, StepId, Transaction, View,
 };
 use cluster::{Ask, Bytes, Refusal, Reply, ServerId, SlotId};
 
@@ -69,8 +66,7 @@ impl World {
         let all = &mut self.transactions;
         let plan = all.workload.plan(&all.requests[request], tried.request);
         // With the higher limit its locks last so long that writes are refused instead of waiting.
-        let long_run_max = Duration::from_nanos([LONG_RUN_MAX, 650 * MS][request % 2]);
-        let transaction = Transaction::new(Plan { long_run_max, ..plan });
+        let transaction = Transaction::new(plan);
         let connection = all.connections[index].as_ref().unwrap();
         let (node, tried) = (connection.node, (connection.router.ids().0, tried.id));
         let (number, wake_at) = (all.next_number(), self.now);
