@@ -82,6 +82,7 @@ impl Node {
         let mut transaction = Transaction::new(Plan {
             request: plan.request.or(attempt.request),
             small_len_max: (!attempt.may_be_large).then_some(LARGE_REPLY_LEN),
+            own: Some(self.id),
             is_standalone: self.routing.is_standalone,
             ..plan
         });

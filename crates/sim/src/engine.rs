@@ -449,6 +449,10 @@ impl Storage for EngineStorage {
         self.adapter().tombstone_floor(slot)
     }
 
+    fn horizon(&self, slot: SlotId) -> Lsn {
+        self.adapter().horizon(slot)
+    }
+
     fn raise_tombstone_floors(&mut self, floors: &[(SlotId, Lsn)]) {
         self.adapter_mut().raise_tombstone_floors(floors);
         for (slot, floor) in floors {

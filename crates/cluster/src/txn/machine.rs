@@ -396,13 +396,16 @@ impl Transaction {
         };
         let mut edits = BTreeMap::<_, Vec<_>>::new();
         ran.edits.drain(..).for_each(|(slot, edit)| edits.entry(slot).or_default().push(edit));
-        // The home's changes are written once, and those of a vote twice.
-        let len =
-            |(_, edits): &(&SlotId, &Vec<Edit>)| edits.iter().map(Edit::byte_len).sum::<usize>();
+        // The home's changes are written once, and those of a vote twice. A home at this server saves
+        // two messages.
+        let merit = |(slot, edits): &(&SlotId, &Vec<Edit>)| {
+            let len: usize = edits.iter().map(Edit::byte_len).sum();
+            (len / SLOT_LEN_MIN, cx.view.map.slot(**slot).primary_id() == self.plan.own)
+        };
         let first = self.plan.keys.first().filter(|_| self.plan.reply_until_ms.is_some());
         let first = first.filter(|_| !mutant!("a repetition with another home"));
         let first = first.map(|key| cx.view.map.ring().slot_of(Token::of_key(key)));
-        let Some(home) = first.or(edits.iter().max_by_key(len).map(|(slot, _)| *slot)) else {
+        let Some(home) = first.or(edits.iter().max_by_key(merit).map(|(slot, _)| *slot)) else {
             slots.retain(|slot| !used.contains_key(slot));
             let steps = used.into_keys().map(|slot| (slot, Step::Resolve(name, false)));
             return self.begin_round(Phase::Checking, steps.collect(), cx);
