@@ -23,10 +23,10 @@ pub(crate) const LONG_AGE: u64 = 0;
 /// Names one attempt of a transaction. No two have the same name (R40).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name {
-    /// The random number of its coordinator's process.
-    pub run: u64,
-    /// Rises within that process.
+    /// Rises within its coordinator's process. Of two attempts of one age, the lower number goes first.
     pub number: u64,
+    /// The random number of that process.
+    pub run: u64,
 }
 
 /// Keys of one slot that are to be read.
