@@ -62,11 +62,6 @@ impl<'s> OpenBackup<'s> {
         engine.health.check()?;
         let mut state = engine.lock_manifest().state.clone();
         engine.log.seal(&engine.log_context())?;
-        state = merges::state_to_back_up(state, |before| manifest::State {
-            files: before.files,
-            ..engine.lock_manifest().state.clone()
-        });
-        state.growing.clear();
         // The file that was growing may have taken a record of a higher version before it was sealed.
         state.version = engine.lock_manifest().state.version;
         Ok(SealedFiles { engine, state })
@@ -81,6 +76,11 @@ impl SealedFiles<'_> {
     pub fn link(self, to: &Path) -> Result<BackupReport> {
         let Self { engine, mut state } = self;
         let target = engine.disk.create_folder(to).context("create", || to.to_owned())?;
+        state = merges::state_to_back_up(state, |before| manifest::State {
+            files: before.files,
+            ..engine.lock_manifest().state.clone()
+        });
+        state.growing.clear();
         let mut report = BackupReport::default();
         for file in engine.files.all().iter().filter(|file| state.files.contains(&file.id)) {
             link(engine, &file.id.data_name(), to)?;
