@@ -221,8 +221,7 @@ fn overview() -> String {
     }
     text.push_str(
         "\nA value is the rest of the line, or a text in quotation marks: see `help put`.
-Tab completes, arrow keys bring back lines, Ctrl-C drops a line or gives up a
-waiting request, Ctrl-D leaves.
+Tab completes, arrows bring back lines, Ctrl-C drops a line or ends a wait.
 ",
     );
     text
