@@ -141,18 +141,21 @@ fn a_vote_that_stays_open_is_named_and_no_backup_or_restore_takes_it_r49() {
     let backup = home.path().to_str().unwrap();
     let copy = |server: &Server, name| kvclient(server, &["backup", &format!("{backup}/{name}")]);
     copy(other, "other").succeeded();
-    Bank::serve_while(&[server.address()], |bank| {
-        // The other server must stop while it is the home of a transaction.
-        eventually("a vote stays open", || {
-            other.signal(Signal::CONT);
-            bank.wait_for_transfers();
-            other.pause();
-            eventually_some("the votes end or stay", || {
-                let info = server.ask("info");
-                let is_stuck = figure(&info, "votes_stuck") > 0;
-                (is_stuck || figure(&info, "votes_open") == 0).then_some(is_stuck)
-            })
-        });
+    let (keys, mut line, mut numbers) = (cluster.keys(), server.connect(), 1..);
+    let commit_count = || figure(&other.ask("info"), "transactions_committed");
+    // The other server must stop while it is the home of a transaction: that of the first key.
+    eventually("a vote stays open", || {
+        other.signal(Signal::CONT);
+        let before = commit_count();
+        let txn = |number| format!("txn id=7:{number} put {} a put {} b\n", keys[1], keys[0]);
+        line.send(numbers.by_ref().take(100).map(txn).collect::<String>());
+        eventually("transactions commit", || commit_count() > before);
+        other.pause();
+        eventually_some("the votes end or stay", || {
+            let info = server.ask("info");
+            let is_stuck = figure(&info, "votes_stuck") > 0;
+            (is_stuck || figure(&info, "votes_open") == 0).then_some(is_stuck)
+        })
     });
     eventually("the status names it", || {
         cluster.status().hints.iter().any(|hint| hint.contains("votes of transactions stay open"))

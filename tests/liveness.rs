@@ -116,7 +116,7 @@ fn fifty_writers_of_4_mb_remove_nobody_and_small_writes_keep_flowing_r26() {
 #[test]
 fn fifty_clients_with_long_scripts_and_a_long_transaction_remove_nobody_r16() {
     const SCRIPT: &[u8] = b"for i = 1, tonumber(ARGV[1]) do end return redis.call('incr', KEYS[1])";
-    let cluster = Cluster::of(3);
+    let cluster = Setup::of(3).with_servers(&["--max-script-ms", "100"]).start();
     let mut client = Resp::connect(cluster.servers[0].address());
     let mut is_in_time = |count: &u64| {
         client
@@ -143,7 +143,7 @@ fn fifty_clients_with_long_scripts_and_a_long_transaction_remove_nobody_r16() {
 
 #[test]
 fn many_scripts_that_run_to_their_time_limit_remove_nobody_r16() {
-    let cluster = Cluster::of(3);
+    let cluster = Setup::of(3).with_servers(&["--max-script-ms", "100"]).start();
     crowd(&cluster, 48, |_, server| {
         let mut client = Resp::connect(server.address());
         let mut replies = repeat_with(|| client.ask(&["EVAL", "while true do end", "1", "k"]));

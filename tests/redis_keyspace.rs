@@ -135,7 +135,7 @@ fn dbsize_counts_no_expired_key_and_info_counts_those_that_will_expire() {
 
 #[test]
 fn commands_are_counted_slow_ones_are_logged_and_a_client_can_be_killed() {
-    let server = Server::start(&[]);
+    let server = Server::start(&["--max-script-ms", "100"]);
     let [mut admin, mut other] = [server.address(); 2].map(Resp::connect);
     set_all(&mut other, "k", 7, "text");
     assert!(other.words("INCR k0").starts_with("-ERR") && other.words("INCR").starts_with("-ERR"));

@@ -161,19 +161,22 @@ pub(crate) fn redis_address(server: &Server) -> SocketAddr {
 
 #[test]
 fn every_reply_is_that_of_redis_or_a_listed_difference() {
-    compare_all(|compare| compare(&Server::start(&FLAGS)));
+    compare_all(&[], |compare| compare(&Server::start(&FLAGS)));
 }
 
 #[test]
 fn a_cluster_gives_the_same_replies_as_a_standalone_server() {
-    compare_all(|compare| compare(&Setup::of(3).with_servers(&FLAGS).start().servers[0]));
+    // This Redis has no replicas, and each of these servers has two.
+    let waits = ["0 0", "0 100", "1 10"].map(|it| format!("WAIT {it}\n  :0\\r\\n\n  :2\\r\\n"));
+    compare_all(&waits, |compare| compare(&Setup::of(3).with_servers(&FLAGS).start().servers[0]));
 }
 
 /// Returns the differences between a server and Redis.
 type Compare<'a> = &'a dyn Fn(&Server) -> Vec<String>;
 
-/// Compares the replies to all files. `with_server` starts a server for each.
-fn compare_all(with_server: fn(Compare<'_>) -> Vec<String>) {
+/// Compares the replies to all files. `with_server` starts a server for each. The differences must end
+/// as `expected`.
+fn compare_all(expected: &[String], with_server: fn(Compare<'_>) -> Vec<String>) {
     if !has_command("redis-server") {
         return skip("the reference is Debian's package redis-server");
     }
@@ -192,7 +195,9 @@ fn compare_all(with_server: fn(Compare<'_>) -> Vec<String>) {
         let running: Vec<_> = files.map(|file| scope.spawn(move || compare(file))).collect();
         running.into_iter().flat_map(|one| one.join().expect("it compares")).collect()
     });
-    assert!(found.is_empty(), "{} differences\n{}", found.len(), found.join("\n"));
+    let are_expected = found.len() == expected.len()
+        && found.iter().zip(expected).all(|(it, end)| it.ends_with(end));
+    assert!(are_expected, "{} differences\n{}", found.len(), found.join("\n"));
 }
 
 #[test]

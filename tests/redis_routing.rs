@@ -82,10 +82,12 @@ fn tryagain_means_that_nothing_was_done_and_no_reply_leaves_a_dead_server_out_r3
     });
 
     let ask = |requests: &[String]| together(&mut Resp::connect(address), requests.to_vec());
+    let in_parts = format!("DEL {}{}", keys[2], format!(" {dead}").repeat(1024));
     let pipelines = [
         (vec![format!("SET {dead} 2"), format!("INCR {live}")], &["-TRYAGAIN", "-TRYAGAIN"][..]),
         (vec![format!("INCR {dead}"), format!("INCR {live}")], &["-ERR the command was not", ":1"]),
-        (vec![format!("DEL {} {dead}", keys[2])], &["-ERR only some of the keys were deleted"]),
+        (vec![format!("DEL {live} {dead}")], &["-TRYAGAIN"]),
+        (vec![in_parts], &["-ERR only some of the keys were deleted"]),
         (vec![format!("MGET {live} {dead}")], &["-TRYAGAIN"]),
         (vec!["DBSIZE".to_owned()], &["-ERR the servers of some keys are changing"]),
     ];

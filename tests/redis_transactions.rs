@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
 use crate::harness::resp::Resp;
-use crate::harness::{Cluster, Server, Setup, eventually};
+use crate::harness::{Cluster, Server, Setup, eventually, figure};
 use crate::redis_scripts::tick_count;
 
 const NO_SYNC: [&str; 2] = ["--sync", "never"];
@@ -30,12 +30,7 @@ fn numbers(reply: &str) -> Vec<i64> {
 
 /// Returns the sum of a field of `info` over all servers.
 fn total(cluster: &Cluster, field: &str) -> u64 {
-    let of = |server: &Server| {
-        let info = server.ask("info");
-        let value = info.split(' ').find_map(|pair| pair.strip_prefix(field)?.strip_prefix('='));
-        value.unwrap_or_else(|| panic!("{info}")).parse::<u64>().unwrap()
-    };
-    cluster.running().map(of).sum()
+    cluster.running().map(|server| figure(&server.ask("info"), field)).sum()
 }
 
 #[test]

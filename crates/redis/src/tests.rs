@@ -282,8 +282,9 @@ fn a_collection_that_begins_on_a_full_stack_leaves_the_state_usable_for_other_th
 
 #[test]
 fn a_command_that_reaches_the_limit_of_changes_halfway_changes_nothing() {
-    let (value, keys) = ("v".repeat(2 * VALUE_LEN), ["a", "b", "c", "d", "e", "f", "g", "h"]);
-    let call = call_of(["mset"].into_iter().chain(keys.into_iter().flat_map(|key| [key, &value])));
+    let value = "v".repeat(2 * VALUE_LEN);
+    let keys: Vec<_> = (0..(512 << 20) / value.len()).map(|key| key.to_string()).collect();
+    let call = call_of(["mset"].into_iter().chain(keys.iter().flat_map(|key| [&**key, &value])));
     let mut reply = Vec::new();
     Request::of(call).run(&mut Stored(b"", &Cell::new(0)), &mut reply);
     assert_eq!(reply, b"-ERR too many bytes change together\r\n");
