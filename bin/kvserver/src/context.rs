@@ -17,6 +17,8 @@ pub(crate) struct ServerContext {
     pub(crate) store: Store,
     pub(crate) dialect: Dialect,
     pub(crate) limits: Limits,
+    /// What each Redis connection begins with.
+    pub(crate) call_context: redis::CallContext,
     pub(crate) idle_timeouts: IdleTimeouts,
     pub(crate) redis: Arc<redis::Shared>,
     pub(crate) counts: Counts,

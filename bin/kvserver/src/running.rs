@@ -105,6 +105,7 @@ impl Running {
             security,
             dialect: args.dialect,
             limits,
+            call_context: call_context(args, limits),
             idle_timeouts: IdleTimeouts::new(args.idle_timeout_s),
             redis: Arc::default(),
             counts: Counts::default(),
@@ -263,6 +264,12 @@ fn check_whole(args: &Args, store: &Store, metadata: &Metadata) -> Result<(), Er
         return Ok(());
     }
     Err(Error::Partial { dir: args.dir.clone(), missing, slot_count: metadata.slot_count() })
+}
+
+fn call_context(args: &Args, limits: Limits) -> redis::CallContext {
+    let mut cx = redis::CallContext::new(limits);
+    cx.may_run_long = Duration::from_millis(args.max_script_ms) > redis::SHORT_RUN_MAX;
+    cx
 }
 
 /// Checks that servers on other machines need a secret or are allowed on purpose, and that they can find this one.

@@ -52,6 +52,8 @@ pub struct CallContext {
     pub now_ms: u64,
     /// The protocol of its reply.
     pub protocol: Protocol,
+    /// Whether a script that passes the short time limit runs again with a longer one.
+    pub may_run_long: bool,
     /// Longest key and longest value in bytes.
     pub(crate) key_len_max: usize,
     pub(crate) value_len_max: usize,
@@ -64,7 +66,8 @@ impl CallContext {
     #[must_use]
     pub fn new(limits: protocol::Limits) -> Self {
         let protocol::Limits { key_len_max, value_len_max } = limits;
-        Self { now_ms: 0, protocol: Protocol::Resp2, key_len_max, value_len_max, find: table::find }
+        let (protocol, find) = (Protocol::Resp2, table::find);
+        Self { now_ms: 0, protocol, may_run_long: false, key_len_max, value_len_max, find }
     }
 
     /// Returns it for another protocol.

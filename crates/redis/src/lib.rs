@@ -50,6 +50,7 @@ pub use clients::Endpoints;
 pub use command::{Command, Merge};
 pub use commands::all_keys::after_deletes;
 pub use commands::connection::TOO_MANY_CLIENTS;
+pub use commands::script::SHORT_RUN_MAX;
 pub use keyspace::{REPLY_LEN_MAX, Records, Version};
 pub use permissions::NO_LOGIN;
 pub use request::Request;

@@ -369,7 +369,8 @@ impl<'a> Request<'a> {
             }
         }
         let changes = overlay.into_changes();
-        let is_cut_short = has_strayed.get() || has_script && is_time_over();
+        let is_cut_short =
+            has_strayed.get() || has_script && self.call.cx.may_run_long && is_time_over();
         if !(is_cut_short && records.leave()) {
             changes.into_iter().for_each(|(key, written)| records.write(&key, written));
         }

@@ -176,7 +176,7 @@ impl net::Session for ForwardedSession {
     /// Executes all whole requests in `input` together.
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
         let (mut rest, mut args, mut all) = (input, Vec::new(), Vec::new());
-        let mut cx = CallContext::new(self.common.limits);
+        let mut cx = self.common.call_context;
         cx.now_ms = now_ms();
         let next = loop {
             match self.reader.read(rest, &mut args) {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use net::{Next, Peer, Refusal, Replies};
 use node::Node;
 use node::wall_clock::now_ms;
-use redis::{Accepted, CallContext, Endpoints, NO_LOGIN, TOO_MANY_CLIENTS};
+use redis::{Accepted, Endpoints, NO_LOGIN, TOO_MANY_CLIENTS};
 use resp::{Arg, Limits, RequestReader};
 
 use super::replies::error;
@@ -45,8 +45,7 @@ impl RespSession {
         replies.mark_client();
         let endpoints =
             Endpoints { remote: peer.remote, local: peer.local, close: Arc::new(replies.closer()) };
-        let session =
-            redis::Session::new(&common.redis, login, CallContext::new(common.limits), endpoints);
+        let session = redis::Session::new(&common.redis, login, common.call_context, endpoints);
         let arg_len_max = common.limits.value_len_max.max(common.limits.key_len_max);
         Self {
             reader: RequestReader::new(Limits { arg_count_max: ARG_COUNT_MAX, arg_len_max }),

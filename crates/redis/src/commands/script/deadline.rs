@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::time::{ClockId, clock_gettime};
 
 /// Longest time of the processor for a script under the server's lock: a quarter of a lease.
-pub(super) const TIME_MAX: Duration = Duration::from_millis(100);
+pub const TIME_MAX: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug)]
 struct Deadline {

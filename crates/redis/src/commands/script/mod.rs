@@ -41,6 +41,7 @@ mod tables;
 mod values;
 mod vm;
 
+pub use deadline::TIME_MAX as SHORT_RUN_MAX;
 pub(crate) use deadline::{is_over as is_time_over, share_time};
 pub(crate) use pool::take_turn_for;
 pub(crate) use random::seed as seed_random;
