@@ -6,19 +6,19 @@ use cluster::{GROUP_MUTANTS, Planted};
 use crate::plan::Plan;
 use crate::run;
 
-/// Each defect, with the first seed from 1 on that finds it.
+/// Each defect, with a seed that finds it.
 const FOUND_BY: &[(&str, u64)] = &[
     ("told before it is committed", 1),
     ("an answer passes a decision", 1),
     ("the coordinator starts before its log is applied", 1),
-    ("the coordinator outlives its leadership", 1),
+    ("the coordinator outlives its leadership", 3),
     ("no failure timeout after an election", 20),
-    ("sent before it is synced", 2),
-    ("a snapshot without term and vote", 4),
-    ("a snapshot of the coordinator's map", 1),
-    ("a server turns back to an older leader", 17),
+    ("sent before it is synced", 9),
+    ("a snapshot without term and vote", 7),
+    ("a snapshot of the coordinator's map", 2),
+    ("a server turns back to an older leader", 2),
     ("a follower announces that it leads", 1),
-    ("an empty folder takes a lost node's id", 12),
+    ("an empty folder takes a lost node's id", 17),
     ("an old group followed", 67),
     ("the old leader kept after a promise", 67),
 ];
