@@ -6,13 +6,14 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, usize); 19] = [
+const FLOORS: [(&str, usize); 20] = [
     ("tls", 0),
     ("hashring", 0),
     ("resp", 0),
     ("bitcask", 0),
     ("journal", 0),
     ("protocol", 1),
+    ("names", 1),
     ("access", 2),
     ("net", 2),
     ("process", 2),

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | 0 | 0.1.0 | |
 //! | 1 | 0.1.5 | transactions |
+//! | 2 | 0.1.6 | databases, collections and messages |
 //!
 //! Older programs ignore unknown names in JSON, so they would drop a map's level. Wherever a change
 //! with a level is stored or pushed, it has a [`Guarded`] form, on which they fail and show why:
@@ -30,8 +31,10 @@ impl Level {
     pub const BASE: Self = Self(0);
     /// Transactions over several slots.
     pub const TRANSACTIONS: Self = Self(1);
+    /// Databases, collections, and the messages of pub/sub.
+    pub const COLLECTIONS: Self = Self(2);
     /// The highest that this version knows.
-    pub const OWN: Self = Self::TRANSACTIONS;
+    pub const OWN: Self = Self::COLLECTIONS;
 
     pub(crate) fn is_base(&self) -> bool {
         *self == Self::BASE
@@ -43,6 +46,7 @@ impl fmt::Display for Level {
         write!(f, "format level {}", self.0)?;
         match *self {
             Self::TRANSACTIONS => f.write_str(", which needs Ringcask 0.1.5 or later"),
+            Self::COLLECTIONS => f.write_str(", which needs Ringcask 0.1.6 or later"),
             _ => Ok(()),
         }
     }
@@ -119,7 +123,7 @@ mod tests {
         // Versions before 0.1.5 parse it like this.
         let error = serde_json::from_str::<Delta>(&written(Level::TRANSACTIONS)).unwrap_err();
         assert!(error.to_string().contains("needs Ringcask 0.1.5 or later"), "{error}");
-        let error = serde_json::from_str::<Guarded>(&written(Level(2))).unwrap_err();
-        assert!(error.to_string().starts_with("it has format level 2"), "{error}");
+        let error = serde_json::from_str::<Guarded>(&written(Level(3))).unwrap_err();
+        assert!(error.to_string().starts_with("it has format level 3"), "{error}");
     }
 }

@@ -161,6 +161,12 @@ impl Map {
         self.level >= Level::TRANSACTIONS
     }
 
+    /// Returns whether all servers know databases, collections and pub/sub (R48).
+    #[must_use]
+    pub fn has_collections(&self) -> bool {
+        self.level >= Level::COLLECTIONS
+    }
+
     /// Returns how many members each slot should have.
     #[must_use]
     pub fn replica_count(&self) -> usize {

@@ -6,7 +6,7 @@
 
 use bitcask::KeyCounts;
 use cluster::SlotId;
-use hashring::Token;
+use names::token_of;
 
 use crate::host::Node;
 use crate::storage::engine_slot;
@@ -21,7 +21,7 @@ pub const CURSOR_END: u64 = 1 << CURSOR_BITS;
 const SLOT_COUNT_MAX: usize = 10_000;
 
 fn cursor_of(key: &[u8]) -> u64 {
-    u64::try_from(Token::of_key(key).0 >> (u128::BITS - CURSOR_BITS)).unwrap_or_default()
+    u64::try_from(token_of(key).0 >> (u128::BITS - CURSOR_BITS)).unwrap_or_default()
 }
 
 impl Node {

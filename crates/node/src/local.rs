@@ -16,7 +16,7 @@ use std::time::Duration;
 use bitcask::Intent;
 use cluster::txn::Plan;
 use cluster::{Event, Refusal, Reply, SlotId, Write, router};
-use hashring::Token;
+use names::token_of;
 use net::LARGE_REPLY_LEN;
 use smallvec::SmallVec;
 
@@ -158,7 +158,7 @@ impl Node {
         let command = request.command();
         request.visit_read_keys(&mut |key| {
             visit(
-                if command.key.is_some() { command.slot } else { self.slot_of(Token::of_key(key)) },
+                if command.key.is_some() { command.slot } else { self.slot_of(token_of(key)) },
                 key,
             );
         });

@@ -17,7 +17,7 @@ use cluster::txn::{
     Transaction, View,
 };
 use cluster::{Map, Refusal, Reply, ServerId, SlotId, Time, TransactionCounts, router};
-use hashring::Token;
+use names::token_of;
 use net::LARGE_REPLY_LEN;
 
 use crate::batch::{Batch, Outcome};
@@ -61,7 +61,7 @@ impl Node {
     /// Returns whether no single primary can execute a request that names these keys. One that may
     /// not leave this server can be executed here only as a transaction.
     pub fn is_spanning<'k>(&self, keys: impl Iterator<Item = &'k [u8]>, may_leave: bool) -> bool {
-        let mut slots = keys.map(|key| self.slot_of(Token::of_key(key)));
+        let mut slots = keys.map(|key| self.slot_of(token_of(key)));
         let mut has_one_slot = || {
             let first = slots.next();
             first.is_some()

@@ -7,7 +7,7 @@ use bitcask::Found;
 use cluster::router::{self, Access};
 use cluster::txn::Plan;
 use cluster::{Compute, NewState, Records, Refusal, SlotId, Update};
-use hashring::Token;
+use names::token_of;
 use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, Task};
 use redis::{Current, Failure, Request, Version, Written};
 
@@ -35,7 +35,7 @@ pub(super) struct Job<'a> {
 impl<'a> Job<'a> {
     pub(super) fn new(node: &Node, request: Request<'a>) -> Self {
         let cleared = request.cleared_position().and_then(SlotId::new);
-        let token = cleared.map_or_else(|| Token::of_key(request.key()), SlotId::first_token);
+        let token = cleared.map_or_else(|| token_of(request.key()), SlotId::first_token);
         let access = match (request.is_write(), request.is_simple()) {
             (true, _) => Access::Write,
             (false, true) => Access::Read,

@@ -9,7 +9,7 @@
 
 use cluster::router::{self, Access};
 use cluster::{Refusal, Reply, SlotId};
-use hashring::Token;
+use names::token_of;
 use node::{Attempt, Client, Node, Outcome, Pipeline, Routable, Task};
 use redis::{Facts, Failure, KeyPage, Member, Request};
 use resp::{Arg, Protocol, Writer, parse_integer, read_reply};
@@ -165,7 +165,7 @@ impl redis::Server for Window<'_, '_> {
     }
 
     fn slot_of(&self, key: &[u8]) -> u16 {
-        self.connection.node.slot_of(Token::of_key(key)).index()
+        self.connection.node.slot_of(token_of(key)).index()
     }
 
     fn keys_from(&mut self, cursor: u64, count: usize) -> redis::Outcome<KeyPage> {

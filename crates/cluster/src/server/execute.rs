@@ -13,7 +13,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hashring::Token;
+use names::token_of;
 use smallvec::SmallVec;
 
 use crate::event::{Outcome, Refusal, Reply};
@@ -143,11 +143,7 @@ impl Run<'_> {
 
 impl Records for Run<'_> {
     fn slot_of(&self, key: &[u8]) -> SlotId {
-        if key == self.home.1 {
-            self.home.0
-        } else {
-            self.server.map.ring().slot_of(Token::of_key(key))
-        }
+        if key == self.home.1 { self.home.0 } else { self.server.map.ring().slot_of(token_of(key)) }
     }
 
     fn read(

@@ -5,7 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hashring::{Ring, Token};
+use hashring::Ring;
+use names::token_of;
 
 use crate::event::Refusal;
 use crate::steps::{Edit, Found};
@@ -82,7 +83,7 @@ impl<'a> Run<'a> {
 
 impl Records for Run<'_> {
     fn slot_of(&self, key: &[u8]) -> SlotId {
-        self.fetched.get(key).map_or_else(|| self.ring.slot_of(Token::of_key(key)), |it| it.0)
+        self.fetched.get(key).map_or_else(|| self.ring.slot_of(token_of(key)), |it| it.0)
     }
 
     fn read(

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use hashring::Token;
+use names::token_of;
 
 use super::event::{Action, Event, Plan, StepId, View};
 use super::fetched::{self, Fetched, Ran};
@@ -200,7 +200,7 @@ impl Transaction {
             let has_map = cx.view.map.slots().any(|(_, slot)| slot.primary.is_some());
             return self.refuse(if has_map { Refusal::CrossSlot } else { Refusal::Stopped }, cx);
         }
-        let slot_of = |key: &[u8]| cx.view.map.ring().slot_of(Token::of_key(key));
+        let slot_of = |key: &[u8]| cx.view.map.ring().slot_of(token_of(key));
         let keys = by_slot(keys.into_iter().map(|key| (slot_of(&key), key)));
         let share = |len: usize| (len / self.use_count_max / keys.len().max(1)).max(SLOT_LEN_MIN);
         let len_max = self.plan.small_len_max.map_or(self.read_len_max(), share);
@@ -404,7 +404,7 @@ impl Transaction {
         };
         let first = self.plan.keys.first().filter(|_| self.plan.reply_until_ms.is_some());
         let first = first.filter(|_| !mutant!("a repetition with another home"));
-        let first = first.map(|key| cx.view.map.ring().slot_of(Token::of_key(key)));
+        let first = first.map(|key| cx.view.map.ring().slot_of(token_of(key)));
         let Some(home) = first.or(edits.iter().max_by_key(merit).map(|(slot, _)| *slot)) else {
             slots.retain(|slot| !used.contains_key(slot));
             let steps = used.into_keys().map(|slot| (slot, Step::Resolve(name, false)));

@@ -1,0 +1,172 @@
+//! The *names* under which records are stored, and their places on the ring (R51).
+//!
+//! A key of database 0 is its own name. All other names are [reserved](bitcask::reserved):
+//!
+//! | after the prefix | what it is | its slot is that of |
+//! |---|---|---|
+//! | `d`, a database 1, a key | a key of databases 1 to 15 | its `{tag}`, or else of the key |
+//! | `p`, an id 16, a number 1 to 8 | a page of a collection | the id's first 12 bits |
+//! | `a`, an id 16 | the *anchor* of these pages: its value is their owner's name | the same |
+//!
+//! A collection's key has its *head* as value. A head begins with the same prefix, which no string may. Its
+//! type (1 byte) and the id of its pages follow. The id is zero if it has none.
+
+use std::borrow::Cow;
+
+use bitcask::reserved::{PREFIX, is_reserved};
+use hashring::{SlotId, Token};
+
+/// The number of databases.
+pub const DATABASE_COUNT: u8 = 16;
+
+const DATABASE: u8 = b'd';
+const PAGE: u8 = b'p';
+const ANCHOR: u8 = b'a';
+
+/// Returns the name of a key in a database.
+#[must_use]
+#[inline]
+pub fn of_key(database: u8, key: &[u8]) -> Cow<'_, [u8]> {
+    match database {
+        0 => key.into(),
+        _ => [&PREFIX[..], &[DATABASE, database], key].concat().into(),
+    }
+}
+
+/// Returns the database and the key of a name, unless it is a record that servers keep for themselves.
+#[must_use]
+#[inline]
+pub fn key_in(name: &[u8]) -> Option<(u8, &[u8])> {
+    match name.strip_prefix(&PREFIX) {
+        None => Some((0, name)),
+        Some([DATABASE, database, key @ ..]) => Some((*database, key)),
+        Some(_) => None,
+    }
+}
+
+/// Returns whether a value is the head of a collection.
+#[must_use]
+#[inline]
+pub fn is_head(value: &[u8]) -> bool {
+    is_reserved(value)
+}
+
+/// Returns whether a name is that of a page or an anchor.
+#[must_use]
+#[inline]
+pub fn is_page(name: &[u8]) -> bool {
+    matches!(name.strip_prefix(&PREFIX), Some([PAGE | ANCHOR, ..]))
+}
+
+/// Returns the position of a name on the ring.
+#[must_use]
+#[inline]
+pub fn token_of(name: &[u8]) -> Token {
+    if is_reserved(name) { token_of_reserved(name) } else { Token::of_key(name) }
+}
+
+fn token_of_reserved(name: &[u8]) -> Token {
+    let own = Token::of_key(name);
+    let slot = match (key_in(name), PagesId::in_name(name)) {
+        (Some((_, key)), _) => SlotId::of_key(tag_of(key).unwrap_or(key)),
+        (_, Some(id)) => id.slot(),
+        _ => return own,
+    };
+    in_slot(slot, own.0)
+}
+
+/// Returns the position in a slot that has the other bits of `bits`.
+fn in_slot(slot: SlotId, bits: u128) -> Token {
+    Token(slot.first_token().0 | bits & SlotId::FIRST.last_token().0)
+}
+
+/// Returns what stands between a key's first `{` and the next `}`, unless that is nothing.
+fn tag_of(key: &[u8]) -> Option<&[u8]> {
+    let rest = key.get(key.iter().position(|byte| *byte == b'{')? + 1..)?;
+    rest.get(..rest.iter().position(|byte| *byte == b'}')?).filter(|tag| !tag.is_empty())
+}
+
+/// Names the pages of one collection. It is never used for another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PagesId(pub u128);
+
+impl PagesId {
+    /// Returns an id in the slot of `owner`, with the other bits of `random`.
+    #[must_use]
+    pub fn new(owner: &[u8], random: u128) -> Self {
+        Self(in_slot(token_of(owner).slot(), random).0)
+    }
+
+    /// Returns the id in the name of a page or an anchor.
+    #[must_use]
+    pub fn in_name(name: &[u8]) -> Option<Self> {
+        let id = name.get(PREFIX.len() + 1..).filter(|_| is_page(name))?.first_chunk()?;
+        Some(Self(u128::from_be_bytes(*id)))
+    }
+
+    /// Returns the id in a value, if that is the head of a collection with pages.
+    #[must_use]
+    pub fn in_head(value: &[u8]) -> Option<Self> {
+        let id = value.strip_prefix(&PREFIX)?.get(1..)?.first_chunk()?;
+        Some(Self(u128::from_be_bytes(*id))).filter(|id| id.0 != 0)
+    }
+
+    /// Returns the slot of the pages on a full ring.
+    #[must_use]
+    pub fn slot(self) -> SlotId {
+        Token(self.0).slot()
+    }
+
+    /// Returns the name of a page. That of number 0, which no page has, begins all of them.
+    #[must_use]
+    pub fn page(self, number: u64) -> Vec<u8> {
+        let digits = number.to_be_bytes();
+        let digits = digits.split_at(number.leading_zeros() as usize / 8).1;
+        [&PREFIX[..], &[PAGE], &self.0.to_be_bytes(), digits].concat()
+    }
+
+    /// Returns the name of the anchor.
+    #[must_use]
+    pub fn anchor(self) -> Vec<u8> {
+        [&PREFIX[..], &[ANCHOR], &self.0.to_be_bytes()].concat()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_keep_their_bytes_r51() {
+        assert_eq!(*of_key(0, b"k"), *b"k");
+        assert_eq!(of_key(3, b"k")[PREFIX.len()..], *b"d\x03k");
+        let id = PagesId(0x0102 << 112 | 9);
+        assert_eq!(
+            id.page(258)[PREFIX.len()..],
+            *b"p\x01\x02\0\0\0\0\0\0\0\0\0\0\0\0\0\x09\x01\x02"
+        );
+        assert_eq!(id.anchor()[PREFIX.len()..], *b"a\x01\x02\0\0\0\0\0\0\0\0\0\0\0\0\0\x09");
+        assert_eq!(key_in(&of_key(15, b"k")), Some((15, &b"k"[..])));
+        for name in [id.page(1), id.page(u64::MAX), id.anchor()] {
+            assert_eq!((PagesId::in_name(&name), key_in(&name)), (Some(id), None));
+        }
+    }
+
+    #[test]
+    fn a_tag_decides_the_slot_except_in_database_0_and_pages_follow_their_owner_r51() {
+        let slot = |database, key: &str| token_of(&of_key(database, key.as_bytes())).slot();
+        for (key, decisive) in [
+            ("plain", "plain"),
+            ("a{tag}b{c}", "tag"),
+            ("{}{tag}", "{}{tag}"),
+            ("{{tag}}", "{tag"),
+            ("}open{", "}open{"),
+        ] {
+            assert_eq!((slot(1, key), slot(15, key)), (slot(0, decisive), slot(0, decisive)));
+            assert_eq!(token_of(key.as_bytes()), Token::of_key(key.as_bytes()));
+            let id = PagesId::new(&of_key(1, key.as_bytes()), u128::MAX);
+            assert_eq!([id.page(7), id.anchor()].map(|it| token_of(&it).slot()), [slot(1, key); 2]);
+        }
+        assert_ne!(token_of(&of_key(1, b"{q}a")), token_of(&of_key(1, b"{q}b")));
+    }
+}
