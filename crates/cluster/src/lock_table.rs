@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::event::OpId;
 use crate::ledger::Vote;
+use crate::rules::pages;
 use crate::steps::{Lock, Name};
 use crate::types::{Bytes, Lsn, SlotId, Time};
 
@@ -104,7 +105,8 @@ impl LockTable {
         let new = || Holder { age, lifetime, until: now, keys: BTreeMap::new(), open: None };
         let holder = self.holders.entry(lock.name).or_insert_with(new);
         holder.until = now + lifetime;
-        for (key, was_live) in lock.read.keys.iter().zip(were_live) {
+        let keys = lock.read.keys.iter().zip(were_live);
+        for (key, was_live) in keys.filter(|(key, _)| pages::stands_for_itself(key)) {
             *holder.keys.entry(key.clone()).or_default() |= was_live;
             self.owners.insert(key.clone(), lock.name);
         }

@@ -66,13 +66,12 @@ pub fn token_of(name: &[u8]) -> Token {
 }
 
 fn token_of_reserved(name: &[u8]) -> Token {
-    let own = Token::of_key(name);
-    let slot = match (key_in(name), PagesId::in_name(name)) {
-        (Some((_, key)), _) => SlotId::of_key(tag_of(key).unwrap_or(key)),
-        (_, Some(id)) => id.slot(),
-        _ => return own,
-    };
-    in_slot(slot, own.0)
+    match key_in(name) {
+        Some((_, key)) => {
+            in_slot(SlotId::of_key(tag_of(key).unwrap_or(key)), Token::of_key(name).0)
+        }
+        None => PagesId::in_name(name).map_or_else(|| Token::of_key(name), |id| Token(id.0)),
+    }
 }
 
 /// Returns the position in a slot that has the other bits of `bits`.

@@ -196,7 +196,7 @@ impl Pipeline {
         if let [only @ Try { place: Place::Coordinator, id, .. }] = &self.tries[..]
             && let Some(request) = requests.get_mut(id.index)
         {
-            return node.transact(request, attempt(only, true), &self.batch);
+            return node.transact(request, (attempt(only, true), only.claimed_len), &self.batch);
         }
         let requests = &*requests;
         let target = |it: &Try| match it.place {

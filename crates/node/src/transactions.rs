@@ -75,13 +75,14 @@ impl Node {
     pub(crate) fn transact(
         self: &Arc<Self>,
         request: &mut impl Routable,
-        attempt: Attempt,
+        (attempt, claimed_len): (Attempt, usize),
         outer: &Batch,
     ) {
         let plan = request.plan();
         let mut transaction = Transaction::new(Plan {
             request: plan.request.or(attempt.request),
             small_len_max: (!attempt.may_be_large).then_some(LARGE_REPLY_LEN),
+            claimed_len,
             own: Some(self.id),
             is_standalone: self.routing.is_standalone,
             ..plan

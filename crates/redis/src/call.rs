@@ -6,7 +6,8 @@ use std::sync::Arc;
 use resp::{Arg, Protocol, Writer, parse_integer};
 
 use crate::change::{Change, Current};
-use crate::command::{Command, Run, flag};
+use crate::collection::LEAF_LEN_MAX;
+use crate::command::{Command, Run, Wait, flag};
 use crate::table;
 
 /// The version of Redis whose replies are given. Clients choose their commands by it.
@@ -17,6 +18,9 @@ pub const RESULT_GONE: &str = "ERR the command was carried out, but its result i
 
 /// The reply to a request over several slots while not all servers know transactions.
 pub const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
+
+/// The reply to a command for another type than its key has.
+pub const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
 
 /// Why a command failed: the text of the error reply, with its first word in capitals.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +33,9 @@ impl Failure {
     pub(crate) const NOT_AN_INTEGER: Self =
         Self(Cow::Borrowed("ERR value is not an integer or out of range"));
     pub(crate) const SYNTAX: Self = Self(Cow::Borrowed("ERR syntax error"));
+    pub(crate) const WRONG_TYPE: Self = Self(Cow::Borrowed(WRONG_TYPE));
+    pub(crate) const RESERVED_VALUE: Self =
+        Self(Cow::Borrowed("ERR this value begins with bytes that are reserved for the servers"));
     /// Clients repeat a command after some other errors by themselves, but not after a plain `ERR`.
     pub(crate) const NOT_ONE_SLOT: Self = Self(Cow::Borrowed(CROSS_SLOT));
 }
@@ -54,6 +61,12 @@ pub struct CallContext {
     pub protocol: Protocol,
     /// Whether a script that passes the short time limit runs again with a longer one.
     pub may_run_long: bool,
+    /// The number of its database.
+    pub database: u8,
+    /// Whether all servers know collections and databases (R48).
+    pub has_collections: bool,
+    /// Most bytes of a collection's leaves. Tests use less, to get many levels.
+    pub leaf_len_max: usize,
     /// Longest key and longest value in bytes.
     pub(crate) key_len_max: usize,
     pub(crate) value_len_max: usize,
@@ -67,13 +80,41 @@ impl CallContext {
     pub fn new(limits: protocol::Limits) -> Self {
         let protocol::Limits { key_len_max, value_len_max } = limits;
         let (protocol, find) = (Protocol::Resp2, table::find);
-        Self { now_ms: 0, protocol, may_run_long: false, key_len_max, value_len_max, find }
+        Self {
+            now_ms: 0,
+            protocol,
+            may_run_long: false,
+            database: 0,
+            has_collections: true,
+            leaf_len_max: LEAF_LEN_MAX,
+            key_len_max,
+            value_len_max,
+            find,
+        }
     }
 
     /// Returns it for another protocol.
     #[must_use]
     pub fn with_protocol(self, protocol: Protocol) -> Self {
         Self { protocol, ..self }
+    }
+
+    /// Returns the name under which a key of its database is stored.
+    #[inline]
+    pub(crate) fn name<'k>(&self, key: &'k [u8]) -> Cow<'k, [u8]> {
+        names::of_key(self.database, key)
+    }
+
+    /// Returns a value unless it has expired: one that has just been written may have.
+    #[inline]
+    pub(crate) fn alive<'c>(&self, current: Option<Current<'c>>) -> Option<Current<'c>> {
+        current.filter(|current| current.expires_at_ms.is_none_or(|at_ms| at_ms > self.now_ms))
+    }
+
+    /// Checks that no server is too old for collections and databases.
+    pub(crate) fn check_level(&self) -> Outcome<()> {
+        let text = "ERR collections and databases need Ringcask 0.1.6 or later on all servers";
+        if self.has_collections { Ok(()) } else { Err(text.into()) }
     }
 
     pub(crate) fn check_key_len(&self, key: &[u8]) -> Outcome<()> {
@@ -121,6 +162,25 @@ impl<'a> Call<'a> {
         Self { command: command.form(args.len()), args, cx, script: None }
     }
 
+    /// Returns the call of these arguments, or the error that a script gets for them.
+    pub(crate) fn parse(mut args: Vec<Arg<'a>>, cx: CallContext) -> Result<Self, &'static str> {
+        let Some(name) = args.first() else {
+            return Err("ERR Please specify at least one argument for this redis lib call");
+        };
+        let arg_count = args.len();
+        let whole =
+            Some(name).filter(|name| !name.contains(&b'|')).and_then(|name| (cx.find)(name));
+        let sub = || (cx.find)(&[name, &b"|"[..], args.get(1)?].concat());
+        let command = whole.or_else(sub).ok_or("ERR Unknown Redis command called from script")?;
+        if !command.has_right_arity(arg_count) {
+            return Err("ERR Wrong number of args calling Redis command from script");
+        }
+        if command.is(flag::SUB) {
+            args.remove(0);
+        }
+        Ok(Self { command, args, cx, script: None })
+    }
+
     /// Returns the protocol of its reply.
     #[must_use]
     pub fn protocol(&self) -> Protocol {
@@ -151,6 +211,20 @@ impl<'a> Call<'a> {
         ))
     }
 
+    /// Returns an argument as the number of a database.
+    pub(crate) fn database(&self, index: usize) -> Outcome<u8> {
+        match u8::try_from(self.small_integer(index)?) {
+            Ok(0) => Ok(0),
+            Ok(number @ ..names::DATABASE_COUNT) => self.cx.check_level().map(|()| number),
+            _ => Err("ERR DB index is out of range".into()),
+        }
+    }
+
+    /// Returns how long it waits if it finds nothing; `None` if it does not block.
+    pub(crate) fn wait(&self) -> Outcome<Option<Wait>> {
+        self.command.blocks.map_or(Ok(None), |blocks| blocks(self))
+    }
+
     /// Returns the key of a command for one key.
     #[inline]
     pub(crate) fn key(&self) -> &[u8] {
@@ -173,7 +247,7 @@ impl<'a> Call<'a> {
     #[inline]
     pub(crate) fn as_put(&self) -> Option<(&[u8], Option<u64>)> {
         let (index, expires_at_ms) = (self.command.as_put?)(self)?;
-        Some((self.arg(index), expires_at_ms))
+        Some((self.arg(index), expires_at_ms)).filter(|(value, _)| !names::is_head(value))
     }
 
     /// Returns the bytes of its arguments, with the source of its script.
@@ -186,15 +260,18 @@ impl<'a> Call<'a> {
     pub(crate) fn named_keys(&self) -> impl Iterator<Item = &[u8]> {
         let count = if self.is_script() { self.integer(2).unwrap_or(0) } else { 0 };
         let declared = (3..self.args.len()).take(usize::try_from(count).unwrap_or(0));
-        self.command.key_indexes(self.args.len()).chain(declared).map(|index| self.arg(index))
+        self.key_indexes().chain(declared).map(|index| self.arg(index))
+    }
+
+    fn key_indexes(&self) -> impl Iterator<Item = usize> {
+        let more = self.command.more_keys.map_or(0..0, |more_keys| more_keys(self));
+        self.command.key_indexes(self.args.len()).chain(more)
     }
 
     /// Checks the lengths of keys and of all other arguments, wherever the command comes from.
     pub(crate) fn check_lengths(&self) -> Outcome<()> {
         let CallContext { key_len_max, value_len_max, .. } = self.cx;
-        self.command
-            .key_indexes(self.args.len())
-            .try_for_each(|at| self.cx.check_key_len(self.arg(at)))?;
+        self.key_indexes().try_for_each(|at| self.cx.check_key_len(self.arg(at)))?;
         match self.args.iter().all(|arg| arg.len() <= value_len_max.max(key_len_max)) {
             true => Ok(()),
             false => Err(format!("ERR a value has at most {value_len_max} bytes").into()),
@@ -212,13 +289,6 @@ impl<'a> Call<'a> {
         Call { command: self.command, args, cx: self.cx, script: self.script.clone() }
     }
 
-    /// Returns a value unless it has expired: one that has just been written may have.
-    pub(crate) fn alive<'c>(&self, current: Option<Current<'c>>) -> Option<Current<'c>> {
-        current.filter(|current| {
-            current.expires_at_ms.is_none_or(|expires_at_ms| expires_at_ms > self.cx.now_ms)
-        })
-    }
-
     /// Runs a command for one key: appends the reply to `out`, and returns the key's change.
     pub(crate) fn change(&self, current: Option<Current<'_>>, out: &mut Vec<u8>) -> Change {
         let Run::One(run) = self.command.run else {
@@ -226,7 +296,18 @@ impl<'a> Call<'a> {
         };
         let begin = out.len();
         let mut writer = Writer::new(out, self.cx.protocol);
-        let change = run(self, self.alive(current), &mut writer);
+        let change = match self.cx.alive(current) {
+            current if self.command.is(flag::ANY_TYPE) => run(self, current, &mut writer),
+            // Wrong arguments are reported first.
+            Some(head) if names::is_head(head.value) => {
+                run(self, None, &mut writer).and(Err(Failure::WRONG_TYPE))
+            }
+            current => run(self, current, &mut writer),
+        };
+        let change = change.and_then(|change| match change.makes_a_head(current) {
+            true => Err(Failure::RESERVED_VALUE),
+            false => Ok(change),
+        });
         change.unwrap_or_else(|Failure(text)| {
             out.truncate(begin);
             Writer::new(out, self.cx.protocol).error(text.as_bytes());

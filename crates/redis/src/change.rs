@@ -3,6 +3,9 @@
 //! A command that changes a part of a value says only that part. So a transaction or a script that
 //! changes one value many times copies it once.
 
+use bitcask::reserved::PREFIX;
+use names::is_head;
+
 /// The present value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Current<'a> {
@@ -59,6 +62,22 @@ impl Change {
     /// Returns the change that gives a value another expiry.
     pub(crate) fn expiry(current: Current<'_>, expires_at_ms: Option<u64>) -> Self {
         Self::Edit(Edit { len: current.value.len(), offset: 0, bytes: Vec::new(), expires_at_ms })
+    }
+
+    /// Returns whether it writes a string that would be taken for the head of a collection (R51).
+    pub(crate) fn makes_a_head(&self, current: Option<Current<'_>>) -> bool {
+        match self {
+            Self::Value { value, .. } => is_head(value),
+            Self::Edit(Edit { offset, bytes, .. })
+                if *offset < PREFIX.len() && !bytes.is_empty() =>
+            {
+                let old = current.map_or(&[][..], |current| current.value);
+                let new = |at: usize| at.checked_sub(*offset).and_then(|at| bytes.get(at));
+                let byte = |at| new(at).or(old.get(at));
+                PREFIX.iter().enumerate().all(|(at, reserved)| byte(at) == Some(reserved))
+            }
+            Self::Same | Self::Absent | Self::Edit(_) => false,
+        }
     }
 
     /// Returns the same change with the whole new value in place of an edit of `current`.

@@ -34,18 +34,19 @@ pub(crate) struct ClientInfo {
     pub(crate) user: String,
     pub(crate) library: [Vec<u8>; 2],
     pub(crate) protocol_number: u8,
+    pub(crate) database: u8,
 }
 
 impl ClientInfo {
     /// Appends the line of `CLIENT LIST`.
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        let Self { id, endpoints, begun_at, name, user, library, protocol_number } = self;
+        let Self { id, endpoints, begun_at, name, user, library, protocol_number, database } = self;
         let Endpoints { remote, local, .. } = endpoints;
         let age = begun_at.elapsed().as_secs();
         out.extend_from_slice(format!("id={id} addr={remote} laddr={local} fd=0 name=").as_bytes());
         out.extend_from_slice(name);
         let more = format!(
-            " age={age} idle=0 flags=N db=0 sub=0 psub=0 multi=-1 user={user} resp={protocol_number}"
+            " age={age} idle=0 flags=N db={database} sub=0 psub=0 multi=-1 user={user} resp={protocol_number}"
         );
         out.extend_from_slice(more.as_bytes());
         for (field, text) in [" lib-name=", " lib-ver="].iter().zip(library) {
@@ -105,7 +106,16 @@ impl Registration {
         let id = clients.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let (begun_at, user) = (Instant::now(), access::DEFAULT_USER.to_owned());
         let (name, library) = Default::default();
-        let info = ClientInfo { id, endpoints, begun_at, name, user, library, protocol_number: 2 };
+        let info = ClientInfo {
+            id,
+            endpoints,
+            begun_at,
+            name,
+            user,
+            library,
+            protocol_number: 2,
+            database: 0,
+        };
         clients.lock().insert(info.id, info.clone());
         Self { clients: Arc::clone(clients), info }
     }

@@ -1,10 +1,15 @@
 //! What a command is: a row with a function.
 
+use std::ops::Range;
+use std::time::Duration;
+
 use resp::Writer;
 
 use crate::call::{Call, Outcome};
 use crate::change::{Change, Current};
+use crate::collection::Database;
 use crate::keyspace::Keyspace;
+use crate::server::Server;
 use crate::session::Context;
 
 /// Executes a command for one key: writes the reply, and returns the key's change.
@@ -17,6 +22,8 @@ pub(crate) enum Run {
     One(RunOne),
     /// Any keys, at one moment.
     Keys(fn(&Call<'_>, &mut dyn Keyspace, &mut Writer<'_>) -> Outcome<()>),
+    /// Collections, at one moment.
+    Collections(fn(&Call<'_>, &Database<'_>, &mut Writer<'_>) -> Outcome<()>),
     /// Only its arguments.
     Plain(fn(&Call<'_>, &mut Writer<'_>) -> Outcome<()>),
     /// The connection or the server.
@@ -62,15 +69,20 @@ pub(crate) mod flag {
     pub(crate) const OFFSET: u32 = 1 << 19;
     /// It clears the slot at the position in argument 2.
     pub(crate) const CLEARS: u32 = 1 << 20;
+    /// Its function for one key also takes the head of a collection.
+    pub(crate) const ANY_TYPE: u32 = 1 << 21;
+    /// It may use keys that are not among its arguments.
+    pub(crate) const ANY_KEYS: u32 = 1 << 22;
+    /// It chooses the database.
+    pub(crate) const SELECTS: u32 = 1 << 23;
 
     /// The words of Redis's flags.
-    pub(super) const WORDS: [(&str, u32); 6] = [
+    pub(super) const WORDS: [(&str, u32); 5] = [
         ("readonly", READONLY),
         ("write", WRITE),
         ("admin", ADMIN),
         ("noscript", NOSCRIPT),
         ("no_auth", NO_AUTH),
-        ("movablekeys", SCRIPT),
     ];
 }
 
@@ -98,6 +110,21 @@ pub(crate) type AsPut = fn(&Call<'_>) -> Option<(usize, Option<u64>)>;
 /// Returns the reply to a call of which only the change is known (R24).
 pub(crate) type Repeated = fn(&Call<'_>) -> Option<&'static [u8]>;
 
+/// How long a blocking command waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wait {
+    /// Until its time-out.
+    For(Duration),
+    /// Until it finds something.
+    Forever,
+}
+
+/// Returns how long a call waits if it finds nothing, or the error in its arguments.
+pub(crate) type Blocks = fn(&Call<'_>) -> Outcome<Option<Wait>>;
+
+/// Replaces the arguments of a blocking call that stand for the present state, before its first try.
+pub(crate) type Pins = fn(&mut Call<'_>, &mut dyn Server) -> Outcome<()>;
+
 /// A command.
 #[derive(Debug)]
 pub struct Command {
@@ -120,6 +147,10 @@ pub struct Command {
     pub(crate) repeated: Option<Repeated>,
     /// The command that does the same for one key, if the keys need not be used at one moment.
     pub(crate) per_key: Option<(&'static Command, Merge)>,
+    /// Returns the positions of the keys that other arguments announce. They follow those of `keys`.
+    pub(crate) more_keys: Option<fn(&Call<'_>) -> Range<usize>>,
+    pub(crate) blocks: Option<Blocks>,
+    pub(crate) pins: Option<Pins>,
 }
 
 const fn contains(text: &str, part: &str) -> bool {
@@ -150,6 +181,7 @@ pub(crate) const fn command(
     summary: &'static str,
 ) -> Command {
     let mut flags = if contains(name, "|") { flag::SUB } else { 0 };
+    flags |= if contains(group, "generic") { flag::ANY_TYPE } else { 0 };
     let mut rest = flag::WORDS.as_slice();
     while let [(word, flag), tail @ ..] = rest {
         flags |= if contains(words, word) { *flag } else { 0 };
@@ -169,6 +201,9 @@ pub(crate) const fn command(
         as_put,
         repeated,
         per_key,
+        more_keys: None,
+        blocks: None,
+        pins: None,
     }
 }
 
@@ -206,6 +241,23 @@ impl Command {
 
     pub(crate) const fn per_key(self, one: &'static Self, merge: Merge) -> Self {
         Self { per_key: Some((one, merge)), ..self }
+    }
+
+    pub(crate) const fn more_keys(self, more_keys: fn(&Call<'_>) -> Range<usize>) -> Self {
+        Self { more_keys: Some(more_keys), ..self }
+    }
+
+    pub(crate) const fn blocks(self, blocks: Blocks) -> Self {
+        Self { blocks: Some(blocks), ..self }
+    }
+
+    pub(crate) const fn pins(self, pins: Pins) -> Self {
+        Self { pins: Some(pins), ..self }
+    }
+
+    /// Returns whether it is a function of keys.
+    pub(crate) fn needs_keys(&self) -> bool {
+        matches!(self.run, Run::One(_) | Run::Keys(_) | Run::Collections(_))
     }
 
     /// Returns whether it has any of these flags.

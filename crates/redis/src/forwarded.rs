@@ -8,14 +8,15 @@
 //! ```
 //!
 //! The form is `*` for the replies of a transaction, and `1` for the reply of one command. The watched
-//! version is empty if the key is not watched. A script travels with its source.
+//! version is empty if the key is not watched. A script travels with its source. The keys before the commands
+//! are [names], and the name of a command for another database than 0 is followed by `@` and its number.
 
 use std::borrow::Cow;
 
 use resp::{Arg, parse_integer};
 
 use crate::call::{Call, CallContext, Failure, Outcome};
-use crate::command::{Run, flag};
+use crate::command::flag;
 use crate::commands::all_keys::CLEAR;
 use crate::commands::transactions::{EXEC, VERSION};
 use crate::request::{KEY_COUNT_MAX, Request, Scope, Step, Transaction};
@@ -36,7 +37,10 @@ fn push_call<'r>(call: &'r Call<'_>, args: &mut Vec<Arg<'r>>) {
         Some(_) if call.command.is(flag::READONLY) => "eval_ro",
         Some(_) => "eval",
     };
-    args.push(name.as_bytes().into());
+    args.push(match call.cx.database {
+        0 => name.as_bytes().into(),
+        database => format!("{name}@{database}").into_bytes().into(),
+    });
     args.extend(
         (1..call.args.len()).map(|at| if at == 1 { call.source() } else { call.arg(at) }.into()),
     );
@@ -45,6 +49,10 @@ fn push_call<'r>(call: &'r Call<'_>, args: &mut Vec<Arg<'r>>) {
 /// Returns the command of these arguments.
 fn read_call<'a>(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Call<'a>> {
     let name = args.first().map_or(&[][..], |name| name);
+    let (name, database) = name.split_at(memchr::memchr(b'@', name).unwrap_or(name.len()));
+    let database = database.get(1..).map_or(Some(0), |it| parse_integer(it)?.try_into().ok());
+    let database = database.filter(|it| *it < names::DATABASE_COUNT).ok_or(Failure::SYNTAX)?;
+    let cx = CallContext { database, ..cx };
     if name == CLEAR.name.as_bytes() && CLEAR.has_right_arity(args.len()) {
         // Its key is reserved, which the check of keys would refuse.
         return Ok(Call { command: &CLEAR, args, cx, script: None });
@@ -52,7 +60,7 @@ fn read_call<'a>(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Call<'a>> {
     let command = if name == VERSION.name.as_bytes() { Some(&VERSION) } else { find(name) };
     let command = command.filter(|command| {
         let is_whole = command.has_right_arity(args.len() + usize::from(command.is(flag::SUB)));
-        is_whole && matches!(command.run, Run::One(_) | Run::Keys(_)) && !command.is(flag::HASHED)
+        is_whole && command.needs_keys() && !command.is(flag::HASHED)
     });
     let command = command.ok_or(Failure::from(UNKNOWN))?.form(args.len());
     let call = Call { command, args, cx, script: None };
@@ -123,7 +131,7 @@ impl<'a> Request<'a> {
         }
         if is_array {
             let (call, transaction) = (Call::of(&EXEC, [], cx), Some(Box::new(transaction)));
-            return Ok((Self { call, transaction, scope: Scope::Declared }, true));
+            return Ok((Self::new(call, transaction, Scope::Declared), true));
         }
         match transaction.steps.pop() {
             Some(Step::Call(call)) => Ok((Self::of(call), true)),

@@ -4,6 +4,7 @@ use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome};
 use crate::change::{Change, Current, Written};
+use crate::collection::Database;
 use crate::command::{Run, flag};
 
 /// Longest reply to a request: about this long, since it may end with a large value.
@@ -47,10 +48,17 @@ pub trait Records {
     }
 }
 
+/// What others must hear of when a request is committed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Notice {
+    /// Clients that are blocked on the key of this name may find something.
+    Ready(Vec<u8>),
+}
+
 /// A look at the present value of a key.
 pub(crate) type Look<'l> = &'l mut dyn FnMut(Option<Current<'_>>) -> Change;
 
-/// Keys that a command can read and change.
+/// Keys that a command can read and change, by their [names].
 pub(crate) trait Keyspace {
     /// Gives a key's value to `look`, which returns the key's change.
     fn look_at(&mut self, key: &[u8], look: Look<'_>) -> Outcome<()>;
@@ -63,6 +71,9 @@ pub(crate) trait Keyspace {
 
     /// Moves the value of `from`, with its expiry, to another key.
     fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()>;
+
+    /// Adds a notice. It is undone like a change.
+    fn emit(&mut self, notice: Notice);
 
     /// Marks the present state, so that the changes that follow can be undone. Marks do not nest.
     fn set_savepoint(&mut self);
@@ -103,6 +114,10 @@ impl<C: Fn(&[u8]) -> Outcome<()>> Keyspace for Guarded<'_, C> {
         self.keyspace.rename(from, to)
     }
 
+    fn emit(&mut self, notice: Notice) {
+        self.keyspace.emit(notice);
+    }
+
     fn set_savepoint(&mut self) {
         self.keyspace.set_savepoint();
     }
@@ -120,6 +135,9 @@ pub(crate) fn execute(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Ve
     let done = checked.and_then(|()| match call.command.run {
         Run::One(_) => execute_one(call, keyspace, out),
         Run::Keys(run) => run(call, keyspace, &mut Writer::new(out, call.cx.protocol)),
+        Run::Collections(run) => Database::with(call.cx, keyspace, |database| {
+            run(call, database, &mut Writer::new(out, call.cx.protocol))
+        }),
         Run::Plain(run) => run(call, &mut Writer::new(out, call.cx.protocol)),
         Run::Session(_) => {
             Err(format!("ERR {} is not supported in scripts", call.command.name).into())
@@ -132,7 +150,7 @@ pub(crate) fn execute(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Ve
 }
 
 fn execute_one(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Vec<u8>) -> Outcome<()> {
-    let key = call.key();
+    let key = &*call.cx.name(call.key());
     if let Some((value, expires_at_ms)) = call.as_put() {
         out.extend_from_slice(b"+OK\r\n");
         return keyspace.put(key, Some((value.to_vec(), expires_at_ms)));

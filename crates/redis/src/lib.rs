@@ -17,6 +17,7 @@
 //! | `server` | what commands need from the server |
 //! | `request` | a command, a transaction or a script as a function of records |
 //! | `keyspace`, `overlay`, `change`, `read_cache` | what it reads, and its changes until they are written |
+//! | `collection/`, `tree/` | lists, hashes, sets, sorted sets and streams as records; the tree in their pages |
 //! | `forwarded` | a request as servers send it to each other |
 //! | `commands/script/`, `script_cache` | Lua; the scripts that a server knows |
 //! | `clients`, `stats` | what `CLIENT LIST`, `SLOWLOG` and `INFO commandstats` show |
@@ -27,6 +28,7 @@
 mod call;
 mod change;
 mod clients;
+mod collection;
 mod command;
 mod commands;
 mod forwarded;
@@ -43,11 +45,12 @@ mod stats;
 mod table;
 #[cfg(test)]
 mod tests;
+mod tree;
 
-pub use call::{CROSS_SLOT, Call, CallContext, Failure, Outcome, RESULT_GONE};
+pub use call::{CROSS_SLOT, Call, CallContext, Failure, Outcome, RESULT_GONE, WRONG_TYPE};
 pub use change::{Current, Written};
 pub use clients::Endpoints;
-pub use command::{Command, Merge};
+pub use command::{Command, Merge, Wait};
 pub use commands::all_keys::after_deletes;
 pub use commands::connection::TOO_MANY_CLIENTS;
 pub use commands::script::SHORT_RUN_MAX;

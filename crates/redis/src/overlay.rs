@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use crate::call::Outcome;
 use crate::change::{Change, Current, Edit, Written};
-use crate::keyspace::{Keyspace, Look};
+use crate::keyspace::{Keyspace, Look, Notice};
 use crate::read_cache::ReadCache;
 
 /// What a change takes besides its key and value.
@@ -21,6 +21,7 @@ pub(crate) struct Overlay<'a> {
     /// Bytes of the changes, and the most that they may have.
     len: usize,
     len_max: usize,
+    notices: Vec<Notice>,
     savepoint: Option<Savepoint>,
 }
 
@@ -28,6 +29,7 @@ pub(crate) struct Overlay<'a> {
 #[derive(Debug)]
 struct Savepoint {
     len: usize,
+    notice_count: usize,
     undos: BTreeMap<Vec<u8>, Undo>,
 }
 
@@ -54,7 +56,19 @@ fn open_undo<'s>(savepoint: &'s mut Option<Savepoint>, key: &[u8]) -> Option<&'s
 impl<'a> Overlay<'a> {
     /// Returns present values, of which changes of up to `len_max` bytes are collected.
     pub(crate) fn new(source: ReadCache<'a>, len_max: usize) -> Self {
-        Self { source, changes: BTreeMap::new(), len: 0, len_max, savepoint: None }
+        Self {
+            source,
+            changes: BTreeMap::new(),
+            len: 0,
+            len_max,
+            notices: Vec::new(),
+            savepoint: None,
+        }
+    }
+
+    /// Takes the notices.
+    pub(crate) fn take_notices(&mut self) -> Vec<Notice> {
+        std::mem::take(&mut self.notices)
     }
 
     /// Returns the changes.
@@ -162,15 +176,23 @@ impl Keyspace for Overlay<'_> {
         Ok(())
     }
 
+    fn emit(&mut self, notice: Notice) {
+        self.notices.push(notice);
+    }
+
     fn set_savepoint(&mut self) {
-        self.savepoint = Some(Savepoint { len: self.len, undos: BTreeMap::new() });
+        let notice_count = self.notices.len();
+        self.savepoint = Some(Savepoint { len: self.len, notice_count, undos: BTreeMap::new() });
     }
 
     fn end_savepoint(&mut self, is_undone: bool) {
-        let Some(Savepoint { len, undos }) = self.savepoint.take().filter(|_| is_undone) else {
+        let Some(Savepoint { len, notice_count, undos }) =
+            self.savepoint.take().filter(|_| is_undone)
+        else {
             return;
         };
         self.len = len;
+        self.notices.truncate(notice_count);
         for (key, Undo { replaced, edits, .. }) in undos {
             let present = self.changes.remove(&key);
             let Some(mut written) = replaced.unwrap_or(present) else { continue };

@@ -3,6 +3,7 @@
 //! It has no other effect, so it may run at any server, and more than once. The caller commits its
 //! changes together.
 
+use std::borrow::Cow;
 use std::cell::Cell;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
@@ -25,13 +26,18 @@ pub(crate) const KEY_COUNT_MAX: usize = 1024;
 /// Most bytes that a request collects as changes. A cluster has a lower limit of its own.
 const CHANGES_LEN_MAX: usize = 512 << 20;
 
+/// A request with more arguments for collections would hold up its server for tens of milliseconds.
+const SHORT_ARG_COUNT_MAX: usize = 4096;
+
 /// A command, a transaction or a script.
 #[derive(Clone, Debug)]
 pub struct Request<'a> {
     /// The command; for a transaction, its `EXEC`.
     pub(crate) call: Call<'a>,
     pub(crate) transaction: Option<Box<Transaction<'a>>>,
-    pub(crate) scope: Scope,
+    scope: Scope,
+    /// The [names] of its keys, if any is not in database 0. Otherwise they are the keys themselves.
+    names: Box<[Vec<u8>]>,
 }
 
 /// The keys that a request may use.
@@ -47,7 +53,7 @@ pub(crate) enum Scope {
 /// What `EXEC` executes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transaction<'a> {
-    /// Keys with the versions that they must still have, as [`Version::to_text`] writes them.
+    /// Names of keys with the versions that they must still have, as [`Version::to_text`] writes them.
     pub(crate) watched: Vec<(Vec<u8>, Vec<u8>)>,
     pub(crate) steps: Vec<Step<'a>>,
 }
@@ -81,7 +87,33 @@ impl Version {
 impl<'a> Request<'a> {
     /// Returns a command whose keys are all among its arguments.
     pub(crate) fn of(call: Call<'a>) -> Self {
-        Self { call, transaction: None, scope: Scope::Declared }
+        Self::new(call, None, Scope::Declared)
+    }
+
+    #[inline]
+    pub(crate) fn new(
+        call: Call<'a>,
+        transaction: Option<Box<Transaction<'a>>>,
+        scope: Scope,
+    ) -> Self {
+        let mut request = Self { call, transaction, scope, names: Box::default() };
+        let may_have_names = request.call.cx.database > 0 || request.transaction.is_some();
+        if may_have_names && request.calls().any(|call| call.cx.database > 0) {
+            let named =
+                request.calls().flat_map(|call| call.named_keys().map(|key| call.cx.name(key)));
+            request.names = named.map(Cow::into_owned).collect();
+        }
+        request
+    }
+
+    /// Returns the request of a command or a script that may use any keys.
+    ///
+    /// # Errors
+    /// The arguments are no such command.
+    pub fn parse(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Self> {
+        let call = Call::parse(args, cx).map_err(Failure::from)?;
+        let call = Some(call).filter(|call| call.command.needs_keys()).ok_or(Failure::SYNTAX)?;
+        call.check_lengths().map(|()| Self::new(call, None, Scope::Any(None)))
     }
 
     /// Returns the command; for a transaction, its `EXEC`.
@@ -106,15 +138,17 @@ impl<'a> Request<'a> {
         self.transaction.is_none().then_some(&self.call).into_iter().chain(queued)
     }
 
-    /// Returns the keys that it names. They may repeat.
+    /// Returns the [names] of the keys among its arguments. They may repeat.
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
         let watched = self.transaction.iter().flat_map(|transaction| &transaction.watched);
-        watched.map(|(key, _)| &**key).chain(self.calls().flat_map(Call::named_keys))
+        let plain = self.calls().take_while(|_| self.names.is_empty()).flat_map(Call::named_keys);
+        watched.map(|(key, _)| key).chain(&self.names).map(Vec::as_slice).chain(plain)
     }
 
     /// Returns the keys that it names and can use.
     pub fn valid_keys(&self) -> impl Iterator<Item = &[u8]> {
-        self.keys().filter(|key| self.call.cx.check_key_len(key).is_ok())
+        let is_valid = |(_, key)| self.call.cx.check_key_len(key).is_ok();
+        self.keys().filter(move |name| names::key_in(name).is_some_and(is_valid))
     }
 
     /// Returns whether another server may execute it. That one lets a script use all keys that the request
@@ -122,9 +156,10 @@ impl<'a> Request<'a> {
     #[must_use]
     pub fn may_be_forwarded(&self) -> bool {
         let Scope::Any(Some(login)) = &self.scope else { return true };
-        let scripts = self.calls().filter(|call| call.is_script());
-        let script = scripts.min_by_key(|call| call.command.is(flag::READONLY));
-        script.is_none_or(|script| self.keys().all(|key| check_key(login, script, 0, key).is_ok()))
+        let scripts = self.calls().filter(|call| call.command.is(flag::ANY_KEYS));
+        let script =
+            scripts.min_by_key(|call| (call.command.is(flag::READONLY), !call.is_script()));
+        script.is_none_or(|script| self.keys().all(|name| check_name(login, script, name).is_ok()))
     }
 
     /// Returns its keys in order, each once.
@@ -142,11 +177,15 @@ impl<'a> Request<'a> {
         matches!(self.call.command.run, Run::One(_))
     }
 
-    /// Returns its first key, which is empty if it names none.
+    /// Returns the name of its first key, which is empty if it names none.
     #[must_use]
     #[inline]
     pub fn key(&self) -> &[u8] {
-        if self.is_simple() { self.call.key() } else { self.keys().next().unwrap_or_default() }
+        if self.is_simple() && self.names.is_empty() {
+            self.call.key()
+        } else {
+            self.keys().next().unwrap_or_default()
+        }
     }
 
     /// Returns which of 4,096 positions on the ring is in the slot that it clears, if it clears one. Its key
@@ -265,7 +304,8 @@ impl<'a> Request<'a> {
                 steps: steps.iter().map(own).collect(),
             })
         });
-        Request { call: self.call.to_owned(), transaction, scope: self.scope.clone() }
+        let (scope, names) = (self.scope.clone(), self.names.clone());
+        Request { call: self.call.to_owned(), transaction, scope, names }
     }
 
     /// Returns a request for each of its keys, if they need not be used at one moment.
@@ -303,7 +343,7 @@ impl<'a> Request<'a> {
 
     /// Runs a command for one key, which needs no overlay.
     fn run_simple(&self, records: &mut dyn Records, out: &mut Vec<u8>) -> Outcome<()> {
-        let (key, mut written) = (self.call.key(), None);
+        let (key, mut written) = (self.key(), None);
         records.read(key, &mut |current| {
             written = self.call.change(current, out).into_written(current)
         })?;
@@ -319,9 +359,9 @@ impl<'a> Request<'a> {
             return Ok(());
         }
         if self.call.command.is(flag::AT_PRIMARY) {
-            let mut version = records.version(self.call.key(), now_ms)?;
+            let mut version = records.version(self.key(), now_ms)?;
             if !version.is_live {
-                version.number = version.number.max(records.mark(self.call.key()));
+                version.number = version.number.max(records.mark(self.key()));
             }
             Writer::new(out, protocol).bulk(version.to_text());
             return Ok(());
@@ -332,31 +372,35 @@ impl<'a> Request<'a> {
                 return Ok(());
             }
         }
+        let on_collections =
+            self.calls().filter(|it| matches!(it.command.run, Run::Collections(_)));
+        if on_collections.map(|call| call.args.len()).sum::<usize>() > SHORT_ARG_COUNT_MAX
+            && records.leave()
+        {
+            return Ok(());
+        }
         let is_declared = matches!(self.scope, Scope::Declared);
         let has_script = self.calls().any(Call::is_script);
-        let declared = if is_declared && has_script { self.distinct_keys() } else { Vec::new() };
+        let may_stray = self.calls().any(|call| call.command.is(flag::ANY_KEYS));
+        let declared = if is_declared && may_stray { self.distinct_keys() } else { Vec::new() };
         let mut overlay = Overlay::new(ReadCache::new(records), CHANGES_LEN_MAX);
         let has_strayed = Cell::new(false);
         let mut run = |call: &Call<'_>, out: &mut Vec<u8>| {
             let check = |key: &[u8]| {
                 self.check_key(call, key, &declared).inspect_err(|_| has_strayed.set(is_declared))
             };
-            match call.is_script() {
-                true => execute(call, &mut Guarded { keyspace: &mut overlay, check }, out),
-                false
-                    if matches!(call.command.run, Run::One(_))
-                        || call.command.is(flag::DELETES) =>
-                {
-                    execute(call, &mut overlay, out);
-                }
-                false => {
-                    // It may reach the limit of changes when half of it is done.
-                    let begin = out.len();
-                    overlay.set_savepoint();
-                    execute(call, &mut overlay, out);
-                    overlay.end_savepoint(out.get(begin) == Some(&b'-'));
-                }
+            // Others may reach the limit of changes when half of them is done. Scripts undo their own.
+            let is_whole = matches!(call.command.run, Run::One(_))
+                || call.command.is(flag::DELETES | flag::READONLY | flag::SCRIPT);
+            let begin = out.len();
+            if !is_whole {
+                overlay.set_savepoint();
             }
+            match call.command.is(flag::ANY_KEYS) {
+                true => execute(call, &mut Guarded { keyspace: &mut overlay, check }, out),
+                false => execute(call, &mut overlay, out),
+            }
+            overlay.end_savepoint(out.get(begin) == Some(&b'-'));
         };
         match &self.transaction {
             None => run(&self.call, out),
@@ -368,6 +412,7 @@ impl<'a> Request<'a> {
                 });
             }
         }
+        drop(overlay.take_notices());
         let changes = overlay.into_changes();
         let is_cut_short =
             has_strayed.get() || has_script && self.call.cx.may_run_long && is_time_over();
@@ -381,13 +426,19 @@ impl<'a> Request<'a> {
     fn check_key(&self, script: &Call<'_>, key: &[u8], declared: &[&[u8]]) -> Outcome<()> {
         match &self.scope {
             Scope::Any(None) => Ok(()),
-            Scope::Any(Some(login)) => check_key(login, script, 0, key),
+            Scope::Any(Some(login)) => check_name(login, script, key),
+            Scope::Declared if names::is_page(key) => Ok(()),
             Scope::Declared if declared.is_empty() => Err(NO_KEYS.into()),
             Scope::Declared => {
                 declared.binary_search(&key).map(drop).or(Err(Failure::NOT_ONE_SLOT))
             }
         }
     }
+}
+
+/// Checks that a user's script may use the key of a name. Pages are reached only through their key.
+fn check_name(login: &Login, script: &Call<'_>, name: &[u8]) -> Outcome<()> {
+    names::key_in(name).map_or(Ok(()), |(_, key)| check_key(login, script, 0, key))
 }
 
 const NO_KEYS: &str = "ERR in a cluster, a script can only use a key that it declares";

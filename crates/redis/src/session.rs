@@ -152,7 +152,7 @@ impl Session {
     ) -> Accepted<'a> {
         let request = match call.command.run {
             Run::One(_) => return Accepted::Request(Request::of(call)),
-            Run::Keys(_) => match self.shared.scripts.attach(&mut call) {
+            Run::Keys(_) | Run::Collections(_) => match self.shared.scripts.attach(&mut call) {
                 Ok(()) => self.request_of(call, None),
                 Err(failure) => return Self::fail(call, failure, out),
             },
@@ -185,7 +185,9 @@ impl Session {
                 }
                 run(call, &mut Context { session: self, server }, writer)
             }
-            Run::One(_) | Run::Keys(_) => unreachable!("{} needs keys", call.command.name),
+            Run::One(_) | Run::Keys(_) | Run::Collections(_) => {
+                unreachable!("{} needs keys", call.command.name)
+            }
         };
         if let Err(Failure(text)) = answered {
             out.truncate(begin);
@@ -200,7 +202,7 @@ impl Session {
         transaction: Option<Box<Transaction<'a>>>,
     ) -> Request<'a> {
         let login = self.login.has_users().then(|| Box::new(self.login.clone()));
-        Request { call, transaction, scope: Scope::Any(login) }
+        Request::new(call, transaction, Scope::Any(login))
     }
 
     /// Returns the command with its arguments, whose number is right.

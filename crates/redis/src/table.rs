@@ -51,7 +51,7 @@ mod tests {
             let found = find(command.name.to_uppercase().as_bytes());
             assert_eq!(found.map(|found| found.name), Some(command.name));
         }
-        assert!(find(b"lpush").is_none() && has_subcommands(b"Client") && !has_subcommands(b"get"));
+        assert!(find(b"pfadd").is_none() && has_subcommands(b"Client") && !has_subcommands(b"get"));
     }
 
     #[test]

@@ -177,7 +177,7 @@ impl net::Session for ForwardedSession {
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
         let (mut rest, mut args, mut all) = (input, Vec::new(), Vec::new());
         let mut cx = self.common.call_context;
-        cx.now_ms = now_ms();
+        (cx.now_ms, cx.has_collections) = (now_ms(), self.node.map().has_collections());
         let next = loop {
             match self.reader.read(rest, &mut args) {
                 Ok(Some(len)) => {

@@ -102,6 +102,9 @@ impl net::Session for RespSession {
     /// Answers all whole requests in `input`.
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
         let Self { session, reader, connection, text } = self;
+        // The level never falls.
+        session.cx.has_collections =
+            session.cx.has_collections || connection.node.map().has_collections();
         let (mut window, mut rest) = (Window::new(connection, replies), input);
         session.cx.now_ms = now_ms();
         session.login.refresh();

@@ -15,7 +15,7 @@ use net::{LARGE_REPLY_LEN, Replies};
 use node::{
     BATCH_COUNT_MAX, Client, KeyRead, Node, Pipeline, Pool, Routable as _, failed_requests,
 };
-use redis::{Call, Command, Failure, Merge, Meter, Request, after_deletes};
+use redis::{Call, Command, Failure, Merge, Meter, Request, WRONG_TYPE, after_deletes};
 use resp::{Arg, Protocol, Writer, read_reply};
 
 use super::job::Job;
@@ -232,7 +232,12 @@ impl<'a, 'c> Window<'a, 'c> {
         if merge == Merge::Array {
             Writer::new(&mut reply, Protocol::Resp2).array(parts.len());
         }
+        let mut null = Vec::new();
+        Writer::new(&mut null, request.call().protocol()).null();
         self.collect(parts, |part, replies| {
+            let is_collection =
+                part.strip_prefix(b"-").is_some_and(|it| it.starts_with(WRONG_TYPE.as_bytes()));
+            let part = if is_collection { &null[..] } else { part };
             match read_reply(part) {
                 Ok(Some((resp::Reply::Error(text), _))) => {
                     failure.get_or_insert_with(|| {

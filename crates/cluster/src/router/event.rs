@@ -97,6 +97,8 @@ pub struct Try {
     pub is_retry: bool,
     /// Whether memory for large values is claimed.
     pub may_be_large: bool,
+    /// How much.
+    pub claimed_len: usize,
 }
 
 /// The outcome of a try.

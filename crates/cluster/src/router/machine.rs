@@ -68,7 +68,7 @@ struct Routed {
     is_lost: bool,
     /// Whether this server's replica could not answer it.
     has_missed: bool,
-    may_be_large: bool,
+    claimed_len: Option<usize>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -109,7 +109,12 @@ impl Routed {
             Outcome::Replied(Reply::Refused(Refusal::NeedsLocks)) if !was_coordinated => {
                 (self.command.is_spanning, self.is_lost) = (true, false);
             }
-            Outcome::Large(len) if !self.may_be_large => self.state = State::Large(len),
+            // A transaction finds the pages that it needs one by one, and may need more again.
+            Outcome::Large(len)
+                if self.claimed_len.is_none_or(|it| was_coordinated && len > it) =>
+            {
+                self.state = State::Large(len);
+            }
             Outcome::Replied(Reply::Refused(_)) if was_at_replica => self.has_missed = true,
             Outcome::Replied(Reply::Refused(refusal)) => {
                 self.state = State::Open(refusal);
@@ -222,7 +227,7 @@ impl Router {
 
     fn submit(&mut self, command: Command) {
         let (run, state) = (self.runs.add(&command, self.settings), State::Open(Refusal::Stopped));
-        let (request, is_lost, has_missed, may_be_large) = (None, false, false, false);
+        let (request, is_lost, has_missed, claimed_len) = (None, false, false, None);
         self.commands.push(Routed {
             command,
             run,
@@ -230,7 +235,7 @@ impl Router {
             request,
             is_lost,
             has_missed,
-            may_be_large,
+            claimed_len,
         });
     }
 
@@ -379,12 +384,12 @@ impl Router {
         let count = match run.first_mut() {
             None => return,
             Some(first @ &mut Routed { state: State::Large(len), .. }) => {
-                (first.state, first.may_be_large) = (State::Open(Refusal::Stopped), true);
+                (first.state, first.claimed_len) = (State::Open(Refusal::Stopped), Some(len));
                 self.phase = Phase::Claiming;
                 return actions.push(Action::Claim(len));
             }
             // One large value at most is in memory.
-            Some(first) if first.may_be_large || first.command.is_spanning => 1,
+            Some(first) if first.claimed_len.is_some() || first.command.is_spanning => 1,
             Some(_) => {
                 let is_apart =
                     |it: &Routed| matches!(it.state, State::Large(_)) || it.command.is_spanning;
@@ -423,7 +428,7 @@ impl Router {
                 (routed.request, self.ids.1) = (Some((self.ids.0, number)), last_number);
             }
             (routed.state, left_count) = (State::Trying(place), left_count + 1);
-            let Routed { request, is_lost: is_retry, may_be_large, .. } = *routed;
+            let Routed { request, is_lost: is_retry, claimed_len, .. } = *routed;
             let id = TryId { index, round: self.round };
             actions.push(Action::Try(Try {
                 id,
@@ -431,7 +436,8 @@ impl Router {
                 is_update,
                 request,
                 is_retry,
-                may_be_large,
+                may_be_large: claimed_len.is_some(),
+                claimed_len: claimed_len.unwrap_or(0),
             }));
         }
         self.phase = Phase::Trying { since: now, left_count, has_progress: false };

@@ -23,6 +23,7 @@
 //! | `hand_over` | what the old primary of a slot may still do | R23 |
 //! | `whole_groups` | how several keys change together | R25 |
 //! | `clearings` | what a record that clears a slot means before it is committed | R50 |
+//! | `pages` | how the pages of a collection are read with its head | R53 |
 //! | `swim` | how gossip finds out which servers are alive | SWIM, Lifeguard |
 //! | `scaling` | when the cluster grows, shrinks and moves data | |
 
@@ -37,6 +38,7 @@ pub(crate) mod lease_terms;
 pub(crate) mod leftovers;
 pub(crate) mod membership;
 pub(crate) mod old_messages;
+pub(crate) mod pages;
 pub(crate) mod pipelines;
 pub(crate) mod progress;
 pub(crate) mod reconciliation;

@@ -13,7 +13,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use names::token_of;
+use names::{is_page, token_of};
 use smallvec::SmallVec;
 
 use crate::event::{Outcome, Refusal, Reply};
@@ -37,6 +37,11 @@ const DIVERTED_FOR: Duration = Duration::from_secs(1);
 
 /// Shorter values do not count against [`READ_LEN_MAX`]: all keys of an update have 4 MiB of them.
 const COUNTED_LEN_MIN: usize = 4096;
+
+/// An update that reads more pages, or more bytes of them, runs as a transaction. That holds up no other
+/// key, and has memory claimed for its reply.
+const PAGE_COUNT_MAX: usize = 256;
+const PAGES_LEN_MAX: usize = 512 << 10;
 
 /// A change of one key.
 #[derive(Debug)]
@@ -71,6 +76,8 @@ struct Run<'a> {
     /// The keys whose values count against [`READ_LEN_MAX`], and the bytes of these.
     counted: BTreeSet<Bytes>,
     counted_len: usize,
+    /// How many pages it has read, and their bytes.
+    pages: (usize, usize),
 }
 
 impl Change {
@@ -152,6 +159,9 @@ impl Records for Run<'_> {
         key: &[u8],
         look: &mut dyn FnMut(Option<Current<'_>>),
     ) -> Result<(), Refusal> {
+        if self.refusal == Some(Refusal::NeedsLocks) {
+            return Err(Refusal::NeedsLocks);
+        }
         let mut len = 0;
         let mut look = |current: Option<Current<'_>>| {
             len = current.map_or(0, |current| current.value.len());
@@ -161,6 +171,11 @@ impl Records for Run<'_> {
             Some(newest) => look(self.value_of(key, newest)?.as_ref().and_then(Record::current)),
             None if self.storage.look_at(slot, key, &mut look) => {}
             None => return self.refuse(Refusal::Broken),
+        }
+        if is_page(key) {
+            self.pages = (self.pages.0 + 1, self.pages.1 + len);
+            let is_long = self.pages.0 > PAGE_COUNT_MAX || self.pages.1 > PAGES_LEN_MAX;
+            return if is_long && self.leave() { Err(Refusal::NeedsLocks) } else { Ok(()) };
         }
         let is_counted = len >= COUNTED_LEN_MIN && !self.server.config.is_standalone;
         if is_counted && self.counted.insert(key.into()) {
@@ -211,8 +226,9 @@ impl Server {
         compute: &dyn Compute,
         storage: &mut dyn Storage,
     ) -> Result<Ran, Refusal> {
-        let (ran, refusal, counted, counted_len) = Default::default();
-        let mut run = Run { server: self, storage, home, ran, refusal, counted, counted_len };
+        let (ran, refusal, counted, counted_len, pages) = Default::default();
+        let mut run =
+            Run { server: self, storage, home, ran, refusal, counted, counted_len, pages };
         run.ran.reply = compute.run(home.0, home.1, &mut run);
         let is_limited = run.ran.changes.len() > 1 && !self.config.is_standalone;
         match run.refusal {

@@ -5,12 +5,10 @@
 //!
 //! Servers of version 0.1.0 do not know such messages. While one of them holds the slot, such changes are refused.
 
-use bitcask::reserved::is_reserved;
-
 use crate::event::Refusal;
 use crate::message::SlotMessage;
 use crate::peer::Peer;
-use crate::rules::whole_groups;
+use crate::rules::{pages, whole_groups};
 use crate::server::follower::info;
 use crate::server::primary::Proposal;
 use crate::server::server_machine::{Context, Server};
@@ -49,8 +47,8 @@ impl Server {
             .collect();
         let position = whole_groups::append(cx.storage, slot, &records).map_err(Refusal::from)?;
         primary.next += 1;
-        // Readers see no reserved key, so one change beside them is visible at one moment.
-        if records.iter().filter(|record| !is_reserved(&record.key)).nth(1).is_some() {
+        // Readers see no record of transactions, so one change beside them is visible at one moment.
+        if records.iter().filter(|record| pages::is_read_by_permit(&record.key)).nth(1).is_some() {
             primary.last_group = lsn;
         }
         records.iter().for_each(|record| replica.pending.insert(info(record), position));

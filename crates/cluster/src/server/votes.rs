@@ -14,6 +14,7 @@ use crate::event::{Ask, OpId, Outcome, Refusal, Reply};
 use crate::ledger::{self, PLACE_COUNT_MAX, Vote, commit_key, vote_key};
 use crate::lock_table::{Committed, LockTable, OpenVote, fill, free_place};
 use crate::replica::Waiter;
+use crate::rules::pages;
 use crate::server::clients::newest;
 use crate::server::locks::{ASK_EVERY, TELL_EVERY};
 use crate::server::primary::Proposal;
@@ -183,7 +184,7 @@ impl Server {
     fn still_holds<'e>(
         &self,
         (slot, name): (SlotId, Name),
-        mut edits: impl Iterator<Item = &'e Edit>,
+        edits: impl Iterator<Item = &'e Edit>,
         storage: &dyn Storage,
     ) -> bool {
         let holder = self.locks.get(&slot).and_then(|table| table.unvoted(name));
@@ -192,6 +193,7 @@ impl Server {
         };
         let is_live = |key: &[u8]| newest(replica, key, storage).is_some_and(|it| it.is_live);
         let stays = |key: &[u8]| is_live(key) || mutant!("an expired value changed");
+        let mut edits = edits.filter(|edit| pages::stands_for_itself(&edit.key));
         edits.all(|it| holder.keys.get(&it.key).is_some_and(|was| !was || stays(&it.key)))
     }
 

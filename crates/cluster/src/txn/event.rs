@@ -26,6 +26,8 @@ pub struct Plan {
     pub reply_until_ms: Option<u64>,
     /// Most bytes of values that it may read unless memory is claimed for more; `None` if it is.
     pub small_len_max: Option<usize>,
+    /// The bytes of memory that are claimed. Pages are fetched as far as they fit.
+    pub claimed_len: usize,
     /// This server, whose slots make the better homes.
     pub own: Option<ServerId>,
     /// Whether this server has all slots. It then needs no votes, and has no limits of keys and bytes.

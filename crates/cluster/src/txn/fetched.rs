@@ -9,6 +9,7 @@ use hashring::Ring;
 use names::token_of;
 
 use crate::event::Refusal;
+use crate::rules::pages::stands_for_itself;
 use crate::steps::{Edit, Found};
 use crate::storage_types::Entry;
 use crate::types::{Bytes, SlotId};
@@ -24,6 +25,8 @@ pub struct Ran {
     pub(super) edits: Vec<(SlotId, Edit)>,
     /// The keys that it has read or written, with their slots.
     pub(super) used: BTreeMap<Bytes, SlotId>,
+    /// How many of them are no pages.
+    key_count: usize,
     /// Those that it has read, and that were not there. The run then counts for nothing.
     pub(super) missed: BTreeSet<Bytes>,
     /// Whether it has used more keys than it may.
@@ -58,7 +61,8 @@ impl<'a> Run<'a> {
         if let Some((key, _)) = self.ran.used.get_key_value(key) {
             return Ok(key.clone());
         }
-        if self.ran.used.len() >= self.key_count_max {
+        self.ran.key_count += usize::from(stands_for_itself(key));
+        if self.ran.key_count > self.key_count_max {
             self.ran.is_over = true;
             return Err(Refusal::TooManyKeys);
         }

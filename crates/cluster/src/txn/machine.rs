@@ -14,6 +14,7 @@ use super::fetched::{self, Fetched, Ran};
 use crate::event::{Refusal, Reply};
 use crate::map::Map;
 use crate::router::{Outcome, Router};
+use crate::rules::pages::{needs_second_look, stands_for_itself};
 use crate::settlement::Settlement;
 use crate::steps::{
     Answer, CHANGES_LEN_MAX, Commit, Edit, Found, KEY_COUNT_MAX, LONG_AGE, Lock, Name,
@@ -40,6 +41,12 @@ const GUESS_FACTOR: usize = 4;
 
 /// Bytes of values that each slot may return without a claim, however many slots there are.
 const SLOT_LEN_MIN: usize = 4096;
+
+/// Most pages that are fetched in one round, so that no step holds up its server.
+const ROUND_PAGE_COUNT: usize = 1024;
+
+/// A page takes up to this many times its bytes: as it was fetched, and in the reply and its copy.
+const PAGE_COST: usize = 3;
 
 /// The coordinator of one transaction.
 #[derive(Debug)]
@@ -71,6 +78,10 @@ struct Attempt {
     /// The bytes of the values, and whether some were too large to be sent.
     len: usize,
     is_large: bool,
+    /// The pages that wait for their round, how many were missed in all, and the bytes of those it has.
+    wanted: Vec<Bytes>,
+    page_count: usize,
+    pages_len: usize,
     now_ms: Option<u64>,
     /// The run that counts.
     ran: Option<Ran>,
@@ -272,6 +283,9 @@ impl Transaction {
                 cx.view.names.see(age);
                 let values = found.iter().filter_map(|found| found.value.as_ref());
                 self.attempt.len += values.map(|value| value.len()).sum::<usize>();
+                let pages = keys.iter().zip(&found).filter(|(key, _)| !stands_for_itself(key));
+                let values = pages.filter_map(|(_, found)| found.value.as_ref());
+                self.attempt.pages_len += values.map(|value| value.len()).sum::<usize>();
                 self.attempt
                     .fetched
                     .extend(keys.into_iter().zip(found.into_iter().map(|it| (slot, it))));
@@ -321,17 +335,27 @@ impl Transaction {
 
     /// Goes on, since all steps of the round have succeeded.
     fn end_round(&mut self, cx: &mut Context<'_>) {
-        let Attempt { len, is_large, .. } = self.attempt;
+        let Attempt { len, is_large, pages_len, page_count, .. } = self.attempt;
+        let claimed_len =
+            self.plan.small_len_max.map_or(self.plan.claimed_len, |len| len * PAGE_COST);
         match self.phase {
             Phase::Reading if len > self.read_len_max() => self.refuse(Refusal::TooLarge, cx),
             Phase::Reading if is_large => {
                 self.end(Outcome::Large(len.saturating_mul(self.use_count_max)), cx);
             }
+            // Nobody knows how many will follow. With four times the memory, few tries are in vain.
+            Phase::Reading if pages_len * PAGE_COST > claimed_len => {
+                self.end(Outcome::Large(4 * pages_len * PAGE_COST), cx);
+            }
+            Phase::Reading if !self.attempt.wanted.is_empty() => {
+                self.fetch_wanted(BTreeSet::new(), cx)
+            }
             Phase::Reading if self.attempt.ran.is_some() => self.conclude(cx),
             Phase::Reading => {
                 self.phase = Phase::Running;
                 let now_ms = *self.attempt.now_ms.get_or_insert(cx.view.now_ms);
-                cx.actions.push(Action::Run { now_ms, is_long: self.is_long });
+                let is_long = self.is_long || page_count > ROUND_PAGE_COUNT;
+                cx.actions.push(Action::Run { now_ms, is_long });
             }
             Phase::Checking => self.end_with_run(false, cx),
             Phase::Voting => self.send_commit(cx),
@@ -353,13 +377,19 @@ impl Transaction {
         }
     }
 
-    fn take_run(&mut self, mut ran: Ran, cx: &mut Context<'_>) {
+    fn take_run(&mut self, ran: Ran, cx: &mut Context<'_>) {
         let fetched = &self.attempt.fetched;
         if !ran.missed.is_empty() {
             let count_max = self.key_count_max().saturating_mul(GUESS_FACTOR);
-            return match fetched.len() + ran.missed.len() > count_max {
+            let missed_count = ran.missed.len();
+            let (keys, pages) = ran.missed.into_iter().partition(|key| stands_for_itself(key));
+            self.attempt.wanted.extend::<BTreeSet<_>>(pages);
+            self.attempt.page_count += self.attempt.wanted.len();
+            return match (fetched.len() + missed_count).saturating_sub(self.attempt.page_count)
+                > count_max
+            {
                 true => self.refuse(Refusal::TooManyKeys, cx),
-                false => self.fetch(std::mem::take(&mut ran.missed), true, cx),
+                false => self.fetch_wanted(keys, cx),
             };
         }
         let len: usize = ran.edits.iter().map(|(_, edit)| edit.byte_len()).sum();
@@ -375,10 +405,17 @@ impl Transaction {
         } else {
             // What it writes without reading needs a lock, and no other run.
             let unlocked = ran.used.keys().filter(|key| !fetched.contains_key(*key));
-            let unlocked = unlocked.cloned().collect();
+            let unlocked = unlocked.filter(|key| stands_for_itself(key)).cloned().collect();
             self.attempt.ran = Some(ran);
             self.fetch(unlocked, false, cx);
         }
+    }
+
+    /// Fetches keys, and the next of the pages that a run has missed.
+    fn fetch_wanted(&mut self, mut keys: BTreeSet<Bytes>, cx: &mut Context<'_>) {
+        let wanted = &mut self.attempt.wanted;
+        keys.extend(wanted.drain(wanted.len().saturating_sub(ROUND_PAGE_COUNT)..));
+        self.fetch(keys, true, cx);
     }
 
     /// Has the run that counts checked, or voted on.
@@ -386,9 +423,11 @@ impl Transaction {
         let Attempt { locks, slots, ran: Some(ran), .. } = &mut self.attempt else {
             unreachable!("it has run")
         };
-        let used = by_slot(ran.used.iter().map(|(key, slot)| (*slot, key.clone())));
+        let keys = ran.used.iter().filter(|(key, _)| stands_for_itself(key));
+        let used = by_slot(keys.map(|(key, slot)| (*slot, key.clone())));
         let Some((name, _)) = *locks else {
-            let is_checked = ran.used.len() > 1 && !mutant!("a snapshot of one round");
+            let is_checked = needs_second_look(ran.used.keys().map(|key| &**key))
+                && !mutant!("a snapshot of one round");
             let look = |keys| Step::Look(Read { keys, len_max: None, now_ms: cx.view.now_ms });
             let steps =
                 used.into_iter().filter(|_| is_checked).map(|(slot, keys)| (slot, look(keys)));

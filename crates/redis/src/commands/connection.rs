@@ -18,7 +18,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("ping", -1, "fast", (0, 0, 0), Plain(ping), "connection 1.0.0", "Answers PONG"),
     command("quit", -1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(quit), "connection 1.0.0", "Closes the connection").with(flag::UNQUEUED),
     command("reset", 1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(reset), "connection 6.2.0", "Makes the connection as good as new").with(flag::UNQUEUED),
-    command("select", 2, "loading stale fast", (0, 0, 0), Plain(select), "connection 1.0.0", "Chooses database 0"),
+    command("select", 2, "loading stale fast", (0, 0, 0), Session(select), "connection 1.0.0", "Chooses a database").with(flag::SELECTS | flag::NO_WAIT),
 ];
 
 /// Redis's error at its limit of connections.
@@ -39,13 +39,15 @@ fn ping(call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     Ok(())
 }
 
-/// There is only database 0.
-fn select(call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    if call.small_integer(1)? != 0 {
-        return Err("ERR DB index is out of range".into());
-    }
+fn select(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    set_database(cx, call.database(1)?);
     out.simple("OK");
     Ok(())
+}
+
+fn set_database(cx: &mut Context<'_>, database: u8) {
+    cx.session.cx.database = database;
+    cx.session.registration.change(|info| info.database = database);
 }
 
 fn quit(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
@@ -56,6 +58,7 @@ fn quit(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()>
 
 fn reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     set_protocol(cx, Protocol::Resp2);
+    set_database(cx, 0);
     let session = &mut *cx.session;
     (session.queue, session.reply_mode) = (Default::default(), ReplyMode::On);
     session.login.log_out();

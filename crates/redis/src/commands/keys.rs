@@ -4,17 +4,18 @@ use resp::{Writer, parse_integer};
 
 use crate::call::{Call, Failure, Outcome, count};
 use crate::change::{Change, Current};
+use crate::collection::Head;
 use crate::command::Run::One;
 use crate::command::{Command, command, flag};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("memory|usage", -3, "readonly", (2, 2, 1), One(memory_usage), "server 4.0.0", "Returns how many bytes a key and its value have"),
+    command("memory|usage", -3, "readonly", (2, 2, 1), One(memory_usage), "server 4.0.0", "Returns how many bytes a key and its value have").with(flag::ANY_TYPE),
     command("object|encoding", 3, "readonly", (2, 2, 1), One(encoding), "generic 2.2.3", "Returns how Redis would store the value"),
     command("object|freq", 3, "readonly", (2, 2, 1), One(freq), "generic 4.0.0", "Returns 0").with(flag::BLIND),
     command("object|idletime", 3, "readonly", (2, 2, 1), One(idletime), "generic 2.2.3", "Returns 0").with(flag::BLIND),
     command("object|refcount", 3, "readonly", (2, 2, 1), One(refcount), "generic 2.2.3", "Returns how often Redis would share the value"),
-    command("type", 2, "readonly fast", (1, 1, 1), One(kind), "generic 1.0.0", "Returns the type of a value").with(flag::BLIND),
+    command("type", 2, "readonly fast", (1, 1, 1), One(kind), "generic 1.0.0", "Returns the type of a value"),
 ];
 
 /// `DEL` of one key.
@@ -50,7 +51,8 @@ fn exists(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> O
 }
 
 fn kind(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
-    out.simple(if current.is_some() { "string" } else { "none" });
+    let kind = |value| Head::parse(value).map_or("string", |head| head.names().0);
+    out.simple(current.map_or("none", |current| kind(current.value)));
     Ok(Change::Same)
 }
 
@@ -68,8 +70,9 @@ fn describe(
 }
 
 fn encoding(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
-    describe(current, out, |value, out| match parse_integer(value) {
-        Some(_) => out.bulk("int"),
+    describe(current, out, |value, out| match Head::parse(value) {
+        Some(head) => out.bulk(head.names().1),
+        None if parse_integer(value).is_some() => out.bulk("int"),
         None if value.len() <= EMBEDDED_LEN_MAX => out.bulk("embstr"),
         None => out.bulk("raw"),
     })
@@ -92,7 +95,7 @@ fn freq(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Out
     })
 }
 
-/// `MEMORY USAGE`: the bytes of the key and its value. Redis looks at some `SAMPLES` of nested values, which do not exist here.
+/// `MEMORY USAGE`: the bytes of the key and its value, with a full leaf for each page. It needs no `SAMPLES`.
 fn memory_usage(
     call: &Call<'_>,
     current: Option<Current<'_>>,
@@ -108,7 +111,11 @@ fn memory_usage(
         _ => return Err(Failure::SYNTAX),
     }
     match current {
-        Some(current) => out.integer(count(call.key().len() + current.value.len())),
+        Some(Current { value, .. }) => {
+            let page_count = Head::parse(value).map_or(0, |head| head.page_count);
+            let pages_len = page_count.try_into().unwrap_or(0) * call.cx.leaf_len_max;
+            out.integer(count(call.key().len() + value.len() + pages_len));
+        }
         None => out.null(),
     }
     Ok(Change::Same)

@@ -117,7 +117,7 @@ fn config(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
     let facts = cx.server.facts();
     let settings = [
         ("appendonly", "yes".to_owned()),
-        ("databases", "1".to_owned()),
+        ("databases", names::DATABASE_COUNT.to_string()),
         ("maxclients", facts.connection_count_max.to_string()),
         ("maxmemory", "0".to_owned()),
         ("maxmemory-policy", "noeviction".to_owned()),

@@ -16,10 +16,10 @@ pub(super) static COMMANDS: &[Command] = &[
     command("getex", -2, "write fast", (1, 1, 1), One(getex), "string 6.2.0", "Returns the value of a key and changes its time to live"),
     command("getrange", 4, "readonly", (1, 1, 1), One(getrange), "string 2.4.0", "Returns a part of a value"),
     command("getset", 3, "write denyoom fast", (1, 1, 1), One(getset), "string 1.0.0", "Stores a value and returns the old one"),
-    command("psetex", 4, "write denyoom", (1, 1, 1), One(psetex), "string 2.6.0", "Stores a value with a time to live in milliseconds").only_writes().put(|call| timed_put(call, Unit::Milliseconds)).confirms_its_change(),
-    command("set", -3, "write denyoom", (1, 1, 1), One(set), "string 1.0.0", "Stores a value").key_use(set_key_use).put(set_as_put).repeated(|call| (!has_get(call)).then_some(b"+OK\r\n")),
-    command("setex", 4, "write denyoom", (1, 1, 1), One(setex), "string 2.0.0", "Stores a value with a time to live in seconds").only_writes().put(|call| timed_put(call, Unit::Seconds)).confirms_its_change(),
-    command("setnx", 3, "write denyoom fast", (1, 1, 1), One(setnx), "string 1.0.0", "Stores a value if the key has none").only_writes().with(flag::BLIND).counts_its_change(),
+    command("psetex", 4, "write denyoom", (1, 1, 1), One(psetex), "string 2.6.0", "Stores a value with a time to live in milliseconds").only_writes().put(|call| timed_put(call, Unit::Milliseconds)).confirms_its_change().with(flag::ANY_TYPE),
+    command("set", -3, "write denyoom", (1, 1, 1), One(set), "string 1.0.0", "Stores a value").key_use(set_key_use).put(set_as_put).repeated(|call| (!has_get(call)).then_some(b"+OK\r\n")).with(flag::ANY_TYPE),
+    command("setex", 4, "write denyoom", (1, 1, 1), One(setex), "string 2.0.0", "Stores a value with a time to live in seconds").only_writes().put(|call| timed_put(call, Unit::Seconds)).confirms_its_change().with(flag::ANY_TYPE),
+    command("setnx", 3, "write denyoom fast", (1, 1, 1), One(setnx), "string 1.0.0", "Stores a value if the key has none").only_writes().with(flag::BLIND | flag::ANY_TYPE).counts_its_change(),
     command("setrange", 4, "write denyoom", (1, 1, 1), One(setrange), "string 2.2.0", "Overwrites a part of a value").with(flag::OFFSET),
     command("strlen", 2, "readonly fast", (1, 1, 1), One(strlen), "string 2.2.0", "Returns the length of a value"),
     command("substr", 4, "readonly", (1, 1, 1), One(getrange), "string 1.0.0", "Returns a part of a value"),
@@ -118,6 +118,9 @@ fn set(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> O
     let expires_at_ms = options.expires_at_ms(call)?;
     let is_refused = if current.is_some() { options.is_nx } else { options.is_xx };
     match current {
+        Some(current) if options.is_get && names::is_head(current.value) => {
+            return Err(Failure::WRONG_TYPE);
+        }
         Some(current) if options.is_get => out.bulk(current.value),
         None if options.is_get => out.null(),
         _ if is_refused => out.null(),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use resp::{Reply, Writer, read_reply};
 
-use crate::call::{Call, Failure, Outcome};
-use crate::command::Run::{self, Keys, Session};
+use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::command::Run::{Keys, Session};
 use crate::command::{Command, KeyUse, command, flag};
 use crate::permissions;
 use crate::request::{Request, Step, Transaction};
@@ -41,7 +41,7 @@ pub(crate) struct Queue {
     calls_len: usize,
     /// Whether one of them was wrong.
     has_error: bool,
-    /// The watched keys with their versions.
+    /// The names of the watched keys with their versions.
     watched: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
@@ -110,7 +110,11 @@ fn watch(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
             return Ok(());
         };
         // A key that is watched twice must still have the first version.
-        cx.session.queue.watched.entry(key.to_vec()).or_insert_with(|| version.to_vec());
+        cx.session
+            .queue
+            .watched
+            .entry(call.cx.name(key).into_owned())
+            .or_insert_with(|| version.to_vec());
     }
     out.simple("OK");
     Ok(())
@@ -132,9 +136,11 @@ fn exec(call: &Call<'_>, cx: &mut Context<'_>, _: &mut Writer<'_>) -> Outcome<()
     // The user's permissions may have changed since the commands were queued.
     calls.iter().try_for_each(|queued| permissions::check(&cx.session.login, queued))?;
     let mut free_len = CALLS_LEN_MAX;
-    // Times to live count from now.
-    let steps =
-        calls.into_iter().map(|queued| step_of(Call { cx: call.cx, ..queued }, cx, &mut free_len));
+    let steps = calls.into_iter().map(|queued| {
+        // Times to live count from now, and a `SELECT` holds for the commands behind it.
+        let now = CallContext { database: cx.session.cx.database, ..call.cx };
+        step_of(Call { cx: now, ..queued }, cx, &mut free_len)
+    });
     let transaction =
         Transaction { steps: steps.collect(), watched: watched.into_iter().collect() };
     let exec = Call::of(call.command, [], call.cx);
@@ -146,7 +152,7 @@ fn exec(call: &Call<'_>, cx: &mut Context<'_>, _: &mut Writer<'_>) -> Outcome<()
 /// script counts against `free_len`, since a short request can name a long script.
 fn step_of(mut call: Call<'static>, cx: &mut Context<'_>, free_len: &mut usize) -> Step<'static> {
     let mut reply = Vec::new();
-    if let Run::Plain(_) | Run::Session(_) = call.command.run {
+    if !call.command.needs_keys() {
         cx.session.answer(&call, cx.server, &mut reply);
         return Step::Answered(reply);
     }

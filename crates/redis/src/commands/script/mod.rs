@@ -44,6 +44,6 @@ mod vm;
 pub use deadline::TIME_MAX as SHORT_RUN_MAX;
 pub(crate) use deadline::{is_over as is_time_over, share_time};
 pub(crate) use pool::take_turn_for;
-pub(crate) use random::seed as seed_random;
+pub(crate) use random::{index_below as random_index, seed as seed_random};
 pub(crate) use run::check;
 pub(crate) use source::{Script, sha1_hex};

@@ -1,4 +1,6 @@
-//! The numbers of `math.random`. Each thread has a generator, which a request that runs several times
+//! The numbers of `math.random`, `SPOP` and their like.
+//!
+//! Each thread has a generator, which a request that runs several times
 //! sets back before each run: otherwise a script that draws a key would never find it locked.
 
 use std::cell::RefCell;
@@ -11,6 +13,11 @@ thread_local! {
 
 pub(crate) fn seed(seed: u64) {
     GENERATOR.set(Rng::with_seed(seed));
+}
+
+/// Returns a position among `count` elements, or 0 if there are none.
+pub(crate) fn index_below(count: usize) -> usize {
+    GENERATOR.with_borrow_mut(|generator| generator.usize(..count.max(1)))
 }
 
 /// Returns a number from 0 up to, but not including, 1.

@@ -12,7 +12,7 @@ use super::errors::error_reply;
 use super::limits::{self, TOO_LONG, WORK_LEN_MAX};
 use super::source::{Script, hex_of};
 use super::{deadline, values};
-use crate::call::{Call, CallContext, REDIS_VERSION};
+use crate::call::{Call, CallContext, Failure, REDIS_VERSION};
 use crate::command::flag;
 use crate::keyspace::{self, Guarded, Keyspace};
 
@@ -154,7 +154,7 @@ fn execute(
     keyspace: &mut dyn Keyspace,
 ) -> Vec<u8> {
     let mut reply = Vec::new();
-    let cx = CallContext { protocol, ..script.cx };
+    let cx = CallContext { protocol, database: script.database.get(), ..script.cx };
     let refused = match call_of(args, cx) {
         Err(text) => text,
         Ok(call) if call.command.is(flag::NOSCRIPT) => {
@@ -162,6 +162,14 @@ fn execute(
         }
         Ok(call) if script.is_read_only && call.command.is(flag::WRITE) => {
             "ERR Write commands are not allowed from read-only scripts."
+        }
+        Ok(call) if call.command.is(flag::SELECTS) => {
+            let mut out = Writer::new(&mut reply, protocol);
+            match call.database(1).map(|database| script.database.set(database)) {
+                Ok(()) => out.simple("OK"),
+                Err(Failure(text)) => out.error(text.as_bytes()),
+            }
+            return reply;
         }
         Ok(call) => {
             keyspace::execute(&call, keyspace, &mut reply);
@@ -184,22 +192,5 @@ fn call_of(args: &MultiValue, cx: CallContext) -> Result<Call<'static>, &'static
             _ => return Err("ERR Lua redis lib command arguments must be strings or integers"),
         });
     }
-    let Some(name) = texts.first() else {
-        return Err("ERR Please specify at least one argument for this redis lib call");
-    };
-    let mut command = (cx.find)(name);
-    let arg_count = texts.len();
-    if command.is_none()
-        && let Some(sub) = texts.get(1)
-    {
-        command = (cx.find)(&[name, &b"|"[..], sub].concat());
-        if command.is_some() {
-            texts.remove(0);
-        }
-    }
-    let command = command.ok_or("ERR Unknown Redis command called from script")?;
-    if !command.has_right_arity(arg_count) {
-        return Err("ERR Wrong number of args calling Redis command from script");
-    }
-    Ok(Call { command, args: texts, cx, script: None })
+    Call::parse(texts, cx)
 }

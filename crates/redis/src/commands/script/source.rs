@@ -1,12 +1,14 @@
 //! A script with its arguments, and its name.
 
+use std::cell::Cell;
+
 use resp::Arg;
 use sha1::{Digest, Sha1};
 
 use crate::call::CallContext;
 
 /// A script with its arguments.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) struct Script<'a> {
     pub(super) source: &'a [u8],
     /// The hash of the source, if it is known.
@@ -14,6 +16,8 @@ pub(crate) struct Script<'a> {
     pub(super) keys: &'a [Arg<'a>],
     pub(super) args: &'a [Arg<'a>],
     pub(super) is_read_only: bool,
+    /// The database that it has selected last.
+    pub(super) database: Cell<u8>,
     pub(super) cx: CallContext,
 }
 

@@ -1,0 +1,78 @@
+//! The head of a collection: the value of its key.
+//!
+//! ```text
+//! the reserved prefix 12 | type 1 | id of its pages 16 | highest page number | number of pages | meta | root | root
+//! ```
+//!
+//! The last three stand behind their lengths. A small collection has no pages, and its id is zero.
+
+use bitcask::reserved::PREFIX;
+use names::PagesId;
+
+use crate::tree::{Node, put_bytes, put_number, take_bytes, take_number};
+
+/// The type of a collection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    List = 1,
+    Hash = 2,
+    Set = 3,
+    SortedSet = 4,
+    Stream = 5,
+}
+
+/// Each type with its name, and the encodings of Redis without and with meta bytes.
+const KINDS: [(Kind, &str, [&str; 2]); 5] = [
+    (Kind::List, "list", ["quicklist"; 2]),
+    (Kind::Hash, "hash", ["listpack", "hashtable"]),
+    (Kind::Set, "set", ["intset", "hashtable"]),
+    (Kind::SortedSet, "zset", ["listpack", "skiplist"]),
+    (Kind::Stream, "stream", ["stream"; 2]),
+];
+
+/// A head.
+#[derive(Debug)]
+pub(crate) struct Head {
+    pub(crate) kind: Kind,
+    pub(super) id: Option<PagesId>,
+    pub(super) last_page: u64,
+    pub(crate) page_count: u64,
+    pub(super) meta: Vec<u8>,
+    pub(super) roots: [Node; 2],
+}
+
+impl Head {
+    /// Returns the head of a collection without elements.
+    pub(super) fn new(kind: Kind) -> Self {
+        let (meta, roots) = Default::default();
+        Self { kind, id: None, last_page: 0, page_count: 0, meta, roots }
+    }
+
+    /// Returns the head that a value is, if it is one.
+    pub(crate) fn parse(value: &[u8]) -> Option<Self> {
+        let (number, rest) = value.strip_prefix(&PREFIX)?.split_first()?;
+        let kind = KINDS.iter().map(|it| it.0).find(|kind| *kind as u8 == *number)?;
+        let rest = &mut rest.get(size_of::<PagesId>()..)?;
+        let (last_page, page_count) = (take_number(rest)?, take_number(rest)?);
+        let meta = take_bytes(rest)?.to_vec();
+        let roots = [Node::parse(take_bytes(rest)?)?, Node::parse(take_bytes(rest)?)?];
+        Some(Self { kind, id: PagesId::in_head(value), last_page, page_count, meta, roots })
+    }
+
+    pub(super) fn to_bytes(&self) -> Vec<u8> {
+        let id = self.id.map_or(0, |id| id.0).to_be_bytes();
+        let mut out = [&PREFIX[..], &[self.kind as u8], &id].concat();
+        [self.last_page, self.page_count].into_iter().for_each(|it| put_number(it, &mut out));
+        put_bytes(&self.meta, &mut out);
+        self.roots.iter().for_each(|root| put_bytes(&root.to_bytes(), &mut out));
+        out
+    }
+
+    /// Returns the name of its type, and that of the encoding which Redis would use.
+    pub(crate) fn names(&self) -> (&'static str, &'static str) {
+        let row = KINDS.iter().find(|row| row.0 == self.kind);
+        row.map_or(("", ""), |(_, name, [compact, other])| {
+            (name, if self.meta.is_empty() { compact } else { other })
+        })
+    }
+}

@@ -1,0 +1,87 @@
+//! Arguments that the commands of several types of collections have in common.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::call::{Call, Failure, Outcome, count};
+use crate::command::Wait;
+
+pub(super) const NOT_POSITIVE: &str = "ERR value is out of range, must be positive";
+
+impl Call<'_> {
+    /// Returns whether an argument is this word, in letters of any case.
+    pub(super) fn is(&self, index: usize, word: &str) -> bool {
+        self.arg(index).eq_ignore_ascii_case(word.as_bytes())
+    }
+
+    /// Returns an argument as a number from `min` on. Anything else gets this error.
+    pub(super) fn at_least(&self, index: usize, min: usize, error: &'static str) -> Outcome<usize> {
+        let number = self.integer(index).ok().and_then(|number| usize::try_from(number).ok());
+        number.filter(|number| *number >= min).ok_or(error.into())
+    }
+
+    /// Returns an argument as a number whose negative is one too.
+    pub(super) fn symmetric_integer(&self, index: usize) -> Outcome<i64> {
+        let error = "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";
+        Some(self.integer(index)?).filter(|number| *number > i64::MIN).ok_or(error.into())
+    }
+
+    /// Returns the error for a number of arguments that the row's arity lets pass.
+    pub(super) fn wrong_arity(&self) -> Failure {
+        format!("ERR wrong number of arguments for '{}' command", self.command.name).into()
+    }
+
+    /// Returns the positions of the keys whose number is argument `index`, if there are so many.
+    pub(super) fn counted_keys(&self, index: usize) -> Range<usize> {
+        let end = self.at_least(index, 0, "").map(|count| (index + 1).saturating_add(count));
+        index + 1..end.ok().filter(|end| *end <= self.args.len()).unwrap_or(index + 1)
+    }
+
+    /// Returns how long a blocking command waits, by its time-out in seconds.
+    pub(super) fn wait_in_seconds(&self, index: usize) -> Outcome<Option<Wait>> {
+        let seconds = str::from_utf8(self.arg(index)).ok().and_then(|it| it.parse::<f64>().ok());
+        let seconds = seconds.filter(|seconds| !seconds.is_nan());
+        match seconds.ok_or(Failure::from("ERR timeout is not a float or out of range"))? {
+            ..=-0.001 => Err("ERR timeout is negative".into()),
+            ..=0.0 => Ok(Some(Wait::Forever)),
+            9.223_372e15.. => Err("ERR timeout is out of range".into()),
+            seconds => Ok(Some(Wait::For(Duration::from_secs_f64(seconds.max(0.001))))),
+        }
+    }
+}
+
+/// Returns the positions from `start` to `stop` among `len` elements. Negative ones count from the end.
+pub(super) fn positions(start: i64, stop: i64, len: usize) -> Range<usize> {
+    let absolute = |at: i64| if at < 0 { at + count(len) } else { at };
+    let clamped = |at: i64| usize::try_from(at).unwrap_or(0).min(len);
+    let start = clamped(absolute(start));
+    start..clamped(absolute(stop).saturating_add(1)).max(start)
+}
+
+/// The arguments of `LMPOP`, `ZMPOP` and their blocking forms.
+pub(super) struct MultiPop {
+    /// The positions of the keys.
+    pub(super) keys: Range<usize>,
+    /// Whether the elements come from the end that has the first name.
+    pub(super) is_front: bool,
+    pub(super) count: usize,
+}
+
+impl MultiPop {
+    /// Reads the arguments from the number of keys at `index` on. `ends` are the names of the two ends.
+    pub(super) fn parse(call: &Call<'_>, index: usize, ends: [&str; 2]) -> Outcome<Self> {
+        call.at_least(index, 1, "ERR numkeys should be greater than 0")?;
+        let keys = call.counted_keys(index);
+        let end = ends.iter().position(|end| !keys.is_empty() && call.is(keys.end, end));
+        let is_front = end.ok_or(Failure::SYNTAX)? == 0;
+        let rest_count = call.args_from(keys.end + 1).len();
+        let count = match rest_count {
+            0 => 1,
+            2.. if call.is(keys.end + 1, "count") => {
+                call.at_least(keys.end + 2, 1, "ERR count should be greater than 0")?
+            }
+            _ => return Err(Failure::SYNTAX),
+        };
+        if rest_count > 2 { Err(Failure::SYNTAX) } else { Ok(Self { keys, is_front, count }) }
+    }
+}

@@ -1,0 +1,109 @@
+//! Commands that give a value of any type another key or database.
+
+use names::is_head;
+use resp::Writer;
+
+use crate::call::{Call, Failure, Outcome};
+use crate::change::Change;
+use crate::collection::Database;
+use crate::command::Run::Keys;
+use crate::command::{Command, KeyUse, command};
+use crate::keyspace::Keyspace;
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("copy", -3, "write denyoom", (1, 2, 1), Keys(copy), "generic 6.2.0", "Copies a value to another key").key_use(|_, index| if index == 0 { KeyUse::Read } else { KeyUse::Write }).counts_its_change(),
+    command("move", 3, "write fast", (1, 1, 1), Keys(move_key), "generic 1.0.0", "Moves a key to another database").counts_its_change(),
+    command("rename", 3, "write", (1, 2, 1), Keys(rename), "generic 1.0.0", "Gives a value another key").key_use(rename_key_use).confirms_its_change(),
+    command("renamenx", 3, "write fast", (1, 2, 1), Keys(renamenx), "generic 1.0.0", "Gives a value another key that has none").key_use(rename_key_use).counts_its_change(),
+];
+
+const SAME: &str = "ERR source and destination objects are the same";
+
+/// A value that goes from one [name](names) to another.
+#[derive(Clone, Copy)]
+struct Transfer<'n> {
+    from: &'n [u8],
+    to: &'n [u8],
+    may_replace: bool,
+    is_moved: bool,
+}
+
+impl Transfer<'_> {
+    /// Executes it if the source has a value, and the target may take it. Returns whether that is so.
+    fn run(&self, call: &Call<'_>, keyspace: &mut dyn Keyspace) -> Outcome<bool> {
+        let (Self { from, to, may_replace, is_moved }, now_ms) = (*self, call.cx.now_ms);
+        if !keyspace.has_value(from, now_ms)? || !may_replace && keyspace.has_value(to, now_ms)? {
+            return Ok(false);
+        }
+        if from == to {
+            return Ok(true);
+        }
+        let (mut is_collection, mut copy) = (false, None);
+        keyspace.look_at(from, &mut |current| {
+            is_collection = current.is_some_and(|current| is_head(current.value));
+            copy = current.filter(|_| !is_moved).map(|it| (it.value.to_vec(), it.expires_at_ms));
+            Change::Same
+        })?;
+        if is_collection {
+            Database::with(call.cx, keyspace, |database| database.copy(from, to, is_moved))?;
+        }
+        match (is_collection, is_moved) {
+            (false, true) => keyspace.rename(from, to)?,
+            (false, false) => keyspace.put(to, copy)?,
+            (true, true) => keyspace.put(from, None)?,
+            (true, false) => {}
+        }
+        Ok(true)
+    }
+}
+
+fn rename_key_use(_: &Call<'_>, index: usize) -> KeyUse {
+    if index == 0 { KeyUse::Both } else { KeyUse::Write }
+}
+
+fn rename(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    rename_if(call, keyspace, true).map(|_| out.simple("OK"))
+}
+
+fn renamenx(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    rename_if(call, keyspace, false).map(|is_done| out.integer(is_done.into()))
+}
+
+fn rename_if(call: &Call<'_>, keyspace: &mut dyn Keyspace, may_replace: bool) -> Outcome<bool> {
+    let (from, to) = (&*call.cx.name(call.arg(1)), &*call.cx.name(call.arg(2)));
+    if !keyspace.has_value(from, call.cx.now_ms)? {
+        return Err("ERR no such key".into());
+    }
+    Transfer { from, to, may_replace, is_moved: true }.run(call, keyspace)
+}
+
+fn move_key(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    let (from, to) = (&*call.cx.name(call.key()), &*names::of_key(call.database(2)?, call.key()));
+    if from == to {
+        return Err(SAME.into());
+    }
+    let transfer = Transfer { from, to, may_replace: false, is_moved: true };
+    transfer.run(call, keyspace).map(|is_done| out.integer(is_done.into()))
+}
+
+fn copy(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    let (mut may_replace, mut database, mut index) = (false, call.cx.database, 3);
+    while index < call.args.len() {
+        if call.is(index, "replace") {
+            may_replace = true;
+        } else if call.is(index, "db") && index + 1 < call.args.len() {
+            index += 1;
+            database = call.database(index)?;
+        } else {
+            return Err(Failure::SYNTAX);
+        }
+        index += 1;
+    }
+    let (from, to) = (&*call.cx.name(call.arg(1)), &*names::of_key(database, call.arg(2)));
+    if from == to {
+        return Err(SAME.into());
+    }
+    let transfer = Transfer { from, to, may_replace, is_moved: false };
+    transfer.run(call, keyspace).map(|is_done| out.integer(is_done.into()))
+}

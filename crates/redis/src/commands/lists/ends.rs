@@ -1,0 +1,164 @@
+//! Commands that push and pop. The function of a blocking command is one try, which never waits.
+
+use resp::Writer;
+
+use crate::call::{Call, Failure, Outcome, count};
+use crate::collection::{Collection, Database, Kind};
+use crate::command::Wait;
+use crate::commands::arguments::{MultiPop, NOT_POSITIVE};
+use crate::tree::Order;
+
+const END_NAMES: [&str; 2] = ["left", "right"];
+
+/// An end of a list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum End {
+    Left,
+    Right,
+}
+
+impl End {
+    fn parse(call: &Call<'_>, index: usize) -> Outcome<Self> {
+        let found = END_NAMES.into_iter().zip([Self::Left, Self::Right]);
+        found
+            .into_iter()
+            .find(|(name, _)| call.is(index, name))
+            .map(|it| it.1)
+            .ok_or(Failure::SYNTAX)
+    }
+
+    fn push(self, list: &mut Collection<'_>, value: &[u8]) {
+        list.main.insert_at(if self == Self::Left { 0 } else { list.len() }, value);
+    }
+
+    /// Removes up to `count` elements, and gives them to `take`.
+    fn pop(self, list: &mut Collection<'_>, count: usize, mut take: impl FnMut(&[u8])) {
+        let (range, order) = match self {
+            Self::Left => (0..count, Order::Ascending),
+            Self::Right => (list.len().saturating_sub(count)..list.len(), Order::Descending),
+        };
+        list.main.each(range.clone(), order, |_, value| take(value));
+        list.main.remove_range(range);
+    }
+}
+
+pub(super) fn push(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    out: &mut Writer<'_>,
+    (end, may_create): (End, bool),
+) -> Outcome<()> {
+    let mut list = db.open(call.key(), Kind::List)?;
+    if may_create || list.exists() {
+        call.args_from(2).iter().for_each(|value| end.push(&mut list, value));
+    }
+    out.integer(count(list.len()));
+    db.save(list)
+}
+
+pub(super) fn pop(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    out: &mut Writer<'_>,
+    end: End,
+) -> Outcome<()> {
+    let count = match call.args.len() {
+        2 => None,
+        3 => Some(call.at_least(2, 0, NOT_POSITIVE)?),
+        _ => return Err(call.wrong_arity()),
+    };
+    let mut list = db.open(call.key(), Kind::List)?;
+    match (count, list.exists()) {
+        (None, false) => out.null(),
+        (Some(_), false) => out.null_array(),
+        (None, true) => {}
+        (Some(count), true) => out.array(count.min(list.len())),
+    }
+    end.pop(&mut list, count.unwrap_or(1), |value| out.bulk(value));
+    db.save(list)
+}
+
+pub(super) fn bpop(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    out: &mut Writer<'_>,
+    end: End,
+) -> Outcome<()> {
+    last_wait(call)?;
+    pop_first(db, call.named_keys(), (end, None), out)
+}
+
+/// `LMPOP` and `BLMPOP`, whose number of keys is argument `index`.
+pub(super) fn lmpop(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    out: &mut Writer<'_>,
+    index: usize,
+) -> Outcome<()> {
+    let MultiPop { keys, is_front, count } = MultiPop::parse(call, index, END_NAMES)?;
+    call.wait()?;
+    let end = if is_front { End::Left } else { End::Right };
+    pop_first(db, keys.map(|index| call.arg(index)), (end, Some(count)), out)
+}
+
+/// Pops from the first list that exists: one element, or an array of up to `count`.
+fn pop_first<'k>(
+    db: &Database<'_>,
+    keys: impl Iterator<Item = &'k [u8]>,
+    (end, count): (End, Option<usize>),
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    for key in keys {
+        let mut list = db.open(key, Kind::List)?;
+        if list.exists() {
+            out.array(2);
+            out.bulk(key);
+            count.inspect(|count| out.array(list.len().min(*count)));
+            end.pop(&mut list, count.unwrap_or(1), |value| out.bulk(value));
+            return db.save(list);
+        }
+    }
+    out.null_array();
+    Ok(())
+}
+
+pub(super) fn lmove(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    move_one(call, db, out, (End::parse(call, 3)?, End::parse(call, 4)?))
+}
+
+pub(super) fn rpoplpush(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    move_one(call, db, out, (End::Right, End::Left))
+}
+
+fn move_one(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    out: &mut Writer<'_>,
+    (from, to): (End, End),
+) -> Outcome<()> {
+    call.wait()?;
+    let (mut source, mut moved) = (db.open(call.arg(1), Kind::List)?, Vec::new());
+    if !source.exists() {
+        out.null();
+        return Ok(());
+    }
+    let other = (call.arg(1) != call.arg(2)).then(|| db.open(call.arg(2), Kind::List));
+    let mut other = other.transpose()?;
+    from.pop(&mut source, 1, |value| moved = value.to_vec());
+    to.push(other.as_mut().unwrap_or(&mut source), &moved);
+    out.bulk(moved);
+    other.into_iter().chain([source]).try_for_each(|list| db.save(list))
+}
+
+/// Returns the wait of a command whose last argument is the time-out.
+pub(super) fn last_wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
+    call.wait_in_seconds(call.args.len() - 1)
+}
+
+pub(super) fn blmove_wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
+    End::parse(call, 3).and(End::parse(call, 4)).and(last_wait(call))
+}
+
+pub(super) fn blmpop_wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
+    MultiPop::parse(call, 2, END_NAMES).and(call.wait_in_seconds(1))
+}

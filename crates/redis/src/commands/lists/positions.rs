@@ -1,0 +1,142 @@
+//! Commands that find the elements of a list by their positions or their values.
+
+use std::ops::ControlFlow;
+
+use resp::Writer;
+
+use crate::call::{Call, Failure, Outcome, count};
+use crate::collection::{Collection, Database, Kind};
+use crate::commands::arguments::positions;
+use crate::tree::Order;
+
+const ZERO_RANK: &str = "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
+
+pub(super) fn llen(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    out.integer(count(db.open(call.key(), Kind::List)?.len()));
+    Ok(())
+}
+
+/// Returns the position in argument 2, if the list has it.
+fn index_in(list: &Collection<'_>, call: &Call<'_>) -> Outcome<Option<usize>> {
+    call.integer(2).map(|index| positions(index, index, list.len()).next())
+}
+
+pub(super) fn lindex(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let list = db.open(call.key(), Kind::List)?;
+    let index = if list.exists() { index_in(&list, call)? } else { None };
+    match index.and_then(|index| list.main.at(index)) {
+        Some((_, value)) => out.bulk(value),
+        None => out.null(),
+    }
+    Ok(())
+}
+
+pub(super) fn lset(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let mut list = db.open(call.key(), Kind::List)?;
+    if !list.exists() {
+        return Err("ERR no such key".into());
+    }
+    let index = index_in(&list, call)?.ok_or(Failure::from("ERR index out of range"))?;
+    list.main.set_at(index, call.arg(3));
+    out.simple("OK");
+    db.save(list)
+}
+
+pub(super) fn lrange(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let (start, stop) = (call.integer(2)?, call.integer(3)?);
+    let list = db.open(call.key(), Kind::List)?;
+    let range = positions(start, stop, list.len());
+    out.array(range.len());
+    list.main.each(range, Order::Ascending, |_, value| out.bulk(value));
+    Ok(())
+}
+
+pub(super) fn ltrim(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let (start, stop) = (call.integer(2)?, call.integer(3)?);
+    let mut list = db.open(call.key(), Kind::List)?;
+    let kept = positions(start, stop, list.len());
+    out.simple("OK");
+    if kept.is_empty() && list.exists() {
+        return db.save(db.create(call.key(), Kind::List));
+    }
+    list.main.remove_range(kept.end..usize::MAX);
+    list.main.remove_range(0..kept.start);
+    db.save(list)
+}
+
+/// Returns the first `count` positions of a value, among the first `seen_count_max` elements. It begins
+/// at the end of the list if `sign` is negative.
+fn find(
+    list: &Collection<'_>,
+    value: &[u8],
+    sign: i64,
+    (count, seen_count_max): (usize, usize),
+) -> Vec<usize> {
+    let (len, mut seen_count, mut found) = (list.len(), 0, Vec::new());
+    let (range, order) = match sign {
+        0.. => (0..seen_count_max, Order::Ascending),
+        _ => (len.saturating_sub(seen_count_max)..len, Order::Descending),
+    };
+    list.main.scan(range, order, |_, element| {
+        seen_count += 1;
+        if element == value {
+            found.push(if sign < 0 { len - seen_count } else { seen_count - 1 });
+        }
+        if found.len() < count { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    found
+}
+
+/// Returns a count for which zero means that there is no limit.
+fn limit(count: impl TryInto<usize>) -> usize {
+    count.try_into().ok().filter(|count| *count > 0).unwrap_or(usize::MAX)
+}
+
+pub(super) fn linsert(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let offset = ["before", "after"].iter().position(|it| call.is(2, it)).ok_or(Failure::SYNTAX)?;
+    let mut list = db.open(call.key(), Kind::List)?;
+    let pivot = find(&list, call.arg(3), 1, (1, usize::MAX)).pop();
+    pivot.inspect(|pivot| list.main.insert_at(pivot + offset, call.arg(4)));
+    out.integer(if pivot.is_none() && list.exists() { -1 } else { count(list.len()) });
+    db.save(list)
+}
+
+pub(super) fn lrem(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let wanted = call.integer(2)?;
+    let mut list = db.open(call.key(), Kind::List)?;
+    let mut found = find(&list, call.arg(3), wanted, (limit(wanted.unsigned_abs()), usize::MAX));
+    found.sort_unstable();
+    for run in found.chunk_by(|a, b| a + 1 == *b).rev() {
+        run.first().inspect(|first| list.main.remove_range(**first..**first + run.len()));
+    }
+    out.integer(count(found.len()));
+    db.save(list)
+}
+
+pub(super) fn lpos(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let (mut rank, mut wanted, mut seen_count_max) = (1, None, 0);
+    for index in (3..call.args.len()).step_by(2) {
+        let is = |option| call.is(index, option) && index + 1 < call.args.len();
+        if is("rank") {
+            let given = Some(call.symmetric_integer(index + 1)?).filter(|rank| *rank != 0);
+            rank = given.ok_or(Failure::from(ZERO_RANK))?;
+        } else if is("count") {
+            wanted = Some(call.at_least(index + 1, 0, "ERR COUNT can't be negative")?);
+        } else if is("maxlen") {
+            seen_count_max = call.at_least(index + 1, 0, "ERR MAXLEN can't be negative")?;
+        } else {
+            return Err(Failure::SYNTAX);
+        }
+    }
+    let (list, skipped) = (db.open(call.key(), Kind::List)?, limit(rank.unsigned_abs()) - 1);
+    let limits = (wanted.map_or(1, limit).saturating_add(skipped), limit(seen_count_max));
+    let found = find(&list, call.arg(2), rank, limits);
+    let found = found.get(skipped..).unwrap_or_default();
+    match wanted {
+        Some(_) => out.array(found.len()),
+        None if found.is_empty() => out.null(),
+        None => {}
+    }
+    found.iter().for_each(|index| out.integer(count(*index)));
+    Ok(())
+}

@@ -1,0 +1,212 @@
+//! Changes a tree.
+//!
+//! A node that grows too large is split in the middle. At either end of the tree only the new entry is
+//! split off, so lists and streams fill their pages. A node that shrinks below a quarter of its size
+//! joins a neighbour if both fit into one page. A root that is too large moves into a page of its own,
+//! and comes back when it fits again.
+
+use std::ops::Range;
+use std::rc::Rc;
+
+use super::node::{Child, Node, encode};
+use super::{Place, Tree, part_of};
+
+/// The end of the tree at which an entry is added.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum End {
+    Front,
+    Back,
+}
+
+/// An entry that is to be stored.
+struct Insertion<'e> {
+    key: &'e [u8],
+    value: &'e [u8],
+    is_replacing: bool,
+    end: Option<End>,
+}
+
+impl Tree<'_> {
+    /// Stores a key's value, and returns the old one.
+    pub(crate) fn put(&mut self, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+        let (rank, old) = self.find(key);
+        self.insert((Place::Key(key), rank), (key, value), old.is_some());
+        old
+    }
+
+    /// Removes a key, and returns its value.
+    pub(crate) fn remove(&mut self, key: &[u8]) -> Option<Vec<u8>> {
+        let (rank, old) = self.find(key);
+        old.inspect(|_| self.remove_range(rank..rank + 1))
+    }
+
+    /// Inserts a value into a list, before the one at `index` or at the end.
+    pub(crate) fn insert_at(&mut self, index: usize, value: &[u8]) {
+        self.insert((Place::Index(index), index), (&[], value), false);
+    }
+
+    /// Replaces a value of a list.
+    pub(crate) fn set_at(&mut self, index: usize, value: &[u8]) {
+        self.insert((Place::Index(index), index), (&[], value), true);
+    }
+
+    fn insert(
+        &mut self,
+        (place, rank): (Place<'_>, usize),
+        (key, value): (&[u8], &[u8]),
+        is_replacing: bool,
+    ) {
+        let ends = [(self.len(), End::Back), (0, End::Front)];
+        let end = ends.into_iter().find(|it| it.0 == rank && !is_replacing).map(|it| it.1);
+        let mut root = std::mem::take(&mut self.root);
+        self.insert_below(&mut root, place, &Insertion { key, value, is_replacing, end });
+        while !self.fits_the_head(&root) {
+            root = Node { level: root.level + 1, bytes: self.store((&[], None), root, end) };
+        }
+        self.set_root(root);
+    }
+
+    fn insert_below(&self, node: &mut Node, place: Place<'_>, new: &Insertion<'_>) -> Option<()> {
+        let (span, bytes) = if node.level == 0 {
+            let end = node.bytes.len();
+            let next = place.entry_in(node).map_or(end..end, |(_, entry)| entry.span);
+            let span = next.start..if new.is_replacing { next.end } else { next.start };
+            (span, encode(new.key, new.value))
+        } else {
+            let (positions, entry) = place.child_in(node)?;
+            let old = self.pages.load(entry.child(), node.level, true)?;
+            let mut child = Node::clone(&old);
+            self.insert_below(&mut child, place.after(positions.start), new)?;
+            (
+                entry.span.clone(),
+                self.store((entry.key, Some((entry.child(), &old))), child, new.end),
+            )
+        };
+        node.replace(span, &bytes);
+        Some(())
+    }
+
+    fn fits_the_head(&self, root: &Node) -> bool {
+        let len_max = self.pages.len_max(root);
+        if root.level == 0 { root.bytes.len() <= len_max } else { !root.is_overfull(len_max) }
+    }
+
+    /// Stores a node in as many pages as it needs, and returns their entries for its parent. It has this
+    /// key there, and takes the place of an old node. A part that equals that one is not written again.
+    fn store(
+        &self,
+        (key, old): (&[u8], Option<(Child, &Node)>),
+        node: Node,
+        end: Option<End>,
+    ) -> Vec<u8> {
+        let mut parts = Vec::new();
+        self.split((key.to_vec(), node), end, &mut parts);
+        let same = parts.iter().position(|(_, part)| old.is_some_and(|(_, old)| old == part));
+        let mut page = old.filter(|_| same.is_none()).map(|(child, _)| child.page);
+        let entries = parts.into_iter().enumerate().map(|(index, (key, part))| match old {
+            Some((child, _)) if same == Some(index) => child.encode(&key),
+            _ => self.pages.store(page.take(), part).encode(&key),
+        });
+        entries.collect::<Vec<_>>().concat()
+    }
+
+    fn split(
+        &self,
+        (key, mut node): (Vec<u8>, Node),
+        end: Option<End>,
+        parts: &mut Vec<(Vec<u8>, Node)>,
+    ) {
+        if !node.is_overfull(self.pages.len_max(&node)) {
+            return parts.push((key, node));
+        }
+        let later = node.split(end.map(|end| if end == End::Front { 1 } else { usize::MAX }));
+        self.split((key, node), None, parts);
+        self.split(later, None, parts);
+    }
+
+    /// Removes the entries at some positions. It reads no leaf that goes as a whole.
+    pub(crate) fn remove_range(&mut self, range: Range<usize>) {
+        let Some(range) = part_of(&range, &(0..self.len())) else { return };
+        let mut root = std::mem::take(&mut self.root);
+        self.remove_below(&mut root, &range);
+        while let Some((page, only)) = self.only_child(&root) {
+            self.pages.free(page);
+            root = Rc::unwrap_or_clone(only);
+        }
+        self.set_root(if root.bytes.is_empty() { Node::default() } else { root });
+    }
+
+    fn set_root(&mut self, root: Node) {
+        self.root = root;
+        self.pages.has_changed.set(true);
+    }
+
+    /// Returns the root's child, if that is the only one and can take its place.
+    fn only_child(&self, root: &Node) -> Option<(u64, Rc<Node>)> {
+        let first = root.entries().next().filter(|_| root.level > 0)?;
+        let child = Some(first.child()).filter(|_| first.span.end == root.bytes.len())?;
+        let node = self.pages.load(child, root.level, true)?;
+        self.fits_the_head(&node).then_some((child.page, node))
+    }
+
+    fn remove_below(&self, node: &mut Node, range: &Range<usize>) {
+        let (mut kept, mut shrunk) = (Vec::with_capacity(node.bytes.len()), Vec::new());
+        for (all, entry) in node.counted() {
+            let part = part_of(range, &all);
+            if part.as_ref().is_some_and(|part| part.len() == all.len()) {
+                self.free_below(&entry.child(), node.level);
+                continue;
+            }
+            let load = |part| Some((part, self.pages.load(entry.child(), node.level, true)?));
+            let Some((part, old)) = part.and_then(load) else {
+                kept.extend_from_slice(node.bytes.get(entry.span).unwrap_or_default());
+                continue;
+            };
+            let (mut child, page) = (Node::clone(&old), entry.child().page);
+            self.remove_below(&mut child, &part);
+            let quarter = self.pages.len_max(&child) / 4;
+            shrunk.extend(
+                (child.bytes.len() < quarter && old.bytes.len() >= quarter).then_some(page),
+            );
+            kept.append(&mut self.pages.store(Some(page), child).encode(entry.key));
+        }
+        node.bytes = kept;
+        for page in shrunk {
+            let Some(index) = node.entries().position(|it| it.child().page == page) else {
+                continue;
+            };
+            if self.join(node, index).is_none() && index > 0 {
+                self.join(node, index - 1);
+            }
+        }
+    }
+
+    /// Frees a child of a node on `level`, and all pages below it.
+    fn free_below(&self, child: &Child, level: u8) {
+        if level > 1
+            && let Some(node) = self.pages.load(*child, level, false)
+        {
+            node.entries().for_each(|entry| self.free_below(&entry.child(), node.level));
+        }
+        if level > 0 {
+            self.pages.free(child.page);
+        }
+    }
+
+    /// Joins child number `index` and the next one, if they fit into one page.
+    fn join(&self, node: &mut Node, index: usize) -> Option<()> {
+        let (first, next) = node.entries().zip(node.entries().skip(1)).nth(index)?;
+        let [joined, later] =
+            [&first, &next].map(|it| self.pages.load(it.child(), node.level, true));
+        let (mut joined, later) = (Rc::unwrap_or_clone(joined?), later?);
+        joined.join(next.key, &later);
+        if joined.is_overfull(self.pages.len_max(&joined)) {
+            return None;
+        }
+        self.pages.free(next.child().page);
+        let bytes = self.pages.store(Some(first.child().page), joined).encode(first.key);
+        let span = first.span.start..next.span.end;
+        node.replace(span, &bytes);
+        Some(())
+    }
+}

@@ -1,0 +1,197 @@
+//! A counted B-tree in pages, which holds the elements of all collections (R52).
+//!
+//! Its entries have a key and a value, and are ordered by key. Inner nodes count the elements below
+//! each child, so an entry is also found by its position. A list has only empty keys.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `mod` | reads |
+//! | `edit` | inserts and removes, and splits and joins nodes |
+//! | `node` | the bytes of a node |
+//! | `pages` | loads pages, and collects their changes |
+//!
+//! **No function fails.** If a page cannot be read, its [`Source`] is told, and the tree acts as if that
+//! part were empty and could not be changed. The caller must then discard the result. A transaction
+//! learns in this way of many pages that it must fetch, and not only of the first. So a loop must not
+//! wait for the tree to shrink or grow.
+
+mod edit;
+mod node;
+mod pages;
+#[cfg(test)]
+mod tests;
+
+use std::ops::{ControlFlow, Range};
+use std::rc::Rc;
+
+use node::Entry;
+pub(crate) use node::{Node, put_bytes, put_number, take_bytes, take_number};
+pub(crate) use pages::{Pages, Source};
+
+/// A scan stops when it has missed this many more pages than it has read. So a transaction fetches
+/// twice as many with each run, and not much more than a scan needs that ends early.
+const MISS_COUNT_MAX: isize = 32;
+
+/// The direction of a scan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Order {
+    Ascending,
+    Descending,
+}
+
+/// Where an entry is.
+#[derive(Clone, Copy, Debug)]
+enum Place<'k> {
+    Key(&'k [u8]),
+    Index(usize),
+}
+
+/// Takes an entry's key and value, and says whether a scan goes on.
+type Visit<'v> = &'v mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
+
+/// A tree. Its root is no page: it is stored in the collection's head.
+pub(crate) struct Tree<'s> {
+    pub(crate) root: Node,
+    pages: Rc<Pages<'s>>,
+}
+
+impl Place<'_> {
+    /// Returns the child of an inner node to which it belongs, with the positions of its elements.
+    fn child_in<'n>(self, node: &'n Node) -> Option<(Range<usize>, Entry<'n>)> {
+        let is_reached = |(positions, entry): &(Range<usize>, Entry<'_>)| match self {
+            Self::Key(key) => positions.start == 0 || entry.key <= key,
+            Self::Index(index) => positions.start <= index,
+        };
+        node.counted().take_while(is_reached).last()
+    }
+
+    /// Returns the first entry of a leaf that is not before it, with its position.
+    fn entry_in<'n>(self, leaf: &'n Node) -> Option<(usize, Entry<'n>)> {
+        leaf.entries().enumerate().find(|(position, entry)| match self {
+            Self::Key(key) => entry.key >= key,
+            Self::Index(index) => *position == index,
+        })
+    }
+
+    /// Returns it within a child that has `start` elements before it.
+    fn after(self, start: usize) -> Self {
+        if let Self::Index(index) = self { Self::Index(index - start) } else { self }
+    }
+}
+
+impl<'s> Tree<'s> {
+    pub(crate) fn new(root: Node, pages: &Rc<Pages<'s>>) -> Self {
+        Self { root, pages: Rc::clone(pages) }
+    }
+
+    /// Returns the number of entries.
+    pub(crate) fn len(&self) -> usize {
+        self.root.count()
+    }
+
+    /// Returns the number of entries with lower keys, and the key's value if it has one.
+    pub(crate) fn find(&self, key: &[u8]) -> (usize, Option<Vec<u8>>) {
+        let (mut rank, mut loaded) = (0, None::<Rc<Node>>);
+        loop {
+            let node = loaded.as_deref().unwrap_or(&self.root);
+            if node.level == 0 {
+                let Some((position, entry)) = Place::Key(key).entry_in(node) else {
+                    return (rank + node.count(), None);
+                };
+                return (rank + position, (entry.key == key).then(|| entry.value.to_vec()));
+            }
+            let below = Place::Key(key).child_in(node).and_then(|(positions, entry)| {
+                rank += positions.start;
+                self.pages.load(entry.child(), node.level, true)
+            });
+            if below.is_none() {
+                return (rank, None);
+            }
+            loaded = below;
+        }
+    }
+
+    /// Returns the key and the value at a position.
+    pub(crate) fn at(&self, index: usize) -> Option<(Vec<u8>, Vec<u8>)> {
+        self.entries(index..index.saturating_add(1), Order::Ascending).pop()
+    }
+
+    /// Returns the keys and values at some positions.
+    pub(crate) fn entries(&self, range: Range<usize>, order: Order) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let mut all = Vec::new();
+        self.each(range, order, |key, value| all.push((key.to_vec(), value.to_vec())));
+        all
+    }
+
+    /// Gives the keys and values at some positions to `visit`.
+    pub(crate) fn each(
+        &self,
+        range: Range<usize>,
+        order: Order,
+        mut visit: impl FnMut(&[u8], &[u8]),
+    ) {
+        self.scan(range, order, |key, value| {
+            visit(key, value);
+            ControlFlow::Continue(())
+        });
+    }
+
+    /// Does the same until `visit` has seen enough.
+    pub(crate) fn scan(
+        &self,
+        range: Range<usize>,
+        order: Order,
+        mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) {
+        _ = self.scan_below(&self.root, (range, order), &mut { MISS_COUNT_MAX }, &mut visit);
+    }
+
+    fn scan_below(
+        &self,
+        node: &Node,
+        (range, order): (Range<usize>, Order),
+        credit: &mut isize,
+        visit: Visit<'_>,
+    ) -> ControlFlow<()> {
+        let parts = node.counted().filter_map(|(all, entry)| Some((part_of(&range, &all)?, entry)));
+        let mut parts: Vec<_> = parts.collect();
+        if order == Order::Descending {
+            parts.reverse();
+        }
+        for (part, entry) in parts {
+            if node.level == 0 {
+                visit(entry.key, entry.value)?;
+                continue;
+            }
+            // A long scan would keep the whole collection.
+            let is_kept = node.level > 1 || part.len() < entry.child().count || part.len() == 1;
+            let child = self.pages.load(entry.child(), node.level, is_kept);
+            *credit += if child.is_some() { 1 } else { -1 };
+            match child {
+                Some(child) => self.scan_below(&child, (part, order), credit, visit)?,
+                None if *credit < 0 => return ControlFlow::Break(()),
+                None => {}
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Stores all its pages anew, for a copy under another id. They keep their numbers.
+    pub(crate) fn copy_pages(&self) {
+        self.copy_below(&self.root);
+    }
+
+    fn copy_below(&self, node: &Node) {
+        for child in node.entries().filter(|_| node.level > 0).map(|entry| entry.child()) {
+            let Some(below) = self.pages.load(child, node.level, false) else { continue };
+            self.copy_below(&below);
+            self.pages.store(Some(child.page), Rc::unwrap_or_clone(below));
+        }
+    }
+}
+
+/// Returns which of the positions `all` are in `range`, counted from the first of them.
+fn part_of(range: &Range<usize>, all: &Range<usize>) -> Option<Range<usize>> {
+    let (start, end) = (range.start.max(all.start), range.end.min(all.end));
+    (start < end).then(|| start - all.start..end - all.start)
+}

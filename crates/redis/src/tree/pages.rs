@@ -1,0 +1,97 @@
+//! The pages of one collection, while a command uses them: those that it has read, and its changes.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use super::node::{Child, Node};
+
+/// Where stored pages come from.
+pub(crate) trait Source {
+    /// Returns a stored page, if it can be read.
+    fn read(&self, number: u64) -> Option<Node>;
+
+    /// Takes note that a page is missing, or contradicts its parent.
+    fn note_damage(&self);
+}
+
+/// The pages of a collection's trees.
+pub(crate) struct Pages<'s> {
+    source: Box<dyn Source + 's>,
+    /// Most bytes of a leaf. An inner node has a quarter of that, because its counts change so often.
+    leaf_len_max: usize,
+    /// The highest number that a page has had before this command, and until now. None is used twice.
+    stored_last: u64,
+    pub(crate) last: Cell<u64>,
+    /// How many pages there are.
+    pub(crate) count: Cell<u64>,
+    /// Whether a tree was changed, perhaps only in its root.
+    pub(crate) has_changed: Cell<bool>,
+    read: RefCell<BTreeMap<u64, Rc<Node>>>,
+    /// `None` deletes a page.
+    pub(crate) changes: RefCell<BTreeMap<u64, Option<Rc<Node>>>>,
+}
+
+impl<'s> Pages<'s> {
+    /// Returns `count` pages with numbers up to `last`.
+    pub(crate) fn new(
+        source: impl Source + 's,
+        (last, count): (u64, u64),
+        leaf_len_max: usize,
+    ) -> Self {
+        Self {
+            source: Box::new(source),
+            leaf_len_max,
+            stored_last: last,
+            last: last.into(),
+            count: count.into(),
+            has_changed: false.into(),
+            read: RefCell::default(),
+            changes: RefCell::default(),
+        }
+    }
+
+    pub(super) fn len_max(&self, node: &Node) -> usize {
+        if node.level == 0 { self.leaf_len_max } else { self.leaf_len_max / 4 }
+    }
+
+    /// Returns a child of a node on `level`. It stays in memory if it `is_kept`.
+    pub(super) fn load(&self, child: Child, level: u8, is_kept: bool) -> Option<Rc<Node>> {
+        let changed = self.changes.borrow().get(&child.page).cloned().flatten();
+        if let Some(node) = changed.or_else(|| self.read.borrow().get(&child.page).cloned())
+            && node.level + 1 == level
+        {
+            return Some(node);
+        }
+        let fits =
+            |node: &Node| Some(node.level) == level.checked_sub(1) && node.count() == child.count;
+        let Some(node) = self.source.read(child.page).filter(fits).map(Rc::new) else {
+            self.source.note_damage();
+            return None;
+        };
+        if is_kept {
+            self.read.borrow_mut().insert(child.page, Rc::clone(&node));
+        }
+        Some(node)
+    }
+
+    /// Stores a node, in a new page unless it has one.
+    pub(super) fn store(&self, page: Option<u64>, node: Node) -> Child {
+        let page = page.unwrap_or_else(|| {
+            self.count.set(self.count.get() + 1);
+            self.last.set(self.last.get() + 1);
+            self.last.get()
+        });
+        let child = Child { page, count: node.count() };
+        self.changes.borrow_mut().insert(page, Some(Rc::new(node)));
+        child
+    }
+
+    pub(super) fn free(&self, page: u64) {
+        self.count.set(self.count.get().saturating_sub(1));
+        match page > self.stored_last {
+            true => self.changes.borrow_mut().remove(&page),
+            false => self.changes.borrow_mut().insert(page, None),
+        };
+    }
+}

@@ -1,0 +1,206 @@
+//! The tree against the standard collections, and what its operations cost.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+
+use fastrand::Rng;
+
+use super::{Node, Order, Pages, Source, Tree};
+
+/// A stored tree, which each operation opens anew.
+#[derive(Default)]
+struct Stored {
+    pages: RefCell<BTreeMap<u64, Vec<u8>>>,
+    root: RefCell<Node>,
+    numbers: Cell<(u64, u64)>,
+    leaf_len_max: usize,
+    read_count: Cell<usize>,
+    written_len: Cell<usize>,
+    damage_count: Cell<usize>,
+}
+
+impl Source for &Stored {
+    fn read(&self, number: u64) -> Option<Node> {
+        self.read_count.set(self.read_count.get() + 1);
+        Node::parse(self.pages.borrow().get(&number)?)
+    }
+
+    fn note_damage(&self) {
+        self.damage_count.set(self.damage_count.get() + 1);
+    }
+}
+
+impl Stored {
+    fn new(leaf_len_max: usize) -> Self {
+        Self { leaf_len_max, ..Self::default() }
+    }
+
+    fn with<T>(&self, run: impl FnOnce(&mut Tree<'_>) -> T) -> T {
+        let pages = Rc::new(Pages::new(self, self.numbers.get(), self.leaf_len_max));
+        let mut tree = Tree::new(self.root.borrow().clone(), &pages);
+        let (damage_count, result) = (self.damage_count.get(), run(&mut tree));
+        if self.damage_count.get() == damage_count {
+            for (number, node) in pages.changes.take() {
+                let bytes = node.map(|node| node.to_bytes());
+                self.written_len.set(self.written_len.get() + bytes.as_ref().map_or(0, Vec::len));
+                match bytes {
+                    Some(bytes) => drop(self.pages.borrow_mut().insert(number, bytes)),
+                    None => assert!(self.pages.borrow_mut().remove(&number).is_some()),
+                }
+            }
+            self.numbers.set((pages.last.get(), pages.count.get()));
+            self.root.replace(tree.root);
+        }
+        result
+    }
+
+    /// Checks that the tree has these entries, and that each page is reached once.
+    fn check(&self, expected: Vec<(Vec<u8>, Vec<u8>)>) {
+        let before = self.read_count.get();
+        assert_eq!(self.with(|tree| tree.entries(0..usize::MAX, Order::Ascending)), expected);
+        let page_count = self.pages.borrow().len();
+        assert_eq!(self.read_count.get() - before, page_count);
+        assert_eq!((self.numbers.get().1, self.damage_count.get()), (page_count as u64, 0));
+    }
+}
+
+fn bytes(rng: &mut Rng) -> Vec<u8> {
+    let len = if rng.u8(..20) == 0 { rng.usize(..300) } else { rng.usize(..6) };
+    // Long keys share their beginnings.
+    (0..len).map(|at| if len - at > 4 { 7 } else { rng.u8(..6) }).collect()
+}
+
+fn range(rng: &mut Rng, len: usize) -> std::ops::Range<usize> {
+    let start = rng.usize(..=len);
+    let len_max = if rng.u8(..30) == 0 { len } else { 4 };
+    start..(start + rng.usize(..=len_max)).min(len)
+}
+
+#[test]
+fn a_tree_with_keys_behaves_like_a_btree_map_r52() {
+    for seed in 0..12 {
+        let (rng, stored) = (&mut Rng::with_seed(seed), Stored::new(64 << (seed % 3)));
+        let mut model = BTreeMap::new();
+        for step in 0..400 {
+            stored.with(|tree| {
+                for _ in 0..rng.usize(1..8) {
+                    let (key, value) = (bytes(rng), bytes(rng));
+                    let found = (model.range(..key.clone()).count(), model.get(&key).cloned());
+                    assert_eq!(tree.find(&key), found);
+                    match rng.u8(..if step < 300 { 16 } else { 4 }) {
+                        0 => {
+                            let range = range(rng, model.len());
+                            let mut positions = 0..;
+                            model.retain(|_, _| !range.contains(&positions.next().unwrap()));
+                            tree.remove_range(range);
+                        }
+                        1 | 2 => assert_eq!(tree.remove(&key), model.remove(&key)),
+                        _ => assert_eq!(tree.put(&key, &value), model.insert(key, value)),
+                    }
+                }
+            });
+            if step % 20 == 19 {
+                stored.check(model.clone().into_iter().collect());
+            }
+        }
+        stored.with(|tree| tree.remove_range(0..usize::MAX));
+        stored.check(Vec::new());
+    }
+}
+
+#[test]
+fn a_tree_without_keys_behaves_like_a_deque_r52() {
+    for seed in 0..12 {
+        let (rng, stored) = (&mut Rng::with_seed(seed), Stored::new(64 << (seed % 3)));
+        let mut model = VecDeque::new();
+        for step in 0..1500 {
+            let (value, len) = (bytes(rng), model.len());
+            let (index, range) = ([0, len, rng.usize(..=len)][rng.usize(..3)], range(rng, len));
+            stored.with(|tree| match rng.u8(..if step < 1200 { 16 } else { 4 }) {
+                0 => {
+                    model.drain(range.clone());
+                    tree.remove_range(range);
+                }
+                1 if index < len => {
+                    tree.set_at(index, &value);
+                    model[index] = value;
+                }
+                2 => {
+                    let found = tree.entries(range.clone(), Order::Descending);
+                    assert!(found.iter().map(|it| &it.1).eq(model.range(range).rev()));
+                    assert_eq!(tree.at(index).map(|it| it.1).as_ref(), model.get(index));
+                }
+                _ => {
+                    tree.insert_at(index, &value);
+                    model.insert(index, value);
+                }
+            });
+            if step % 50 == 49 {
+                stored.check(model.iter().map(|value| (Vec::new(), value.clone())).collect());
+            }
+        }
+    }
+}
+
+fn list_of(count: usize, value: &[u8]) -> Stored {
+    let stored = Stored::new(1024);
+    stored.with(|tree| (0..count).for_each(|index| tree.insert_at(index, value)));
+    stored
+}
+
+#[test]
+fn a_queue_fills_its_pages_and_its_costs_hardly_grow_with_its_length() {
+    let costs = [2000, 20_000].map(|count| {
+        let stored = list_of(count, &[0; 100]);
+        assert!(stored.pages.borrow().len() < count / 10 * 11 / 10);
+        stored.written_len.set(0);
+        for _ in 0..100 {
+            stored.with(|tree| tree.insert_at(0, &[1; 100]));
+            stored.with(|tree| tree.remove_range(count..count + 1));
+        }
+        (stored.read_count.get(), stored.written_len.get())
+    });
+    assert!(costs[1].0 < costs[0].0 * 2 && costs[1].1 < costs[0].1 * 2, "{costs:?}");
+}
+
+#[test]
+fn a_large_element_is_not_written_again_for_its_neighbours() {
+    let stored = list_of(1, &[0; 100_000]);
+    stored.written_len.set(0);
+    [1, 0].into_iter().for_each(|index| stored.with(|tree| tree.insert_at(index, b"small")));
+    assert!(stored.written_len.get() < 100);
+}
+
+#[test]
+fn scattered_removals_give_pages_back() {
+    let stored = list_of(5000, &[0; 30]);
+    let page_count = stored.pages.borrow().len();
+    for index in (0..5000).rev().filter(|index| index % 20 > 0) {
+        stored.with(|tree| tree.remove_range(index..index + 1));
+    }
+    assert!(stored.pages.borrow().len() < page_count / 5);
+}
+
+#[test]
+fn a_page_that_is_missing_or_contradicts_its_parent_is_reported_and_panics_nothing_r52() {
+    let (rng, stored) = (&mut Rng::with_seed(1), Stored::new(64));
+    stored.with(|tree| (0..300_u32).for_each(|key| _ = tree.put(&key.to_be_bytes(), b"value")));
+    let (whole, root) = (stored.pages.borrow().clone(), stored.root.borrow().clone());
+    for (number, page) in &whole {
+        let longer = [page, &page[1..]].concat();
+        let higher = [&[255], &page[1..]].concat();
+        for damaged in [Vec::new(), page[..page.len() - 1].to_vec(), longer, higher] {
+            stored.pages.replace(whole.clone());
+            stored.root.replace(root.clone());
+            stored.pages.borrow_mut().insert(*number, damaged);
+            stored.damage_count.set(0);
+            stored.with(|tree| {
+                tree.each(0..usize::MAX, Order::Ascending, |_, _| ());
+                tree.put(&rng.u32(..300).to_be_bytes(), &[0; 50]);
+                tree.remove_range(range(rng, 300));
+            });
+            assert!(stored.damage_count.get() > 0);
+        }
+    }
+}
