@@ -155,3 +155,17 @@ fn commands_are_counted_slow_ones_are_logged_and_a_client_can_be_killed() {
     assert!(other.try_ask(&["PING"]).is_err());
     assert_eq!(admin.words("PING"), "+PONG\r\n");
 }
+
+#[test]
+fn a_key_of_another_database_is_as_long_as_the_limit_and_a_record_allow() {
+    for (limit, len_max) in [("10", 10), ("65535", 65_521)] {
+        let server = Server::start(&["--max-key-bytes", limit]);
+        let (mut connection, key) = (Resp::connect(server.address()), "k".repeat(len_max));
+        let error = format!("-ERR a key has at most {len_max} bytes");
+        connection.words(&format!("SET {key}k v"));
+        assert!(connection.words(&format!("MOVE {key}k 1")).starts_with(&error));
+        assert_eq!(connection.words("SELECT 1"), "+OK\r\n");
+        assert_eq!(connection.words(&format!("SET {key} v")), "+OK\r\n");
+        assert!(connection.words(&format!("SET {key}k v")).starts_with(&error));
+    }
+}

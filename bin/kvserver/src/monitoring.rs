@@ -110,6 +110,8 @@ const METRICS: &[Metric] = &[
     ),
     plain("keys", "ringcask_keys", "Keys with a value, copies for other servers included."),
     plain("keys_expiring", "ringcask_keys_expiring", "Keys whose value has a time to live."),
+    plain("pages", "ringcask_pages", "Pages of collections, deleted ones until they are swept."),
+    plain("pages_swept", "ringcask_pages_swept_total", "Pages that this primary has swept."),
     plain("tombstones", "ringcask_tombstones", "Deleted keys that are still remembered."),
     ("live_bytes", "ringcask_record_bytes", Some(("state", "live")), STORED),
     ("dead_bytes", "ringcask_record_bytes", Some(("state", "dead")), STORED),

@@ -12,7 +12,7 @@ use crate::lsn::Lsn;
 use crate::manifest::Version;
 use crate::record::{HEADER_LEN, Head, Kind, mark_more, stamp};
 use crate::record_info::{Content, RecordInfo};
-use crate::reserved::is_reserved;
+use crate::reserved::{Space, is_reserved};
 use crate::slot_id::{Generation, SlotId};
 use crate::write::{Op, Request, Write};
 
@@ -63,9 +63,11 @@ impl Batch {
         head.encode(value, &mut self.bytes);
         let key_end = start + head.len();
         self.has_put |= head.kind == Kind::Put;
-        if is_reserved(write.key) {
-            self.version = Version::ReservedKeys;
-        }
+        self.version = self.version.max(match Space::of(write.key) {
+            Space::Internal => Version::ReservedKeys,
+            Space::Database(0) if !is_reserved(value) => Version::Plain,
+            Space::Database(_) | Space::Page | Space::Anchor => Version::Collections,
+        });
         self.records.push(Placed {
             generation,
             lsn: write.lsn,
@@ -295,7 +297,7 @@ impl Appended {
                 record_len: to_u32(record.bytes.len()),
                 is_tombstone: record.is_tombstone,
                 has_expiry: record.has_expiry,
-                is_reserved: is_reserved(key),
+                space: Space::of(key),
             };
             let (expires_at_ms, request) = self.batch.extensions(record);
             let Placed { generation, content, .. } = *record;

@@ -112,8 +112,8 @@ pub(crate) struct DataFile {
     live_len: AtomicU64,
     /// Of these, the records that end in time.
     expiry_counts: Mutex<ExpiryCounts>,
-    /// The same for reserved keys, which count as bytes but not as keys.
-    reserved_expiry_counts: Mutex<ExpiryCounts>,
+    /// The same for the servers' own keys, which count as bytes but not as keys.
+    internal_expiry_counts: Mutex<ExpiryCounts>,
     /// Records appended and not yet published: while there are any, a merge must leave the file alone.
     unpublished_count: AtomicU64,
     is_sealed: AtomicBool,
@@ -169,7 +169,7 @@ impl DataFile {
             data_end: AtomicU64::new(FILE_HEADER_LEN),
             live_len: AtomicU64::new(0),
             expiry_counts: Mutex::default(),
-            reserved_expiry_counts: Mutex::default(),
+            internal_expiry_counts: Mutex::default(),
             unpublished_count: AtomicU64::new(0),
             is_sealed: AtomicBool::new(false),
             is_damaged: AtomicBool::new(false),
@@ -295,7 +295,7 @@ impl DataFile {
     /// Counts a record that was counted as live already and is now one to which the table points.
     pub(crate) fn count_ending(&self, entry: &Entry, expires_at_ms: Option<u64>) {
         if let Some(expires_at_ms) = expires_at_ms.filter(|_| entry.has_expiry) {
-            self.expiry_counts(entry.is_reserved).add(expires_at_ms, entry.live_len());
+            self.expiry_counts(!entry.is_users()).add(expires_at_ms, entry.live_len());
         }
     }
 
@@ -303,7 +303,7 @@ impl DataFile {
     pub(crate) fn uncount_newest(&self, entry: &Entry) {
         self.sub_live(entry.live_len());
         if entry.has_expiry {
-            self.expiry_counts(entry.is_reserved).remove(entry.live_len());
+            self.expiry_counts(!entry.is_users()).remove(entry.live_len());
         }
     }
 
@@ -314,19 +314,19 @@ impl DataFile {
         (usize::try_from(ended.count).unwrap_or(0), ended.len.unsigned_abs())
     }
 
-    /// Returns how many of those are of unreserved keys.
+    /// Returns how many of those are of users' keys.
     pub(crate) fn expired_key_count(&self, now_ms: u64) -> usize {
         usize::try_from(self.expiry_counts(false).expired(now_ms).count).unwrap_or(0)
     }
 
-    /// Returns how many live records of unreserved keys have an expiry time that may still be ahead of `now_ms`.
+    /// Returns how many live records of users' keys have an expiry time that may still be ahead of `now_ms`.
     pub(crate) fn expiring_count(&self, now_ms: u64) -> usize {
         let counts = self.expiry_counts(false);
         usize::try_from(counts.count() - counts.expired(now_ms).count).unwrap_or(0)
     }
 
-    fn expiry_counts(&self, is_reserved: bool) -> MutexGuard<'_, ExpiryCounts> {
-        let counts = if is_reserved { &self.reserved_expiry_counts } else { &self.expiry_counts };
+    fn expiry_counts(&self, is_internal: bool) -> MutexGuard<'_, ExpiryCounts> {
+        let counts = if is_internal { &self.internal_expiry_counts } else { &self.expiry_counts };
         // Its changes are sums that cannot be left half done.
         counts.lock().unwrap_or_else(PoisonError::into_inner)
     }

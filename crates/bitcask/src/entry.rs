@@ -2,6 +2,7 @@
 
 use crate::file_id::FileId;
 use crate::lsn::Lsn;
+use crate::reserved::Space;
 
 /// Where a record is, and what must be known of it without reading it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,8 +13,7 @@ pub(crate) struct Entry {
     pub(crate) record_len: u32,
     pub(crate) is_tombstone: bool,
     pub(crate) has_expiry: bool,
-    /// Whether its key is [reserved](crate::reserved), and so is not counted.
-    pub(crate) is_reserved: bool,
+    pub(crate) space: Space,
 }
 
 impl Entry {
@@ -22,9 +22,14 @@ impl Entry {
         (self.lsn, self.file, self.offset) == (other.lsn, other.file, other.offset)
     }
 
-    /// Returns whether it is a value with an expiry time, under an unreserved key.
-    pub(crate) fn is_expiring_key(&self) -> bool {
-        self.has_expiry && !self.is_tombstone && !self.is_reserved
+    /// Returns whether its key is [reserved](crate::reserved).
+    pub(crate) fn is_reserved(&self) -> bool {
+        self.space != Space::Database(0)
+    }
+
+    /// Returns whether its key is a user's, in any database.
+    pub(crate) fn is_users(&self) -> bool {
+        matches!(self.space, Space::Database(_))
     }
 
     /// Returns the record's length, as `live_len` counts it.

@@ -28,7 +28,7 @@ use crate::file_id::FileId;
 use crate::lsn::Lsn;
 use crate::record::Seed;
 use crate::record_info::{Content, RecordInfo};
-use crate::reserved::is_reserved;
+use crate::reserved::Space;
 use crate::rules::damage;
 use crate::scan::{Item, Scan};
 use crate::slot_id::Generation;
@@ -100,8 +100,8 @@ impl<'a> RecordInfo<'a> {
         }
         let is_tombstone = content == Content::Key && has(TOMBSTONE);
         let (record_len, has_expiry) = (flags & RECORD_LEN, has(EXPIRY));
-        let is_reserved = is_reserved(key);
-        let entry = Entry { lsn, file, offset, record_len, is_tombstone, has_expiry, is_reserved };
+        let space = Space::of(key);
+        let entry = Entry { lsn, file, offset, record_len, is_tombstone, has_expiry, space };
         Some(Self { generation, content, entry, expires_at_ms, request, key, bytes: None })
     }
 }

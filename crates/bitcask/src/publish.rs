@@ -91,7 +91,7 @@ impl Engine {
                     (effect.is_live, effect.replaced) = (true, Some(old));
                 }
             }
-            if info.entry.is_reserved && effect.is_live && info.key == CLEARING {
+            if info.entry.is_reserved() && effect.is_live && info.key == CLEARING {
                 effect.cleared = slot.table.clear(info.entry.lsn, self.keydir.hasher());
             }
         } else {

@@ -6,7 +6,7 @@ use crate::codec::{to_u32, to_usize};
 use crate::entry::Entry;
 use crate::file_id::FileId;
 use crate::record::{Head, Kind};
-use crate::reserved::is_reserved;
+use crate::reserved::Space;
 use crate::slot_id::Generation;
 use crate::write::Request;
 
@@ -59,7 +59,7 @@ impl<'a> RecordInfo<'a> {
             record_len: to_u32(head.record_len()),
             is_tombstone,
             has_expiry: head.expires_at_ms.is_some(),
-            is_reserved: is_reserved(head.key),
+            space: Space::of(head.key),
         };
         let Head { generation, key, expires_at_ms, request, .. } = *head;
         Some(Self { generation, content, entry, expires_at_ms, request, key, bytes: None })

@@ -2,9 +2,12 @@
 //!
 //! Users' keys are any bytes, so no short prefix is free. A reserved key begins with 96 random bits,
 //! which a stored key has only by intent. Its record is appended, replicated, merged and backed up
-//! like any other. It is not listed or counted, and no client may use it. Only the ceilings of the
-//! format limit its length and that of its value. The first one raises the folder's version to
-//! `RCMANI4`, which earlier programs refuse.
+//! like any other. No client may use it. Only the ceilings of the format limit its length and that
+//! of its value. The first one raises the folder's version to `RCMANI4`, which earlier programs refuse.
+//!
+//! The byte after the prefix tells the keys of further databases, and the pages and anchors of
+//! collections, from the rest. The engine counts these, and lists them on request. A *value* with the
+//! prefix is the head of a collection, and has only the ceiling too. All four need `RCMANI5`.
 
 /// The first bytes of every reserved key. The first one is in no UTF-8 text.
 pub const PREFIX: [u8; 12] = *b"\xff\x9c\xd3\x47\xb1\x6e\xe8\x2a\x95\xc4\x7b\xf6";
@@ -18,4 +21,38 @@ pub const CLEARING: &[u8] = b"\xff\x9c\xd3\x47\xb1\x6e\xe8\x2a\x95\xc4\x7b\xf6x"
 #[inline]
 pub fn is_reserved(key: &[u8]) -> bool {
     key.first_chunk() == Some(&PREFIX)
+}
+
+/// The byte after the prefix in a key of a further database. The database's number follows.
+pub const DATABASE: u8 = b'd';
+/// The byte after the prefix in the key of a page.
+pub const PAGE: u8 = b'p';
+/// The byte after the prefix in the key of an anchor. An id of 16 bytes follows.
+pub const ANCHOR: u8 = b'a';
+
+/// Bytes before the user's key in a key of a further database.
+pub const DATABASE_PREFIX_LEN: usize = PREFIX.len() + 2;
+
+/// What a key names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Space {
+    /// A user's key in this database. Only those of database 0 are not reserved.
+    Database(u8),
+    Page,
+    Anchor,
+    /// A vote, a recorded reply or the like.
+    Internal,
+}
+
+impl Space {
+    #[inline]
+    pub(crate) fn of(key: &[u8]) -> Self {
+        match key.split_first_chunk().filter(|(prefix, _)| **prefix == PREFIX) {
+            None => Self::Database(0),
+            Some((_, [DATABASE, database @ 1..=u8::MAX, ..])) => Self::Database(*database),
+            Some((_, [PAGE, ..])) => Self::Page,
+            Some((_, [ANCHOR, ..])) => Self::Anchor,
+            Some(_) => Self::Internal,
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Reads all records of a slot in bounded memory: in one walk, or page by page in the order of their lsns.
 
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::engine::Engine;
@@ -8,6 +8,7 @@ use crate::entry::Entry;
 use crate::error::{Error, Result};
 use crate::lsn::Lsn;
 use crate::record::Head;
+use crate::reserved::Space;
 use crate::slot_id::{Generation, SlotId};
 use crate::write::Request;
 
@@ -60,6 +61,20 @@ impl Records {
         self
     }
 
+    /// Walks over the next `count` entries without reading a record, and shows `visit` the keys of the
+    /// collections' pages among them. It holds the slot's lock. Returns whether there may be more.
+    #[doc(hidden)]
+    pub fn visit_pages(&mut self, count: usize, mut visit: impl FnMut(&[u8])) -> bool {
+        self.at = self.at.and_then(|from| {
+            self.engine.keydir.lock_current(self.generation)?.table.walk(from, count, |key, it| {
+                if it.space == Space::Page && !it.is_tombstone {
+                    visit(key);
+                }
+            })
+        });
+        self.at.is_some()
+    }
+
     /// Fills the chunk; leaves it empty at the end.
     fn fill(&mut self) {
         while let Some(from) = self.at.filter(|_| self.chunk.is_empty()) {
@@ -68,7 +83,7 @@ impl Records {
                 return;
             };
             self.at = slot.table.walk(from, CHUNK_COUNT, |key, entry| {
-                if entry.lsn > self.above && (self.has_reserved || !entry.is_reserved) {
+                if entry.lsn > self.above && (self.has_reserved || !entry.is_reserved()) {
                     self.chunk.push_back((key.to_vec(), *entry));
                 }
             });
@@ -148,18 +163,16 @@ pub(crate) fn page(
     count_max: usize,
     len_max: usize,
 ) -> Result<Page> {
-    let (generation, chosen) = choose(engine, slot, above, count_max.max(1))?;
-    let (mut page, mut len, mut buf) = (Page::default(), 0, Vec::new());
-    for Choice { key, entry } in chosen {
-        if len >= len_max.max(1) && page.next < Some(entry.lsn) {
-            break;
-        }
+    let (generation, mut locked) = engine.keydir.lock_living(slot)?;
+    let chosen = locked.table.lowest_above(above, (count_max, len_max));
+    drop(locked);
+    let (mut page, mut buf) = (Page::default(), Vec::new());
+    for (key, entry) in chosen {
         match read(engine, generation, &key, entry, &mut buf) {
             Some(Ok(record)) => page.records.push(record),
             Some(Err(error)) => page.unreadable.push(error),
             None => {}
         }
-        len += entry.record_len as usize;
         page.next = Some(entry.lsn);
     }
     // Where a record was overwritten meanwhile and merged away, the newer one stands in its place. Above the page's end it
@@ -167,61 +180,6 @@ pub(crate) fn page(
     page.records.retain(|record| Some(record.lsn) <= page.next);
     page.records.sort_by_key(|record| record.lsn);
     Ok(page)
-}
-
-/// An entry that may be on a page; the one with the highest lsn is the first to be left out.
-#[derive(PartialEq, Eq)]
-struct Choice {
-    key: Vec<u8>,
-    entry: Entry,
-}
-
-impl Ord for Choice {
-    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
-        self.entry.lsn.cmp(&other.entry.lsn)
-    }
-}
-
-impl PartialOrd for Choice {
-    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-/// Returns the `count_max` entries with the lowest lsns above `above`, and the others of the highest of these lsns, in their order.
-fn choose(
-    engine: &Engine,
-    slot: SlotId,
-    above: Lsn,
-    count_max: usize,
-) -> Result<(Generation, Vec<Choice>)> {
-    let (generation, locked) = engine.keydir.lock_living(slot)?;
-    let mut heap: BinaryHeap<Choice> = BinaryHeap::new();
-    // Entries of the highest lsn that the heap had no room for.
-    let mut equals: Vec<Choice> = Vec::new();
-    locked.table.walk(0, usize::MAX, |key, entry| {
-        let last = heap.peek().map(|last| last.entry.lsn).filter(|_| heap.len() >= count_max);
-        if entry.lsn <= above || last.is_some_and(|last| last < entry.lsn) {
-            return;
-        }
-        let choice = Choice { key: key.to_vec(), entry: *entry };
-        if last == Some(entry.lsn) {
-            return equals.push(choice);
-        }
-        heap.push(choice);
-        if heap.len() > count_max
-            && let Some(highest) = heap.pop()
-        {
-            let is_higher = heap.peek().is_none_or(|last| last.entry.lsn < highest.entry.lsn);
-            match is_higher {
-                true => equals.clear(),
-                false => equals.push(highest),
-            }
-        }
-    });
-    let mut chosen = heap.into_sorted_vec();
-    chosen.append(&mut equals);
-    Ok((generation, chosen))
 }
 
 impl Iterator for Records {

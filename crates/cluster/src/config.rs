@@ -47,7 +47,7 @@ pub struct Config {
     pub transfer_count_max: usize,
     /// Approximate bytes in one chunk of a transfer.
     pub chunk_len: usize,
-    /// How many writes of one slot may wait for their commit. Further ones are refused.
+    /// How many writes of one slot may wait for their commit; an atomic batch is one. Further ones are refused.
     pub pending_count_max: usize,
     /// The most bytes of these writes. The last one may exceed it.
     pub pending_len_max: usize,

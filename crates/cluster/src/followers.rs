@@ -39,6 +39,8 @@ pub(crate) struct Follower {
     /// Records that replace its leftovers. They must be committed, and durable at the learner, before its copy is complete
     /// (R20).
     pub(crate) replacements: BTreeSet<Lsn>,
+    /// The commit point when a learner's copy began. It is sent all later records as new ones.
+    pub(crate) sent_above: Lsn,
 }
 
 /// How far a follower has been brought up to date.

@@ -70,6 +70,7 @@ mod slot_set;
 mod steps;
 mod storage;
 mod storage_types;
+mod sweep;
 pub mod txn;
 mod types;
 mod update;
@@ -102,6 +103,7 @@ pub use server::{Identity, Role, Server, SlotStatus, TransactionCounts, Waits};
 pub use slot_copies::SlotCopy;
 pub use storage::Storage;
 pub use storage_types::{Entry, Page, PendingInfo, Position, Refused};
+pub use sweep::{Owner, Sweep};
 pub use types::{
     Bytes, Epoch, Incarnation, Lsn, Number, Record, Request, ServerId, Session, SlotId, SlotLoad,
     Time, Version,

@@ -100,6 +100,17 @@ impl Pending {
         }
     }
 
+    /// Inserts the records of an atomic batch. In another order each would move many others.
+    pub(crate) fn insert_batch(
+        &mut self,
+        infos: impl Iterator<Item = PendingInfo>,
+        position: Position,
+    ) {
+        let mut infos: Vec<_> = infos.collect();
+        infos.sort_by(|a, b| a.key.cmp(&b.key));
+        infos.into_iter().for_each(|info| self.insert(info, position));
+    }
+
     /// Returns the index, unless there are only a few records.
     fn index(&self) -> Option<&Index> {
         let build = || {
@@ -164,6 +175,14 @@ impl Pending {
 
     pub(crate) fn count(&self) -> usize {
         self.items.len()
+    }
+
+    /// Returns how many writes a primary's records belong to. Those of an atomic batch have one lsn,
+    /// and a primary's lsns have no gaps.
+    pub(crate) fn write_count(&self) -> usize {
+        let ends = self.items.front().zip(self.items.back());
+        let lsn_count = ends.map_or(0, |(first, last)| last.info.lsn.0 - first.info.lsn.0 + 1);
+        usize::try_from(lsn_count).unwrap_or(usize::MAX).min(self.items.len())
     }
 
     /// Returns the approximate bytes of all records.

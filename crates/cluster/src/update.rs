@@ -78,6 +78,14 @@ pub trait Records {
     /// Changes a key when the update has ended. Call it at most once for each key.
     fn write(&mut self, slot: SlotId, key: &[u8], state: NewState);
 
+    /// Returns the key's newest value as it is stored, even if it has expired. Only a primary can.
+    ///
+    /// # Errors
+    /// Why the key cannot be read or written now. The update does not wait for a lock.
+    fn peek(&mut self, _slot: SlotId, _key: &[u8]) -> Result<Option<Record>, Refusal> {
+        Err(Refusal::NotResponsible)
+    }
+
     /// Returns the slot's commit point. Whatever is written from now on gets a higher lsn.
     fn commit_point(&self, _slot: SlotId) -> Lsn {
         Lsn(0)

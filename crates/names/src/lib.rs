@@ -13,15 +13,11 @@
 
 use std::borrow::Cow;
 
-use bitcask::reserved::{PREFIX, is_reserved};
+use bitcask::reserved::{ANCHOR, DATABASE, PAGE, PREFIX, is_reserved};
 use hashring::{SlotId, Token};
 
 /// The number of databases.
 pub const DATABASE_COUNT: u8 = 16;
-
-const DATABASE: u8 = b'd';
-const PAGE: u8 = b'p';
-const ANCHOR: u8 = b'a';
 
 /// Returns the name of a key in a database.
 #[must_use]

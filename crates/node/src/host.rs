@@ -105,6 +105,8 @@ pub struct Node {
     pub(crate) last_tag: AtomicU64,
     /// How long a script may run outside the state machine's lock.
     pub(crate) long_run_max: Duration,
+    /// How many pages and anchors its sweeps have deleted.
+    pub(crate) swept_count: AtomicU64,
 }
 
 /// The key ranges of a map, in the form of the replies to clients.

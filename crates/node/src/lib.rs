@@ -21,7 +21,7 @@
 //! | `batch`, `operations` | collect their outcomes |
 //! | `host`, `machine` | step the state machine, and execute its actions |
 //! | `lock`, `turns` | decide who gets its lock next |
-//! | `storage`, `immediate_commits` | connect it to the storage engine |
+//! | `storage`, `immediate_commits`, `pending_pages` | connect it to the storage engine |
 //! | `sync`, `unsynced_replies`, `sync_times` | sync, hold replies until then, and time syncs |
 //! | `metadata` | stores the map and the cluster's number |
 //! | `accept` | tells the connections of other servers apart |
@@ -30,6 +30,7 @@
 //! | `ecs_outage`, `unreachable_peers`, `accept_watch` | notice and log problems |
 //! | `disk_watch`, `merge_report`, `descriptors` | watch the disk, log merges, and reserve file descriptors |
 //! | `failed_requests` | counts the requests that are refused or have an unknown outcome |
+//! | `sweeper` | deletes the pages of collections that are gone |
 //! | `backups` | copies the store, alone or as part of a cluster's backup |
 //! | `queries` | answers questions about the cluster |
 //! | `clock`, `wall_clock` | the clock of leases, and the time of day |
@@ -62,6 +63,7 @@ mod metadata;
 mod multi_key;
 mod operations;
 mod peers;
+mod pending_pages;
 mod permitted_reads;
 mod pipeline;
 mod pool;
@@ -70,6 +72,7 @@ mod standalone;
 mod step_link;
 mod storage;
 mod submit;
+mod sweeper;
 mod sync;
 pub mod sync_times;
 mod threads;
@@ -88,7 +91,7 @@ pub use host::{End, Node};
 pub use key_pages::CURSOR_END;
 pub use local::{Attempt, Routable};
 pub use metadata::{Metadata, MetadataError};
-pub use multi_key::MultiKey;
+pub use multi_key::{COLLECTION_REASON, MultiKey};
 pub use operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 pub use permitted_reads::KeyRead;
 pub use pipeline::{Client, Pipeline};

@@ -23,6 +23,9 @@ use crate::{failed_requests, wall_clock};
 /// How long the reply to a transaction with an id is kept for a repetition (R47).
 const REPLY_KEPT_MS: u64 = 120_000;
 
+/// Why the line protocol cannot read a key whose value is a head.
+pub const COLLECTION_REASON: &str = "the key holds a collection, which only Redis clients can read";
+
 /// A request of the line protocol for several keys.
 #[derive(Debug)]
 pub enum MultiKey<'a> {
@@ -56,6 +59,13 @@ impl MultiKey<'_> {
             Self::Transaction(transaction) => Box::new(transaction.keys()),
             Self::Snapshot(snapshot) => Box::new(snapshot.keys.iter().map(|key| &**key)),
         }
+    }
+
+    /// Returns whether it would store a value that passes for the head of a collection.
+    #[must_use]
+    pub fn has_reserved_value(&self) -> bool {
+        let Self::Transaction(transaction) = self else { return false };
+        transaction.changes.iter().filter_map(|it| it.value.as_deref()).any(names::is_head)
     }
 
     /// Returns the reply that refuses it.
@@ -149,17 +159,25 @@ fn transact(
     Ok(())
 }
 
-/// Appends the state of each key.
+/// Appends the state of each key, or an error if one is a collection.
 fn read(
     snapshot: &Snapshot<'_>,
     records: &mut dyn Records,
     out: &mut Vec<u8>,
 ) -> Result<(), Refusal> {
     for key in &snapshot.keys {
+        let mut is_head = false;
         records.read(records.slot_of(key), key, &mut |current: Option<Current<'_>>| {
+            is_head = current.is_some_and(|it| names::is_head(it.value));
             let found = current.map(|it| (it.version.0, it.value.into()));
             MultiKeyReply::SnapshotItem { key: (&**key).into(), found }.encode_into(out);
         })?;
+        if is_head {
+            out.clear();
+            let reason = format!("{}: {COLLECTION_REASON}", key.escape_ascii());
+            MultiKeyReply::SnapshotError(reason.into()).encode_into(out);
+            return Ok(());
+        }
     }
     MultiKeyReply::SnapshotSuccess(snapshot.keys.len() as u64).encode_into(out);
     Ok(())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use cluster::coordinator::WholeMap;
@@ -83,7 +84,7 @@ impl Node {
 
     /// Returns the metrics for `info` that depend on whether this server is standalone.
     pub fn metrics(&self) -> Vec<protocol::InfoPair<'static>> {
-        match self.is_standalone() {
+        let mut metrics = match self.is_standalone() {
             true => vec![
                 pair("epoch", self.own_epoch().to_string()),
                 pair("queued_bytes", self.queued_len().to_string()),
@@ -93,7 +94,10 @@ impl Node {
                 metrics.push(pair("slots_unavailable", self.unavailable_count().to_string()));
                 metrics
             }
-        }
+        };
+        metrics.push(pair("pages", self.store.page_count().to_string()));
+        metrics.push(pair("pages_swept", self.swept_count.load(Ordering::Relaxed).to_string()));
+        metrics
     }
 
     /// Returns how many slots of the ring cannot complete a write. For its own slots this server knows; for others it trusts gossip.

@@ -3,7 +3,7 @@
 //! ```text
 //! append ──▶ staged ──flush──▶ one write of the log ──▶ pending ──publish──▶ visible
 //!              │                                          ▲
-//!              └ reading pending records flushes first
+//!              └ reading pending records flushes first, except those of collections
 //! ```
 //!
 //! The state machine appends one record at a time. The records are *staged*, and written with one system call when the lock is about to be
@@ -34,6 +34,7 @@ use cluster::{
 };
 
 use crate::immediate_commits::ImmediateCommits;
+use crate::pending_pages::PendingPages;
 use crate::unsynced_replies::UnsyncedReplies;
 
 /// Most bytes that are staged before they are written: one large write is as fast as two.
@@ -60,6 +61,7 @@ pub struct NodeStorage {
     /// Number of records that are committed as soon as they are written.
     committed: u64,
     unsynced_replies: Option<Arc<UnsyncedReplies>>,
+    pending_pages: PendingPages,
     /// A buffer for reading values.
     buf: Vec<u8>,
 }
@@ -278,6 +280,7 @@ impl NodeStorage {
             appended: 0,
             committed: 0,
             unsynced_replies,
+            pending_pages: PendingPages::default(),
             buf: Vec::new(),
         }
     }
@@ -366,6 +369,7 @@ impl Storage for NodeStorage {
     fn drop_slots(&mut self, slots: &[SlotId]) {
         self.flush();
         self.stage.borrow_mut().forget(slots);
+        self.pending_pages = PendingPages::default();
         let slots = slots.iter().copied().map(engine_slot);
         let here: Vec<_> = slots.filter(|slot| self.store.has_slot(*slot)).collect();
         self.require(self.store.drop_slots_later(&here));
@@ -443,6 +447,7 @@ impl Storage for NodeStorage {
         }
         for (index, record) in records.iter().enumerate() {
             stage.len += record.byte_len();
+            self.pending_pages.keep(slot, record);
             let record = record.clone();
             stage.records.push(Staged { slot, record, is_batched: index > 0 });
             stage.count += 1;
@@ -548,6 +553,7 @@ impl Storage for NodeStorage {
 
     fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {
         let id = engine_slot(slot);
+        self.pending_pages.forget(slot, lsn, key);
         if !self.store.publish_pending(id, lsn, key) {
             let mut stage = self.stage.borrow_mut();
             stage.flush(&self.store);
@@ -582,6 +588,9 @@ impl Storage for NodeStorage {
     }
 
     fn read_pending(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
+        if let Some(record) = self.pending_pages.get(slot, lsn, key) {
+            return Some(record.clone());
+        }
         self.flush();
         let is_it = |Staged { slot: of, record, .. }: &&Staged| {
             *of == slot && record.lsn == lsn && *record.key == *key

@@ -7,6 +7,7 @@
 //! | `keep` | stores maps durably, with one sync for all that wait |
 //! | `gossip` | gossips with other servers |
 //! | `pages` | reads the records that learners lack, so that no connection waits for them |
+//! | `sweep` | deletes the pages of collections that are gone |
 //! | `clients` | serves the inbox when clients' threads are busy |
 //! | `sync` | syncs while others wait (`--sync always`) |
 //!
@@ -40,6 +41,7 @@ use crate::machine::Core;
 use crate::metadata::{Metadata, MetadataError, lock_metadata, with_freed_space};
 use crate::standalone;
 use crate::storage::{NodeStorage, page};
+use crate::sweeper;
 use crate::sync::Syncer;
 use crate::unreachable_peers::UnreachablePeers;
 use crate::unsynced_replies::UnsyncedReplies;
@@ -201,6 +203,7 @@ impl Start {
             names: cluster::txn::Names::new(self.run_id),
             last_tag: AtomicU64::new(0),
             long_run_max: self.long_run_max,
+            swept_count: AtomicU64::new(0),
         });
         let accept_watch = AcceptWatch::new(self.connections);
         Threads::start(&node, metadata, accept_watch, deltas, tickets, (calls, renewals))
@@ -272,6 +275,8 @@ impl Threads {
         }
         let of_clients = (Arc::clone(node), stopped.clone());
         spawn("clients", Box::new(move || of_clients.0.run_inbox_helper(&calls, &of_clients.1)))?;
+        let of_sweep = (Arc::clone(node), stopped.clone());
+        spawn("sweep", Box::new(move || sweeper::run(&of_sweep.0, &of_sweep.1)))?;
         let of_pages = (Arc::clone(node), stopped);
         spawn("pages", Box::new(move || read_pages(&of_pages.0, &tickets, &of_pages.1)))?;
         let helper = Arc::clone(node);

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use bitcask::reserved::DATABASE_PREFIX_LEN;
 use resp::{Arg, Protocol, Writer, parse_integer};
 
 use crate::change::{Change, Current};
@@ -126,9 +127,21 @@ impl CallContext {
             len if len > self.key_len_max => {
                 Err(format!("ERR a key has at most {} bytes", self.key_len_max).into())
             }
+            len if self.database > 0 => check_name_len(DATABASE_PREFIX_LEN + len),
             _ => Ok(()),
         }
     }
+}
+
+/// Checks that a record has room for a key with its database. It matters only if `--max-key-bytes` is
+/// nearly the format's ceiling.
+pub(crate) fn check_name_len(len: usize) -> Outcome<()> {
+    let len_max = bitcask::Config::KEY_LEN_CEILING;
+    if len > len_max {
+        let key_len_max = len_max - DATABASE_PREFIX_LEN;
+        return Err(format!("ERR a key has at most {key_len_max} bytes outside database 0").into());
+    }
+    Ok(())
 }
 
 /// A script that the server knows.

@@ -77,20 +77,20 @@ pub trait Server {
     /// Returns the slot of a key. Keys of one slot change together with the least work.
     fn slot_of(&self, key: &[u8]) -> u16;
 
-    /// Returns about `count` keys from a cursor on, or whole slots, from whichever server has them.
+    /// Returns about `count` keys of a database from a cursor on, or whole slots, from whichever server has them.
     ///
     /// # Errors
     /// That server cannot be asked.
-    fn keys_from(&mut self, cursor: u64, count: usize) -> Outcome<KeyPage>;
+    fn keys_from(&mut self, database: u8, cursor: u64, count: usize) -> Outcome<KeyPage>;
 
-    /// Returns how many keys all servers have.
+    /// Returns how many keys of a database all servers have.
     ///
     /// # Errors
     /// One of them cannot be asked.
-    fn key_count(&mut self) -> Outcome<usize>;
+    fn key_count(&mut self, database: u8) -> Outcome<usize>;
 
-    /// Returns how many keys this server is the primary of, and how many of these expire.
-    fn own_key_counts(&self) -> (usize, usize);
+    /// Returns how many keys of a database this server is the primary of, and how many of these expire.
+    fn own_key_counts(&self, database: u8) -> (usize, usize);
 
     /// Returns the number of slots, if all servers can clear a slot with one record.
     fn clearable_slot_count(&self) -> Option<u16>;

@@ -5,7 +5,7 @@ use bitcask::reserved::is_reserved;
 use node::MultiKey;
 use protocol::{Dialect, MultiKeyError, MultiKeyReply, Snapshot, Transaction};
 
-use super::permissions::{self, RESERVED};
+use super::permissions::{self, RESERVED, RESERVED_VALUE};
 use crate::context::ServerContext;
 
 /// Returns the request in `line`, or the reply that refuses it; `None` if it is neither of the two.
@@ -32,6 +32,9 @@ pub(super) fn accept<'a>(
             Err(denial) => refusal(denial.to_string().into()).encode_into(&mut out),
             Ok(()) if request.keys().any(is_reserved) => {
                 refusal(RESERVED.into()).encode_into(&mut out);
+            }
+            Ok(()) if request.has_reserved_value() => {
+                refusal(RESERVED_VALUE.into()).encode_into(&mut out);
             }
             Ok(()) => return Some(Ok(request)),
         },

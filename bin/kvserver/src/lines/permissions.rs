@@ -7,6 +7,10 @@ use protocol::{AUTH_SUCCESS, Credentials, Dialect, Reply, Request, With};
 /// Why a key with the reserved prefix is refused.
 pub(super) const RESERVED: &str = "the key is reserved for the servers' own use";
 
+/// Why a value with that prefix is refused: it would pass for a collection.
+pub(super) const RESERVED_VALUE: &str =
+    "the value begins with bytes that are reserved for collections";
+
 /// Answers `line` if it is an `auth`; `None` if it is not.
 pub(super) fn answer_auth(
     login: &mut Login,
@@ -26,7 +30,7 @@ pub(super) fn answer_auth(
     Some(if outcome == Ok(Err(LoginError::Unchecked)) { Next::Close } else { Next::Continue })
 }
 
-/// Returns the reply that refuses a request, if the connection lacks a permission or the key is reserved.
+/// Returns the reply that refuses a request, if the connection lacks a permission or its key or value is reserved.
 pub(super) fn refusal<'a>(
     login: &Login,
     request: &Request<'a>,
@@ -36,6 +40,7 @@ pub(super) fn refusal<'a>(
         Some(Err(Denial::NoLogin)) => return Some(error(Denial::NoLogin)),
         Some(Err(denial)) => denial.to_string().into(),
         _ if has_reserved_key(request) => RESERVED.into(),
+        _ if has_reserved_value(request) => RESERVED_VALUE.into(),
         _ => return None,
     };
     Some(match request {
@@ -55,6 +60,11 @@ fn has_reserved_key(request: &Request<'_>) -> bool {
     use Request::{Delete, Get, Put, Read};
     matches!(request, Get { key } | Read { key } | Put { key, .. } | Delete { key }
         | Request::With(With { key, .. }) if bitcask::reserved::is_reserved(key))
+}
+
+fn has_reserved_value(request: &Request<'_>) -> bool {
+    matches!(request, Request::Put { value, .. }
+        | Request::With(With { value: Some(value), .. }) if names::is_head(value))
 }
 
 fn check(login: &Login, request: &Request<'_>, dialect: Dialect) -> Result<(), Denial> {

@@ -4,6 +4,8 @@ use bitcask::Found;
 use net::Replies;
 use protocol::{Dialect, Reply};
 
+use super::requests::{Kind, refuse};
+
 /// Values of this length and more are sent without a copy, if they need no escapes.
 const LARGE_LEN: usize = 16 * 1024;
 
@@ -19,6 +21,10 @@ pub(crate) fn answer(
     replies: &mut Replies,
 ) {
     match found {
+        Some(found) if names::is_head(found.value) => {
+            let kind = if has_version { Kind::Read } else { Kind::Get };
+            refuse(kind, key, node::COLLECTION_REASON, dialect, replies.buffer());
+        }
         Some(found) if !has_version && is_large_and_plain(found.value, dialect) => {
             answer_large(key, found.value, dialect, replies);
         }

@@ -200,6 +200,9 @@ fn encode(
     let name = || key.into();
     let echo = echo.unwrap_or_default().into();
     let reply = match machine_reply {
+        MachineReply::Value(Some((value, _))) if names::is_head(value) => {
+            return refuse(kind, key, node::COLLECTION_REASON, dialect, out);
+        }
         MachineReply::Value(Some((value, lsn))) => {
             match kind {
                 Kind::Read => {
@@ -268,7 +271,7 @@ fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, o
 }
 
 /// Appends a refusal with its reason: nothing was done.
-fn refuse(kind: Kind, key: &[u8], reason: &str, dialect: Dialect, out: &mut Vec<u8>) {
+pub(super) fn refuse(kind: Kind, key: &[u8], reason: &str, dialect: Dialect, out: &mut Vec<u8>) {
     let (key, reason) = (key.into(), reason.into());
     let reply = match kind {
         Kind::Get => Reply::GetError { key, reason },

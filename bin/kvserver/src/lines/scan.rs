@@ -1,4 +1,4 @@
-//! `scan`: returns all entries in parts, slot by slot.
+//! `scan`: returns all strings of database 0 in parts, slot by slot.
 //!
 //! A cursor is the position of the next part: `<slot>-<epoch>-<key>`. The key is in hexadecimal digits, and empty at
 //! a slot's beginning. The engine returns a slot's keys in the order in which they were first put, which stays the
@@ -146,8 +146,11 @@ impl Scanner {
         let (mut given, mut len, mut hidden_len, now_ms) = (0, 0, 0, now_ms());
         while given < count && len < ANSWER_LEN_MAX {
             match walk.next() {
-                // A cursor must not show such a key either.
-                Some(Ok(Record { key, value, .. })) if !source.login.may_read(&key) => {
+                // A cursor must not show a key that its user may not read.
+                Some(Ok(Record { key, value, .. }))
+                    if !source.login.may_read(&key)
+                        || value.as_deref().is_some_and(names::is_head) =>
+                {
                     hidden_len += key.len() + value.map_or(0, |value| value.len());
                 }
                 Some(Ok(Record { key, value: Some(value), expires_at_ms, .. })) => {

@@ -415,7 +415,7 @@ impl LineSession {
         let (mut buf, slot) = (Vec::new(), self.node.slot_of(token));
         let slot = engine_slot(slot);
         let found = self.common.store.get(slot, key, &mut buf).ok()??;
-        Some(found.value.to_vec())
+        (!names::is_head(found.value)).then(|| found.value.to_vec())
     }
 
     fn gather<'a>(

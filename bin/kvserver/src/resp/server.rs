@@ -3,9 +3,11 @@
 //!
 //! | question | answer |
 //! |---|---|
-//! | `scan <cursor> <count>` | an array: the next cursor, and keys |
-//! | `dbsize` | how many keys the server is the primary of |
+//! | `scan <cursor> <count> [database]` | an array: the next cursor, and keys |
+//! | `dbsize [database]` | how many keys the server is the primary of |
 //! | `script\|load <source>` | `OK` |
+//!
+//! Database 0 is not named, so that older servers understand the question.
 
 use cluster::router::{self, Access};
 use cluster::{Refusal, Reply, SlotId};
@@ -45,17 +47,17 @@ pub(super) fn answer_question(
     let mut answer = Vec::new();
     let mut out = Writer::new(&mut answer, Protocol::Resp2);
     match (&**words.first()?, words) {
-        (b"dbsize", _) => {
+        (b"dbsize", [_, rest @ ..]) => {
             node.await_votes();
-            out.integer(node.own_key_counts().live.try_into().ok()?);
+            out.integer(node.own_key_counts(database_in(rest)?).live.try_into().ok()?);
         }
         (b"script|load", [_, source]) => {
             common.redis.load_script(source);
             out.simple("OK");
         }
-        (b"scan", [_, cursor, count]) => {
+        (b"scan", [_, cursor, count, rest @ ..]) => {
             let (cursor, count) = (number(cursor)?, number(count)?);
-            let Some((keys, next)) = node.key_page(cursor, count) else {
+            let Some((keys, next)) = node.key_page(database_in(rest)?, cursor, count) else {
                 return Some(AGAIN.to_vec());
             };
             out.array(keys.len() + 1);
@@ -65,6 +67,17 @@ pub(super) fn answer_question(
         _ => return None,
     }
     Some(answer)
+}
+
+fn database_in(rest: &[Arg<'_>]) -> Option<u8> {
+    rest.first().map_or(Some(0), |word| number(word))
+}
+
+/// Returns the words of a question about a database.
+fn about(database: u8, name: &'static [u8], numbers: &[u64]) -> Vec<Arg<'static>> {
+    let numbers = numbers.iter().copied().chain((database > 0).then_some(database.into()));
+    let numbers = numbers.map(|number| Arg::Owned(number.to_string().into_bytes()));
+    std::iter::once(name.into()).chain(numbers).collect()
 }
 
 fn number<T: TryFrom<i64>>(text: &[u8]) -> Option<T> {
@@ -168,9 +181,8 @@ impl redis::Server for Window<'_, '_> {
         self.connection.node.slot_of(token_of(key)).index()
     }
 
-    fn keys_from(&mut self, cursor: u64, count: usize) -> redis::Outcome<KeyPage> {
-        let text = |number: String| Arg::Owned(number.into_bytes());
-        let words = [b"scan"[..].into(), text(cursor.to_string()), text(count.to_string())];
+    fn keys_from(&mut self, database: u8, cursor: u64, count: usize) -> redis::Outcome<KeyPage> {
+        let words = about(database, b"scan", &[cursor, count as u64]);
         let slot = self.connection.node.slot_at(cursor);
         let Some(answer) = self.ask(slot, &words).pop().transpose()? else {
             return Ok(KeyPage::default());
@@ -186,10 +198,10 @@ impl redis::Server for Window<'_, '_> {
         keys.zip(next).map(|(keys, next)| KeyPage { keys, next }).ok_or(UNREADABLE.into())
     }
 
-    fn key_count(&mut self) -> redis::Outcome<usize> {
+    fn key_count(&mut self, database: u8) -> redis::Outcome<usize> {
         for _ in 0..COUNT_TRY_COUNT {
             let primaries = self.connection.node.primaries(false);
-            let answers = self.ask(primaries.values().copied(), &[b"dbsize"[..].into()]);
+            let answers = self.ask(primaries.values().copied(), &about(database, b"dbsize", &[]));
             let count = |answer: redis::Outcome<Vec<u8>>| {
                 number::<usize>(answer?.trim_ascii_end().get(1..).unwrap_or_default())
                     .ok_or(Failure::from(UNREADABLE))
@@ -203,8 +215,8 @@ impl redis::Server for Window<'_, '_> {
         Err(CHANGING.into())
     }
 
-    fn own_key_counts(&self) -> (usize, usize) {
-        let counts = self.connection.node.own_key_counts();
+    fn own_key_counts(&self, database: u8) -> (usize, usize) {
+        let counts = self.connection.node.own_key_counts(database);
         (counts.live, counts.expiring)
     }
 

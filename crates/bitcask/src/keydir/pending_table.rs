@@ -284,6 +284,7 @@ impl PendingTable {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::reserved::Space;
 
     fn pending(lsn: u64, file: u32) -> Pending {
         let entry = Entry {
@@ -293,7 +294,7 @@ mod tests {
             record_len: 100,
             is_tombstone: false,
             has_expiry: false,
-            is_reserved: false,
+            space: Space::Database(0),
         };
         let content = Content::Key;
         Pending { entry, content, expires_at_ms: None, request: None, copy_count: 0 }

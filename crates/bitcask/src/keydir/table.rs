@@ -21,6 +21,9 @@
 //! The table also has a cache of records. **Whatever changes a key's entry also overwrites or removes its record in the cache**, so the cache always agrees with
 //! the files.
 
+mod counts;
+mod order;
+
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use std::hash::BuildHasher;
@@ -34,8 +37,10 @@ use crate::file_id::FileId;
 use crate::keydir::cache_budget::CacheBudget;
 use crate::keydir::record_cache::RecordCache;
 use crate::lsn::Lsn;
-use crate::reserved::is_reserved;
+use crate::reserved::Space;
 use crate::rules::{clearings, newest_wins, tombstones};
+use counts::Counts;
+use order::Order;
 
 /// Bytes of an entry before its key.
 pub(crate) const ENTRY_LEN: usize = 24;
@@ -118,7 +123,7 @@ fn read_entry(arena: &[u8], at: usize) -> Option<Placed<'_>> {
         record_len: flags & RECORD_LEN,
         is_tombstone: flags & TOMBSTONE != 0,
         has_expiry: flags & EXPIRY != 0,
-        is_reserved: is_reserved(key),
+        space: Space::of(key),
     };
     Some(Placed { entry, older_count, is_vacant: flags & VACANT != 0, key, expiry })
 }
@@ -145,11 +150,9 @@ pub(crate) struct Table {
     tombstone_count: usize,
     /// Tombstones that hide a value.
     hiding_count: usize,
-    /// Values of reserved keys.
-    reserved_count: usize,
-    /// Other values that have an expiry time, and a time before which none of them expires.
-    expiring_count: usize,
-    unexpired_until_ms: u64,
+    counts: Counts,
+    /// The order of the entries' lsns, while the slot is being copied.
+    order: Option<Box<Order>>,
     live_len: u64,
     vacant_len: usize,
     /// Walks in progress: while there are any, entries keep their places.
@@ -211,8 +214,10 @@ impl Table {
         }
     }
 
-    /// Removes the records that have expired by `now_ms` from the cache, and gives back its spare memory.
+    /// Removes the records that have expired by `now_ms` from the cache, and gives back its spare memory,
+    /// and that of a copy that may have been given up.
     pub(crate) fn trim_cache(&mut self, now_ms: u64) {
+        self.order = None;
         if newest_wins::must_forget_cached() {
             self.cache.trim(now_ms);
         }
@@ -264,6 +269,7 @@ impl Table {
         hasher: &RandomState,
     ) -> Published {
         self.highest = self.highest.max(new.lsn);
+        self.order.take_if(|order| order.would_miss(new.lsn));
         if clearings::is_ignored(self.is_cleared(new)) {
             return Published::Outdated;
         }
@@ -347,7 +353,7 @@ impl Table {
         self.set_expiry(at + ENTRY_LEN + key.len(), new, expires_at_ms);
         let arena = &self.arena;
         self.index.insert_unique(hash, to_u32(at), |place| hasher.hash_one(key_at(arena, *place)));
-        self.count(new, older_count);
+        self.count(at, new, older_count);
         self.uncache(hash);
     }
 
@@ -355,9 +361,7 @@ impl Table {
     fn set_expiry(&mut self, offset: usize, entry: &Entry, expires_at_ms: Option<u64>) {
         if let Some(expires_at_ms) = expires_at_ms {
             put_at(&mut self.arena, offset, &expires_at_ms.to_le_bytes());
-            if !entry.is_reserved {
-                self.unexpired_until_ms = self.unexpired_until_ms.min(expires_at_ms);
-            }
+            self.counts.note_expiry(entry.space, expires_at_ms);
         }
     }
 
@@ -371,25 +375,23 @@ impl Table {
     fn change(&mut self, at: usize, new: &Entry, older_count: u16) {
         let Some(old) = read_entry(&self.arena, at) else { return };
         let (is_wide, Placed { entry, older_count: old_count, .. }) = (old.is_wide(), old);
-        self.uncount(&entry, old_count);
+        self.uncount(at, &entry, old_count);
         put_at(&mut self.arena, at, &encode(new, is_wide));
         put_at(&mut self.arena, at + OLDER_COUNT_AT, &older_count.to_le_bytes());
-        self.count(new, older_count);
+        self.count(at, new, older_count);
     }
 
-    fn count(&mut self, entry: &Entry, older_count: u16) {
+    fn count(&mut self, at: usize, entry: &Entry, older_count: u16) {
         self.live_len += entry.live_len();
-        self.reserved_count += usize::from(entry.is_reserved && !entry.is_tombstone);
-        self.expiring_count += usize::from(entry.is_expiring_key());
+        self.counts.add(entry, || key_at(&self.arena, to_u32(at)));
         self.tombstone_count += usize::from(entry.is_tombstone);
         self.hiding_count += usize::from(entry.is_tombstone && older_count > 0);
         self.has_unneeded |= entry.is_tombstone && older_count == 0;
     }
 
-    fn uncount(&mut self, entry: &Entry, older_count: u16) {
+    fn uncount(&mut self, at: usize, entry: &Entry, older_count: u16) {
         self.live_len -= entry.live_len();
-        self.reserved_count -= usize::from(entry.is_reserved && !entry.is_tombstone);
-        self.expiring_count -= usize::from(entry.is_expiring_key());
+        self.counts.remove(entry, || key_at(&self.arena, to_u32(at)));
         self.tombstone_count -= usize::from(entry.is_tombstone);
         self.hiding_count -= usize::from(entry.is_tombstone && older_count > 0);
     }
@@ -426,7 +428,7 @@ impl Table {
         let older_count =
             read_entry(&self.arena, at).map_or(OLDER_COUNT_MANY, |placed| placed.older_count);
         self.change(at, entry, older_count);
-        self.unexpired_until_ms = 0;
+        self.counts.note_expiry(entry.space, 0);
     }
 
     /// Notes that `count` more values of `key`, which are not its newest record, are in data files.
@@ -488,7 +490,7 @@ impl Table {
         let Some(placed) = read_entry(&self.arena, at) else { return };
         let (entry, older_count, len) = (placed.entry, placed.older_count, placed.len());
         let flags = VACANT | if placed.is_wide() { WIDE } else { 0 };
-        self.uncount(&entry, older_count);
+        self.uncount(at, &entry, older_count);
         put_at(&mut self.arena, at + FLAGS_AT, &flags.to_le_bytes());
         self.vacant_len += len;
     }
@@ -515,7 +517,7 @@ impl Table {
             }
             at = end;
         }
-        (self.arena, self.index, self.vacant_len) = (arena, index, 0);
+        (self.arena, self.index, self.vacant_len, self.order) = (arena, index, 0, None);
     }
 
     /// Begins a walk: until [`end_walk`](Self::end_walk), entries keep their places.
@@ -551,38 +553,20 @@ impl Table {
         read_entry(&self.arena, self.place(hash, key)?)?.lives_until_ms()
     }
 
-    /// Returns the unreserved keys that have a value, each as in [`lives_until_ms`](Self::lives_until_ms).
-    pub(crate) fn lives(&self) -> impl Iterator<Item = (&[u8], u64)> {
-        let mut at = 0;
-        let all =
-            std::iter::from_fn(move || read_entry(&self.arena, at).inspect(|it| at += it.len()));
-        all.filter(|placed| !placed.entry.is_reserved)
-            .filter_map(|placed| Some((placed.key, placed.lives_until_ms()?)))
-    }
-
-    /// Returns how many values have an expiry time, and how many of these have expired. It looks at
-    /// all entries, unless it knows that none has.
-    pub(crate) fn count_expiring(&mut self, now_ms: u64) -> (usize, usize) {
-        if self.expiring_count == 0 || now_ms < self.unexpired_until_ms {
-            return (self.expiring_count, 0);
-        }
-        let (mut expired_count, mut earliest_ms) = (0, u64::MAX);
-        for (_, until_ms) in self.lives() {
-            expired_count += usize::from(until_ms <= now_ms);
-            earliest_ms = earliest_ms.min(until_ms);
-        }
-        self.unexpired_until_ms = earliest_ms;
-        (self.expiring_count, expired_count)
+    /// Returns all entries with their places.
+    fn entries(&self) -> impl Iterator<Item = (usize, Placed<'_>)> {
+        let mut next = 0;
+        let all = std::iter::from_fn(move || {
+            let (at, placed) = (next, read_entry(&self.arena, next)?);
+            next += placed.len();
+            Some((at, placed))
+        });
+        all.filter(|(_, placed)| !placed.is_vacant)
     }
 
     /// Returns whether the slot has as many keys as it can hold.
     pub(crate) fn is_full(&self) -> bool {
         self.arena.len() >= ARENA_FULL_LEN
-    }
-
-    /// Returns how many unreserved keys have a value.
-    pub(crate) fn key_count(&self) -> usize {
-        self.value_count() - self.reserved_count
     }
 
     /// Returns how many keys have a value, reserved ones included.
@@ -611,7 +595,7 @@ impl Table {
     }
 
     pub(crate) fn memory_len(&self) -> usize {
-        self.arena.capacity() + self.index.allocation_size()
+        self.arena.capacity() + self.index.allocation_size() + self.counts.memory_len()
     }
 }
 

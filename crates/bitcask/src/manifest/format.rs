@@ -20,6 +20,7 @@
 //! | `RCMANI2` | no data file has a [group](crate::Prepared::group) |
 //! | `RCMANI3` | data files may have groups, which earlier programs cannot read |
 //! | `RCMANI4` | they may also have [reserved keys](crate::reserved), which earlier programs would take for users' keys |
+//! | `RCMANI5` | they may also have further databases and collections, which earlier programs would hide or take for strings |
 //!
 //! A folder has the lowest [`Version`] that its records need. The manifest is written anew and synced before the
 //! first record that needs a higher one is appended. The version never falls.
@@ -34,6 +35,8 @@ const MAGIC: &[u8; 8] = b"RCMANI2\n";
 const MAGIC_WITH_GROUPS: &[u8; 8] = b"RCMANI3\n";
 /// The magic of version 4.
 const MAGIC_WITH_RESERVED_KEYS: &[u8; 8] = b"RCMANI4\n";
+/// The magic of version 5.
+const MAGIC_WITH_COLLECTIONS: &[u8; 8] = b"RCMANI5\n";
 /// The magic of version 1.
 const OLD_MAGIC: &[u8; 8] = b"RCMANI1\n";
 const HEADER_LEN: usize = 28;
@@ -95,6 +98,7 @@ pub(crate) fn parse(bytes: &[u8]) -> std::result::Result<Parsed, (usize, &'stati
             OLD_MAGIC | MAGIC => Version::Plain,
             MAGIC_WITH_GROUPS => Version::Groups,
             MAGIC_WITH_RESERVED_KEYS => Version::ReservedKeys,
+            MAGIC_WITH_COLLECTIONS => Version::Collections,
             _ => return None,
         };
         let store_id = reader.u128()?;
@@ -146,6 +150,7 @@ pub(crate) fn encode(store_id: u128, state: &State) -> (Vec<u8>, u64) {
         Version::Plain => MAGIC,
         Version::Groups => MAGIC_WITH_GROUPS,
         Version::ReservedKeys => MAGIC_WITH_RESERVED_KEYS,
+        Version::Collections => MAGIC_WITH_COLLECTIONS,
     };
     let mut bytes = encode_header(magic, store_id).to_vec();
     for edit in state.edits() {
@@ -223,12 +228,13 @@ mod tests {
     #[test]
     fn a_manifest_of_each_known_version_is_read_and_one_of_an_unknown_version_refused() {
         let edit = Edit::Begun(FileId(3));
-        let unknown = b"RCMANI5\n";
+        let unknown = b"RCMANI6\n";
         for (magic, is_read) in [
             (OLD_MAGIC, true),
             (MAGIC, true),
             (MAGIC_WITH_GROUPS, true),
             (MAGIC_WITH_RESERVED_KEYS, true),
+            (MAGIC_WITH_COLLECTIONS, true),
             (unknown, false),
         ] {
             let mut bytes = encode_header(magic, 9).to_vec();

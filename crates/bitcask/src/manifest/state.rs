@@ -36,6 +36,8 @@ pub(crate) enum Version {
     Groups = 3,
     /// Records of [reserved keys](crate::reserved).
     ReservedKeys = 4,
+    /// Keys of further databases, and collections.
+    Collections = 5,
 }
 
 /// What is alive.

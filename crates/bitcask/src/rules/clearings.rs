@@ -8,7 +8,7 @@ use crate::reserved::CLEARING;
 /// data (R50).
 #[inline]
 pub(crate) fn ends(clearing: Lsn, entry: &Entry) -> bool {
-    entry.lsn < clearing && (!entry.is_reserved || mutant!("clearing ends reserved keys"))
+    entry.lsn < clearing && (!entry.is_reserved() || mutant!("clearing ends reserved keys"))
 }
 
 /// Returns whether a record is ignored because the clearing that ends it was published first. Records

@@ -151,26 +151,56 @@ impl Store {
         Ok(until_ms.is_some_and(|ms| ms == u64::MAX || ms > self.engine.config.clock.now_ms()))
     }
 
-    /// Returns the slot's keys whose values have not expired, in no order. It reads no file.
+    /// Returns the slot's unreserved keys whose values have not expired, in no order. It reads no file.
     #[must_use]
     pub fn keys(&self, slot: SlotId) -> Vec<Vec<u8>> {
+        self.keys_in(0, slot)
+    }
+
+    /// Does the same for any database. The keys have their [prefix](crate::reserved::DATABASE).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn keys_in(&self, database: u8, slot: SlotId) -> Vec<Vec<u8>> {
         let now_ms = self.engine.config.clock.now_ms();
         let slot = self.engine.keydir.lock(slot);
-        let alive = slot.table.lives().filter(|(_, until_ms)| *until_ms > now_ms);
+        let alive = slot.table.lives(database).filter(|(_, until_ms)| *until_ms > now_ms);
         alive.map(|(key, _)| key.to_vec()).collect()
     }
 
-    /// Counts the keys of these slots whose values have not expired. It reads no file, but looks at
-    /// all keys of a slot that has expired ones.
+    /// Counts the unreserved keys of these slots whose values have not expired. It reads no file, but
+    /// looks at all keys of a slot that has expired ones.
     pub fn key_counts(&self, slots: impl IntoIterator<Item = SlotId>) -> KeyCounts {
-        let (mut counts, now_ms) = (KeyCounts::default(), self.engine.config.clock.now_ms());
+        self.key_counts_in(0, slots)
+    }
+
+    /// Does the same for any database.
+    #[doc(hidden)]
+    pub fn key_counts_in(
+        &self,
+        database: u8,
+        slots: impl IntoIterator<Item = SlotId>,
+    ) -> KeyCounts {
+        let (mut sum, now_ms) = (KeyCounts::default(), self.engine.config.clock.now_ms());
         for slot in slots {
-            let table = &mut self.engine.keydir.lock(slot).table;
-            let (expiring_count, expired_count) = table.count_expiring(now_ms);
-            counts.live += table.key_count() - expired_count;
-            counts.expiring += expiring_count - expired_count;
+            let counts = self.engine.keydir.lock(slot).table.count_live(database, now_ms);
+            sum.live += counts.live;
+            sum.expiring += counts.expiring;
         }
-        counts
+        sum
+    }
+
+    /// Returns how many pages and anchors of collections the store has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn page_count(&self) -> usize {
+        SlotId::all().map(|slot| self.engine.keydir.lock(slot).table.page_count()).sum()
+    }
+
+    /// Returns the ids of the slot's [anchors](crate::reserved::ANCHOR). It looks at no other entry.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn anchors(&self, slot: SlotId) -> Vec<u128> {
+        self.engine.keydir.lock(slot).table.anchors()
     }
 
     /// Reads the newest published record of `key` as it stands: a tombstone too, and a value whose time is over.
@@ -194,7 +224,7 @@ impl Store {
     /// their lsns**: about `count_max`, and no more once they have `len_max` bytes. A key that is overwritten between two
     /// pages comes again, none is missed.
     ///
-    /// It looks at every entry of the slot, under the slot's lock.
+    /// It looks at every entry of the slot under the slot's lock, once for many pages in a row.
     ///
     /// # Errors
     /// `NoSlot`.

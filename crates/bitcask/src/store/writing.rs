@@ -76,13 +76,15 @@ impl Store {
         let config = &self.engine.config;
         let mut total_len = 0_usize;
         for write in writes {
-            let value_len = match write.op {
-                Op::Put(value) => value.len(),
-                Op::Delete | Op::Request => 0,
+            let value = match write.op {
+                Op::Put(value) => value,
+                Op::Delete | Op::Request => &[],
             };
+            let value_len = value.len();
             total_len = total_len.saturating_add(write.key.len()).saturating_add(value_len);
             let (key_len_max, value_len_max) = match is_reserved(write.key) {
                 true => (Config::KEY_LEN_CEILING, Config::VALUE_LEN_CEILING),
+                false if is_reserved(value) => (config.key_len_max, Config::VALUE_LEN_CEILING),
                 false => (config.key_len_max, config.value_len_max),
             };
             for (what, len, max) in [

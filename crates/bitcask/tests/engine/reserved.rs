@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use bitcask::reserved::PREFIX;
+use bitcask::reserved::{CLEARING, PREFIX};
 use bitcask::{Clock, Config, CrashMode, Error, Fault, FaultKind, Lsn, SimWorld, Store, Write};
 
 use crate::small::{config, disk, get, magic, open, put, reopen, slot};
@@ -121,4 +121,71 @@ fn no_crash_or_failure_leaves_a_reserved_record_in_a_folder_of_an_earlier_versio
         }
     }
     assert!(found_count > 0, "the steps reach past the append");
+}
+
+#[test]
+fn each_database_is_listed_and_counted_by_itself_and_pages_by_none() {
+    let (world, clock) = (SimWorld::new(1), Clock::by_hand(1_000_000));
+    let open = || {
+        let config = Config { clock: clock.clone(), ..config() };
+        Store::open_on(Arc::new(disk(&world)), config).unwrap().0
+    };
+    let store = open();
+    store.create_slots(&[slot()]).unwrap();
+    let anchor = [key("a"), 7_u128.to_be_bytes().into()].concat();
+    let names = [b"k".into(), key("d\x01k"), key("d\x0fk"), key("p1"), key("p2"), anchor.clone()];
+    for name in &names {
+        write(&store, Write::put(slot(), Lsn(1), name, b"value")).unwrap();
+    }
+    let expiring = key("d\x01e");
+    let put = Write::put(slot(), Lsn(2), &expiring, b"value");
+    write(&store, Write { expires_at_ms: Some(2_000_000), ..put }).unwrap();
+    let counts = |store: &Store| {
+        [0, 1, 2, 15].map(|database| {
+            let counts = store.key_counts_in(database, [slot()]);
+            assert_eq!(store.keys_in(database, slot()).len(), counts.live);
+            (counts.live, counts.expiring)
+        })
+    };
+    assert_eq!(counts(&store), [(1, 0), (2, 1), (0, 0), (1, 0)]);
+    assert_eq!((store.stats().key_count, store.expiring_count()), (4, 1));
+    clock.set(2_000_000);
+    assert_eq!(counts(&store), [(1, 0), (1, 0), (0, 0), (1, 0)]);
+    write(&store, Write::delete(slot(), Lsn(3), CLEARING)).unwrap();
+    write(&store, Write::delete(slot(), Lsn(4), &key("p1"))).unwrap();
+    clock.set(9_000_000);
+    store.close().unwrap();
+    drop(store);
+    let store = open();
+    assert_eq!(counts(&store), [(0, 0), (1, 0), (0, 0), (1, 0)]);
+    assert_eq!(
+        (store.stats().key_count, store.page_count(), store.anchors(slot())),
+        (2, 2, vec![7])
+    );
+    let (mut walk, mut pages) = (store.records(slot(), Lsn(0)).unwrap(), Vec::new());
+    while walk.visit_pages(2, |name| pages.push(name.to_vec())) {}
+    assert_eq!(pages, [key("p2")]);
+    write(&store, Write::delete(slot(), Lsn(5), &anchor)).unwrap();
+    assert_eq!((store.page_count(), store.anchors(slot())), (1, Vec::new()));
+}
+
+#[test]
+fn a_database_a_page_an_anchor_or_a_head_raises_the_version_to_5_also_in_backups() {
+    let (plain, head) = (b"plain".to_vec(), key(&"h".repeat(1000)));
+    for (name, value) in
+        [(key("d\x01k"), &plain), (key("p"), &plain), (key("a"), &plain), (plain.clone(), &head)]
+    {
+        let (world, vote) = (SimWorld::new(1), key("v"));
+        let config = Config { value_len_max: 5, ..config() };
+        let (store, _) = Store::open_on(Arc::new(disk(&world)), config).unwrap();
+        store.create_slots(&[slot()]).unwrap();
+        let writes =
+            [Write::put(slot(), Lsn(1), &name, value), Write::put(slot(), Lsn(1), &vote, b"")];
+        store.publish(store.append(&writes).unwrap());
+        assert_eq!(magic(&world), b"RCMANI5\n");
+        store.backup(Path::new("/backup")).unwrap();
+        assert!(world.folder("/backup").contents("MANIFEST").unwrap().starts_with(b"RCMANI5\n"));
+        drop(store);
+        assert!(open(&world).0.contains(slot(), &name).unwrap());
+    }
 }

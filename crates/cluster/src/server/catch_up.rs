@@ -28,6 +28,9 @@ use crate::types::{Bytes, Epoch, Lsn, Record, Request, ServerId, SlotId};
 /// How many bytes of records are read at once to be sent to a member.
 const PAGE_LEN: usize = 256 << 10;
 
+/// A learner with more leftovers than this starts with an empty copy, because they are overwritten in one step.
+const LEFTOVER_COUNT_MAX: usize = 10_000;
+
 impl Server {
     /// Asks a newly connected peer which records it holds, for every slot in which it follows this server.
     pub(super) fn open_followers(&mut self, id: ServerId, cx: &mut Context<'_>) {
@@ -377,6 +380,12 @@ impl Server {
         let is_leftover = |(lsn, key): &(Lsn, Bytes)| **key == *CLEARING && Some(*lsn) > clearing;
         let base =
             base.filter(|_| !clearings::must_copy_anew(report.records.keys().any(is_leftover)));
+        let is_newer = |(lsn, key): &&(Lsn, Bytes)| {
+            !key.is_empty() && replica.newest_lsn(key, cx.storage) < Some(*lsn)
+        };
+        let has_many = report.records.len() > LEFTOVER_COUNT_MAX
+            && report.records.keys().filter(is_newer).nth(LEFTOVER_COUNT_MAX).is_some();
+        let (base, commit) = (base.filter(|_| !has_many), replica.commit);
         if base.is_none() {
             self.send_slot(id, at, SlotMessage::Fresh, cx);
             report.records.clear();
@@ -393,7 +402,7 @@ impl Server {
         }
         let replacements = self.overwrite_leftovers(slot, report.records, cx);
         if let Some(follower) = self.follower_mut(slot, id) {
-            follower.replacements = replacements;
+            (follower.replacements, follower.sent_above) = (replacements, commit);
         }
         self.throttle.enqueue(slot, id);
         self.send_requests(id, at, base, cx);

@@ -289,7 +289,7 @@ impl Server {
                 Err(Refusal::FewCopies)
             }
             Phase::Serving | Phase::Reconciling => {
-                let has_room = replica.pending.count() < self.config.pending_count_max
+                let has_room = replica.pending.write_count() < self.config.pending_count_max
                     && replica.pending.byte_len() < self.config.pending_len_max;
                 if has_room { Ok(()) } else { Err(Refusal::Busy) }
             }

@@ -206,6 +206,20 @@ impl Records for Run<'_> {
         }
     }
 
+    fn peek(&mut self, slot: SlotId, key: &[u8]) -> Result<Option<Record>, Refusal> {
+        if self.server.is_locked(slot, key, true) {
+            return Err(Refusal::Locked);
+        }
+        match self.pending(slot, key)? {
+            Some(newest) => self.value_of(key, newest),
+            None if self.storage.newest(slot, key).is_none() => Ok(None),
+            None => match self.storage.read(slot, key) {
+                Some(record) => Ok(Some(record).filter(|record| record.value.is_some())),
+                None => self.refuse(Refusal::Broken),
+            },
+        }
+    }
+
     fn commit_point(&self, slot: SlotId) -> Lsn {
         self.server.replica(slot).map(|replica| replica.commit).unwrap_or_default()
     }

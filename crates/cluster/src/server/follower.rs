@@ -17,8 +17,8 @@ use crate::types::{Bytes, Epoch, Lsn, Record, ServerId, SlotId};
 
 /// Approximate bytes of records in one part of a report.
 const STATE_LEN: usize = 64 << 10;
-/// A learner with more pending records than this drops its copy instead of reporting them. Sending them all would copy the slot in
-/// the wrong direction.
+/// A learner with more pending records than this drops its copy instead of reporting them, if they are most of it. Sending them
+/// all would copy the slot in the wrong direction.
 const STATED_COUNT_MAX: usize = 10_000;
 
 impl Server {
@@ -104,7 +104,10 @@ impl Server {
     ) {
         let Some(replica) = self.replica_mut(at.0) else { return };
         let from = if above > Lsn(0) { above } else { theirs.min(replica.commit) };
-        if is_learner && replica.pending.count() > STATED_COUNT_MAX {
+        if is_learner
+            && replica.pending.count() > STATED_COUNT_MAX
+            && replica.pending.byte_len() as u64 > cx.storage.slot_len(at.0)
+        {
             replica.begin_anew(cx.storage);
         }
         let part =
@@ -278,7 +281,7 @@ impl Replica {
                 }
                 let appended = whole_groups::append(storage, self.slot, &lacking);
                 if let Ok(position) = appended {
-                    lacking.iter().for_each(|record| self.pending.insert(info(record), position));
+                    self.pending.insert_batch(lacking.iter().map(info), position);
                 }
                 appended.is_ok()
             }

@@ -51,7 +51,7 @@ impl Server {
         if records.iter().filter(|record| pages::is_read_by_permit(&record.key)).nth(1).is_some() {
             primary.last_group = lsn;
         }
-        records.iter().for_each(|record| replica.pending.insert(info(record), position));
+        replica.pending.insert_batch(records.iter().map(info), position);
         self.await_sync(slot, position);
         let mut last = None;
         while let Some(id) = self.next_live_follower(slot, last) {

@@ -56,7 +56,7 @@ pub(super) fn walk(
     mut take: impl FnMut(KeyPage, usize) -> ControlFlow<()>,
 ) -> Outcome<()> {
     while cursor < CURSOR_END {
-        let mut page = cx.server.keys_from(cursor, count)?;
+        let mut page = cx.server.keys_from(0, cursor, count)?;
         cursor = if page.next == 0 { CURSOR_END } else { page.next };
         let all_count = page.keys.len();
         page.keys.retain(|key| cx.session.login.may_read(key));
@@ -74,7 +74,7 @@ fn write_keys(keys: &[Vec<u8>], out: &mut Writer<'_>) {
 }
 
 fn dbsize(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    out.integer(count(cx.server.key_count()?));
+    out.integer(count(cx.server.key_count(0)?));
     Ok(())
 }
 
@@ -143,7 +143,7 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
         _ => return Err(Failure::SYNTAX),
     }
     match cx.server.clearable_slot_count() {
-        Some(count) if cx.server.key_count()? > DELETED_COUNT_MAX => clear_slots(call, count, cx)?,
+        Some(count) if cx.server.key_count(0)? > DELETED_COUNT_MAX => clear_slots(call, count, cx)?,
         _ => delete_keys(call, cx)?,
     }
     out.simple("OK");
@@ -170,7 +170,7 @@ fn delete_keys(call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
         for stretch in &mut stretches {
             let page = cx
                 .server
-                .keys_from(stretch.start, count)
+                .keys_from(0, stretch.start, count)
                 .map_err(|it| after_deletes(it, has_deleted))?;
             stretch.start = if page.next == 0 { CURSOR_END } else { page.next };
             found.push(page.keys);

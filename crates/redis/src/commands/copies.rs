@@ -3,7 +3,7 @@
 use names::is_head;
 use resp::Writer;
 
-use crate::call::{Call, Failure, Outcome};
+use crate::call::{Call, Failure, Outcome, check_name_len};
 use crate::change::Change;
 use crate::collection::Database;
 use crate::command::Run::Keys;
@@ -33,6 +33,7 @@ impl Transfer<'_> {
     /// Executes it if the source has a value, and the target may take it. Returns whether that is so.
     fn run(&self, call: &Call<'_>, keyspace: &mut dyn Keyspace) -> Outcome<bool> {
         let (Self { from, to, may_replace, is_moved }, now_ms) = (*self, call.cx.now_ms);
+        check_name_len(to.len())?;
         if !keyspace.has_value(from, now_ms)? || !may_replace && keyspace.has_value(to, now_ms)? {
             return Ok(false);
         }

@@ -60,7 +60,7 @@ fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
 }
 
 fn keyspace(cx: &Context<'_>) -> Vec<(&'static str, String)> {
-    let (key_count, expiring_count) = cx.server.own_key_counts();
+    let (key_count, expiring_count) = cx.server.own_key_counts(0);
     let line = ("db0", format!("keys={key_count},expires={expiring_count},avg_ttl=0"));
     (key_count > 0).then_some(line).into_iter().collect()
 }

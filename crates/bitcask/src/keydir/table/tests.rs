@@ -3,7 +3,7 @@
 use super::*;
 use std::collections::BTreeMap;
 
-fn entry(lsn: u64, is_tombstone: bool) -> Entry {
+pub(super) fn entry(lsn: u64, is_tombstone: bool) -> Entry {
     Entry {
         lsn: Lsn(lsn),
         file: FileId(1),
@@ -11,11 +11,16 @@ fn entry(lsn: u64, is_tombstone: bool) -> Entry {
         record_len: 100,
         is_tombstone,
         has_expiry: false,
-        is_reserved: false,
+        space: Space::Database(0),
     }
 }
 
-fn publish(table: &mut Table, hasher: &RandomState, key: &[u8], new: &Entry) -> Published {
+pub(super) fn publish(
+    table: &mut Table,
+    hasher: &RandomState,
+    key: &[u8],
+    new: &Entry,
+) -> Published {
     table.publish(hasher.hash_one(key), key, (new, None), None, hasher)
 }
 
@@ -54,7 +59,7 @@ fn the_highest_lsn_wins_in_any_order_r1() {
 }
 
 /// Sweeps the whole table; returns how many tombstones went.
-fn sweep(table: &mut Table, hasher: &RandomState, floor: u64) -> usize {
+pub(super) fn sweep(table: &mut Table, hasher: &RandomState, floor: u64) -> usize {
     let (mut count, mut at) = (0, Some(0));
     table.begin_walk();
     while let Some(from) = at {

@@ -1,0 +1,134 @@
+//! Counts a slot's values by what their keys name, and lists those of one database.
+
+use std::collections::BTreeSet;
+
+use smallvec::SmallVec;
+
+use super::Table;
+use crate::entry::Entry;
+use crate::reserved::Space;
+use crate::stats::KeyCounts;
+
+/// Bytes of memory for an anchor's id: the set's nodes are about two thirds full.
+const ANCHOR_MEMORY_LEN: usize = size_of::<u128>() * 3 / 2;
+
+/// A slot's values.
+#[derive(Debug, Default)]
+pub(super) struct Counts {
+    /// By number, up to the highest that was ever used.
+    databases: SmallVec<[Database; 1]>,
+    page_count: usize,
+    /// Kept apart, so that nobody walks over a million pages to find them.
+    anchors: BTreeSet<u128>,
+}
+
+/// A slot's values in one database.
+#[derive(Clone, Copy, Debug, Default)]
+struct Database {
+    value_count: usize,
+    /// Those that have an expiry time, and a time before which none of them expires.
+    expiring_count: usize,
+    unexpired_until_ms: u64,
+}
+
+fn id_in(anchor: &[u8]) -> u128 {
+    anchor.last_chunk().map_or(0, |id| u128::from_be_bytes(*id))
+}
+
+impl Counts {
+    fn database(&self, number: u8) -> Database {
+        self.databases.get(usize::from(number)).copied().unwrap_or_default()
+    }
+
+    fn database_mut(&mut self, number: u8) -> &mut Database {
+        let index = usize::from(number);
+        if self.databases.len() <= index {
+            self.databases.resize(index + 1, Database::default());
+        }
+        self.databases.get_mut(index).unwrap_or_else(|| unreachable!("it was just added"))
+    }
+
+    pub(super) fn add<'k>(&mut self, entry: &Entry, key: impl FnOnce() -> &'k [u8]) {
+        match entry.space {
+            _ if entry.is_tombstone => {}
+            Space::Database(number) => {
+                let database = self.database_mut(number);
+                database.value_count += 1;
+                database.expiring_count += usize::from(entry.has_expiry);
+            }
+            Space::Page => self.page_count += 1,
+            Space::Anchor => _ = self.anchors.insert(id_in(key())),
+            Space::Internal => {}
+        }
+    }
+
+    pub(super) fn remove<'k>(&mut self, entry: &Entry, key: impl FnOnce() -> &'k [u8]) {
+        match entry.space {
+            _ if entry.is_tombstone => {}
+            Space::Database(number) => {
+                let database = self.database_mut(number);
+                database.value_count -= 1;
+                database.expiring_count -= usize::from(entry.has_expiry);
+            }
+            Space::Page => self.page_count -= 1,
+            Space::Anchor => _ = self.anchors.remove(&id_in(key())),
+            Space::Internal => {}
+        }
+    }
+
+    /// Notes that a value may expire as early as `at_ms`.
+    pub(super) fn note_expiry(&mut self, space: Space, at_ms: u64) {
+        if let Space::Database(number) = space {
+            let until_ms = &mut self.database_mut(number).unexpired_until_ms;
+            *until_ms = at_ms.min(*until_ms);
+        }
+    }
+
+    pub(super) fn memory_len(&self) -> usize {
+        let spilled_count = if self.databases.spilled() { self.databases.capacity() } else { 0 };
+        spilled_count * size_of::<Database>() + self.anchors.len() * ANCHOR_MEMORY_LEN
+    }
+}
+
+impl Table {
+    /// Returns a database's keys that have a value, each as in [`lives_until_ms`](Self::lives_until_ms).
+    /// It stops at the last of them.
+    pub(crate) fn lives(&self, database: u8) -> impl Iterator<Item = (&[u8], u64)> {
+        let own = self.entries().filter(move |(_, it)| it.entry.space == Space::Database(database));
+        own.filter_map(|(_, placed)| Some((placed.key, placed.lives_until_ms()?)))
+            .take(self.counts.database(database).value_count)
+    }
+
+    /// Counts a database's values that have not expired. It looks at all of them, unless it knows that
+    /// none has.
+    pub(crate) fn count_live(&mut self, database: u8, now_ms: u64) -> KeyCounts {
+        let known = self.counts.database(database);
+        let (mut expired_count, mut earliest_ms) = (0, u64::MAX);
+        if known.expiring_count > 0 && now_ms >= known.unexpired_until_ms {
+            for (_, until_ms) in self.lives(database) {
+                expired_count += usize::from(until_ms <= now_ms);
+                earliest_ms = earliest_ms.min(until_ms);
+            }
+            self.counts.database_mut(database).unexpired_until_ms = earliest_ms;
+        }
+        KeyCounts {
+            live: known.value_count - expired_count,
+            expiring: known.expiring_count - expired_count,
+        }
+    }
+
+    /// Returns how many keys of all databases have a value.
+    pub(crate) fn key_count(&self) -> usize {
+        self.counts.databases.iter().map(|database| database.value_count).sum()
+    }
+
+    /// Returns how many pages and anchors have a value.
+    pub(crate) fn page_count(&self) -> usize {
+        self.counts.page_count + self.counts.anchors.len()
+    }
+
+    /// Returns the ids of the anchors that have a value.
+    pub(crate) fn anchors(&self) -> Vec<u128> {
+        self.counts.anchors.iter().copied().collect()
+    }
+}

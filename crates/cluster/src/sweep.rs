@@ -1,0 +1,96 @@
+//! Deletes the pages of a collection that is gone (R54).
+//!
+//! `DEL`, expiry and `SET` touch only a collection's head. The slot's primary then runs these updates
+//! for its pages, each after the one before is [done](Sweep::is_done):
+//!
+//! 1. One without pages. When it is done, the head's end is committed, and so are all pages.
+//! 2. One for each batch of pages that a listing finds, which began after step 1.
+//! 3. One that also deletes the anchor, when that listing has ended.
+//!
+//! An id is never used again, so a sweep may stop anywhere, and begin anew at any primary.
+
+use names::PagesId;
+
+use crate::event::{Refusal, Reply};
+use crate::types::SlotId;
+use crate::update::{Compute, NewState, Records};
+
+/// The reply of an update that found the collection gone, and made its changes.
+const DONE: &[u8] = b"done";
+
+/// What an anchor's owner says about the pages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owner {
+    /// It is their head, until this time in milliseconds since 1970.
+    Live {
+        /// `u64::MAX` means for ever.
+        until_ms: u64,
+    },
+    /// It is their head, and has expired.
+    Expired,
+    /// It is something else, or nothing.
+    Gone,
+}
+
+impl Owner {
+    /// Judges the owner's stored value.
+    #[must_use]
+    pub fn of(id: PagesId, value: Option<&[u8]>, expires_at_ms: Option<u64>, now_ms: u64) -> Self {
+        match expires_at_ms.unwrap_or(u64::MAX) {
+            _ if value.and_then(PagesId::in_head) != Some(id) => Self::Gone,
+            until_ms if until_ms <= now_ms => Self::Expired,
+            until_ms => Self::Live { until_ms },
+        }
+    }
+}
+
+/// One update of a sweep. It changes nothing if the collection lives, or is locked or unreadable.
+#[derive(Clone, Debug)]
+pub struct Sweep {
+    /// The collection's pages.
+    pub id: PagesId,
+    /// The names of those to delete.
+    pub pages: Vec<Vec<u8>>,
+    /// Whether there are no others, so that the anchor goes too.
+    pub is_last: bool,
+    /// The time, in milliseconds since 1970.
+    pub now_ms: u64,
+}
+
+impl Sweep {
+    /// Returns whether the update that got this reply is done.
+    #[must_use]
+    pub fn is_done(reply: &Reply) -> bool {
+        matches!(reply, Reply::Updated { reply, .. } if **reply == *DONE)
+    }
+
+    /// Deletes the pages if they are garbage, and returns whether they are.
+    fn delete(&self, slot: SlotId, records: &mut dyn Records) -> Result<bool, Refusal> {
+        let anchor = self.id.anchor();
+        let Some(name) = records.peek(slot, &anchor)?.and_then(|anchor| anchor.value) else {
+            return Ok(false);
+        };
+        let head = records.peek(slot, &name)?;
+        let (value, expires_at_ms) = head.map_or((None, None), |it| (it.value, it.expires_at_ms));
+        match Owner::of(self.id, value.as_deref(), expires_at_ms, self.now_ms) {
+            Owner::Live { .. } => return Ok(false),
+            // Otherwise a copy with a slower clock has a head without pages.
+            Owner::Expired => records.write(slot, &name, NewState::Absent),
+            Owner::Gone => {}
+        }
+        for name in self.pages.iter().chain(self.is_last.then_some(&anchor)) {
+            records.write(slot, name, NewState::Absent);
+        }
+        Ok(true)
+    }
+}
+
+impl Compute for Sweep {
+    fn byte_len(&self) -> usize {
+        self.pages.iter().map(Vec::len).sum()
+    }
+
+    fn run(&self, slot: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        if self.delete(slot, records) == Ok(true) { DONE.to_vec() } else { Vec::new() }
+    }
+}

@@ -1,0 +1,94 @@
+//! A sweep deletes the pages of a collection that is gone, and no others (R54).
+
+use std::sync::Arc;
+
+use bitcask::reserved::PREFIX;
+use cluster::txn::{Lock, Name, Read, Step};
+use cluster::{Ask, Storage as _, Sweep, Update};
+use names::PagesId;
+
+use crate::host::{B, Host, put, slot};
+
+const ID: PagesId = PagesId(7);
+const NOW_MS: u64 = 1 << 50;
+
+fn head(id: PagesId, expires_at_ms: Option<u64>) -> Ask {
+    let value = [&PREFIX[..], b"l", &id.0.to_be_bytes()].concat().into();
+    Ask::Put { value, expires_at_ms, condition: None, request: None }
+}
+
+/// Returns a primary with the collection `k`, whose replica acknowledges only when it is told to.
+fn primary() -> Host {
+    let (mut host, link) = crate::reads::unleased();
+    host.raise_level();
+    host.echo(link);
+    host.send(slot(0), &ID.anchor(), put(b"k"));
+    host.send(slot(0), &ID.page(1), put(b"page"));
+    host.ask("k", head(ID, None));
+    host.ack(host.out(B));
+    host
+}
+
+fn begin(host: &mut Host, pages: Vec<Vec<u8>>, is_last: bool) {
+    let update = Update(Arc::new(Sweep { id: ID, pages, is_last, now_ms: NOW_MS }));
+    host.send(slot(0), &ID.anchor(), Ask::Update { update, request: None });
+}
+
+/// Sweeps the page, and returns whether that was done, and whether `k`, page and anchor have values.
+fn sweep(host: &mut Host, is_last: bool) -> (bool, [bool; 3]) {
+    begin(host, vec![ID.page(1)], is_last);
+    host.ack(host.out(B));
+    let has = |key: Vec<u8>| host.storage.read(slot(0), &key).is_some_and(|it| it.value.is_some());
+    (Sweep::is_done(&host.last_reply().unwrap()), [b"k".into(), ID.page(1), ID.anchor()].map(has))
+}
+
+#[test]
+fn pages_go_only_if_their_owner_is_no_live_head_of_theirs_r54() {
+    let (kept, replaced, gone) =
+        ((false, [true; 3]), (true, [true, false, false]), (true, [false; 3]));
+    for is_committed in [false, true] {
+        for (change, expected) in [
+            (head(ID, None), kept),
+            (head(ID, Some(NOW_MS + 1)), kept),
+            (head(ID, Some(NOW_MS)), gone),
+            (Ask::Delete { request: None }, gone),
+            (head(PagesId(8), None), replaced),
+            (put(b"string"), replaced),
+        ] {
+            let mut host = primary();
+            host.ask("k", change.clone());
+            if is_committed {
+                host.ack(host.out(B));
+            }
+            assert_eq!(sweep(&mut host, true), expected, "{change:?}");
+        }
+    }
+}
+
+#[test]
+fn a_listing_begins_when_the_end_of_the_head_is_committed_and_the_anchor_goes_last_r54() {
+    let mut host = primary();
+    host.ask("k", Ask::Delete { request: None });
+    begin(&mut host, Vec::new(), false);
+    assert_eq!(host.last_reply(), None, "pages may be pending, and a failover may undo the delete");
+    host.ack(host.out(B));
+    assert!(Sweep::is_done(&host.last_reply().unwrap()));
+    assert_eq!(sweep(&mut host, false), (true, [false, false, true]));
+}
+
+#[test]
+fn a_sweep_follows_a_rename_and_does_not_wait_for_a_lock_r54() {
+    let mut host = primary();
+    host.ask("new", head(ID, None));
+    host.send(slot(0), &ID.anchor(), put(b"new"));
+    host.ask("k", Ask::Delete { request: None });
+    assert_eq!(sweep(&mut host, true), (false, [false, true, true]));
+    let mut host = primary();
+    host.ask("k", head(ID, Some(NOW_MS)));
+    host.ack(host.out(B));
+    let read = Read { keys: vec![b"k"[..].into()], len_max: Some(100), now_ms: 0 };
+    let lock =
+        Lock { name: Name { run: 1, number: 1 }, age: 1, lifetime_ms: 800, is_first: true, read };
+    host.ask("", Ask::Step(Box::new(Step::Lock(lock))));
+    assert_eq!(sweep(&mut host, true), (false, [true; 3]), "its holder may take the expiry away");
+}
