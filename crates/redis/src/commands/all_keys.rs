@@ -229,7 +229,7 @@ pub fn after_deletes(failure: Failure, has_deleted: bool) -> Failure {
 }
 
 /// Parses a cursor as C's `strtoul` does: no digits are 0, and a minus sign leads past the end.
-fn parse_cursor(text: &[u8]) -> Option<u64> {
+pub(super) fn parse_cursor(text: &[u8]) -> Option<u64> {
     match text {
         [] => Some(0),
         [b'-', digits @ ..] if digits.iter().all(u8::is_ascii_digit) => Some(CURSOR_END),

@@ -167,7 +167,7 @@ fn is_in(name: &str, category: &[u8]) -> bool {
     let category = String::from_utf8_lossy(category);
     let flag = if category == "read" { "readonly" } else { &category };
     find(name.as_bytes()).or_else(|| subcommands(name).next()).is_some_and(|command| {
-        command.group.split(' ').next() == Some(&category)
+        command.group.replace('-', "").split(' ').next() == Some(&category)
             || command.words.split(' ').any(|word| word == flag)
     })
 }

@@ -7,14 +7,18 @@ mod cluster;
 pub(crate) mod connection;
 mod copies;
 mod expiry;
+mod hashes;
 mod introspection;
 mod keys;
 mod lists;
+mod members;
 mod multi_key;
 mod numbers;
 pub(crate) mod script;
 mod scripting;
 mod server;
+mod sets;
+mod sorted_sets;
 mod strings;
 pub(crate) mod transactions;
 
@@ -28,6 +32,7 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     connection::COMMANDS,
     copies::COMMANDS,
     expiry::COMMANDS,
+    hashes::COMMANDS,
     introspection::COMMANDS,
     keys::COMMANDS,
     lists::COMMANDS,
@@ -35,6 +40,8 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     numbers::COMMANDS,
     scripting::COMMANDS,
     server::COMMANDS,
+    sets::COMMANDS,
+    sorted_sets::COMMANDS,
     strings::COMMANDS,
     transactions::COMMANDS,
 ];

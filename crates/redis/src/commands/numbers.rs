@@ -17,7 +17,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("incrbyfloat", 3, "write denyoom fast", (1, 1, 1), One(incrbyfloat), "string 2.6.0", "Adds to a decimal number"),
 ];
 
-const NOT_A_FLOAT: &str = "ERR value is not a valid float";
+pub(super) const NOT_A_FLOAT: &str = "ERR value is not a valid float";
 
 /// Longest number of 64 bits, with its sign.
 const DIGIT_COUNT_MAX: usize = 20;
@@ -50,11 +50,14 @@ fn decrby(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -
 
 fn add(current: Option<Current<'_>>, amount: i64, out: &mut Writer<'_>) -> Outcome<Change> {
     let old = current.map_or(Some(0), |current| parse_integer(current.value));
-    let sum = old.ok_or(Failure::NOT_AN_INTEGER)?.checked_add(amount);
-    let sum = sum.ok_or(Failure::from("ERR increment or decrement would overflow"))?;
+    let sum = add_integers(old.ok_or(Failure::NOT_AN_INTEGER)?, amount)?;
     out.integer(sum);
     let (_, expires_at_ms) = parts(current);
     Ok(Change::Value { value: decimal(sum), expires_at_ms })
+}
+
+pub(super) fn add_integers(left: i64, right: i64) -> Outcome<i64> {
+    left.checked_add(right).ok_or("ERR increment or decrement would overflow".into())
 }
 
 fn decimal(number: i64) -> Vec<u8> {
@@ -80,7 +83,7 @@ fn incrbyfloat(
 
 /// Adds two decimal numbers. Redis uses floats of 80 bits, which show the sum of 0.1 and 0.2 as 0.3. Floats of 64 bits do not, so
 /// numbers of ordinary size are added as decimals.
-fn add_floats(left: &[u8], right: &[u8]) -> Outcome<String> {
+pub(super) fn add_floats(left: &[u8], right: &[u8]) -> Outcome<String> {
     let (left_float, right_float) = (parse_float(left)?, parse_float(right)?);
     let exact = parse_decimal(left).zip(parse_decimal(right));
     if let Some(sum) = exact.and_then(|(left, right)| left.checked_add(right)) {
@@ -102,7 +105,7 @@ fn shortened(text: String) -> String {
 }
 
 /// Parses a float as C's `strtold` does, without spaces around it, and no `nan`.
-fn parse_float(text: &[u8]) -> Outcome<f64> {
+pub(super) fn parse_float(text: &[u8]) -> Outcome<f64> {
     if text.len() > FLOAT_LEN_MAX {
         return Err(NOT_A_FLOAT.into());
     }

@@ -32,6 +32,9 @@ pub(crate) use pages::{Pages, Source};
 /// twice as many with each run, and not much more than a scan needs that ends early.
 const MISS_COUNT_MAX: isize = 32;
 
+/// A scan keeps all pages of a collection with so few. A compact hash is scanned for each field.
+const KEPT_COUNT_MAX: u64 = 32;
+
 /// The direction of a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
@@ -165,6 +168,7 @@ impl<'s> Tree<'s> {
             }
             // A long scan would keep the whole collection.
             let is_kept = node.level > 1 || part.len() < entry.child().count || part.len() == 1;
+            let is_kept = is_kept || self.pages.count.get() <= KEPT_COUNT_MAX;
             let child = self.pages.load(entry.child(), node.level, is_kept);
             *credit += if child.is_some() { 1 } else { -1 };
             match child {

@@ -47,3 +47,4 @@ pub(crate) use pool::take_turn_for;
 pub(crate) use random::{index_below as random_index, seed as seed_random};
 pub(crate) use run::check;
 pub(crate) use source::{Script, sha1_hex};
+pub(crate) use values::format_number;

@@ -155,7 +155,7 @@ fn write_table(
 }
 
 /// Writes a number as C does with `%.17g`.
-pub(super) fn format_number(number: f64) -> String {
+pub(crate) fn format_number(number: f64) -> String {
     format_digits(number, 17)
 }
 

@@ -1,0 +1,116 @@
+//! Commands for hashes. `members` has their layout, and the commands that sets have too.
+
+use resp::{Writer, parse_integer};
+
+use super::members::{self, ALL, counts_one, random, scan::scan};
+use super::numbers::{add_floats, add_integers, parse_float};
+use crate::call::{Call, Failure, Outcome, count};
+use crate::collection::Database;
+use crate::collection::Kind::Hash;
+use crate::command::Run::Collections;
+use crate::command::{Command, command};
+use crate::tree::Order;
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("hdel", -3, "write fast", (1, 1, 1), Collections(|call, db, out| members::remove(call, db, out, Hash)), "hash 2.0.0", "Removes fields").only_writes().repeated(counts_one),
+    command("hexists", 3, "readonly fast", (1, 1, 1), Collections(hexists), "hash 2.0.0", "Returns whether a hash has a field"),
+    command("hget", 3, "readonly fast", (1, 1, 1), Collections(|call, db, out| members::get(call, db, out, Hash)), "hash 2.0.0", "Returns the value of a field"),
+    command("hgetall", 2, "readonly", (1, 1, 1), Collections(|call, db, out| all(call, db, out, (true, true))), "hash 2.0.0", "Returns all fields and their values"),
+    command("hincrby", 4, "write denyoom fast", (1, 1, 1), Collections(hincrby), "hash 2.0.0", "Adds to the number in a field"),
+    command("hincrbyfloat", 4, "write denyoom fast", (1, 1, 1), Collections(hincrbyfloat), "hash 2.6.0", "Adds to the decimal number in a field"),
+    command("hkeys", 2, "readonly", (1, 1, 1), Collections(|call, db, out| all(call, db, out, (true, false))), "hash 2.0.0", "Returns all fields"),
+    command("hlen", 2, "readonly fast", (1, 1, 1), Collections(|call, db, out| members::len(call, db, out, Hash)), "hash 2.0.0", "Counts the fields of a hash"),
+    command("hmget", -3, "readonly fast", (1, 1, 1), Collections(|call, db, out| members::get_many(call, db, out, Hash)), "hash 2.0.0", "Returns the values of some fields"),
+    command("hmset", -4, "write denyoom fast", (1, 1, 1), Collections(hmset), "hash 2.0.0", "Sets fields").only_writes().confirms_its_change(),
+    command("hrandfield", -2, "readonly", (1, 1, 1), Collections(|call, db, out| random::members(call, db, out, Hash)), "hash 6.2.0", "Returns random fields"),
+    command("hscan", -3, "readonly", (1, 1, 1), Collections(|call, db, out| scan(call, db, out, Hash)), "hash 2.8.0", "Returns some fields and values, and a cursor for the next"),
+    command("hset", -4, "write denyoom fast", (1, 1, 1), Collections(hset), "hash 2.0.0", "Sets fields, and counts the new ones").only_writes(),
+    command("hsetnx", 4, "write denyoom fast", (1, 1, 1), Collections(hsetnx), "hash 2.0.0", "Sets a field unless it exists").only_writes().counts_its_change(),
+    command("hstrlen", 3, "readonly fast", (1, 1, 1), Collections(hstrlen), "hash 3.2.0", "Returns the length of a field's value"),
+    command("hvals", 2, "readonly", (1, 1, 1), Collections(|call, db, out| all(call, db, out, (false, true))), "hash 2.0.0", "Returns the values of all fields"),
+];
+
+/// Stores the fields and values among the arguments, and returns how many fields are new.
+fn put_all(call: &Call<'_>, db: &Database<'_>) -> Outcome<usize> {
+    let (pairs, []) = call.args_from(2).as_chunks() else { return Err(call.wrong_arity()) };
+    let mut hash = db.open(call.key(), Hash)?;
+    let new_count = pairs.iter().filter(|[field, value]| hash.put_member(field, value)).count();
+    db.save(hash).map(|()| new_count)
+}
+
+fn hset(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    put_all(call, db).map(|new_count| out.integer(count(new_count)))
+}
+
+fn hmset(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    put_all(call, db).map(|_| out.simple("OK"))
+}
+
+fn hsetnx(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let mut hash = db.open(call.key(), Hash)?;
+    let is_new = hash.value_of(call.arg(2)).is_none() && hash.put_member(call.arg(2), call.arg(3));
+    out.integer(is_new.into());
+    db.save(hash)
+}
+
+fn hexists(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    out.integer(db.open(call.key(), Hash)?.value_of(call.arg(2)).is_some().into());
+    Ok(())
+}
+
+fn hstrlen(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let value = db.open(call.key(), Hash)?.value_of(call.arg(2));
+    out.integer(count(value.map_or(0, |value| value.len())));
+    Ok(())
+}
+
+/// `HGETALL`, `HKEYS` and `HVALS`.
+fn all(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    out: &mut Writer<'_>,
+    (has_fields, has_values): (bool, bool),
+) -> Outcome<()> {
+    let hash = db.open(call.key(), Hash)?;
+    if has_fields && has_values {
+        out.map(hash.len())
+    } else {
+        out.array(hash.len())
+    }
+    hash.each_member(ALL, Order::Ascending, |field, value| {
+        has_fields.then(|| out.bulk(field));
+        has_values.then(|| out.bulk(value));
+    });
+    Ok(())
+}
+
+/// Replaces the number in the field in argument 2, which is 0 if there is none.
+fn update(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    change: impl FnOnce(&[u8]) -> Outcome<String>,
+) -> Outcome<()> {
+    let mut hash = db.open(call.key(), Hash)?;
+    let new = change(hash.value_of(call.arg(2)).as_deref().unwrap_or(b"0"))?;
+    hash.put_member(call.arg(2), new.as_bytes());
+    db.save(hash)
+}
+
+fn hincrby(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let amount = call.integer(3)?;
+    update(call, db, |old| {
+        let old = parse_integer(old).ok_or(Failure::from("ERR hash value is not an integer"))?;
+        add_integers(old, amount).inspect(|sum| out.integer(*sum)).map(|sum| sum.to_string())
+    })
+}
+
+fn hincrbyfloat(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    if parse_float(call.arg(3))?.is_infinite() {
+        return Err("ERR value is NaN or Infinity".into());
+    }
+    update(call, db, |old| {
+        parse_float(old).or(Err("ERR hash value is not a float"))?;
+        add_floats(old, call.arg(3)).inspect(|sum| out.bulk(sum))
+    })
+}

@@ -1,0 +1,250 @@
+//! Unions, intersections and differences of sets and sorted sets.
+//!
+//! An intersection walks its smallest operand and a difference its first one. They look members up in
+//! the others, so a large operand costs only the pages that those are in.
+
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, Range};
+
+use resp::{Writer, parse_integer};
+
+use super::{ALL, Layout, scores};
+use crate::call::{Call, Failure, Outcome, count};
+use crate::collection::{Collection, Database, Kind};
+use crate::command::KeyUse;
+use crate::tree::Order;
+
+/// What is done with the operands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Union,
+    Intersection,
+    Difference,
+}
+
+/// What is done with the result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Output {
+    Reply,
+    /// It replaces the key in argument 1.
+    Store,
+    Count,
+}
+
+/// Makes one score of a member's score so far and that in the next operand.
+type Aggregate = fn(f64, f64) -> f64;
+
+const SUM: Aggregate = |sum, next| or_zero(sum + next);
+
+const AGGREGATES: [(&str, Aggregate); 3] = [
+    ("sum", SUM),
+    ("min", |min, next| if next < min { next } else { min }),
+    ("max", |max, next| if next > max { next } else { max }),
+];
+
+/// Members with their scores.
+type Scored = Vec<(Vec<u8>, f64)>;
+
+/// The arguments of a command.
+struct Query<'d> {
+    /// Each with its weight.
+    operands: Vec<(Collection<'d>, f64)>,
+    aggregate: Aggregate,
+    has_scores: bool,
+    /// Most members of an intersection.
+    limit: usize,
+}
+
+/// Infinity has no product with 0, and no sum with its negative. Redis takes 0 for both.
+fn or_zero(score: f64) -> f64 {
+    if score.is_nan() { 0.0 } else { score }
+}
+
+impl<'d> Query<'d> {
+    fn new() -> Self {
+        Self { operands: Vec::new(), aggregate: SUM, has_scores: false, limit: usize::MAX }
+    }
+
+    fn open(
+        &mut self,
+        (call, db): (&Call<'_>, &'d Database<'_>),
+        keys: Range<usize>,
+        kinds: &[Kind],
+    ) -> Outcome<()> {
+        let operands = keys.map(|index| Ok((db.open_any(call.arg(index), kinds)?, 1.0)));
+        self.operands = operands.collect::<Outcome<_>>()?;
+        Ok(())
+    }
+
+    /// Reads the options from argument `index` on.
+    fn read_options(
+        &mut self,
+        call: &Call<'_>,
+        mut index: usize,
+        (operation, output): (Operation, Output),
+    ) -> Outcome<()> {
+        let is_weighted = operation != Operation::Difference && output != Output::Count;
+        while index < call.args.len() {
+            let is = |word, count| call.is(index, word) && index + count < call.args.len();
+            index += if is_weighted && is("weights", self.operands.len()) {
+                for ((_, weight), text) in self.operands.iter_mut().zip(call.args_from(index + 1)) {
+                    *weight = scores::parse(text).or(Err("ERR weight value is not a float"))?;
+                }
+                1 + self.operands.len()
+            } else if is_weighted && is("aggregate", 1) {
+                let found = AGGREGATES.iter().find(|(name, _)| call.is(index + 1, name));
+                self.aggregate = found.ok_or(Failure::SYNTAX)?.1;
+                2
+            } else if output == Output::Reply && is("withscores", 0) {
+                self.has_scores = true;
+                1
+            } else if output == Output::Count && is("limit", 1) {
+                let limit = call.at_least(index + 1, 0, "ERR LIMIT can't be negative")?;
+                self.limit = if limit == 0 { usize::MAX } else { limit };
+                2
+            } else {
+                return Err(Failure::SYNTAX);
+            };
+        }
+        Ok(())
+    }
+
+    fn result(&mut self, operation: Operation) -> Scored {
+        // Scores are added in this order, as in Redis, which decides how sums are rounded.
+        if operation != Operation::Difference {
+            self.operands.sort_by_key(|(operand, _)| operand.len());
+        }
+        match operation {
+            Operation::Union => self.union(),
+            Operation::Intersection => self.intersection(),
+            Operation::Difference => self.difference(),
+        }
+    }
+
+    fn union(&self) -> Scored {
+        let mut all = BTreeMap::new();
+        for (operand, weight) in &self.operands {
+            operand.each_member(ALL, Order::Ascending, |member, value| {
+                let score = or_zero(scores::decode(value) * weight);
+                let entry = all.entry(member.to_vec());
+                entry.and_modify(|old| *old = (self.aggregate)(*old, score)).or_insert(score);
+            });
+        }
+        all.into_iter().collect()
+    }
+
+    fn intersection(&self) -> Scored {
+        let mut common = Vec::new();
+        let Some(((smallest, weight), others)) = self.operands.split_first() else { return common };
+        smallest.scan_members(ALL, Order::Ascending, |member, value| {
+            let first = or_zero(scores::decode(value) * weight);
+            let score = others.iter().try_fold(first, |score, (other, weight)| {
+                Some((self.aggregate)(score, other.score_of(member)? * weight))
+            });
+            common.extend(score.map(|score| (member.to_vec(), score)));
+            if common.len() < self.limit {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        });
+        common
+    }
+
+    fn difference(&self) -> Scored {
+        let Some(((first, _), others)) = self.operands.split_first() else { return Vec::new() };
+        let mut left: BTreeMap<_, _> = first.members(ALL).into_iter().collect();
+        for (other, _) in others {
+            if other.len() <= left.len() {
+                other.each_member(ALL, Order::Ascending, |member, _| drop(left.remove(member)));
+            } else {
+                left.retain(|member, _| other.value_of(member).is_none());
+            }
+        }
+        left.into_iter().map(|(member, value)| (member, scores::decode(&value))).collect()
+    }
+}
+
+/// `SUNION`, `SINTER`, `SDIFF` and their other forms.
+pub(crate) fn of_sets(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    out: &mut Writer<'_>,
+    (operation, output): (Operation, Output),
+) -> Outcome<()> {
+    let (mut query, mut keys) = (Query::new(), 1..call.args.len());
+    keys.start += usize::from(output == Output::Store);
+    if output == Output::Count {
+        call.at_least(1, 1, "ERR numkeys should be greater than 0")?;
+        keys = call.counted_keys(1);
+        if keys.is_empty() {
+            return Err("ERR Number of keys can't be greater than number of args".into());
+        }
+        query.read_options(call, keys.end, (operation, output))?;
+    }
+    query.open((call, db), keys, &[Kind::Set])?;
+    let mut result = query.result(operation);
+    match output {
+        Output::Reply => {
+            result.sort_by_cached_key(|(member, _)| parse_integer(member));
+            out.set(result.len());
+            result.iter().for_each(|(member, _)| out.bulk(member));
+        }
+        Output::Count => out.integer(count(result.len())),
+        Output::Store => return store(db, db.create(call.key(), Kind::Set), &result, out),
+    }
+    Ok(())
+}
+
+/// `ZUNION`, `ZINTER`, `ZDIFF` and their other forms.
+pub(crate) fn of_sorted_sets(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    out: &mut Writer<'_>,
+    (operation, output): (Operation, Output),
+) -> Outcome<()> {
+    let (mut query, index) = (Query::new(), if output == Output::Store { 2 } else { 1 });
+    if call.integer(index)? < 1 {
+        let name = call.command.name;
+        return Err(format!("ERR at least 1 input key is needed for '{name}' command").into());
+    }
+    let keys = Some(call.counted_keys(index)).filter(|it| !it.is_empty()).ok_or(Failure::SYNTAX)?;
+    query.open((call, db), keys.clone(), &[Kind::SortedSet, Kind::Set])?;
+    query.read_options(call, keys.end, (operation, output))?;
+    let mut result = query.result(operation);
+    result.sort_unstable_by(|a, b| (a.1 + 0.0).total_cmp(&(b.1 + 0.0)).then_with(|| a.0.cmp(&b.0)));
+    match output {
+        Output::Reply => {
+            let layout = Layout::of(call, query.has_scores);
+            layout.begin(result.len(), out);
+            for (member, score) in &result {
+                layout.write(Kind::SortedSet, (member, &scores::encode(*score)), out);
+            }
+        }
+        Output::Count => out.integer(count(result.len())),
+        Output::Store => return store(db, db.create(call.key(), Kind::SortedSet), &result, out),
+    }
+    Ok(())
+}
+
+/// Fills a new set or sorted set and saves it. The reply is its size.
+pub(crate) fn store(
+    db: &Database<'_>,
+    mut target: Collection<'_>,
+    members: &[(Vec<u8>, f64)],
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    for (member, score) in members {
+        match target.kind {
+            Kind::SortedSet => target.put_score(member, *score),
+            _ => _ = target.put_member(member, &[]),
+        }
+    }
+    out.integer(count(members.len()));
+    db.save(target)
+}
+
+/// Returns the permission for a key of a command that stores its result in the first.
+pub(crate) fn store_use(_: &Call<'_>, index: usize) -> KeyUse {
+    if index == 0 { KeyUse::Write } else { KeyUse::Read }
+}

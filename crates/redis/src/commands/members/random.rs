@@ -1,0 +1,128 @@
+//! `HRANDFIELD`, `SRANDMEMBER`, `ZRANDMEMBER` and `SPOP`. They draw positions, so all members are
+//! equally likely.
+
+use std::collections::BTreeMap;
+
+use resp::Writer;
+
+use super::{ALL, Layout};
+use crate::call::{Call, Failure, Outcome};
+use crate::collection::{Collection, Database, Kind};
+use crate::commands::arguments::NOT_POSITIVE;
+use crate::commands::script::random_index;
+use crate::keyspace::{REPLY_LEN_MAX, too_long};
+use crate::tree::Order;
+
+/// Most members for a negative count. It repeats members, so the collection's size does not limit it.
+pub(super) const REPEATED_COUNT_MAX: usize = 100_000;
+
+/// Returns `count` different members with their values, or all if there are no more.
+fn draw(collection: &Collection<'_>, count: usize) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let len = collection.len();
+    if count >= len {
+        return collection.members(ALL);
+    }
+    // The first steps of a shuffle of all positions, which stores only those that have moved.
+    let mut moved = BTreeMap::new();
+    let positions = (0..count).map(|step| {
+        let (chosen, first) =
+            (step + random_index(len - step), moved.remove(&step).unwrap_or(step));
+        if chosen == step { first } else { moved.insert(chosen, first).unwrap_or(chosen) }
+    });
+    positions.flat_map(|index| collection.members(index..index + 1)).collect()
+}
+
+/// Writes `count` members, each of which is drawn from all.
+fn write_repeated(
+    collection: &Collection<'_>,
+    (count, layout): (usize, Layout),
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    if count > REPEATED_COUNT_MAX {
+        return Err(format!("ERR a negative count is at least -{REPEATED_COUNT_MAX}").into());
+    }
+    let (len, mut reply_len, mut items) = (collection.len(), 0, BTreeMap::new());
+    let positions: Vec<_> = (0..count).map(|_| random_index(len)).collect();
+    for &index in &positions {
+        let item = items.entry(index).or_insert_with(|| {
+            let mut item = Vec::new();
+            let mut writer = Writer::new(&mut item, out.protocol());
+            collection.each_member(index..index + 1, Order::Ascending, |member, value| {
+                layout.write(collection.kind, (member, value), &mut writer);
+            });
+            item
+        });
+        reply_len += item.len();
+        if reply_len > REPLY_LEN_MAX {
+            return Err(too_long());
+        }
+    }
+    layout.begin(count, out);
+    positions.iter().filter_map(|index| items.get(index)).for_each(|item| out.raw(item));
+    Ok(())
+}
+
+/// Returns the count and the layout, if there is a count.
+fn options(call: &Call<'_>, kind: Kind) -> Outcome<Option<(i64, Layout)>> {
+    let word = if kind == Kind::Hash { "withvalues" } else { "withscores" };
+    match call.args.len() {
+        2 => Ok(None),
+        3 => Ok(Some((call.symmetric_integer(2)?, Layout::Members))),
+        _ if kind == Kind::Set => Err(Failure::SYNTAX),
+        arg_count => match call.symmetric_integer(2)? {
+            _ if arg_count > 4 || !call.is(3, word) => Err(Failure::SYNTAX),
+            count if count.abs() > i64::MAX / 2 => Err("ERR value is out of range".into()),
+            count => Ok(Some((count, Layout::of(call, true)))),
+        },
+    }
+}
+
+pub(crate) fn members(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    out: &mut Writer<'_>,
+    kind: Kind,
+) -> Outcome<()> {
+    let options = options(call, kind)?;
+    let collection = db.open(call.key(), kind)?;
+    let (signed, layout) = options.unwrap_or((1, Layout::Members));
+    let count = usize::try_from(signed.unsigned_abs()).unwrap_or(usize::MAX);
+    if signed < 0 && collection.exists() {
+        return write_repeated(&collection, (count, layout), out);
+    }
+    let mut drawn = draw(&collection, count);
+    // Redis returns a whole sorted set from its end.
+    if kind == Kind::SortedSet {
+        drawn.reverse();
+    }
+    match options {
+        Some(_) => layout.begin(drawn.len(), out),
+        None if drawn.is_empty() => out.null(),
+        None => {}
+    }
+    drawn.iter().for_each(|(member, value)| layout.write(kind, (member, value), out));
+    Ok(())
+}
+
+pub(crate) fn spop(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let count = match call.args.len() {
+        2 => None,
+        3 => Some(call.at_least(2, 0, NOT_POSITIVE)?),
+        _ => return Err(Failure::SYNTAX),
+    };
+    let mut set = db.open(call.key(), Kind::Set)?;
+    let drawn = draw(&set, count.unwrap_or(1));
+    match count {
+        Some(_) => out.set(drawn.len()),
+        None if drawn.is_empty() => out.null(),
+        None => {}
+    }
+    drawn.iter().for_each(|(member, _)| out.bulk(member));
+    if set.exists() && drawn.len() == set.len() {
+        return db.save(db.create(call.key(), Kind::Set));
+    }
+    for (member, _) in &drawn {
+        set.remove_member(member);
+    }
+    db.save(set)
+}

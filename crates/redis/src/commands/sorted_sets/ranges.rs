@@ -1,0 +1,275 @@
+//! Commands for ranges of a sorted set. Each turns its bounds into ranks, and reads only the members
+//! that it returns or removes.
+
+use std::ops::Range;
+
+use resp::Writer;
+
+use crate::call::{Call, Failure, Outcome, count};
+use crate::collection::{Collection, Database, Kind};
+use crate::commands::arguments::positions;
+use crate::commands::members::{Layout, algebra, scores};
+use crate::commands::numbers::parse_float;
+use crate::tree::Order;
+
+const LIMIT_BY_RANK: &str =
+    "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX";
+const SCORES_BY_NAME: &str = "ERR syntax error, WITHSCORES not supported in combination with BYLEX";
+
+/// What the bounds of a range are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum By {
+    Rank,
+    Score,
+    Name,
+}
+
+/// A place between two members.
+enum Cut {
+    Start,
+    BeforeScore(f64),
+    BeforeName(Vec<u8>),
+    End,
+}
+
+/// The bounds of a range.
+enum Bounds {
+    /// The first and the last one. Negative ones count from the end.
+    Ranks(i64, i64),
+    Cuts(Cut, Cut),
+}
+
+impl Cut {
+    /// Parses a score, which is excluded if it stands behind `(`.
+    fn of_score(text: &[u8], is_max: bool) -> Outcome<Self> {
+        let (number, is_excluded) = text.strip_prefix(b"(").map_or((text, false), |it| (it, true));
+        // Redis takes more for a bound than for a score: nothing, leading spaces, and any exponent.
+        let number = if number.is_empty() { b"0" } else { number.trim_ascii_start() };
+        let any = || str::from_utf8(number).ok()?.parse().ok().filter(|it: &f64| !it.is_nan());
+        match parse_float(number).ok().or_else(any) {
+            None => Err("ERR min or max is not a float".into()),
+            Some(score) if is_max == is_excluded => Ok(Self::BeforeScore(score)),
+            Some(f64::INFINITY) => Ok(Self::End),
+            Some(score) => Ok(Self::BeforeScore(score.next_up())),
+        }
+    }
+
+    /// Parses `-`, `+`, or a name behind `[` or, if it is excluded, `(`.
+    fn of_name(text: &[u8], is_max: bool) -> Outcome<Self> {
+        match (text, is_max) {
+            (b"-", _) => Ok(Self::Start),
+            (b"+", _) => Ok(Self::End),
+            ([b'[', name @ ..], false) | ([b'(', name @ ..], true) => {
+                Ok(Self::BeforeName(name.to_vec()))
+            }
+            ([b'[' | b'(', name @ ..], _) => Ok(Self::BeforeName([name, &[0]].concat())),
+            _ => Err("ERR min or max not valid string range item".into()),
+        }
+    }
+
+    /// Returns the number of members before it.
+    fn rank_in(&self, set: &Collection<'_>) -> usize {
+        match self {
+            Self::Start => 0,
+            Self::BeforeScore(score) => set.rank_of(&[], *score),
+            Self::BeforeName(name) => rank_of_name(set, name),
+            Self::End => set.len(),
+        }
+    }
+}
+
+/// Returns the number of members with lower names. Redis defines that only if all scores are equal.
+/// It also works there if names rise with the scores, so those are searched by bisection.
+fn rank_of_name(set: &Collection<'_>, name: &[u8]) -> usize {
+    let (mut low, mut high) = (0, set.len());
+    let [first, last] = [0, high.saturating_sub(1)].map(|it| set.scored_at(it).map(|it| it.1));
+    if first == last {
+        return set.rank_of(name, first.unwrap_or_default());
+    }
+    while low < high {
+        let middle = low.midpoint(high);
+        match set.scored_at(middle) {
+            Some((member, _)) if *member < *name => low = middle + 1,
+            _ => high = middle,
+        }
+    }
+    low
+}
+
+impl Bounds {
+    /// Parses the arguments at `index` and the next. Scores and names are given in this order.
+    fn parse(call: &Call<'_>, index: usize, by: By, order: Order) -> Outcome<Self> {
+        let cut = match by {
+            By::Rank => return Ok(Self::Ranks(call.integer(index)?, call.integer(index + 1)?)),
+            By::Score => Cut::of_score,
+            By::Name => Cut::of_name,
+        };
+        let (min, max) = if order == Order::Ascending { (0, 1) } else { (1, 0) };
+        Ok(Self::Cuts(cut(call.arg(index + min), false)?, cut(call.arg(index + max), true)?))
+    }
+
+    /// Returns the ranks of the members between them. Ranks that are bounds count in this order.
+    fn ranks_in(&self, set: &Collection<'_>, order: Order) -> Range<usize> {
+        match self {
+            Self::Ranks(start, stop) => {
+                seen_from(order, 0..set.len(), positions(*start, *stop, set.len()))
+            }
+            Self::Cuts(min, max) => {
+                let start = min.rank_in(set);
+                start..max.rank_in(set).max(start)
+            }
+        }
+    }
+}
+
+/// Returns those of the ranks `all` that are at the positions `part` when they are read in this order.
+pub(super) fn seen_from(order: Order, all: Range<usize>, part: Range<usize>) -> Range<usize> {
+    let (start, end) = (part.start.min(all.len()), part.end.min(all.len()));
+    match order {
+        Order::Ascending => all.start + start..all.start + end,
+        Order::Descending => all.end - end..all.end - start,
+    }
+}
+
+/// Writes the members of some ranks.
+pub(super) fn write_ranks(
+    set: &Collection<'_>,
+    (ranks, order): (Range<usize>, Order),
+    layout: Layout,
+    out: &mut Writer<'_>,
+) {
+    set.each_member(ranks, order, |member, score| layout.write(set.kind, (member, score), out));
+}
+
+/// Removes the members of some ranks from a key's sorted set. If that is all, it reads no page.
+pub(super) fn remove_and_save(
+    db: &Database<'_>,
+    (key, mut set): (&[u8], Collection<'_>),
+    ranks: Range<usize>,
+) -> Outcome<()> {
+    if set.exists() && ranks.len() == set.len() {
+        return db.save(db.create(key, Kind::SortedSet));
+    }
+    set.remove_ranks(ranks);
+    db.save(set)
+}
+
+/// The members that `ZRANGE` or one of its like asks for.
+struct Selection<'d> {
+    set: Collection<'d>,
+    ranks: Range<usize>,
+    order: Order,
+    has_scores: bool,
+}
+
+/// Reads the arguments from the source's key on, which is argument 2 if the result `is_stored`. Options
+/// choose the kind of bounds and the order, unless the command has a `form` of its own.
+fn select<'d>(
+    call: &Call<'_>,
+    db: &'d Database<'_>,
+    form: Option<(By, Order)>,
+    is_stored: bool,
+) -> Outcome<Selection<'d>> {
+    let ((mut by, mut order), key_index) = (form.unzip(), 1 + usize::from(is_stored));
+    let (mut has_scores, mut offset, mut limit, mut index) = (false, 0, -1, key_index + 3);
+    while index < call.args.len() {
+        match &*call.arg(index).to_ascii_lowercase() {
+            b"withscores" if !is_stored => has_scores = true,
+            b"limit" if index + 2 < call.args.len() => {
+                (offset, limit) = (call.integer(index + 1)?, call.integer(index + 2)?);
+                index += 2;
+            }
+            b"rev" if order.is_none() => order = Some(Order::Descending),
+            b"byscore" if by.is_none() => by = Some(By::Score),
+            b"bylex" if by.is_none() => by = Some(By::Name),
+            _ => return Err(Failure::SYNTAX),
+        }
+        index += 1;
+    }
+    let (by, order) = (by.unwrap_or(By::Rank), order.unwrap_or(Order::Ascending));
+    match by {
+        By::Rank if limit != -1 => return Err(LIMIT_BY_RANK.into()),
+        By::Name if has_scores => return Err(SCORES_BY_NAME.into()),
+        By::Rank => offset = 0,
+        _ => {}
+    }
+    let bounds = Bounds::parse(call, key_index + 1, by, order)?;
+    let set = db.open(call.arg(key_index), Kind::SortedSet)?;
+    // A negative offset skips all members, and a negative limit is none.
+    let [offset, limit] = [offset, limit].map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+    let ranks =
+        seen_from(order, bounds.ranks_in(&set, order), offset..offset.saturating_add(limit));
+    Ok(Selection { set, ranks, order, has_scores })
+}
+
+/// `ZRANGE` and the older commands for each of its forms.
+pub(super) fn zrange(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    out: &mut Writer<'_>,
+    form: Option<(By, Order)>,
+) -> Outcome<()> {
+    let Selection { set, ranks, order, has_scores } = select(call, db, form, false)?;
+    let layout = Layout::of(call, has_scores);
+    layout.begin(ranks.len(), out);
+    write_ranks(&set, (ranks, order), layout, out);
+    Ok(())
+}
+
+pub(super) fn zrangestore(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let (Selection { set, ranks, .. }, mut members) = (select(call, db, None, true)?, Vec::new());
+    set.each_member(ranks, Order::Ascending, |member, score| {
+        members.push((member.to_vec(), scores::decode(score)));
+    });
+    algebra::store(db, db.create(call.key(), Kind::SortedSet), &members, out)
+}
+
+/// Returns the sorted set in argument 1, and the ranks between the next two. The reply is their number.
+fn counted<'d>(
+    call: &Call<'_>,
+    db: &'d Database<'_>,
+    out: &mut Writer<'_>,
+    by: By,
+) -> Outcome<(Collection<'d>, Range<usize>)> {
+    let bounds = Bounds::parse(call, 2, by, Order::Ascending)?;
+    let set = db.open(call.key(), Kind::SortedSet)?;
+    let ranks = bounds.ranks_in(&set, Order::Ascending);
+    out.integer(count(ranks.len()));
+    Ok((set, ranks))
+}
+
+/// `ZCOUNT` and `ZLEXCOUNT`.
+pub(super) fn zcount(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    out: &mut Writer<'_>,
+    by: By,
+) -> Outcome<()> {
+    counted(call, db, out, by).map(drop)
+}
+
+/// `ZREMRANGEBYRANK`, `ZREMRANGEBYSCORE` and `ZREMRANGEBYLEX`.
+pub(super) fn remove(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    out: &mut Writer<'_>,
+    by: By,
+) -> Outcome<()> {
+    let (set, ranks) = counted(call, db, out, by)?;
+    remove_and_save(db, (call.key(), set), ranks)
+}
+
+/// `ZRANK` and `ZREVRANK`.
+pub(super) fn zrank(
+    call: &Call<'_>,
+    db: &Database<'_>,
+    out: &mut Writer<'_>,
+    order: Order,
+) -> Outcome<()> {
+    let (set, member) = (db.open(call.key(), Kind::SortedSet)?, call.arg(2));
+    match set.score_of(member).map(|score| set.rank_of(member, score)) {
+        Some(rank) => out.integer(count(seen_from(order, 0..set.len(), rank..rank + 1).start)),
+        None => out.null(),
+    }
+    Ok(())
+}
