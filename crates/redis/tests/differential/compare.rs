@@ -1,0 +1,242 @@
+//! Runs commands on two sides, and compares the replies. [`Mode`] and [`REFUSALS`] are the intended
+//! differences.
+
+use std::collections::BTreeSet;
+
+use super::remote::Value;
+
+/// Errors that only Ringcask has, each with an argument of the commands that may get it. Redis is not
+/// given such a command.
+const REFUSALS: [(&str, &str); 3] = [
+    ("", "ERR a key has at least one byte"),
+    // These overflow in Redis.
+    ("9223372036854775807", "ERR timeout is out of range"),
+    ("RANK", "ERR value is out of range, value must between -9223372036854775807"),
+];
+
+/// The two sides read their clocks at most so many milliseconds apart.
+const CLOCK_GAP_MAX: u64 = 60_000;
+
+/// Ringcask or Redis, as one client sees it.
+pub(crate) trait Side {
+    /// Executes a command.
+    fn say(&mut self, args: &[&[u8]]) -> Value;
+
+    /// Executes a command as a transaction would, in which nothing blocks.
+    fn say_without_waiting(&mut self, args: &[&[u8]]) -> Value {
+        self.say(args)
+    }
+}
+
+/// How replies are compared. A template names its mode in small letters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Exact,
+    /// Exactly. The command is never spoilt.
+    Intact,
+    /// Exactly, in a transaction, since the command may block.
+    Blocks,
+    /// The items may have any order.
+    Unordered,
+    /// Pairs of items may have any order.
+    Pairs,
+    /// Random members of the key in argument 1. They are distinct unless argument 2 is negative, and
+    /// have their values if there is an argument 3.
+    Picks,
+    /// Random members that leave the set in argument 1. Redis is made to remove the same ones.
+    Pops,
+    /// The cursor in argument 2 is followed to the end, and all results are compared in any order.
+    Scans,
+    /// Times may differ a little. Streams have no radix tree.
+    Clock,
+    /// A string's encoding does not depend on its history.
+    Encoding,
+    /// Only the type of the reply, and the number of its items.
+    Shape,
+}
+
+impl Mode {
+    pub(crate) fn of(word: &str) -> Self {
+        use Mode::{Blocks, Clock, Encoding, Intact, Pairs, Picks, Pops, Scans, Shape, Unordered};
+        let all = [Intact, Blocks, Unordered, Pairs, Picks, Pops, Scans, Clock, Encoding, Shape];
+        let found = all.into_iter().find(|mode| format!("{mode:?}").eq_ignore_ascii_case(word));
+        found.unwrap_or_else(|| panic!("{word} is no mode"))
+    }
+}
+
+/// A command.
+pub(crate) struct Step {
+    pub(crate) mode: Mode,
+    pub(crate) args: Vec<Vec<u8>>,
+}
+
+/// Empties both sides, runs the commands, and compares all keys. Returns the first difference.
+pub(crate) fn compare_sequence(
+    steps: &[Step],
+    ours: &mut dyn Side,
+    theirs: &mut dyn Side,
+) -> Result<(), String> {
+    let mut sides = Sides { ours, theirs };
+    for args in [&[&b"HELLO"[..], b"2"][..], &[b"SELECT", b"0"], &[b"FLUSHALL"]] {
+        sides.compare(Mode::Exact, args)?;
+    }
+    for (number, Step { mode, args }) in (1..).zip(steps) {
+        let args: Vec<_> = args.iter().map(Vec::as_slice).collect();
+        sides.compare(*mode, &args).map_err(|text| format!("command {number}: {text}"))?;
+    }
+    sides.compare_all_keys().map_err(|text| format!("at the end: {text}"))
+}
+
+struct Sides<'s> {
+    ours: &'s mut dyn Side,
+    theirs: &'s mut dyn Side,
+}
+
+/// Returns the command that reads all of a key of this type.
+fn reading<'k>(kind: &[u8], key: &'k [u8]) -> (Mode, Vec<&'k [u8]>) {
+    match kind {
+        b"list" => (Mode::Exact, vec![b"LRANGE", key, b"0", b"-1"]),
+        b"hash" => (Mode::Pairs, vec![b"HGETALL", key]),
+        b"set" => (Mode::Unordered, vec![b"SMEMBERS", key]),
+        b"zset" => (Mode::Exact, vec![b"ZRANGE", key, b"0", b"-1", b"WITHSCORES"]),
+        b"stream" => (Mode::Clock, vec![b"XINFO", b"STREAM", key, b"FULL", b"COUNT", b"0"]),
+        _ => (Mode::Exact, vec![b"GET", key]),
+    }
+}
+
+impl Sides<'_> {
+    fn compare_all_keys(&mut self) -> Result<(), String> {
+        for database in [b"0", b"1"] {
+            self.compare(Mode::Exact, &[b"SELECT", database])?;
+            self.compare(Mode::Unordered, &[b"KEYS", b"*"])?;
+            for key in self.theirs.say(&[b"KEYS", b"*"]).texts() {
+                let (mode, args) = reading(&self.theirs.say(&[b"TYPE", key]).text, key);
+                self.compare(mode, &args)?;
+                self.compare(Mode::Clock, &[b"PEXPIRETIME", key])?;
+            }
+        }
+        Ok(())
+    }
+
+    fn compare(&mut self, mode: Mode, args: &[&[u8]]) -> Result<(), String> {
+        let ours = run(self.ours, mode, args);
+        let is_refused = |(arg, error): &(&str, &str)| {
+            args.contains(&arg.as_bytes()) && ours.text.starts_with(error.as_bytes())
+        };
+        if REFUSALS.iter().any(is_refused) {
+            return Ok(());
+        }
+        let theirs = match mode {
+            Mode::Pops if args.len() > 1 => self.pop_from_a_copy(args),
+            _ => run(self.theirs, mode, args),
+        };
+        let is_alike = (ours.kind, ours.is_null, ours.items.len())
+            == (theirs.kind, theirs.is_null, theirs.items.len());
+        let is_same = match mode {
+            _ if args[0] == b"HELLO" => ours.kind == theirs.kind,
+            _ if ours.kind == b'-' || !is_alike => ours == theirs,
+            _ if args[0] == b"EVAL" => wrapped(&ours) == wrapped(&theirs),
+            Mode::Exact | Mode::Intact | Mode::Blocks | Mode::Scans => ours == theirs,
+            Mode::Unordered => sorted(&ours.items, 1) == sorted(&theirs.items, 1),
+            Mode::Pairs => sorted(&ours.items, 2) == sorted(&theirs.items, 2),
+            Mode::Picks => self.are_members(args, &ours.texts()),
+            Mode::Pops => self.remove_members(args[1], &ours.texts()),
+            Mode::Clock => is_near(&ours, &theirs, true),
+            Mode::Encoding => ours == theirs || is_string(&ours) && is_string(&theirs),
+            Mode::Shape => true,
+        };
+        if is_same { Ok(()) } else { Err(describe(args, &ours, &theirs)) }
+    }
+
+    fn pop_from_a_copy(&mut self, args: &[&[u8]]) -> Value {
+        self.theirs.say(&[b"COPY", args[1], b"copy"]);
+        let reply = self.theirs.say(&[&[args[0], b"copy"], &args[2..]].concat());
+        self.theirs.say(&[b"DEL", b"copy"]);
+        reply
+    }
+
+    fn remove_members(&mut self, key: &[u8], members: &[&[u8]]) -> bool {
+        let (args, count) = ([&[b"SREM", key], members].concat(), members.len().to_string());
+        members.is_empty() || self.theirs.say(&args).text == count.as_bytes()
+    }
+
+    fn are_members(&mut self, args: &[&[u8]], picked: &[&[u8]]) -> bool {
+        let kind = self.theirs.say(&[b"TYPE", args[1]]).text;
+        let all = self.theirs.say(&reading(&kind, args[1]).1);
+        let (all, width) = (all.texts(), if args.len() > 3 { 2 } else { 1 });
+        let all = all.chunks_exact(if kind == b"set" { 1 } else { 2 });
+        let all: BTreeSet<_> = all.filter_map(|member| member.get(..width)).collect();
+        let distinct: BTreeSet<_> = picked.chunks(width).collect();
+        let may_repeat = args.get(2).is_some_and(|count| count.starts_with(b"-"));
+        distinct.is_subset(&all) && (may_repeat || distinct.len() * width == picked.len())
+    }
+}
+
+fn run(side: &mut dyn Side, mode: Mode, args: &[&[u8]]) -> Value {
+    match mode {
+        Mode::Blocks => side.say_without_waiting(args),
+        Mode::Scans => scan(side, args),
+        _ => side.say(args),
+    }
+}
+
+/// Returns all that a scan finds, in order and each once.
+fn scan(side: &mut dyn Side, args: &[&[u8]]) -> Value {
+    let (mut cursor, mut found) = (args[2].to_vec(), BTreeSet::new());
+    let width = if args[0] == b"SSCAN" { 1 } else { 2 };
+    loop {
+        let reply = side.say(&[&args[..2], &[&cursor], &args[3..]].concat());
+        let [next, page] = &reply.items[..] else { return reply };
+        found.extend(page.items.chunks(width).map(<[Value]>::to_vec));
+        cursor.clone_from(&next.text);
+        if cursor == b"0" {
+            return Value { items: found.into_iter().flatten().collect(), ..page.clone() };
+        }
+    }
+}
+
+fn sorted(items: &[Value], width: usize) -> Vec<&[Value]> {
+    let mut chunks: Vec<_> = items.chunks(width).collect();
+    chunks.sort();
+    chunks
+}
+
+/// Shows a script's reply. Redis turns the number 2^63 into the lowest integer on some processors.
+fn wrapped(reply: &Value) -> String {
+    format!("{reply:?}").replace(":9223372036854775807", ":-9223372036854775808")
+}
+
+fn is_string(encoding: &Value) -> bool {
+    matches!(&encoding.text[..], b"int" | b"embstr" | b"raw")
+}
+
+/// Compares replies with times: a single number, one behind its name, or that of a pending entry.
+fn is_near(ours: &Value, theirs: &Value, is_time: bool) -> bool {
+    let time = |it: &Value| resp::parse_integer(&it.text).filter(|n| it.kind == b':' && *n >= 0);
+    if let (true, Some(ours), Some(theirs)) = (is_time, time(ours), time(theirs)) {
+        return ours.abs_diff(theirs) <= CLOCK_GAP_MAX;
+    }
+    let count = ours.items.len();
+    let is_pending = count > 2 && ours.items[count - 2..].iter().all(|it| it.kind == b':');
+    let is_item_near = |index: usize| {
+        let name = index.checked_sub(1).map_or(&[][..], |before| &ours.items[before].text);
+        let is_time = matches!(name, b"idle" | b"seen-time") || is_pending && index == count - 2;
+        name.starts_with(b"radix-tree")
+            || is_near(&ours.items[index], &theirs.items[index], is_time)
+    };
+    (ours.kind, ours.is_null, &ours.text, count)
+        == (theirs.kind, theirs.is_null, &theirs.text, theirs.items.len())
+        && (0..count).all(is_item_near)
+}
+
+/// Returns the command, and both replies around their first difference.
+fn describe(args: &[&[u8]], ours: &Value, theirs: &Value) -> String {
+    let args = args.iter().take(20).map(|it| format!("\"{:.50}\"", it.escape_ascii().to_string()));
+    let (ours, theirs) = (format!("{ours:?}"), format!("{theirs:?}"));
+    let same_len = ours.bytes().zip(theirs.bytes()).take_while(|(a, b)| a == b).count();
+    let [ours, theirs] = [&ours, &theirs].map(|text| &text[same_len.saturating_sub(100)..]);
+    format!(
+        "{}\n  ours:   {ours:.400}\n  theirs: {theirs:.400}",
+        args.collect::<Vec<_>>().join(" ")
+    )
+}

@@ -1,0 +1,156 @@
+//! The side in this process: requests run on a map, as they do on a server's records.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::UNIX_EPOCH;
+
+use bitcask::reserved::PREFIX;
+use names::PagesId;
+use redis::{CallContext, Current, Failure, Outcome, Records, Request, Version, Written};
+use resp::{Protocol, Writer};
+
+use super::compare::Side;
+use super::remote::Value;
+
+const LIMITS: protocol::Limits = protocol::Limits { key_len_max: 1024, value_len_max: 16 << 20 };
+
+/// Records, and a connection to them.
+pub(crate) struct Local {
+    records: BTreeMap<Vec<u8>, (Vec<u8>, Option<u64>)>,
+    cx: CallContext,
+}
+
+/// Returns whether this crate has a command, and it needs keys. A subcommand stands behind a space.
+pub(crate) fn needs_keys(name: &str) -> bool {
+    (0..10).any(|count| {
+        let args = name.split(' ').chain(["1"].repeat(count)).map(|word| word.as_bytes().into());
+        Request::parse(args.collect(), CallContext::new(LIMITS)).is_ok()
+    })
+}
+
+impl Local {
+    pub(crate) fn new(leaf_len_max: usize) -> Self {
+        let mut cx = CallContext::new(LIMITS);
+        cx.leaf_len_max = leaf_len_max;
+        Self { records: BTreeMap::new(), cx }
+    }
+
+    fn current(&self, name: &[u8]) -> Option<Current<'_>> {
+        let (value, expires_at_ms) = self.records.get(name)?;
+        let is_live = expires_at_ms.is_none_or(|at_ms| at_ms > self.cx.now_ms);
+        is_live.then_some(Current { value, expires_at_ms: *expires_at_ms })
+    }
+
+    fn live_keys(&self) -> impl Iterator<Item = (&[u8], Current<'_>)> {
+        let keys = self.records.keys().filter(|name| !names::is_page(name));
+        keys.filter_map(|name| Some((&name[..], self.current(name)?)))
+    }
+
+    /// Checks that each head reaches all pages with its id once, counts them, and owns their anchor.
+    pub(crate) fn check_pages(&self) -> Result<(), String> {
+        for (name, Current { value, .. }) in self.live_keys() {
+            let Some(id) = PagesId::in_head(value) else { continue };
+            let head = &mut &value[PREFIX.len() + 1 + size_of::<PagesId>()..];
+            let ([_, page_count], mut reached) = ([number(head), number(head)], Vec::new());
+            let [_, main, second] = [(); 3].map(|()| bytes(head));
+            [main, second].into_iter().for_each(|root| self.walk(id, root, &mut reached));
+            reached.sort();
+            let stored: BTreeSet<_> =
+                self.records.keys().filter(|it| it.starts_with(&id.page(0))).collect();
+            let owner = self.current(&id.anchor()).map(|anchor| anchor.value);
+            if !reached.iter().eq(stored) || reached.len() != page_count || owner != Some(name) {
+                return Err(format!("the pages of {} do not match its head", name.escape_ascii()));
+            }
+        }
+        Ok(())
+    }
+
+    fn walk(&self, id: PagesId, node: &[u8], reached: &mut Vec<Vec<u8>>) {
+        let [1..=u8::MAX, entries @ ..] = node else { return };
+        let rest = &mut { entries };
+        while !rest.is_empty() {
+            let (key_len, value_len) = (number(rest), number(rest));
+            let entry = rest.split_off(..key_len + value_len).unwrap();
+            let page = id.page(number(&mut &entry[key_len..]) as u64);
+            self.current(&page).inspect(|child| self.walk(id, child.value, reached));
+            reached.push(page);
+        }
+    }
+
+    fn execute(&mut self, args: &[&[u8]], reply: &mut Vec<u8>) {
+        let mut out = Writer::new(reply, self.cx.protocol);
+        match args {
+            [b"HELLO", version] => {
+                self.cx.protocol = if *version == b"3" { Protocol::Resp3 } else { Protocol::Resp2 };
+                Writer::new(reply, self.cx.protocol).map(0);
+            }
+            [b"SELECT", [digit]] => {
+                self.cx.database = digit - b'0';
+                out.simple("OK");
+            }
+            [b"FLUSHALL"] => {
+                self.records.clear();
+                out.simple("OK");
+            }
+            [b"KEYS", b"*"] => {
+                let keys = self.live_keys().filter_map(|(name, _)| names::key_in(name));
+                let keys: Vec<_> = keys.filter(|it| it.0 == self.cx.database).collect();
+                out.array(keys.len());
+                keys.iter().for_each(|(_, key)| out.bulk(key));
+            }
+            _ => match Request::parse(args.iter().map(|arg| (*arg).into()).collect(), self.cx) {
+                Ok(request) => request.run(self, reply),
+                Err(Failure(text)) if text.contains("Wrong number") => out.error(wrong_arity(args)),
+                Err(Failure(text)) => out.error(text.as_bytes()),
+            },
+        }
+    }
+}
+
+/// Returns what a connection replies where [`Request::parse`] has the error for scripts.
+fn wrong_arity(args: &[&[u8]]) -> String {
+    let name = |count| String::from_utf8_lossy(&args[..count].join(&b' ')).to_lowercase();
+    let name = if needs_keys(&name(1)) { name(1) } else { name(2).replace(' ', "|") };
+    format!("ERR wrong number of arguments for '{name}' command")
+}
+
+fn number(rest: &mut &[u8]) -> usize {
+    match usize::from(*rest.split_off_first().unwrap()) {
+        last @ ..0x80 => last,
+        byte => byte & 0x7f | number(rest) << 7,
+    }
+}
+
+fn bytes<'b>(rest: &mut &'b [u8]) -> &'b [u8] {
+    let len = number(rest);
+    rest.split_off(..len).unwrap()
+}
+
+impl Side for Local {
+    fn say(&mut self, args: &[&[u8]]) -> Value {
+        self.cx.now_ms = UNIX_EPOCH.elapsed().unwrap().as_millis().try_into().unwrap();
+        let mut reply = Vec::new();
+        self.execute(args, &mut reply);
+        let rest = &mut &reply[..];
+        let value = Value::read(rest);
+        assert!(rest.is_empty(), "{} has two replies", args.join(&b' ').escape_ascii());
+        value
+    }
+}
+
+impl Records for Local {
+    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
+        look(self.current(key));
+        Ok(())
+    }
+
+    fn version(&mut self, key: &[u8], _: u64) -> Outcome<Version> {
+        Ok(Version { number: 1, is_live: self.current(key).is_some() })
+    }
+
+    fn write(&mut self, key: &[u8], written: Written) {
+        match written {
+            Some(record) => self.records.insert(key.to_vec(), record),
+            None => self.records.remove(key),
+        };
+    }
+}

@@ -1,0 +1,71 @@
+//! Random sequences of commands go to `redis-server` and to this crate, and must get the same replies.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `templates`, `templates/*.txt` | draws commands; describes the format |
+//! | `compare` | runs a sequence on two sides; lists the intended differences |
+//! | `remote` | a side behind a socket; starts `redis-server` |
+//! | `local` | the side in this process, on a map; checks its pages |
+//!
+//! | variable | meaning |
+//! |---|---|
+//! | `DIFFERENTIAL_SEEDS` | `500` for so many seeds, or `37..38` |
+//! | `DIFFERENTIAL_FAMILY` | the file of templates that gives most commands, such as `lists` |
+//! | `DIFFERENTIAL_ADDRESS` | compares the Ringcask at this address, and **deletes all its keys** |
+#![cfg(test)]
+
+mod compare;
+mod local;
+mod remote;
+mod templates;
+
+use std::env;
+use std::ops::Range;
+
+use compare::{Side as _, compare_sequence};
+use local::Local;
+use remote::{Reference, Remote};
+use templates::Templates;
+
+const SEED_COUNT: u64 = 48;
+
+fn seeds() -> Range<u64> {
+    let Ok(text) = env::var("DIFFERENTIAL_SEEDS") else { return 0..SEED_COUNT };
+    let (start, end) = text.split_once("..").unwrap_or(("0", &text));
+    start.parse().expect("a seed is a number")..end.parse().expect("a seed is a number")
+}
+
+#[test]
+fn random_commands_get_the_replies_of_redis() {
+    let Some(mut reference) = Reference::start() else { return };
+    let (templates, family) = (Templates::load(), env::var("DIFFERENTIAL_FAMILY").ok());
+    let address = env::var("DIFFERENTIAL_ADDRESS").ok();
+    let mut remote = address.map(|it| Remote::connect(it.parse().expect("an address and a port")));
+    let mut differences = Vec::new();
+    for seed in seeds() {
+        let steps = templates.sequence(seed, family.as_deref());
+        let mut local = Local::new(*fastrand::Rng::with_seed(!seed).choice(&[64, 1024]).unwrap());
+        let compared = match &mut remote {
+            Some(remote) => compare_sequence(&steps, remote, &mut reference.remote),
+            None => compare_sequence(&steps, &mut local, &mut reference.remote),
+        };
+        let checked = compared.and_then(|()| local.check_pages());
+        differences.extend(checked.err().map(|text| format!("seed {seed}: {text}")));
+        if differences.len() == 12 {
+            break;
+        }
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
+#[test]
+fn each_command_that_needs_keys_has_a_template() {
+    let Some(mut reference) = Reference::start() else { return };
+    let templates = Templates::load();
+    let all = reference.remote.say(&[b"COMMAND", b"LIST"]).items;
+    let names = all.iter().map(|name| String::from_utf8_lossy(&name.text).replace('|', " "));
+    // A connection turns a hash into its script before there is a request.
+    let names = names.filter(|name| !name.starts_with("evalsha"));
+    let missing: Vec<_> = names.filter(|it| local::needs_keys(it) && !templates.has(it)).collect();
+    assert!(missing.is_empty(), "{missing:?} have no line in templates/*.txt");
+}

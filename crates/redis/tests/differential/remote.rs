@@ -1,0 +1,128 @@
+//! A side behind a socket, its replies, and the `redis-server` of a test.
+
+use std::io::{BufRead, BufReader, ErrorKind, Write as _, stderr};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+use std::{env, fmt};
+
+use super::compare::Side;
+
+const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A reply. Unlike [`resp::Reply`], it keeps all that tells two replies apart.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Value {
+    /// Its first byte.
+    pub(crate) kind: u8,
+    pub(crate) is_null: bool,
+    pub(crate) text: Vec<u8>,
+    /// A map has its keys and values in turn.
+    pub(crate) items: Vec<Value>,
+}
+
+impl Value {
+    pub(crate) fn read(input: &mut impl BufRead) -> Self {
+        let mut line = Vec::new();
+        input.read_until(b'\n', &mut line).expect("a reply comes");
+        let [kind, text @ .., b'\r', b'\n'] = &line[..] else { panic!("a reply is cut short") };
+        let mut value = Self { kind: *kind, ..Self::default() };
+        match (kind, String::from_utf8_lossy(text).parse::<usize>()) {
+            (b'$' | b'=', Ok(len)) => {
+                value.text.resize(len + 2, 0);
+                input.read_exact(&mut value.text).expect("a reply is whole");
+                value.text.truncate(len);
+            }
+            (b'*' | b'~' | b'%', Ok(count)) => {
+                let count = if *kind == b'%' { 2 * count } else { count };
+                value.items = (0..count).map(|_| Self::read(input)).collect();
+            }
+            (b'$' | b'*' | b'_', _) => value.is_null = true,
+            _ => value.text = text.to_vec(),
+        }
+        value
+    }
+
+    /// Returns the texts of all its parts, in order.
+    pub(crate) fn texts(&self) -> Vec<&[u8]> {
+        match self.kind {
+            b'*' | b'~' | b'%' => self.items.iter().flat_map(Self::texts).collect(),
+            _ if self.is_null || self.kind == b'-' => Vec::new(),
+            _ => vec![&self.text],
+        }
+    }
+}
+
+impl fmt::Debug for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let null = if self.is_null { "null" } else { "" };
+        write!(f, "{}{null}{}", char::from(self.kind), self.text.escape_ascii())?;
+        if self.items.is_empty() { Ok(()) } else { self.items.fmt(f) }
+    }
+}
+
+/// A connection.
+pub(crate) struct Remote(BufReader<TcpStream>);
+
+impl Remote {
+    pub(crate) fn connect(address: SocketAddr) -> Self {
+        let stream = TcpStream::connect(address).expect("the server listens");
+        stream.set_read_timeout(Some(REPLY_TIMEOUT)).unwrap();
+        Self(BufReader::new(stream))
+    }
+}
+
+impl Side for Remote {
+    fn say(&mut self, args: &[&[u8]]) -> Value {
+        let mut request = Vec::new();
+        resp::write_request(&mut request, args.iter().copied());
+        self.0.get_mut().write_all(&request).unwrap();
+        Value::read(&mut self.0)
+    }
+
+    fn say_without_waiting(&mut self, args: &[&[u8]]) -> Value {
+        self.say(&[b"MULTI"]);
+        let queued = self.say(args);
+        self.say(&[b"EXEC"]).items.pop().unwrap_or(queued)
+    }
+}
+
+/// A `redis-server`, which ends with it.
+pub(crate) struct Reference {
+    pub(crate) remote: Remote,
+    process: Child,
+}
+
+impl Reference {
+    /// Starts it, unless it is not installed. In CI it must be.
+    pub(crate) fn start() -> Option<Self> {
+        let is_ci = env::var("CI").is_ok_and(|ci| ci == "true");
+        for _ in 0..5 {
+            let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|it| it.local_addr());
+            let (address, mut command) = (free.unwrap(), Command::new("redis-server"));
+            command.args(["--port", &address.port().to_string(), "--bind", "127.0.0.1"]);
+            command.args(["--save", "", "--dir", env!("CARGO_TARGET_TMPDIR")]);
+            let mut process = match command.stdout(Stdio::piped()).spawn() {
+                Err(error) if error.kind() == ErrorKind::NotFound && !is_ci => {
+                    let text = b"SKIPPED: the reference is Debian's package redis-server\n";
+                    stderr().write_all(text).unwrap();
+                    return None;
+                }
+                spawned => spawned.expect("redis-server starts"),
+            };
+            // If another process has taken the port meanwhile, the log ends without this line.
+            let mut log = BufReader::new(process.stdout.as_mut().unwrap()).lines();
+            if log.any(|line| line.unwrap().contains("Ready to accept connections")) {
+                return Some(Self { remote: Remote::connect(address), process });
+            }
+            process.wait().unwrap();
+        }
+        panic!("redis-server does not start");
+    }
+}
+
+impl Drop for Reference {
+    fn drop(&mut self) {
+        drop(self.process.kill().and_then(|()| self.process.wait()));
+    }
+}

@@ -1,0 +1,210 @@
+//! Draws commands from the files in `templates/`, one for each family.
+//!
+//! A line is a rule, `name = words`, which all files can use, or a template, `[weight] [mode] WORDS`.
+//! The weight is 1 unless it is given. [`Mode`] says how replies are compared. Brackets and bars stand
+//! between spaces.
+//!
+//! | in a line | gives |
+//! |---|---|
+//! | `a \| b`, `( a \| b )` | one of them |
+//! | `[ a ]` | it, or nothing |
+//! | `{ a }`, `{{ a }}` | it 1 to 3 times; up to 150 times |
+//! | `<name>` | what that rule gives. Within a word, its words are joined |
+//! | `<-3..9>` | a number from -3 to 9 |
+//! | `<x*40>` | 40 times `x` |
+//! | `<step>`, `<past>` | the number of this command in its sequence; that of an earlier one |
+//! | `""`, `"\xff"`, `"("` | a word with quotes as for `redis-cli`, but without spaces |
+//!
+//! Some commands are then spoilt: an argument is replaced or added, or the last ones are cut off.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use fastrand::Rng;
+
+use super::compare::{Mode, Step};
+
+const STEP_COUNT: usize = 500;
+
+/// None is a time to live that would end during a sequence.
+const JUNK: [&str; 8] =
+    ["", "x", "0", "-1", "1.5", "9223372036854775807", "-9223372036854775808", "nan"];
+
+const SCRIPTS: [&str; 2] =
+    ["return redis.pcall(unpack(ARGV))", "redis.setresp(3) return redis.pcall(unpack(ARGV))"];
+
+/// Alternatives, each of which is a row of parts.
+type Choice = Vec<Vec<Part>>;
+
+#[derive(Clone)]
+enum Part {
+    Word(String),
+    /// A choice that is drawn from so many to so many times.
+    Repeated(Choice, usize, usize),
+}
+
+#[derive(Clone)]
+struct Template {
+    mode: Mode,
+    /// Its first words in capitals, which are never spoilt.
+    name: Vec<String>,
+    choice: Choice,
+}
+
+/// The rules and the templates of all families.
+#[derive(Default)]
+pub(crate) struct Templates {
+    rules: BTreeMap<String, Choice>,
+    families: BTreeMap<String, Vec<Template>>,
+}
+
+/// Reads words up to the bracket that closes them.
+fn parse<'t>(words: &mut impl Iterator<Item = &'t str>) -> Choice {
+    let (mut choice, mut row) = (Vec::new(), Vec::new());
+    while let Some(word) = words.next() {
+        match word {
+            ")" | "]" | "}" | "}}" => break,
+            "|" => choice.push(std::mem::take(&mut row)),
+            "(" => row.push(Part::Repeated(parse(words), 1, 1)),
+            "[" => row.push(Part::Repeated(parse(words), 0, 1)),
+            "{" => row.push(Part::Repeated(parse(words), 1, 3)),
+            "{{" => row.push(Part::Repeated(parse(words), 1, 150)),
+            word => row.push(Part::Word(word.to_owned())),
+        }
+    }
+    choice.push(row);
+    choice
+}
+
+impl Templates {
+    pub(crate) fn load() -> Self {
+        // Tests of the whole workspace include this file too.
+        let roots = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+        let mut folders = roots.map(|root| root.join("crates/redis/tests/differential/templates"));
+        let mut all = Self::default();
+        for file in fs::read_dir(folders.find(|it| it.is_dir()).unwrap()).unwrap() {
+            let path = file.unwrap().path();
+            let (family, text) = (path.file_stem().unwrap(), fs::read_to_string(&path).unwrap());
+            let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+            lines.for_each(|line| all.add(&family.to_string_lossy(), line));
+        }
+        all
+    }
+
+    fn add(&mut self, family: &str, line: &str) {
+        if let Some((name, rule)) = line.split_once(" = ").filter(|it| !it.0.contains(' ')) {
+            let old = self.rules.insert(name.to_owned(), parse(&mut rule.split_whitespace()));
+            return assert!(old.is_none(), "there are two rules for <{name}>");
+        }
+        let mut words = line.split_whitespace().peekable();
+        let weight = words.next_if(|word| word.parse::<usize>().is_ok());
+        let mode = words.next_if(|word| word.starts_with(char::is_lowercase));
+        let name = words.clone().take_while(|word| word.starts_with(char::is_uppercase));
+        let name = name.take(2).map(str::to_lowercase).collect();
+        let template =
+            Template { mode: mode.map_or(Mode::Exact, Mode::of), name, choice: parse(&mut words) };
+        let copies = vec![template; weight.map_or(1, |weight| weight.parse().unwrap())];
+        self.families.entry(family.to_owned()).or_default().extend(copies);
+    }
+
+    /// Returns whether a command has a template. A subcommand stands behind a space.
+    pub(crate) fn has(&self, name: &str) -> bool {
+        let name: Vec<_> = name.split(' ').map(str::to_owned).collect();
+        self.families.values().flatten().any(|template| template.name.starts_with(&name))
+    }
+
+    /// Returns the commands of a seed. Most are of one family, so that its collections grow.
+    pub(crate) fn sequence(&self, seed: u64, family: Option<&str>) -> Vec<Step> {
+        let families: Vec<_> = self.families.values().collect();
+        let in_turn = families[usize::try_from(seed).unwrap() % families.len()];
+        let favourite = family.map_or(in_turn, |name| &self.families[name]);
+        let mut draw = Draw { rules: &self.rules, random: Rng::with_seed(seed), step: 0 };
+        let step = |step| {
+            draw.step = step;
+            let plain = |name: &str, number: u8| Step {
+                mode: Mode::Exact,
+                args: vec![name.into(), number.to_string().into()],
+            };
+            let family = match draw.random.u8(..100) {
+                0 => return plain("SELECT", draw.random.u8(..4) / 3),
+                1 | 2 => return plain("HELLO", draw.random.u8(2..=3)),
+                3..15 => draw.random.choice(&families).unwrap(),
+                _ => favourite,
+            };
+            let template = draw.random.choice(family).unwrap();
+            draw.command(template)
+        };
+        (1..=STEP_COUNT).map(step).collect()
+    }
+}
+
+struct Draw<'t> {
+    rules: &'t BTreeMap<String, Choice>,
+    random: Rng,
+    step: usize,
+}
+
+impl Draw<'_> {
+    fn command(&mut self, template: &Template) -> Step {
+        let (mut args, mode) = (self.choose(&template.choice), template.mode);
+        let index = self.random.usize(template.name.len()..=args.len());
+        let junk = self.random.choice(JUNK).unwrap().into();
+        match self.random.u8(..30) {
+            // Redis would try to reply with 2^63 elements, or be given a cursor that it never made.
+            _ if matches!(mode, Mode::Picks | Mode::Scans) => {}
+            _ if mode == Mode::Intact => {}
+            0 => args.truncate(index),
+            1..=3 if index < args.len() => args[index] = junk,
+            1..=3 => args.push(junk),
+            _ => {}
+        }
+        if mode == Mode::Exact && self.random.u8(..12) == 0 {
+            args.splice(..0, ["EVAL", self.random.choice(SCRIPTS).unwrap(), "0"].map(Vec::from));
+        }
+        Step { mode, args }
+    }
+
+    fn choose(&mut self, choice: &Choice) -> Vec<Vec<u8>> {
+        let mut args = Vec::new();
+        for part in self.random.choice(choice).unwrap() {
+            match part {
+                Part::Word(word) => args.extend(self.expand(word)),
+                Part::Repeated(choice, min, max) => {
+                    (0..self.random.usize(min..=max))
+                        .for_each(|_| args.extend(self.choose(choice)));
+                }
+            }
+        }
+        args
+    }
+
+    fn expand(&mut self, word: &str) -> Vec<Vec<u8>> {
+        if word.starts_with('"') {
+            return resp::split_words(word.as_bytes()).expect("quotes are balanced");
+        }
+        let Some((before, rest)) = word.split_once('<') else { return vec![word.into()] };
+        let (name, after) = rest.split_once('>').expect("angle brackets are balanced");
+        let words = self.variable(name);
+        if before.is_empty() && after.is_empty() {
+            return words;
+        }
+        vec![[before.into(), words.concat(), self.expand(after).concat()].concat()]
+    }
+
+    fn variable(&mut self, name: &str) -> Vec<Vec<u8>> {
+        let text = match (name, name.split_once(".."), name.split_once('*')) {
+            ("step", ..) => self.step.to_string(),
+            ("past", ..) => self.random.usize(..=self.step).to_string(),
+            (_, Some((min, max)), _) => {
+                self.random.i64(min.parse::<i64>().unwrap()..=max.parse().unwrap()).to_string()
+            }
+            (_, _, Some((text, count))) => text.repeat(count.parse().unwrap()),
+            _ => {
+                let rule = self.rules.get(name);
+                return self.choose(rule.unwrap_or_else(|| panic!("<{name}> has no rule")));
+            }
+        };
+        vec![text.into()]
+    }
+}
