@@ -30,7 +30,8 @@ pub(crate) struct Health {
     pub(crate) advanced_at: Time,
     /// When it last answered on the data connection.
     pub(crate) answered_at: Time,
-    /// When a data connection first ended after its last answer, or since when it then owed one.
+    /// When a data connection first ended after its last answer, or since when it owed one when
+    /// the connection ended or its answer became overdue.
     pub(crate) broken_at: Option<Time>,
     /// Whether the latest attempt to connect was refused, and the peer has not been heard since.
     pub(crate) is_refusing: bool,

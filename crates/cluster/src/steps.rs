@@ -101,7 +101,8 @@ pub enum Step {
     Look(Read),
     /// Locks keys, and reads them.
     Lock(Lock),
-    /// Makes an attempt's locks, and its request that waits for some, last for another lifetime.
+    /// Makes an attempt's locks, and its request that waits for some, last for another lifetime. The answer
+    /// says that all which it has read in the slot is committed.
     Renew(Name),
     /// Makes an attempt's locks and these changes durable, until the home slot has decided.
     Vote(Name, SlotId, Vec<Edit>),

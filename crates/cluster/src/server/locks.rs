@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use crate::event::{Action, Ask, OpId, Refusal, Reply};
 use crate::lock_table::{Candidate, Holder, LockTable};
+use crate::replica::{Phase, Primary};
 use crate::rules::clearings;
 use crate::server::credit::WAIT_MAX;
 use crate::server::server_machine::{Context, Server};
@@ -95,7 +96,12 @@ impl Server {
     /// Returns whether a get at the primary must wait for a vote, and lets it wait. Gets read published
     /// records, so it also waits until the vote's changes are. Later votes do not concern it.
     pub(super) fn holds_get(&mut self, slot: SlotId, op: OpId, key: &Bytes) -> bool {
-        let replica = self.replica(slot).filter(|it| it.has_votes && it.primary().is_some());
+        // A new primary has not read the votes yet, and refuses the get.
+        let knows_votes = |primary: &Primary| {
+            primary.phase != Phase::Reconciling || mutant!("a get waits by votes that are not read")
+        };
+        let replica =
+            self.replica(slot).filter(|it| it.has_votes && it.primary().is_some_and(knows_votes));
         let Some(replica) = replica else { return false };
         let is_locked = self.is_locked(slot, key, false);
         let pending = replica.pending.newest(key).filter(|_| !is_locked);

@@ -28,11 +28,13 @@ impl Server {
             let is_overdue = self.overdue(peer, owes_since, now).is_some();
             let (silence, was_heard) = self.silence(*id, Time(0), now);
             let is_heard = was_heard && silence < self.config.silence_max;
-            (stall, stall.is_none() && !is_overdue && is_heard)
+            (stall, stall.is_none() && !is_overdue && is_heard, owes_since.filter(|_| is_overdue))
         };
         let verdicts: Vec<_> = self.peers.iter().map(judge).collect();
-        for (peer, verdict) in self.peers.values_mut().zip(verdicts) {
-            (peer.health.stall, peer.health.is_well) = verdict;
+        for (peer, (stall, is_well, overdue_since)) in self.peers.values_mut().zip(verdicts) {
+            (peer.health.stall, peer.health.is_well) = (stall, is_well);
+            // Slots that were idle so far do not wait for it anew.
+            peer.health.broken_at = peer.health.broken_at.or(overdue_since);
         }
     }
 
@@ -73,7 +75,8 @@ impl Server {
             let waited = self.pauses.awake(follower.owes_since?, now);
             return Some(waited).filter(|waited| *waited >= self.config.prepare_max + patience);
         }
-        let broken_at = peer.health.broken_at.filter(|_| !follower.is_live());
+        let is_awaited = !follower.is_live() || follower.owes_since.is_some();
+        let broken_at = peer.health.broken_at.filter(|_| is_awaited);
         let broken_at = broken_at.map(|at| at.max(follower.listed_at));
         self.overdue(peer, follower.owes_since.into_iter().chain(broken_at).min(), now)
     }

@@ -73,7 +73,7 @@ impl Server {
             }
             Step::Renew(name) => {
                 self.locks.get_mut(&slot).into_iter().for_each(|it| it.renew(name, cx.now));
-                Done::Now(Answer::Yes)
+                Done::Told(Answer::Yes)
             }
             Step::Vote(name, home, edits) => self.vote(slot, (name, home), edits, cx)?,
             Step::Commit(commit) => self.commit_attempt(slot, op, commit, cx)?,

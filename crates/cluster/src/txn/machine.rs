@@ -93,6 +93,8 @@ enum Phase {
     New,
     Reading,
     Running,
+    /// It waits until what a run without changes has read is committed.
+    Confirming,
     /// It makes sure that a run without changes saw one moment.
     Checking,
     Voting,
@@ -357,6 +359,7 @@ impl Transaction {
                 let is_long = self.is_long || page_count > ROUND_PAGE_COUNT;
                 cx.actions.push(Action::Run { now_ms, is_long });
             }
+            Phase::Confirming => self.conclude(cx),
             Phase::Checking => self.end_with_run(false, cx),
             Phase::Voting => self.send_commit(cx),
             Phase::Committing { .. } => {
@@ -445,6 +448,13 @@ impl Transaction {
         let first = first.filter(|_| !mutant!("a repetition with another home"));
         let first = first.map(|key| cx.view.map.ring().slot_of(token_of(key)));
         let Some(home) = first.or(edits.iter().max_by_key(merit).map(|(slot, _)| *slot)) else {
+            // Until a pending value is committed, others read the one before it. So no lock may end sooner.
+            let may_be_pending = used.len() > 1 && !self.plan.is_standalone;
+            let is_confirmed = self.phase == Phase::Confirming;
+            if may_be_pending && !is_confirmed && !mutant!("locks ended while a read is pending") {
+                let steps = used.into_keys().map(|slot| (slot, Step::Renew(name)));
+                return self.begin_round(Phase::Confirming, steps.collect(), cx);
+            }
             slots.retain(|slot| !used.contains_key(slot));
             let steps = used.into_keys().map(|slot| (slot, Step::Resolve(name, false)));
             return self.begin_round(Phase::Checking, steps.collect(), cx);

@@ -11,7 +11,8 @@
 //! resolve ▶ the other slots apply their votes, and the home forgets the commit      in the background
 //! ```
 //!
-//! An update that changes nothing is answered when all its locks are found standing. One that cannot
+//! An update that changes nothing is answered when what it has read is committed, and then all its locks
+//! are found standing. One that cannot
 //! change anything takes no locks: it reads all keys twice, and equal versions are the state of the
 //! moment between (R45).
 //!

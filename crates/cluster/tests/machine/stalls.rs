@@ -125,6 +125,23 @@ fn a_dead_data_connection_that_breaks_at_last_does_not_delay_the_accusation_r16(
 }
 
 #[test]
+fn a_slot_that_was_idle_does_not_wait_anew_for_a_dead_data_connection_r16() {
+    let mut host = Host::new((0..2).map(|at| (slot(at), held(1, ME, &[C], None))).collect());
+    host.connect_all();
+    follow(&mut host, C);
+    let is_removed = |host: &mut Host, index, limit| {
+        host.send(slot(index), b"k", put(b"v"));
+        host.actions.clear();
+        (0..limit / 50).for_each(|_| _ = accused_after(host, ms(50), |it| Heard::of(C).both(it)));
+        let asked = host.asked();
+        host.settle();
+        asked.iter().any(|it| matches!(it, Change::Remove { slot: of, .. } if *of == slot(index)))
+    };
+    assert!(is_removed(&mut host, 0, 5000));
+    assert!(is_removed(&mut host, 1, 1000));
+}
+
+#[test]
 fn a_server_that_stalled_is_promoted_only_after_ten_seconds_r28() {
     assert_caught(&["a stalled server promoted at once"], || {
         let (mut host, link) = primary();

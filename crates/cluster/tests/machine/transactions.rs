@@ -128,6 +128,11 @@ impl Rounds {
     fn play(&mut self) -> Vec<(usize, Reply)> {
         self.host.wait(ms(1));
         self.host.step(cluster::Event::Durable(cluster::Storage::appended(&self.host.storage)));
+        self.deliver()
+    }
+
+    /// Does that without a sync.
+    fn deliver(&mut self) -> Vec<(usize, Reply)> {
         let mut ended = Vec::new();
         for action in std::mem::take(&mut self.host.actions) {
             match action {
@@ -203,6 +208,21 @@ fn a_slot_that_was_only_read_votes_too_r40() {
         let (_, reply) = (0..9).find_map(|_| rounds.play().pop()).unwrap();
         let counts = rounds.host.machine.transaction_counts(rounds.host.now);
         refusal_in(&reply).is_none() && counts.vote_count == 1
+    });
+}
+
+#[test]
+fn an_attempt_without_changes_keeps_all_locks_until_what_it_has_read_is_committed_r40() {
+    assert_caught(&["locks ended while a read is pending"], || {
+        let (mut rounds, keys) = (Rounds::new(), vec![key_of(0), key_of(1)]);
+        rounds.host.send(slot(0), &key_of(0), put(b"pending"));
+        let plan = Plan { keys: keys.clone(), is_write: true, ..Plan::default() };
+        rounds.clients.insert(0, (Transaction::new(plan), Script(keys, Vec::new())));
+        rounds.step(0, Event::Tick);
+        assert!((0..9).all(|_| rounds.deliver().is_empty()));
+        let holder_count = rounds.host.machine.transaction_counts(rounds.host.now).holder_count;
+        let (_, reply) = (0..9).find_map(|_| rounds.play().pop()).unwrap();
+        refusal_in(&reply).is_none() && holder_count == 2
     });
 }
 

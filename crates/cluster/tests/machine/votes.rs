@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use cluster::txn::{Answer, Commit, Edit, Found, Lock, Name, Read, Settlement, Step, Wire};
 use cluster::{
-    Action, Ask, Bytes, Compute, Epoch, Event, Lsn, Records, Refusal, Reply, Slot, SlotId, Update,
+    Action, Ask, Bytes, Compute, Epoch, Event, Lsn, Records, Refusal, Reply, Slot, SlotId,
+    SlotMessage, State, Update,
 };
 use sim::disk::Disk as _;
 
@@ -196,6 +197,30 @@ fn a_get_waits_for_a_vote_and_then_until_its_changes_are_published_r42() {
         host.ack(host.out(B));
         crate::reads::read(&mut host);
         matches!(host.reply(op), Some(Reply::Value(Some((value, _)))) if *value == *b"new")
+    });
+}
+
+#[test]
+fn a_get_that_comes_before_a_new_primary_has_read_the_votes_does_not_pass_one_r42() {
+    assert_caught(&["a get waits by votes that are not read"], || {
+        let mut host = replicated();
+        take(&mut host, [lock(1, "k"), vote(1, "k")]);
+        host.ack(host.out(B));
+        take(&mut host, [Step::Resolve(name(1), true), lock(2, "k"), vote(2, "k")]);
+        for (epoch, primary, replica) in [(2, B, ME), (3, ME, B)] {
+            let listed = Slot { term: Epoch(epoch), ..held(epoch, primary, &[replica], None) };
+            host.change(vec![], vec![(slot(0), listed)]);
+        }
+        host.wait(ms(200));
+        let op = host.send(slot(0), b"k", Ask::Get);
+        let link = host.greet(B);
+        host.echo(link);
+        let (commit, held) = (Epoch(1).lsn(3), Epoch(1).lsn(3));
+        let state = State { commit, held, is_last: true, ..State::default() };
+        host.tell(host.out(B), 3, SlotMessage::State(state));
+        host.ack(host.out(B));
+        crate::reads::read(&mut host);
+        !matches!(host.reply(op), Some(Reply::Value(_)))
     });
 }
 
