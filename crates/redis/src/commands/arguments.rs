@@ -14,6 +14,11 @@ impl Call<'_> {
         self.arg(index).eq_ignore_ascii_case(word.as_bytes())
     }
 
+    /// Returns whether an argument is this option, and another one follows.
+    pub(super) fn is_option(&self, index: usize, word: &str) -> bool {
+        self.is(index, word) && index + 1 < self.args.len()
+    }
+
     /// Returns an argument as a number from `min` on. Anything else gets this error.
     pub(super) fn at_least(&self, index: usize, min: usize, error: &'static str) -> Outcome<usize> {
         let number = self.integer(index).ok().and_then(|number| usize::try_from(number).ok());

@@ -25,6 +25,8 @@ pub(super) static COMMANDS: &[Command] = &[
     command("object|help", 2, "loading stale", (0, 0, 0), Session(help), "generic 6.2.0", "Lists the subcommands"),
     command("script|help", 2, "loading stale", (0, 0, 0), Session(help), "scripting 5.0.0", "Lists the subcommands"),
     command("slowlog|help", 2, "loading stale", (0, 0, 0), Session(help), "server 6.2.0", "Lists the subcommands"),
+    command("xgroup|help", 2, "loading stale", (0, 0, 0), Session(help), "stream 5.0.0", "Lists the subcommands"),
+    command("xinfo|help", 2, "loading stale", (0, 0, 0), Session(help), "stream 5.0.0", "Lists the subcommands"),
 ];
 
 fn command_count(_: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {

@@ -163,6 +163,12 @@ fn execute(
         Ok(call) if script.is_read_only && call.command.is(flag::WRITE) => {
             "ERR Write commands are not allowed from read-only scripts."
         }
+        Ok(call)
+            if call.command.group.starts_with("stream") && matches!(call.wait(), Ok(Some(_))) =>
+        {
+            let name = call.arg(0).escape_ascii();
+            &format!("ERR {name} command is not allowed with BLOCK option from scripts")
+        }
         Ok(call) if call.command.is(flag::SELECTS) => {
             let mut out = Writer::new(&mut reply, protocol);
             match call.database(1).map(|database| script.database.set(database)) {

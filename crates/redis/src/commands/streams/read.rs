@@ -1,0 +1,239 @@
+//! `XREAD` and `XREADGROUP`. Their function is one try, which never waits.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::ops::Range;
+use std::time::Duration;
+
+use resp::{Protocol, Reply, Writer, read_reply};
+
+use super::group::{Group, Pending};
+use super::id::Id;
+use super::limit;
+use super::stream::{Stream, first, write_entry};
+use crate::call::{Call, Failure, Outcome};
+use crate::collection::Database;
+use crate::command::{Wait, flag};
+use crate::keyspace::{REPLY_LEN_MAX, too_long};
+use crate::request::Request;
+use crate::server::Server;
+use crate::tree::Order;
+
+const UNBALANCED: &str =
+    "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.";
+const ONLY_WITHOUT_GROUP: &str = "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.";
+const ONLY_WITH_GROUP: &str = "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.";
+
+/// What `>` stands for: the entries that no consumer was given.
+const NEW: Id = Id::MAX;
+
+#[derive(Default)]
+struct Options {
+    wait: Option<Wait>,
+    count: usize,
+    /// The position of the group's name. The consumer's follows.
+    group: Option<usize>,
+    is_unacknowledged: bool,
+    /// The positions of the keys. Their ids follow.
+    keys: Range<usize>,
+}
+
+impl Options {
+    fn parse(call: &Call<'_>) -> Outcome<Self> {
+        let (mut options, mut index) = (Self::default(), 1);
+        let needs_group = call.command.is(flag::WRITE);
+        let check = |option| match needs_group {
+            true => Ok(()),
+            false => Err(format!(
+                "ERR The {option} option is only supported by XREADGROUP. You called XREAD instead."
+            )),
+        };
+        while !call.is_option(index, "streams") {
+            index += if call.is_option(index, "block") {
+                options.wait = Some(wait_in_ms(call, index + 1)?);
+                2
+            } else if call.is_option(index, "count") {
+                options.count = call.clamped(index + 1)?;
+                2
+            } else if call.is(index, "group") && index + 2 < call.args.len() {
+                options.group = check("GROUP").map(|()| Some(index + 1))?;
+                3
+            } else if call.is(index, "noack") {
+                options.is_unacknowledged = check("NOACK").map(|()| true)?;
+                1
+            } else {
+                return Err(Failure::SYNTAX);
+            };
+        }
+        match call.args_from(index + 1).len() {
+            count if count % 2 == 1 => Err(UNBALANCED.into()),
+            _ if needs_group && options.group.is_none() => {
+                Err("ERR Missing GROUP option for XREADGROUP".into())
+            }
+            count => Ok(Self { keys: index + 1..index + 1 + count / 2, ..options }),
+        }
+    }
+
+    /// Returns the id after which the stream with the key at `index` is read.
+    fn id_for(&self, call: &Call<'_>, index: usize, stream: &Stream<'_>) -> Outcome<Id> {
+        match (call.arg(index + self.keys.len()), self.group) {
+            (_, Some(group)) if stream.group(call.arg(group)).is_none() => {
+                let (key, group) = (call.shown(index), call.shown(group));
+                Err(format!("NOGROUP No such key '{key}' or consumer group '{group}' in XREADGROUP with GROUP option").into())
+            }
+            (b"$", None) => Ok(stream.last_id),
+            (b"$", Some(_)) => Err(ONLY_WITHOUT_GROUP.into()),
+            (b">", None) => Err(ONLY_WITH_GROUP.into()),
+            (b">", Some(_)) => Ok(NEW),
+            (text, _) => Id::parse(text),
+        }
+    }
+}
+
+fn wait_in_ms(call: &Call<'_>, index: usize) -> Outcome<Wait> {
+    match call.integer(index).map(u64::try_from) {
+        Err(_) => Err("ERR timeout is not an integer or out of range".into()),
+        Ok(Err(_)) => Err("ERR timeout is negative".into()),
+        Ok(Ok(0)) => Ok(Wait::Forever),
+        Ok(Ok(ms)) => Ok(Wait::For(Duration::from_millis(ms))),
+    }
+}
+
+pub(super) fn keys(call: &Call<'_>) -> Range<usize> {
+    Options::parse(call).map_or(0..0, |options| options.keys)
+}
+
+pub(super) fn wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
+    Options::parse(call).map(|options| options.wait)
+}
+
+/// Replaces each `$` by the id of its stream's last entry.
+pub(super) fn pin(call: &mut Call<'_>, server: &mut dyn Server) -> Outcome<()> {
+    let keys = Options::parse(call)?.keys;
+    for (key, id) in keys.clone().zip(keys.end..) {
+        if call.arg(id) == b"$" {
+            let args = [b"xrevrange", call.arg(key), b"+", b"-", b"count", b"1"].map(Into::into);
+            let last = Request::of(Call::parse(args.into(), call.cx)?);
+            let last_id = first_id_in(&server.execute(vec![last]).concat())?;
+            call.args.get_mut(id).into_iter().for_each(|arg| *arg = last_id.clone().into());
+        }
+    }
+    Ok(())
+}
+
+fn first_id_in(reply: &[u8]) -> Outcome<Vec<u8>> {
+    let mut reply = read_reply(reply).ok().flatten().map(|(reply, _)| reply);
+    while let Some(Reply::Array(items)) = reply {
+        reply = items.into_iter().next();
+    }
+    match reply {
+        Some(Reply::Error(text)) => Err(String::from_utf8_lossy(text).into_owned().into()),
+        Some(Reply::Bulk(id)) => Ok(id.to_vec()),
+        _ => Ok(b"0".to_vec()),
+    }
+}
+
+pub(super) fn read(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let (options, mut streams, mut wanted) = (Options::parse(call)?, BTreeMap::new(), Vec::new());
+    for index in options.keys.clone() {
+        let stream = match streams.entry(call.arg(index)) {
+            Entry::Occupied(opened) => opened.into_mut(),
+            Entry::Vacant(place) => place.insert(Stream::open(db, call.arg(index))?),
+        };
+        wanted.push((call.arg(index), options.id_for(call, index, stream)?));
+    }
+    let (mut bytes, mut count) = (Vec::new(), 0);
+    for (key, id) in wanted {
+        let Some(stream) = streams.get_mut(key) else { continue };
+        let (begin, mut part) = (bytes.len(), Writer::new(&mut bytes, call.protocol()));
+        if call.protocol() == Protocol::Resp2 {
+            part.array(2);
+        }
+        part.bulk(key);
+        match read_one(call, &options, (stream, id), &mut part)? {
+            true if bytes.len() > REPLY_LEN_MAX => return Err(too_long()),
+            true => count += 1,
+            false => bytes.truncate(begin),
+        }
+    }
+    match call.protocol() {
+        _ if count == 0 => out.null_array(),
+        Protocol::Resp2 => out.array(count),
+        Protocol::Resp3 => out.map(count),
+    }
+    out.raw(&bytes);
+    streams.into_values().try_for_each(|stream| stream.save(db))
+}
+
+/// Writes the entries of one stream, and returns whether they belong into the reply. A consumer that
+/// gets none is not noted as seen, so polling writes no record.
+fn read_one(
+    call: &Call<'_>,
+    options: &Options,
+    (stream, id): (&mut Stream<'_>, Id),
+    out: &mut Writer<'_>,
+) -> Outcome<bool> {
+    let (count, now_ms) = (limit(options.count), call.cx.now_ms);
+    let found = options.group.and_then(|at| Some((stream.group(call.arg(at))?, call.arg(at + 1))));
+    if let Some((group, consumer)) = &found
+        && let Some(start) = id.next()
+    {
+        let owned = first(stream.pending_between((group, Some(consumer)), start..=Id::MAX), count);
+        if !owned.is_empty() || !stream.has_consumer(group, consumer) {
+            let all = stream.pending_at(group, owned);
+            deliver_again(stream, (group, all), now_ms, out);
+            stream.see_consumer(group, consumer, now_ms)?;
+        } else {
+            out.array(0);
+        }
+        return Ok(true);
+    }
+    let range = stream.after(found.as_ref().map_or(id, |(group, _)| group.last_id), count);
+    stream.write_entries(range.clone(), Order::Ascending, out);
+    if let Some((group, consumer)) = found.filter(|_| !range.is_empty()) {
+        stream.see_consumer(&group, consumer, now_ms)?;
+        let owner = Some(consumer).filter(|_| !options.is_unacknowledged);
+        deliver(stream, (group, owner), range.clone(), now_ms)?;
+    }
+    Ok(!range.is_empty())
+}
+
+/// Moves a group past new entries, which become pending if they get an owner.
+fn deliver(
+    stream: &mut Stream<'_>,
+    (mut group, owner): (Group, Option<&[u8]>),
+    range: Range<usize>,
+    now_ms: u64,
+) -> Outcome<()> {
+    let (extent, mut ids) = (stream.extent(), Vec::new());
+    stream.trees.main.each(range, Order::Ascending, |key, _| ids.push(Id::ending(key)));
+    for id in ids {
+        let counted = group.exact_read_count(extent, id).map(|count| count + 1);
+        (group.last_id, group.read_count) = (id, counted.or_else(|| extent.added_up_to(id)));
+        if let Some(consumer) = owner.map(<[u8]>::to_vec) {
+            let pending = Pending { id, delivered_at_ms: now_ms, delivery_count: 1, consumer };
+            stream.put_pending(&group, &pending);
+        }
+    }
+    stream.put_group(&group)
+}
+
+/// Writes pending entries, and counts this delivery of those that still exist.
+fn deliver_again(
+    stream: &mut Stream<'_>,
+    (group, all): (&Group, Vec<Pending>),
+    now_ms: u64,
+    out: &mut Writer<'_>,
+) {
+    out.array(all.len());
+    for pending in all {
+        let (fields, delivery_count) = (stream.fields_of(pending.id), pending.delivery_count + 1);
+        write_entry(pending.id, fields.as_deref(), out);
+        if fields.is_some() {
+            stream.put_pending(
+                group,
+                &Pending { delivered_at_ms: now_ms, delivery_count, ..pending },
+            );
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! What the differential test cannot compare: bytes, writes, time and Ringcask's own limits.
+
+use std::collections::BTreeMap;
+
+use super::group::NAME_LEN_MAX;
+use crate::call::{CallContext, Outcome};
+use crate::change::{Current, Written};
+use crate::collection::Database;
+use crate::collection::Kind::Stream;
+use crate::keyspace::{Records, Version};
+use crate::overlay::Overlay;
+use crate::read_cache::ReadCache;
+use crate::request::Request;
+use crate::tree::Order;
+
+#[derive(Default)]
+struct Store {
+    records: BTreeMap<Vec<u8>, Vec<u8>>,
+    write_count: usize,
+    now_ms: u64,
+}
+
+impl Records for Store {
+    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
+        look(self.records.get(key).map(|value| Current { value, expires_at_ms: None }));
+        Ok(())
+    }
+
+    fn version(&mut self, key: &[u8], _: u64) -> Outcome<Version> {
+        Ok(Version { number: 1, is_live: self.records.contains_key(key) })
+    }
+
+    fn write(&mut self, key: &[u8], written: Written) {
+        self.write_count += 1;
+        self.records.remove(key);
+        self.records.extend(written.map(|(value, _)| (key.to_vec(), value)));
+    }
+}
+
+impl Store {
+    fn cx(&self) -> CallContext {
+        let limits = protocol::Limits { key_len_max: 9, value_len_max: 2000 };
+        CallContext { now_ms: self.now_ms, ..CallContext::new(limits) }
+    }
+
+    /// Returns a command's reply, with spaces between its lines.
+    fn ask(&mut self, words: &str) -> String {
+        let (args, mut out) = (words.split(' ').map(|it| it.as_bytes().into()), Vec::new());
+        Request::parse(args.collect(), self.cx()).unwrap().run(self, &mut out);
+        String::from_utf8(out).unwrap().trim_end().replace("\r\n", " ")
+    }
+}
+
+fn with_a_pending_entry() -> Store {
+    let mut store = Store { now_ms: 9, ..Store::default() };
+    store.ask("xgroup create x grp 0 mkstream");
+    store.ask("xadd x 1-2 f value");
+    store.ask("xreadgroup group grp me streams x >");
+    store
+}
+
+#[test]
+fn a_stream_keeps_its_bytes() {
+    let mut store = with_a_pending_entry();
+    let (cx, id) = (store.cx(), &b"\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02"[..]);
+    let entry = |key: &[&[u8]], value: &[&[u8]]| (key.concat(), value.concat());
+    let mut overlay = Overlay::new(ReadCache::new(&mut store), usize::MAX);
+    let checked = Database::with(cx, &mut overlay, |db| {
+        let stream = db.open(b"x", Stream)?;
+        assert_eq!(stream.meta, [id, &[0; 16], &[1, 0]].concat());
+        assert_eq!(
+            stream.main.entries(0..9, Order::Ascending),
+            [entry(&[id], &[b"\x01f\x05value"])]
+        );
+        let expected = [
+            entry(&[b"c\x03grpme"], &[b"\x09"]),
+            entry(&[b"ggrp"], &[id, b"\x01"]),
+            entry(&[b"o\x03grp\x02me", id], &[]),
+            entry(&[b"p\x03grp", id], &[b"\x09\x01me"]),
+        ];
+        assert_eq!(stream.second.entries(0..9, Order::Ascending), expected);
+        Ok(())
+    });
+    checked.unwrap();
+}
+
+#[test]
+fn a_consumer_that_polls_in_vain_writes_nothing() {
+    let mut store = with_a_pending_entry();
+    (store.now_ms, store.write_count) = (50, 0);
+    assert_eq!(store.ask("xreadgroup group grp me streams x >"), "*-1");
+    assert_eq!(store.ask("xreadgroup group grp me streams x 5"), "*1 *2 $1 x *0");
+    assert_eq!(store.ask("xautoclaim x grp me 42 0"), "*3 $3 0-0 *0 *0");
+    assert_eq!(store.write_count, 0);
+    assert_eq!(store.ask("xautoclaim x grp me 41 0 justid"), "*3 $3 0-0 *1 $3 1-2 *0");
+}
+
+#[test]
+fn ids_follow_the_clock_and_rise_when_it_goes_back() {
+    let mut store = Store::default();
+    for (now_ms, id) in [(5, "5-0"), (5, "5-1"), (3, "5-2"), (6, "6-0")] {
+        store.now_ms = now_ms;
+        assert_eq!(store.ask("xadd x * f v"), format!("$3 {id}"));
+    }
+}
+
+#[test]
+fn rough_trimming_goes_in_steps_and_keeps_its_limit() {
+    let mut store = Store::default();
+    (1..=450).for_each(|ms| drop(store.ask(&format!("xadd x {ms} f v"))));
+    for (options, removed) in [
+        ("maxlen ~ 351", ":0"),
+        ("maxlen ~ 350", ":100"),
+        ("maxlen ~ 0 limit 199", ":100"),
+        ("minid ~ 400", ":100"),
+        ("maxlen ~ 0 limit 0", ":150"),
+    ] {
+        assert_eq!(store.ask(&format!("xtrim x {options}")), removed, "{options}");
+    }
+}
+
+#[test]
+fn names_and_entries_have_limits() {
+    let mut store = with_a_pending_entry();
+    for (words, len_max) in [
+        ("xgroup create x LONG 0", NAME_LEN_MAX),
+        ("xgroup createconsumer x grp LONG", NAME_LEN_MAX),
+        ("xreadgroup group grp LONG streams x 0", NAME_LEN_MAX),
+        ("xclaim x grp LONG 0 1-2", NAME_LEN_MAX),
+        ("xadd x * f LONG", 1996),
+    ] {
+        for len in [len_max, len_max + 1] {
+            let reply = store.ask(&words.replace("LONG", &"n".repeat(len)));
+            assert_eq!(reply.contains("has at most"), len > len_max, "{words}: {reply}");
+        }
+    }
+}
