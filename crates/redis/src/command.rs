@@ -65,8 +65,6 @@ pub(crate) mod flag {
     pub(crate) const DELETES: u32 = 1 << 17;
     /// Only the primary of its key may answer it.
     pub(crate) const AT_PRIMARY: u32 = 1 << 18;
-    /// Argument 2 is an offset, up to which the value grows.
-    pub(crate) const OFFSET: u32 = 1 << 19;
     /// It clears the slot at the position in argument 2.
     pub(crate) const CLEARS: u32 = 1 << 20;
     /// Its function for one key also takes the head of a collection.
@@ -143,6 +141,8 @@ pub struct Command {
     pub(crate) summary: &'static str,
     /// What it needs for its key number so-and-so, if that is not what `readonly` suggests.
     pub(crate) key_use: Option<fn(&Call<'_>, usize) -> KeyUse>,
+    /// Returns about how long its value becomes, if that is not told by the length of its arguments.
+    pub(crate) grows_to: Option<fn(&Call<'_>) -> usize>,
     pub(crate) as_put: Option<AsPut>,
     pub(crate) repeated: Option<Repeated>,
     /// The command that does the same for one key, if the keys need not be used at one moment.
@@ -198,6 +198,7 @@ pub(crate) const fn command(
         group,
         summary,
         key_use,
+        grows_to: None,
         as_put,
         repeated,
         per_key,
@@ -219,6 +220,10 @@ impl Command {
     /// Says that it needs no permission to read.
     pub(crate) const fn only_writes(self) -> Self {
         self.key_use(|_, _| KeyUse::Write)
+    }
+
+    pub(crate) const fn grows_to(self, len: fn(&Call<'_>) -> usize) -> Self {
+        Self { grows_to: Some(len), ..self }
     }
 
     pub(crate) const fn put(self, as_put: AsPut) -> Self {

@@ -261,8 +261,7 @@ impl<'a> Request<'a> {
     #[inline]
     pub fn byte_len(&self) -> usize {
         let call = &self.call;
-        let offset = call.command.is(flag::OFFSET).then(|| parse_integer(call.arg(2))).flatten();
-        let offset = offset.and_then(|offset| usize::try_from(offset).ok()).unwrap_or(0);
+        let offset = call.command.grows_to.map_or(0, |len| len(call));
         match self.transaction {
             None => call.byte_len() + offset.min(call.cx.value_len_max),
             Some(_) => self.calls().map(Call::byte_len).sum(),

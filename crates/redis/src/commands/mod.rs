@@ -2,6 +2,7 @@
 
 pub(crate) mod all_keys;
 mod arguments;
+mod bits;
 mod client;
 mod cluster;
 pub(crate) mod connection;
@@ -10,6 +11,7 @@ mod expiry;
 mod hashes;
 mod introspection;
 mod keys;
+mod lcs;
 mod lists;
 mod members;
 mod multi_key;
@@ -18,6 +20,7 @@ pub(crate) mod script;
 mod scripting;
 mod server;
 mod sets;
+mod sort;
 mod sorted_sets;
 mod streams;
 mod strings;
@@ -28,6 +31,7 @@ use crate::command::Command;
 /// The rows of all families.
 pub(crate) static FAMILIES: &[&[Command]] = &[
     all_keys::COMMANDS,
+    bits::COMMANDS,
     client::COMMANDS,
     cluster::COMMANDS,
     connection::COMMANDS,
@@ -36,6 +40,7 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     hashes::COMMANDS,
     introspection::COMMANDS,
     keys::COMMANDS,
+    lcs::COMMANDS,
     lists::COMMANDS,
     multi_key::COMMANDS,
     numbers::COMMANDS,
@@ -43,6 +48,7 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     server::COMMANDS,
     sets::COMMANDS,
     sorted_sets::COMMANDS,
+    sort::COMMANDS,
     streams::COMMANDS,
     strings::COMMANDS,
     transactions::COMMANDS,

@@ -7,6 +7,7 @@ use crate::call::{Call, Failure, Outcome, count};
 use crate::change::{Change, Current};
 use crate::command::Run::One;
 use crate::command::{Command, KeyUse, command, flag};
+use crate::keyspace::Keyspace;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -20,7 +21,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("set", -3, "write denyoom", (1, 1, 1), One(set), "string 1.0.0", "Stores a value").key_use(set_key_use).put(set_as_put).repeated(|call| (!has_get(call)).then_some(b"+OK\r\n")).with(flag::ANY_TYPE),
     command("setex", 4, "write denyoom", (1, 1, 1), One(setex), "string 2.0.0", "Stores a value with a time to live in seconds").only_writes().put(|call| timed_put(call, Unit::Seconds)).confirms_its_change().with(flag::ANY_TYPE),
     command("setnx", 3, "write denyoom fast", (1, 1, 1), One(setnx), "string 1.0.0", "Stores a value if the key has none").only_writes().with(flag::BLIND | flag::ANY_TYPE).counts_its_change(),
-    command("setrange", 4, "write denyoom", (1, 1, 1), One(setrange), "string 2.2.0", "Overwrites a part of a value").with(flag::OFFSET),
+    command("setrange", 4, "write denyoom", (1, 1, 1), One(setrange), "string 2.2.0", "Overwrites a part of a value").grows_to(|call| call.at_least(2, 0, "").unwrap_or(0)),
     command("strlen", 2, "readonly fast", (1, 1, 1), One(strlen), "string 2.2.0", "Returns the length of a value"),
     command("substr", 4, "readonly", (1, 1, 1), One(getrange), "string 1.0.0", "Returns a part of a value"),
 ];
@@ -29,7 +30,7 @@ pub(super) static COMMANDS: &[Command] = &[
 #[rustfmt::skip]
 pub(super) static GET: Command = command("get", 2, "readonly fast", (1, 1, 1), One(get), "string 1.0.0", "Returns the value of a key");
 
-const TOO_LONG: &str = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
+pub(super) const TOO_LONG: &str = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 
 fn get(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     match current {
@@ -245,4 +246,20 @@ fn setrange(
 /// Returns the value and its expiry; an empty value if there is none.
 pub(super) fn parts(current: Option<Current<'_>>) -> (&[u8], Option<u64>) {
     current.map_or((&[], None), |current| (current.value, current.expires_at_ms))
+}
+
+/// Returns what `look` makes of a key's string, which is empty if the key has no value.
+pub(super) fn look_at_string<T>(
+    call: &Call<'_>,
+    keyspace: &mut dyn Keyspace,
+    key: &[u8],
+    mut look: impl FnMut(&[u8]) -> T,
+) -> Outcome<T> {
+    let mut seen = None;
+    keyspace.look_at(&call.cx.name(key), &mut |current| {
+        let (value, _) = parts(call.cx.alive(current));
+        seen = (!names::is_head(value)).then(|| look(value));
+        Change::Same
+    })?;
+    seen.ok_or(Failure::WRONG_TYPE)
 }

@@ -101,7 +101,7 @@ impl Reference {
             let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|it| it.local_addr());
             let (address, mut command) = (free.unwrap(), Command::new("redis-server"));
             command.args(["--port", &address.port().to_string(), "--bind", "127.0.0.1"]);
-            command.args(["--save", "", "--dir", env!("CARGO_TARGET_TMPDIR")]);
+            command.env("LC_ALL", "C").args(["--save", "", "--dir", env!("CARGO_TARGET_TMPDIR")]);
             let mut process = match command.stdout(Stdio::piped()).spawn() {
                 Err(error) if error.kind() == ErrorKind::NotFound && !is_ci => {
                     let text = b"SKIPPED: the reference is Debian's package redis-server\n";

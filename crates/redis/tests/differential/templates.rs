@@ -154,6 +154,8 @@ impl Draw<'_> {
             // Redis would try to reply with 2^63 elements, or be given a cursor that it never made.
             _ if matches!(mode, Mode::Picks | Mode::Scans) => {}
             _ if mode == Mode::Intact => {}
+            // `SORT` would leave a set in its own order.
+            _ if args[index - 1] == b"BY" => {}
             0 => args.truncate(index),
             1..=3 if index < args.len() => args[index] = junk,
             1..=3 => args.push(junk),

@@ -1,0 +1,140 @@
+//! Commands for the bits of a string. Bit 0 is the highest of the first byte.
+//!
+//! `fields` has the commands that read and write numbers of some bits.
+
+mod fields;
+
+use std::ops::Range;
+
+use resp::Writer;
+
+use super::strings::parts;
+use crate::call::{Call, Failure, Outcome, count};
+use crate::change::{Change, Current};
+use crate::command::Run::{Keys, One};
+use crate::command::{Command, command};
+use crate::keyspace::Keyspace;
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("bitcount", -2, "readonly", (1, 1, 1), One(bitcount), "bitmap 2.6.0", "Counts the bits that are set"),
+    command("bitfield", -2, "write denyoom", (1, 1, 1), One(fields::bitfield), "bitmap 3.2.0", "Reads and changes numbers within a value").grows_to(fields::bitfield_len),
+    command("bitfield_ro", -2, "readonly fast", (1, 1, 1), One(fields::bitfield), "bitmap 6.0.0", "Reads numbers within a value"),
+    command("bitop", -4, "write denyoom", (2, -1, 1), Keys(bitop), "bitmap 2.6.0", "Combines values bit by bit, and stores the result").key_use(super::members::algebra::store_use),
+    command("bitpos", -3, "readonly", (1, 1, 1), One(bitpos), "bitmap 2.8.7", "Finds the first bit that is set or clear"),
+    command("getbit", 3, "readonly fast", (1, 1, 1), One(fields::getbit), "bitmap 2.2.0", "Returns a bit"),
+    command("setbit", 4, "write denyoom", (1, 1, 1), One(fields::setbit), "bitmap 2.2.0", "Sets or clears a bit").grows_to(fields::setbit_len),
+];
+
+/// Returns the number of bits in the unit that an argument names, if it is given.
+fn unit(call: &Call<'_>, index: usize) -> Outcome<usize> {
+    match call.args.get(index) {
+        Some(_) if call.is(index, "bit") => Ok(1),
+        Some(_) if !call.is(index, "byte") => Err(Failure::SYNTAX),
+        _ => Ok(8),
+    }
+}
+
+/// Returns the bits from unit `start` to unit `end`. Negative ones count from the value's end.
+fn bits_in(value: &[u8], (start, end): (i64, i64), unit: usize) -> Range<usize> {
+    let unit_count = value.len() * 8 / unit;
+    let index = |at: i64| usize::try_from(if at < 0 { at + count(unit_count) } else { at });
+    let [start, end] = [start, end].map(|at| index(at).unwrap_or(0));
+    start.min(unit_count) * unit..(end + 1).min(unit_count) * unit
+}
+
+/// Splits bits into those before the first whole byte, the whole bytes, and the bits after them.
+fn split(value: &[u8], bits: Range<usize>) -> (Range<usize>, &[u8], Range<usize>) {
+    let start = bits.start.next_multiple_of(8).min(bits.end);
+    let end = (bits.end / 8 * 8).max(start);
+    (bits.start..start, value.get(start / 8..end / 8).unwrap_or_default(), end..bits.end)
+}
+
+/// Returns whether a bit is set. Those after the value's end are not.
+fn is_set(value: &[u8], bit: usize) -> bool {
+    value.get(bit / 8).is_some_and(|byte| byte & 0x80 >> (bit % 8) != 0)
+}
+
+fn bitcount(
+    call: &Call<'_>,
+    current: Option<Current<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
+    let (value, _) = parts(current);
+    let bits = match call.args.len() {
+        _ if current.is_none() => 0..0,
+        2 => 0..value.len() * 8,
+        4 | 5 => match (call.integer(2)?, call.integer(3)?) {
+            (start @ ..0, end) if start > end => 0..0,
+            ends => bits_in(value, ends, unit(call, 4)?),
+        },
+        _ => return Err(Failure::SYNTAX),
+    };
+    let (before, bytes, after) = split(value, bits);
+    let in_bytes: i64 = bytes.iter().map(|byte| i64::from(byte.count_ones())).sum();
+    out.integer(in_bytes + count(before.chain(after).filter(|bit| is_set(value, *bit)).count()));
+    Ok(Change::Same)
+}
+
+fn bitpos(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    let wanted = match call.integer(2)? {
+        bit @ (0 | 1) => bit == 1,
+        _ => return Err("ERR The bit argument must be 1 or 0.".into()),
+    };
+    let Some(Current { value, .. }) = current else {
+        out.integer(-i64::from(wanted));
+        return Ok(Change::Same);
+    };
+    if call.args.len() > 6 {
+        return Err(Failure::SYNTAX);
+    }
+    let given = |index| call.args.get(index).map(|_| call.integer(index)).transpose();
+    let (start, unit, end) = (given(3)?, unit(call, 5)?, given(4)?);
+    let bits = bits_in(value, (start.unwrap_or(0), end.unwrap_or(-1)), unit);
+    let (before, bytes, _) = split(value, bits.clone());
+    let skipped = bytes.iter().take_while(|byte| **byte == if wanted { 0 } else { u8::MAX });
+    let rest = before.end + skipped.count() * 8..bits.end;
+    let found = before.chain(rest).find(|bit| is_set(value, *bit) == wanted);
+    // Without an end, the value counts as followed by zeros.
+    let beyond = Some(bits.end).filter(|_| !wanted && end.is_none() && !bits.is_empty());
+    out.integer(found.or(beyond).map_or(-1, count));
+    Ok(Change::Same)
+}
+
+fn bitop(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    let (and, or, xor) = (call.is(1, "and"), call.is(1, "or"), call.is(1, "xor"));
+    let not = call.is(1, "not");
+    if !(and || or || xor || not) {
+        return Err(Failure::SYNTAX);
+    }
+    if not && call.args.len() > 4 {
+        return Err("ERR BITOP NOT must be called with a single source key.".into());
+    }
+    let mut result = Vec::new();
+    for (index, key) in call.args_from(3).iter().enumerate() {
+        super::strings::look_at_string(call, keyspace, key, |value| {
+            result.resize(result.len().max(value.len()), 0);
+            let (common, rest) = result.split_at_mut(value.len());
+            let pairs = common.iter_mut().zip(value);
+            match () {
+                () if not => pairs.for_each(|(to, from)| *to = !from),
+                () if xor => pairs.for_each(|(to, from)| *to ^= from),
+                () if or || index == 0 => pairs.for_each(|(to, from)| *to |= from),
+                () => {
+                    pairs.for_each(|(to, from)| *to &= from);
+                    rest.fill(0);
+                }
+            }
+        })?;
+    }
+    if names::is_head(&result) {
+        return Err(Failure::RESERVED_VALUE);
+    }
+    out.integer(count(result.len()));
+    let target = call.cx.name(call.arg(2));
+    match result.is_empty() {
+        false => keyspace.put(&target, Some((result, None))),
+        true if keyspace.has_value(&target, call.cx.now_ms)? => keyspace.put(&target, None),
+        true => Ok(()),
+    }
+}
