@@ -41,6 +41,7 @@ mod page;
 mod plain_readers;
 mod programs;
 mod redis_clients;
+mod redis_collections;
 mod redis_keyspace;
 mod redis_memory;
 mod redis_pipelines;

@@ -20,12 +20,12 @@ use crate::harness::{Server, Setup, eventually, eventually_some, has_command, sk
 use crate::redis_scripts::SHORT_SCRIPTS;
 use resp::{Reply, read_reply, split_words};
 use std::collections::BTreeMap;
-use std::fs;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::thread;
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
+use std::{fs, iter, thread};
 
 const FLAGS: [&str; 6] = ["--sync", "never", "--redis-port", "0", "--max-script-ms", "500"];
 
@@ -135,7 +135,7 @@ fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
 
 /// Starts Redis in a folder of its own.
 pub(crate) fn start_redis() -> (Group, SocketAddr, tempfile::TempDir) {
-    start_redis_with("1")
+    start_redis_with("16")
 }
 
 /// Like [`start_redis`], with so many databases.
@@ -181,7 +181,7 @@ fn compare_all(expected: &[String], with_server: fn(Compare<'_>) -> Vec<String>)
         return skip("the reference is Debian's package redis-server");
     }
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("redis");
-    let files = fs::read_dir(folder).expect("the requests are there");
+    let files = Mutex::new(fs::read_dir(folder).expect("the requests are there"));
     let compare = |file: fs::DirEntry| {
         let (_redis, theirs, _folder) = start_redis();
         with_server(&|server| {
@@ -191,8 +191,10 @@ fn compare_all(expected: &[String], with_server: fn(Compare<'_>) -> Vec<String>)
         })
     };
     let found: Vec<String> = thread::scope(|scope| {
-        let files = files.map(|file| file.expect("a folder can be read"));
-        let running: Vec<_> = files.map(|file| scope.spawn(move || compare(file))).collect();
+        // Each file has its own servers, and all of them at once would starve each other.
+        let next = || files.lock().unwrap().next().map(|file| file.expect("a folder can be read"));
+        let work = move || iter::from_fn(next).flat_map(compare).collect::<Vec<_>>();
+        let running: Vec<_> = (0..4).map(|_| scope.spawn(work)).collect();
         running.into_iter().flat_map(|one| one.join().expect("it compares")).collect()
     });
     let are_expected = found.len() == expected.len()

@@ -3,7 +3,7 @@
 //! A key that has a value during a whole scan is returned, whatever is written meanwhile, and while servers join and leave. Keys that
 //! the user may not read are left out.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use bitcask::SLOT_COUNT;
 use bitcask::reserved::CLEARING;
@@ -21,8 +21,8 @@ use crate::table;
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
     command("dbsize", 1, "readonly fast", (0, 0, 0), Session(dbsize), "server 1.0.0", "Counts the keys").with(flag::ALL_KEYS),
-    command("flushall", -1, "write", (0, 0, 0), Session(flush), "server 1.0.0", "Deletes all keys").with(flag::ALL_KEYS),
-    command("flushdb", -1, "write", (0, 0, 0), Session(flush), "server 1.0.0", "Deletes all keys").with(flag::ALL_KEYS),
+    command("flushall", -1, "write", (0, 0, 0), Session(flushall), "server 1.0.0", "Deletes all keys of all databases").with(flag::ALL_KEYS),
+    command("flushdb", -1, "write", (0, 0, 0), Session(flushdb), "server 1.0.0", "Deletes all keys of the database").with(flag::ALL_KEYS),
     command("keys", 2, "readonly", (0, 0, 0), Session(keys), "generic 1.0.0", "Returns all keys that match a pattern").with(flag::ALL_KEYS | flag::NEEDS_READ),
     command("randomkey", 1, "readonly", (0, 0, 0), Session(randomkey), "generic 1.0.0", "Returns any key").with(flag::ALL_KEYS | flag::NEEDS_READ),
     command("scan", -2, "readonly", (0, 0, 0), Session(scan), "generic 2.8.0", "Returns the keys in parts").with(flag::ALL_KEYS | flag::NEEDS_READ),
@@ -56,7 +56,7 @@ pub(super) fn walk(
     mut take: impl FnMut(KeyPage, usize) -> ControlFlow<()>,
 ) -> Outcome<()> {
     while cursor < CURSOR_END {
-        let mut page = cx.server.keys_from(0, cursor, count)?;
+        let mut page = cx.server.keys_from(cx.session.cx.database, cursor, count)?;
         cursor = if page.next == 0 { CURSOR_END } else { page.next };
         let all_count = page.keys.len();
         page.keys.retain(|key| cx.session.login.may_read(key));
@@ -74,13 +74,13 @@ fn write_keys(keys: &[Vec<u8>], out: &mut Writer<'_>) {
 }
 
 fn dbsize(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    out.integer(count(cx.server.key_count(0)?));
+    out.integer(count(cx.server.key_count(cx.session.cx.database)?));
     Ok(())
 }
 
 fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let cursor = parse_cursor(call.arg(1)).ok_or(Failure::from("ERR invalid cursor"))?;
-    let (mut pattern, mut wants_strings, mut count) = (None, true, COUNT_DEFAULT);
+    let (mut pattern, mut kind, mut count) = (None, None, COUNT_DEFAULT);
     let mut options = call.args_from(2).iter();
     while let Some(option) = options.next() {
         let value = options.next().ok_or(Failure::SYNTAX)?;
@@ -91,21 +91,37 @@ fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
                 count = number.ok_or(Failure::SYNTAX)?;
             }
             b"match" => pattern = Some(value),
-            b"type" => wants_strings = value.eq_ignore_ascii_case(b"string"),
+            b"type" => kind = Some(value),
             _ => return Err(Failure::SYNTAX),
         }
     }
-    let is_wanted =
-        |key: &Vec<u8>| wants_strings && pattern.is_none_or(|it| glob::matches(it, key));
+    let is_wanted = |key: &Vec<u8>| pattern.is_none_or(|it| glob::matches(it, key));
     let (mut found, mut seen_count, mut next) = (Vec::new(), 0, 0);
     walk(cx, (cursor, count), |page, hidden_count| {
         (seen_count, next) = (seen_count + page.keys.len() + hidden_count, page.next);
         found.extend(page.keys.into_iter().filter(is_wanted));
         if seen_count >= count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
+    if let Some(kind) = kind {
+        keep_type(&mut found, kind, (call, cx))?;
+    }
     out.array(2);
     out.bulk(next.to_string());
     write_keys(&found, out);
+    Ok(())
+}
+
+/// Keeps the keys that have a type. One whose value cannot be read stays: it must not hide the others.
+fn keep_type(
+    keys: &mut Vec<Vec<u8>>,
+    kind: &[u8],
+    (call, cx): (&Call<'_>, &mut Context<'_>),
+) -> Outcome<()> {
+    let command = table::find(b"type").ok_or(Failure::SYNTAX)?;
+    let questions = keys.iter().map(|key| Request::of(Call::of(command, [&**key], call.cx)));
+    let mut replies = cx.server.execute(questions.collect()).into_iter();
+    let is_other = |name: &[u8]| !name.trim_ascii_end().eq_ignore_ascii_case(kind);
+    keys.retain(|_| replies.next().is_some_and(|it| !it.strip_prefix(b"+").is_some_and(is_other)));
     Ok(())
 }
 
@@ -135,57 +151,71 @@ fn randomkey(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
     Ok(())
 }
 
-/// Deletes all keys, slot by slot: what others write meanwhile may stay.
-fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn flushall(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let count = if call.cx.has_collections { names::DATABASE_COUNT } else { 1 };
+    flush(call, 0..count, cx).map(|()| out.simple("OK"))
+}
+
+fn flushdb(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    flush(call, call.cx.database..call.cx.database + 1, cx).map(|()| out.simple("OK"))
+}
+
+/// Deletes all keys of some databases, slot by slot: what others write meanwhile may stay.
+fn flush(call: &Call<'_>, databases: Range<u8>, cx: &mut Context<'_>) -> Outcome<()> {
     match call.args_from(1) {
         [] => {}
         [mode] if is_flush_mode(mode) => {}
         _ => return Err(Failure::SYNTAX),
     }
-    match cx.server.clearable_slot_count() {
-        Some(count) if cx.server.key_count(0)? > DELETED_COUNT_MAX => clear_slots(call, count, cx)?,
-        _ => delete_keys(call, cx)?,
-    }
-    out.simple("OK");
-    Ok(())
+    let mut has_deleted = false;
+    let flushed = databases.into_iter().try_for_each(|database| {
+        let cleared = CallContext { database, ..call.cx };
+        let Some(slot_count) = cx.server.clearable_slot_count() else {
+            return delete_keys(cleared, cx, &mut has_deleted);
+        };
+        match (database, cx.server.key_count(database)?) {
+            (1.., 0) => Ok(()),
+            (0, key_count) if key_count > DELETED_COUNT_MAX => {
+                check_replies(&clear_slots(cleared, slot_count, cx), &mut has_deleted)
+            }
+            _ => delete_keys(cleared, cx, &mut has_deleted),
+        }
+    });
+    flushed.map_err(|failure| after_deletes(failure, has_deleted))
 }
 
-/// Writes one record to each slot, which ends all its keys.
-fn clear_slots(call: &Call<'_>, slot_count: u16, cx: &mut Context<'_>) -> Outcome<()> {
+/// Writes one record to each slot, which ends all its keys of database 0.
+fn clear_slots(cleared: CallContext, slot_count: u16, cx: &mut Context<'_>) -> Vec<Vec<u8>> {
     let positions = (0..SLOT_COUNT).step_by(usize::from(SLOT_COUNT / slot_count));
     let positions: Vec<_> = positions.map(|position| position.to_string()).collect();
-    let calls = positions.iter().map(|it| Call::of(&CLEAR, [CLEARING, it.as_bytes()], call.cx));
-    check_replies(&cx.server.execute(calls.map(Request::of).collect()), &mut false)
+    let calls = positions.iter().map(|it| Call::of(&CLEAR, [CLEARING, it.as_bytes()], cleared));
+    cx.server.execute(calls.map(Request::of).collect())
 }
 
 /// Lists the keys, and deletes them.
-fn delete_keys(call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
+fn delete_keys(cleared: CallContext, cx: &mut Context<'_>, has_deleted: &mut bool) -> Outcome<()> {
     let del = table::find(b"del").ok_or(Failure::SYNTAX)?;
     let stretch_len = CURSOR_END / STRETCH_COUNT;
     let mut stretches: Vec<_> =
         (0..STRETCH_COUNT).map(|at| at * stretch_len..(at + 1) * stretch_len).collect();
-    let mut has_deleted = false;
     while !stretches.is_empty() {
         let (mut found, count) = (Vec::new(), PAGE_COUNT / stretches.len());
         for stretch in &mut stretches {
-            let page = cx
-                .server
-                .keys_from(0, stretch.start, count)
-                .map_err(|it| after_deletes(it, has_deleted))?;
+            let page = cx.server.keys_from(cleared.database, stretch.start, count)?;
             stretch.start = if page.next == 0 { CURSOR_END } else { page.next };
             found.push(page.keys);
         }
         stretches.retain(|stretch| !stretch.is_empty());
         let parts = found
             .iter()
-            .flat_map(|page| by_slot(page, cx.server))
+            .flat_map(|page| by_slot(page, cleared, cx.server))
             .flat_map(|keys| keys.chunks(KEY_COUNT_MAX));
         // A key that is stored may be longer than this server lets clients write.
-        let unlimited = CallContext { key_len_max: usize::MAX, ..call.cx };
+        let unlimited = CallContext { key_len_max: usize::MAX, ..cleared };
         let deletes = parts
             .map(|keys| Request::of(Call::of(del, keys.iter().map(Vec::as_slice), unlimited)))
             .collect();
-        check_replies(&cx.server.execute(deletes), &mut has_deleted)?;
+        check_replies(&cx.server.execute(deletes), has_deleted)?;
     }
     Ok(())
 }
@@ -196,9 +226,7 @@ fn check_replies(replies: &[Vec<u8>], has_deleted: &mut bool) -> Outcome<()> {
     let errors = replies.iter().filter_map(|reply| reply.strip_prefix(b"-"));
     // A delete whose count was lost in a failover is done all the same.
     match errors.map(<[u8]>::trim_ascii).find(|error| *error != RESULT_GONE.as_bytes()) {
-        Some(error) => {
-            Err(after_deletes(String::from_utf8_lossy(error).into_owned().into(), *has_deleted))
-        }
+        Some(error) => Err(String::from_utf8_lossy(error).into_owned().into()),
         None => Ok(()),
     }
 }
@@ -206,11 +234,12 @@ fn check_replies(replies: &[Vec<u8>], has_deleted: &mut bool) -> Outcome<()> {
 /// Cuts the keys of a page, which come slot by slot, into those of each slot.
 fn by_slot<'k>(
     mut keys: &'k [Vec<u8>],
+    cx: CallContext,
     server: &dyn Server,
 ) -> impl Iterator<Item = &'k [Vec<u8>]> {
     std::iter::from_fn(move || {
-        let slot = server.slot_of(keys.first()?);
-        keys.split_off(..keys.partition_point(|key| server.slot_of(key) == slot))
+        let slot = server.slot_of(&cx.name(keys.first()?));
+        keys.split_off(..keys.partition_point(|key| server.slot_of(&cx.name(key)) == slot))
     })
 }
 

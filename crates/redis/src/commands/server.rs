@@ -47,6 +47,7 @@ fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     let texts = SECTIONS.into_iter().filter(is_asked).map(|section| {
         let fields = match section {
             COMMANDSTATS => cx.session.shared.stats.lines(),
+            "Keyspace" => keyspace(cx),
             _ => {
                 fields(section, cx).into_iter().map(|(name, value)| (name.into(), value)).collect()
             }
@@ -59,10 +60,14 @@ fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     Ok(())
 }
 
-fn keyspace(cx: &Context<'_>) -> Vec<(&'static str, String)> {
-    let (key_count, expiring_count) = cx.server.own_key_counts(0);
-    let line = ("db0", format!("keys={key_count},expires={expiring_count},avg_ttl=0"));
-    (key_count > 0).then_some(line).into_iter().collect()
+/// Returns a line for each database that has keys.
+fn keyspace(cx: &Context<'_>) -> Vec<(String, String)> {
+    let line = |database| {
+        let (key_count, expiring_count) = cx.server.own_key_counts(database);
+        let counts = format!("keys={key_count},expires={expiring_count},avg_ttl=0");
+        (key_count > 0).then(|| (format!("db{database}"), counts))
+    };
+    (0..names::DATABASE_COUNT).filter_map(line).collect()
 }
 
 /// Returns a section with the fields that Redis clients and monitors read.
@@ -108,7 +113,6 @@ fn fields(section: &str, cx: &Context<'_>) -> Vec<(&'static str, String)> {
             ("master_replid", run_id),
             ("master_repl_offset", text("0")),
         ],
-        "Keyspace" => keyspace(cx),
         _ => vec![("cluster_enabled", text(if facts.is_cluster { "1" } else { "0" }))],
     }
 }
