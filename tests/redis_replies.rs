@@ -6,6 +6,7 @@
 //! | `== title` | begins a case: no keys, new connections |
 //! | `REQUEST` | words, quoted as for `redis-cli` |
 //! | `2> REQUEST` | on another connection |
+//! | `send REQUEST`, `read` | only sends; only takes the next reply or message |
 //! | `raw "BYTES"` | these bytes, and all that comes back |
 //! | `~ REQUEST` | only the type and the number of elements are compared |
 //! | `% REQUEST` | arrays are compared as sets |
@@ -116,8 +117,14 @@ fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
             _ => ("1", request),
         };
         let name = name.chars().next().expect("a digit");
-        let args = words(request);
-        let [theirs, ours] = sides.each_mut().map(|side| side.connection(name).ask(&args));
+        if let Some(request) = request.strip_prefix("send ") {
+            sides.iter_mut().for_each(|side| side.connection(name).send(&words(request)));
+            continue;
+        }
+        let [theirs, ours] = sides.each_mut().map(|side| match request {
+            "read" => side.connection(name).reply(),
+            _ => side.connection(name).ask(&words(request)),
+        });
         let theirs = match mode {
             Mode::Ours => {
                 let (_, expected) = lines.next().expect("a line with our reply follows");

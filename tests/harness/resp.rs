@@ -53,6 +53,20 @@ impl Resp {
         String::from_utf8_lossy(&self.ask(&words)).into_owned()
     }
 
+    /// Returns the next reply in one line: its texts and numbers, without lengths.
+    pub(crate) fn gist(&mut self) -> String {
+        let reply = String::from_utf8_lossy(&self.reply()).into_owned();
+        let is_length = |line: &&str| line.starts_with(['*', '>', '$']) && !line.ends_with("-1");
+        reply.lines().filter(|line| !is_length(line)).collect::<Vec<_>>().join(" ")
+    }
+
+    /// Sends requests of words without spaces, separated by commas, and returns the [gist](Self::gist) of the last reply.
+    pub(crate) fn last_of(&mut self, requests: &str) -> String {
+        let requests: Vec<_> = requests.split(',').map(str::to_owned).collect();
+        self.send_together(&requests);
+        requests.iter().fold(String::new(), |_, _| self.gist())
+    }
+
     /// Sends a request whose reply is a number, and returns that; `None`: the reply is something else.
     pub(crate) fn number(&mut self, request: &str) -> Option<i64> {
         match read_reply(self.words(request).as_bytes()) {
@@ -91,7 +105,8 @@ impl Resp {
         self.try_reply().expect("a reply in time")
     }
 
-    fn try_reply(&mut self) -> io::Result<Vec<u8>> {
+    /// Returns the next whole reply, if one comes.
+    pub(crate) fn try_reply(&mut self) -> io::Result<Vec<u8>> {
         loop {
             let found = read_reply(&self.unread);
             let found = found.unwrap_or_else(|e| panic!("{e}: {}", self.unread.escape_ascii()));

@@ -7,9 +7,9 @@ use bitcask::Store;
 use protocol::{Dialect, Limits};
 
 use crate::idle_timeouts::IdleTimeouts;
-use crate::latencies::Latencies;
-use crate::request_counts::Counts;
 use crate::server_facts::ServerFacts;
+use node::latencies::Latencies;
+use node::request_counts::Counts;
 
 /// The shared state. It is the same for a standalone server and one in a cluster.
 #[derive(Debug)]

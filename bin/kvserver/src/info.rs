@@ -9,7 +9,7 @@ use node::{failed_requests, sync_times};
 use protocol::InfoPair;
 
 use crate::context::ServerContext;
-use crate::request_counts::Kind;
+use node::request_counts::Kind;
 
 /// Returns all metrics. `more` are those that depend on whether the server is standalone.
 pub(crate) fn pairs(

@@ -14,7 +14,7 @@
 //! | `lines`, `resp` | the two front ends |
 //! | `context`, `server_facts` | the state that connections share |
 //! | `info`, `monitoring` | the reply to `info`; metrics and health checks |
-//! | `request_counts`, `latencies`, `timed_service` | counts for `info`, and how long requests take |
+//! | `timed_service` | measures how long requests take |
 
 mod args;
 mod context;
@@ -22,10 +22,8 @@ mod error;
 mod first_line;
 mod idle_timeouts;
 mod info;
-mod latencies;
 mod lines;
 mod monitoring;
-mod request_counts;
 mod resp;
 mod running;
 mod server_facts;

@@ -17,7 +17,7 @@ use protocol::InfoPair;
 
 use crate::context::ServerContext;
 use crate::info;
-use crate::request_counts::Kind;
+use node::request_counts::Kind;
 
 /// A metric: the field of `info`, the metric's name, its label if it has one, and its help.
 type Metric = (&'static str, &'static str, Option<(&'static str, &'static str)>, &'static str);

@@ -25,12 +25,12 @@ use crate::error::Error;
 use crate::first_line::MainService;
 use crate::idle_timeouts::IdleTimeouts;
 use crate::info::sync_name;
-use crate::latencies::Latencies;
 use crate::monitoring::Monitoring;
-use crate::request_counts::Counts;
 use crate::resp::RedisService;
 use crate::server_facts::ServerFacts;
 use crate::timed_service::TimedService;
+use node::latencies::Latencies;
+use node::request_counts::Counts;
 
 /// Time that connections have to finish when the server stops.
 const DRAIN: Duration = Duration::from_secs(10);
@@ -177,6 +177,7 @@ impl Running {
     pub fn stop(self) -> Result<(), Error> {
         let Self { server, redis_server, metrics_server, common, disk_watch, threads, .. } = self;
         drop(metrics_server);
+        common.redis.end_waits();
         let left = server.stop(DRAIN) + redis_server.map_or(0, |server| server.stop(DRAIN));
         if left > 0 {
             log::warn!("closed {left} connections that did not end within {} s", DRAIN.as_secs());

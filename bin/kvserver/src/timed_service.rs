@@ -1,5 +1,5 @@
 //! Measures how long the requests of a service take: of any whose sessions count their requests in
-//! [`Counts`](crate::request_counts::Counts).
+//! [`Counts`](node::request_counts::Counts).
 //!
 //! It costs a connection's thread two looks at the clock for each read of its socket, and an addition for each kind of request that was in it.
 
@@ -10,7 +10,7 @@ use std::time::Instant;
 use net::{Next, Peer, Refusal, Replies, Service, Session};
 
 use crate::context::ServerContext;
-use crate::request_counts::{KIND_COUNT, take_read};
+use node::request_counts::{KIND_COUNT, take_blocked, take_read};
 
 /// A service whose requests are timed.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ impl<S: Session> Session for TimedSession<S> {
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
         let read_at = Instant::now();
         let next = self.session.handle(input, replies);
-        let counts = take_read();
+        let (counts, read_at) = (take_read(), read_at + take_blocked());
         if counts == [0; KIND_COUNT] {
             return next;
         }

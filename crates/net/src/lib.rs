@@ -30,6 +30,7 @@
 //! | bytes of large replies, all connections | 256 MiB | others wait, and readers that are too slow are disconnected |
 //! | bytes of unsent replies, all connections | 256 MiB | connections with more than 64 KiB of them are not read |
 //! | bytes of unsent replies, open tickets | 1 MiB, 256 | no request is executed until there is room |
+//! | unsent bytes when a [`Pusher`] adds a message | 32 MiB | the connection closes |
 //! | bytes queued in a sender | 64 MiB | the connection closes |
 //!
 //! [`HttpServer`] is a service of this kind for monitors and browsers, and [`MetricsText`] what monitors read.
@@ -69,7 +70,7 @@ pub use error::{Error, Result};
 pub use http::{HttpReply, HttpServer, Site, refuse_http};
 pub use listener::{Listener, raise_descriptor_limit};
 pub use metrics_text::{METRICS_TYPE, MetricsText};
-pub use outbox::Ticket;
+pub use outbox::{Pusher, Ticket};
 pub use refusal::Refusal;
 pub use replies::Replies;
 pub use reply_budget::LARGE_REPLY_LEN;

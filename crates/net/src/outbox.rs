@@ -6,12 +6,14 @@
 //!   └── goes out now ─┘  └── its ticket is with a committer ...
 //! ```
 //!
-//! Only the connection's own thread adds places. While the outbox is *idle* (no place taken, no thread writing), no
+//! As a rule only the connection's own thread adds places. While the outbox is *idle* (no place taken, no thread writing), no
 //! other thread can touch it, so the connection's thread writes straight to the socket, at the cost of one atomic
 //! load. Otherwise replies are queued and *one* thread at a time writes: the one that found the front ready. It takes
 //! all ready places, releases the lock, sends without waiting, and looks again. If the socket is full, a new thread
 //! continues under the write time-out. So no other thread ever waits for a slow reader. There is at most one such
 //! thread for each connection.
+//!
+//! A [`Pusher`] lets other threads add places too. A connection that has one always queues its replies.
 //!
 //! If a ticket is dropped without a reply (after a panic, for example), the connection ends, because a later reply
 //! must never take its place. Replies that are completed after that are discarded.
@@ -45,6 +47,12 @@ use crate::socket_options::allow_pauses;
 
 /// Time for the flush thread to use a socket that has room again, before the connection's thread looks.
 const FLUSH_TIME: Duration = Duration::from_millis(1);
+
+/// Unsent bytes above which a push ends the connection. It is Redis's limit for subscribers.
+const PUSHED_LEN_MAX: usize = 32 << 20;
+
+/// Pause of a client after which a push ends its connection if others wait for its memory.
+const PUSHED_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The outstanding replies of a connection, in order.
 #[derive(Debug)]
@@ -80,6 +88,9 @@ struct State {
     waiter_count: usize,
     /// Since when a client has read nothing, while the flush thread waits for it.
     paused_since: Option<Instant>,
+    /// Pushes that wait for the end of a reply that is sent in parts.
+    deferred: Option<Vec<Ready>>,
+    deferred_len: usize,
 }
 
 #[derive(Debug)]
@@ -101,10 +112,57 @@ impl fmt::Debug for Call {
 }
 
 /// One or more replies. Dropping them frees their claim, whether or not they were sent.
-#[derive(Debug, Default)]
-struct Ready {
-    bytes: Vec<u8>,
-    _room: Option<ReplyClaim>,
+#[derive(Debug)]
+enum Ready {
+    Own {
+        bytes: Vec<u8>,
+        _room: Option<ReplyClaim>,
+    },
+    /// A push, which many connections may share.
+    Pushed(Arc<[u8]>),
+}
+
+impl Ready {
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Own { bytes, .. } => bytes,
+            Self::Pushed(bytes) => bytes,
+        }
+    }
+}
+
+/// Lets any thread send messages to a client between its replies. It never waits for the client.
+#[derive(Clone, Debug)]
+pub struct Pusher(pub(crate) Arc<Outbox>);
+
+impl Pusher {
+    /// Queues a message without a system call, unless the client is too far behind: then it ends
+    /// the connection.
+    pub fn queue(&self, message: Arc<[u8]>) {
+        let (outbox, mut state) = (&self.0, self.0.lock());
+        if outbox.is_dead() {
+            return;
+        }
+        let len = state.ready_len + state.deferred_len;
+        let has_paused = state.paused_since.is_some_and(|at| at.elapsed() >= PUSHED_PAUSE_MAX);
+        let why = match len > PUSHED_LEN_MAX {
+            true => TooSlow::TooManyPushes { limit: PUSHED_LEN_MAX },
+            false if has_paused && outbox.account.holds_up_others(len) => TooSlow::OthersWait,
+            false => return outbox.add_pushed(&mut state, Ready::Pushed(message)),
+        };
+        drop(state);
+        outbox.fail(&why.report(&outbox.socket));
+    }
+
+    /// Sends what is queued, as far as the socket takes it. Another thread sends the rest.
+    pub fn flush(&self) {
+        self.0.write();
+    }
+
+    /// Ends the connection.
+    pub fn close(&self) {
+        self.0.kill();
+    }
 }
 
 /// The place of a later reply. Any thread can complete it, once.
@@ -252,8 +310,30 @@ impl Outbox {
         if !self.is_dead() {
             self.is_idle.store(false, Ordering::Release);
             state.ready_len += bytes.len();
-            state.places.push_back(Place::Ready(Ready { bytes, _room: room }));
+            state.places.push_back(Place::Ready(Ready::Own { bytes, _room: room }));
             self.update_ready_len(&mut state);
+        }
+    }
+
+    fn add_pushed(&self, state: &mut State, pushed: Ready) {
+        if let Some(deferred) = &mut state.deferred {
+            state.deferred_len += pushed.bytes().len();
+            return deferred.push(pushed);
+        }
+        self.is_idle.store(false, Ordering::Release);
+        state.ready_len += pushed.bytes().len();
+        state.places.push_back(Place::Ready(pushed));
+        self.update_ready_len(state);
+    }
+
+    /// Holds pushes back from now on, or queues those that were held back.
+    pub(crate) fn defer_pushes(&self, is_deferred: bool) {
+        let mut state = self.lock();
+        if is_deferred {
+            state.deferred.get_or_insert_default();
+        } else if let Some(all) = state.deferred.take().filter(|_| !self.is_dead()) {
+            state.deferred_len = 0;
+            all.into_iter().for_each(|pushed| self.add_pushed(&mut state, pushed));
         }
     }
 
@@ -327,7 +407,7 @@ impl Outbox {
         let len = bytes.len();
         if let Some(place) = state.places.get_mut(index) {
             let room = if let Place::Awaited(room) = place { room.take() } else { None };
-            *place = Place::Ready(Ready { bytes, _room: room });
+            *place = Place::Ready(Ready::Own { bytes, _room: room });
             state.ready_len += len;
             state.awaited_count -= 1;
         }
@@ -557,11 +637,11 @@ impl State {
 }
 
 fn slices_of(batch: &[Ready]) -> Vec<IoSlice<'_>> {
-    batch.iter().map(|reply| IoSlice::new(&reply.bytes)).collect()
+    batch.iter().map(|reply| IoSlice::new(reply.bytes())).collect()
 }
 
 fn len_of(batch: &[Ready]) -> usize {
-    batch.iter().map(|reply| reply.bytes.len()).sum()
+    batch.iter().map(|reply| reply.bytes().len()).sum()
 }
 
 #[cfg(test)]

@@ -26,13 +26,15 @@ pub(crate) struct Pause {
     taken_len: usize,
 }
 
-/// Why a client that has paused for the write time-out is disconnected.
+/// Why a client that does not read is disconnected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TooSlow {
     /// No client may pause longer.
     WriteTimeout,
     /// It waits for the server to read, and the server waits for it to read.
     PipelineTooLong { limit: usize },
+    /// It reads its messages more slowly than they are published.
+    TooManyPushes { limit: usize },
     /// It holds memory that other connections need.
     OthersWait,
 }
@@ -73,6 +75,9 @@ impl fmt::Display for TooSlow {
             Self::WriteTimeout => f.write_str("the write time-out is over"),
             Self::PipelineTooLong { limit } => {
                 write!(f, "its pipeline is too long (limit {limit} bytes of waiting requests)")
+            }
+            Self::TooManyPushes { limit } => {
+                write!(f, "too many messages wait for it (limit {limit} bytes)")
             }
             Self::OthersWait => f.write_str("others wait for its memory"),
         }

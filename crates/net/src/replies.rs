@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::config::Config;
 use crate::input::START_LEN;
-use crate::outbox::{Outbox, Ticket};
+use crate::outbox::{Outbox, Pusher, Ticket};
 use crate::read_ahead::ReadAhead;
 use crate::refusal::Refusal;
 use crate::reply_budget::ReplyClaim;
@@ -35,6 +35,8 @@ pub struct Replies {
     is_client: bool,
     /// Whether [`sender`](Self::sender) was called, so that only the sender writes to the socket.
     is_sent_to: bool,
+    /// Whether [`pusher`](Self::pusher) was called, so that other threads write to the socket too.
+    has_pusher: bool,
     /// Whether its input is exempt from the common limit.
     pub(crate) is_exempt: bool,
     /// Memory claimed for a large reply that is not queued yet.
@@ -65,6 +67,7 @@ impl Replies {
             ahead,
             is_client: false,
             is_sent_to: false,
+            has_pusher: false,
             is_exempt: false,
             room: None,
             buffered: Vec::new(),
@@ -97,6 +100,26 @@ impl Replies {
     pub fn sender(&mut self) -> Sender {
         self.is_sent_to = true;
         self.sender.clone()
+    }
+
+    /// Returns a pusher for this connection. Its messages follow all replies so far.
+    pub fn pusher(&mut self) -> Pusher {
+        self.has_pusher = true;
+        self.queue();
+        Pusher(Arc::clone(&self.outbox))
+    }
+
+    /// Says whether a reply is being appended in parts. No push comes between them.
+    pub fn set_in_parts(&mut self, is_in_parts: bool) {
+        if self.has_pusher {
+            self.queue();
+            self.outbox.defer_pushes(is_in_parts);
+        }
+    }
+
+    /// Returns whether no other thread can write to the socket now.
+    fn may_send_direct(&self) -> bool {
+        !self.has_pusher && self.outbox.is_idle()
     }
 
     /// Sets the longest line of this connection from the next read on, when its kind is known.
@@ -193,7 +216,7 @@ impl Replies {
 
     /// Appends `value` and `end`. A large value is sent at once with all collected replies, without a copy.
     pub fn push_value(&mut self, value: &[u8], end: &[u8]) {
-        if value.len() < LARGE_LEN || !self.outbox.is_idle() {
+        if value.len() < LARGE_LEN || !self.may_send_direct() {
             self.buffered.extend_from_slice(value);
             self.buffered.extend_from_slice(end);
             return;
@@ -294,7 +317,7 @@ impl Replies {
 
     /// Sends the collected replies, or queues them behind outstanding ones.
     pub(crate) fn flush(&mut self) {
-        if self.outbox.is_idle() {
+        if self.may_send_direct() {
             if !self.buffered.is_empty() {
                 self.outbox.send_direct(&mut [IoSlice::new(&self.buffered)], &mut self.ahead);
                 self.buffered.clear();

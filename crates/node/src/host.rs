@@ -23,6 +23,7 @@ use hashring::{Ring, Token};
 use protocol::Limits;
 
 use crate::batch::Batch;
+use crate::broadcast::Broadcasts;
 use crate::clock;
 use crate::ecs_connection::{EcsConnector, EcsLinks};
 use crate::gossip::GossipState;
@@ -100,6 +101,7 @@ pub struct Node {
     /// Client ids that no connection uses now, each with its last number (R24).
     pub(crate) free_ids: Mutex<Vec<(u64, u64)>>,
     pub(crate) links: Links,
+    pub(crate) broadcasts: Broadcasts,
     /// The names of transactions' attempts, and the number of the last request with steps.
     pub(crate) names: Names,
     pub(crate) last_tag: AtomicU64,

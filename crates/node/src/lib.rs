@@ -15,6 +15,7 @@
 //! | `pool` | lends memory to connections |
 //! | `local`, `links` | execute its tries here, and forward them |
 //! | `transactions`, `step_link` | run a request over several slots, and carry its steps |
+//! | `broadcast`, `audience` | carry messages and hints to all other servers |
 //! | `multi_key` | executes `txn` and `snapshot` of the line protocol as such requests |
 //! | `permitted_reads`, `key_pages` | read keys, and list them, without the lock |
 //! | `submit`, `inbox` | give operations to the state machine |
@@ -29,6 +30,7 @@
 //! | `ecs_connection`, `ecs_welcome`, `ecs_address`, `standalone` | the ECS, and that of a server without one |
 //! | `ecs_outage`, `unreachable_peers`, `accept_watch` | notice and log problems |
 //! | `disk_watch`, `merge_report`, `descriptors` | watch the disk, log merges, and reserve file descriptors |
+//! | `request_counts`, `latencies` | count and time requests |
 //! | `failed_requests` | counts the requests that are refused or have an unknown outcome |
 //! | `sweeper` | deletes the pages of collections that are gone |
 //! | `backups` | copies the store, alone or as part of a cluster's backup |
@@ -38,8 +40,10 @@
 
 mod accept;
 mod accept_watch;
+mod audience;
 mod backups;
 mod batch;
+mod broadcast;
 mod clock;
 pub mod descriptors;
 mod disk_watch;
@@ -54,6 +58,7 @@ mod host;
 mod immediate_commits;
 mod inbox;
 mod key_pages;
+pub mod latencies;
 mod links;
 mod local;
 mod lock;
@@ -68,6 +73,7 @@ mod permitted_reads;
 mod pipeline;
 mod pool;
 mod queries;
+pub mod request_counts;
 mod standalone;
 mod step_link;
 mod storage;
@@ -85,6 +91,7 @@ pub mod wall_clock;
 pub use accept::{Accepted, PeerConnection};
 pub use backups::{Cut, CutProgress};
 pub use batch::{Batch, Outcome};
+pub use broadcast::Broadcast;
 pub use disk_watch::DiskWatch;
 pub use ecs_address::EcsAddress;
 pub use host::{End, Node};

@@ -35,6 +35,8 @@ pub(crate) enum Lane {
     LargeWrites,
     /// Writes that an older server may answer by closing the link.
     HugeWrites,
+    /// Messages and hints for all servers (`broadcast`). They use one link, which keeps their order.
+    Broadcasts,
     /// Steps of transactions, whose replies come in any order (`step_link`). They have one link.
     Steps,
 }

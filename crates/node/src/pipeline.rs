@@ -47,6 +47,8 @@ pub struct Pipeline {
     /// The tries of the present round, in the order of their outcomes in `batch`.
     tries: Vec<Try>,
     batch: Arc<Batch>,
+    /// Whether the client's pipeline has had an effect that the router does not know of.
+    has_effect: bool,
 }
 
 /// What a pipeline borrows while it runs.
@@ -66,7 +68,7 @@ impl Pipeline {
         let free = node.free_ids.lock().unwrap_or_else(PoisonError::into_inner).pop();
         let router = Router::new(node.routing, free.unwrap_or_else(|| (fastrand::u64(1..), 0)));
         let (actions, tries, batch) = Default::default();
-        Self { node: Arc::clone(node), number, router, actions, tries, batch }
+        Self { node: Arc::clone(node), number, router, actions, tries, batch, has_effect: false }
     }
 
     /// Returns whether it refuses all requests until [`end`](Self::end), because their time is over.
@@ -77,8 +79,23 @@ impl Pipeline {
 
     /// Says that the client has had all replies and sent nothing more.
     pub fn end(&mut self) {
+        self.has_effect = false;
         let view = View { map: &self.node.map.load(), well_at: Time(0) };
         self.router.step(Time(0), Event::PipelineEnded, view, &mut self.actions);
+    }
+
+    /// Says that something was done besides its requests, so the client must not repeat its
+    /// pipeline (R31).
+    pub fn note_effect(&mut self) {
+        self.has_effect = true;
+    }
+
+    /// Takes requests again if it [is late](Self::is_late), for a client that is willing to wait.
+    pub fn resume(&mut self) {
+        if self.is_late() {
+            self.end();
+            self.note_effect();
+        }
     }
 
     /// Executes requests and answers them in order. The rest is dropped if the client is gone.
@@ -99,7 +116,7 @@ impl Pipeline {
                         let Some(request) = requests.get(answered_count) else {
                             unreachable!("each is answered once")
                         };
-                        client.reply(request, reply, may_repeat);
+                        client.reply(request, reply, may_repeat && !self.has_effect);
                         answered_count += 1;
                     }
                 }

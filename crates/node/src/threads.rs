@@ -6,6 +6,7 @@
 //! | `heartbeats` | sends heartbeats, and ends the process if the state machine is stuck |
 //! | `keep` | stores maps durably, with one sync for all that wait |
 //! | `gossip` | gossips with other servers |
+//! | `hints` | tells other servers of keys that their blocked clients may wait for |
 //! | `pages` | reads the records that learners lack, so that no connection waits for them |
 //! | `sweep` | deletes the pages of collections that are gone |
 //! | `clients` | serves the inbox when clients' threads are busy |
@@ -200,6 +201,7 @@ impl Start {
             routing: router::Settings { own: id, is_standalone, is_strict },
             free_ids: Mutex::default(),
             links: Default::default(),
+            broadcasts: Default::default(),
             names: cluster::txn::Names::new(self.run_id),
             last_tag: AtomicU64::new(0),
             long_run_max: self.long_run_max,
@@ -272,6 +274,8 @@ impl Threads {
             )?;
             let of_gossip = (Arc::clone(node), stopped.clone());
             spawn("gossip", Box::new(move || of_gossip.0.gossip(&of_gossip.1)))?;
+            let of_hints = (Arc::clone(node), stopped.clone());
+            spawn("hints", Box::new(move || of_hints.0.send_hints(&of_hints.1)))?;
         }
         let of_clients = (Arc::clone(node), stopped.clone());
         spawn("clients", Box::new(move || of_clients.0.run_inbox_helper(&calls, &of_clients.1)))?;

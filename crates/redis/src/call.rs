@@ -17,6 +17,9 @@ pub(crate) const REDIS_VERSION: &str = "7.0.15";
 /// The reply to a repeated request whose first result is gone.
 pub const RESULT_GONE: &str = "ERR the command was carried out, but its result is no longer known";
 
+/// How an error begins after which nothing was done, if the client must not repeat its pipeline.
+pub const NOT_EXECUTED: &str = "ERR the command was not executed";
+
 /// The reply to a request over several slots while not all servers know transactions.
 pub const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
 
@@ -68,6 +71,8 @@ pub struct CallContext {
     pub has_collections: bool,
     /// Most bytes of a collection's leaves. Tests use less, to get many levels.
     pub leaf_len_max: usize,
+    /// Whether the connection has subscriptions in RESP2, so that it could take replies for messages.
+    pub(crate) only_listens: bool,
     /// Longest key and longest value in bytes.
     pub(crate) key_len_max: usize,
     pub(crate) value_len_max: usize,
@@ -88,6 +93,7 @@ impl CallContext {
             database: 0,
             has_collections: true,
             leaf_len_max: LEAF_LEN_MAX,
+            only_listens: false,
             key_len_max,
             value_len_max,
             find,
@@ -289,6 +295,14 @@ impl<'a> Call<'a> {
             true => Ok(()),
             false => Err(format!("ERR a value has at most {value_len_max} bytes").into()),
         }
+    }
+
+    /// Returns the error for a subcommand with too many arguments.
+    pub(crate) fn wrong_subcommand(&self) -> Failure {
+        let name = self.command.name.split('|').next().unwrap_or_default().to_ascii_uppercase();
+        let sub = String::from_utf8_lossy(self.arg(0));
+        format!("ERR unknown subcommand or wrong number of arguments for '{sub}'. Try {name} HELP.")
+            .into()
     }
 
     /// Returns the error for a time to live that is not allowed.

@@ -35,18 +35,33 @@ pub(crate) struct ClientInfo {
     pub(crate) library: [Vec<u8>; 2],
     pub(crate) protocol_number: u8,
     pub(crate) database: u8,
+    /// Of channels, patterns and shard channels.
+    pub(crate) subscription_counts: [usize; 3],
 }
 
 impl ClientInfo {
+    pub(crate) fn is_subscribed(&self) -> bool {
+        self.subscription_counts != [0; 3]
+    }
+
     /// Appends the line of `CLIENT LIST`.
-    pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        let Self { id, endpoints, begun_at, name, user, library, protocol_number, database } = self;
+    pub(crate) fn write(&self, is_blocked: bool, out: &mut Vec<u8>) {
+        let Self {
+            id, endpoints, begun_at, name, user, library, protocol_number, database, ..
+        } = self;
+        let [sub, psub, ssub] = self.subscription_counts;
+        let flags = match (self.is_subscribed(), is_blocked) {
+            (false, false) => "N",
+            (true, false) => "P",
+            (false, true) => "b",
+            (true, true) => "Pb",
+        };
         let Endpoints { remote, local, .. } = endpoints;
         let age = begun_at.elapsed().as_secs();
         out.extend_from_slice(format!("id={id} addr={remote} laddr={local} fd=0 name=").as_bytes());
         out.extend_from_slice(name);
         let more = format!(
-            " age={age} idle=0 flags=N db={database} sub=0 psub=0 multi=-1 user={user} resp={protocol_number}"
+            " age={age} idle=0 flags={flags} db={database} sub={sub} psub={psub} ssub={ssub} multi=-1 user={user} resp={protocol_number}"
         );
         out.extend_from_slice(more.as_bytes());
         for (field, text) in [" lib-name=", " lib-ver="].iter().zip(library) {
@@ -115,6 +130,7 @@ impl Registration {
             library,
             protocol_number: 2,
             database: 0,
+            subscription_counts: [0; 3],
         };
         clients.lock().insert(info.id, info.clone());
         Self { clients: Arc::clone(clients), info }

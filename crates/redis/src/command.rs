@@ -11,6 +11,7 @@ use crate::collection::Database;
 use crate::keyspace::Keyspace;
 use crate::server::Server;
 use crate::session::Context;
+use crate::subscriptions::Kind;
 
 /// Executes a command for one key: writes the reply, and returns the key's change.
 pub(crate) type RunOne = fn(&Call<'_>, Option<Current<'_>>, &mut Writer<'_>) -> Outcome<Change>;
@@ -73,6 +74,10 @@ pub(crate) mod flag {
     pub(crate) const ANY_KEYS: u32 = 1 << 22;
     /// It chooses the database.
     pub(crate) const SELECTS: u32 = 1 << 23;
+    /// A connection that has subscriptions in RESP2 may give it.
+    pub(crate) const FOR_SUBSCRIBERS: u32 = 1 << 30;
+    /// It cannot be part of a transaction.
+    pub(crate) const NO_MULTI: u32 = 1 << 31;
 
     /// The words of Redis's flags.
     pub(super) const WORDS: [(&str, u32); 5] = [
@@ -151,6 +156,8 @@ pub struct Command {
     pub(crate) more_keys: Option<fn(&Call<'_>) -> Range<usize>>,
     pub(crate) blocks: Option<Blocks>,
     pub(crate) pins: Option<Pins>,
+    /// The kind of channel in argument 1, if it publishes argument 2.
+    pub(crate) publishes: Option<Kind>,
 }
 
 const fn contains(text: &str, part: &str) -> bool {
@@ -205,6 +212,7 @@ pub(crate) const fn command(
         more_keys: None,
         blocks: None,
         pins: None,
+        publishes: None,
     }
 }
 
@@ -258,6 +266,10 @@ impl Command {
 
     pub(crate) const fn pins(self, pins: Pins) -> Self {
         Self { pins: Some(pins), ..self }
+    }
+
+    pub(crate) const fn publishes(self, kind: Kind) -> Self {
+        Self { publishes: Some(kind), ..self }
     }
 
     /// Returns whether it is a function of keys.

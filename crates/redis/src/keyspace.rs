@@ -6,6 +6,8 @@ use crate::call::{Call, Failure, Outcome};
 use crate::change::{Change, Current, Written};
 use crate::collection::Database;
 use crate::command::{Run, flag};
+use crate::envelope::Notice;
+use crate::subscriptions::Message;
 
 /// Longest reply to a request: about this long, since it may end with a large value.
 pub const REPLY_LEN_MAX: usize = 512 << 20;
@@ -48,13 +50,6 @@ pub trait Records {
     }
 }
 
-/// What others must hear of when a request is committed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Notice {
-    /// Clients that are blocked on the key of this name may find something.
-    Ready(Vec<u8>),
-}
-
 /// A look at the present value of a key.
 pub(crate) type Look<'l> = &'l mut dyn FnMut(Option<Current<'_>>) -> Change;
 
@@ -74,6 +69,9 @@ pub(crate) trait Keyspace {
 
     /// Adds a notice. It is undone like a change.
     fn emit(&mut self, notice: Notice);
+
+    /// Adds the notice of a message. The reply has its number of receivers at `count_offset`.
+    fn publish(&mut self, message: Message<'_>, count_offset: Option<usize>) -> Outcome<()>;
 
     /// Marks the present state, so that the changes that follow can be undone. Marks do not nest.
     fn set_savepoint(&mut self);
@@ -116,6 +114,12 @@ impl<C: Fn(&[u8]) -> Outcome<()>> Keyspace for Guarded<'_, C> {
 
     fn emit(&mut self, notice: Notice) {
         self.keyspace.emit(notice);
+    }
+
+    /// A channel is checked like a key. The number goes to the script, not into the reply.
+    fn publish(&mut self, message: Message<'_>, _: Option<usize>) -> Outcome<()> {
+        (self.check)(message.channel)?;
+        self.keyspace.publish(message, None)
     }
 
     fn set_savepoint(&mut self) {

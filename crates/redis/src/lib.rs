@@ -19,18 +19,23 @@
 //! | `keyspace`, `overlay`, `change`, `read_cache` | what it reads, and its changes until they are written |
 //! | `collection/`, `tree/` | lists, hashes, sets, sorted sets and streams as records; the tree in their pages |
 //! | `forwarded` | a request as servers send it to each other |
+//! | `subscriptions`, `exchange`, `envelope` | pub/sub: at this server, among all servers, and after a commit |
+//! | `blocking`, `waiters` | how a blocking command waits; who is woken |
 //! | `commands/script/`, `script_cache` | Lua; the scripts that a server knows |
 //! | `clients`, `stats` | what `CLIENT LIST`, `SLOWLOG` and `INFO commandstats` show |
 //! | `glob` | patterns such as `user:*` |
 //!
 //! The replies and error texts are those of Redis 7.0. `docs/REDIS.md` lists the differences.
 
+mod blocking;
 mod call;
 mod change;
 mod clients;
 mod collection;
 mod command;
 mod commands;
+mod envelope;
+mod exchange;
 mod forwarded;
 mod glob;
 mod keyspace;
@@ -42,21 +47,28 @@ mod script_cache;
 mod server;
 mod session;
 mod stats;
+mod subscriptions;
 mod table;
 #[cfg(test)]
 mod tests;
 mod tree;
+mod waiters;
 
-pub use call::{CROSS_SLOT, Call, CallContext, Failure, Outcome, RESULT_GONE, WRONG_TYPE};
+pub use call::{
+    CROSS_SLOT, Call, CallContext, Failure, NOT_EXECUTED, Outcome, RESULT_GONE, WRONG_TYPE,
+};
 pub use change::{Current, Written};
 pub use clients::Endpoints;
 pub use command::{Command, Merge, Wait};
 pub use commands::all_keys::after_deletes;
 pub use commands::connection::TOO_MANY_CLIENTS;
 pub use commands::script::SHORT_RUN_MAX;
+pub use envelope::Notices;
+pub use exchange::{Exchange, Peers};
 pub use keyspace::{REPLY_LEN_MAX, Records, Version};
 pub use permissions::NO_LOGIN;
 pub use request::Request;
 pub use server::{CURSOR_END, Facts, KeyPage, Member, Server, Shared};
 pub use session::{Accepted, Session};
 pub use stats::Meter;
+pub use subscriptions::Outlet;

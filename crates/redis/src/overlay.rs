@@ -8,8 +8,10 @@ use std::collections::BTreeMap;
 
 use crate::call::Outcome;
 use crate::change::{Change, Current, Edit, Written};
-use crate::keyspace::{Keyspace, Look, Notice};
+use crate::envelope::Notice;
+use crate::keyspace::{Keyspace, Look};
 use crate::read_cache::ReadCache;
+use crate::subscriptions::Message;
 
 /// What a change takes besides its key and value.
 const CHANGE_HEAD_LEN: usize = 64;
@@ -178,6 +180,14 @@ impl Keyspace for Overlay<'_> {
 
     fn emit(&mut self, notice: Notice) {
         self.notices.push(notice);
+    }
+
+    fn publish(&mut self, message: Message<'_>, count_offset: Option<usize>) -> Outcome<()> {
+        let Message { kind, channel, payload } = message;
+        self.recount(0, CHANGE_HEAD_LEN + channel.len() + payload.len())?;
+        let (channel, payload) = (channel.to_vec(), payload.to_vec());
+        self.emit(Notice::Message { kind, channel, payload, count_offset });
+        Ok(())
     }
 
     fn set_savepoint(&mut self) {

@@ -29,7 +29,15 @@ pub(crate) fn check(login: &Login, call: &Call<'_>) -> Outcome<()> {
             format!("NOPERM this user has no permissions to run the '{name}' command").into()
         }
     })?;
+    call.as_message().map_or(Ok(()), |it| check_channel(login, Need::Write(it.channel)))?;
     call.named_keys().enumerate().try_for_each(|(index, key)| check_key(login, call, index, key))
+}
+
+/// Checks a permission for a channel. A user has those for the key of the same name.
+pub(crate) fn check_channel(login: &Login, need: Need<'_>) -> Outcome<()> {
+    let text =
+        "NOPERM this user has no permissions to access one of the channels used as arguments";
+    login.check(need).or(Err(text.into()))
 }
 
 /// Checks that a command may use `key` as its key number `index`.

@@ -15,6 +15,7 @@ use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::change::Current;
 use crate::command::{Command, Merge, Run, flag};
 use crate::commands::script::{is_time_over, seed_random, share_time, take_turn_for};
+use crate::envelope::Notices;
 use crate::keyspace::{Guarded, Keyspace as _, Records, Version, execute};
 use crate::overlay::Overlay;
 use crate::permissions::check_key;
@@ -319,18 +320,22 @@ impl<'a> Request<'a> {
         self.call.change(current, out);
     }
 
-    /// Runs it: gives its changes to `records`, and appends the reply.
-    pub fn run(&self, records: &mut dyn Records, out: &mut Vec<u8>) {
+    /// Runs it: gives its changes to `records`, and appends the reply. Returns what others must hear of.
+    pub fn run(&self, records: &mut dyn Records, out: &mut Vec<u8>) -> Notices {
+        let mut notices = Notices::default();
         let (begin, CallContext { protocol, .. }) = (out.len(), self.call.cx);
         let ran = match self.call.command.run {
             Run::One(_) if !self.is_blind() => self.run_simple(records, out),
-            _ if self.calls().any(Call::is_script) => share_time(|| self.run_steps(records, out)),
-            _ => self.run_steps(records, out),
+            _ if self.calls().any(Call::is_script) => {
+                share_time(|| self.run_steps(records, out, &mut notices))
+            }
+            _ => self.run_steps(records, out, &mut notices),
         };
         if let Err(Failure(text)) = ran {
             out.truncate(begin);
             Writer::new(out, protocol).error(text.as_bytes());
         }
+        notices
     }
 
     /// Calls `run`, which runs it outside the server's lock. Its scripts get `limit` of the processor's
@@ -350,7 +355,12 @@ impl<'a> Request<'a> {
         Ok(())
     }
 
-    fn run_steps(&self, records: &mut dyn Records, out: &mut Vec<u8>) -> Outcome<()> {
+    fn run_steps(
+        &self,
+        records: &mut dyn Records,
+        out: &mut Vec<u8>,
+        notices: &mut Notices,
+    ) -> Outcome<()> {
         let CallContext { now_ms, protocol, .. } = self.call.cx;
         if self.call.command.is(flag::CLEARS) {
             records.write(self.call.key(), None);
@@ -411,7 +421,7 @@ impl<'a> Request<'a> {
                 });
             }
         }
-        drop(overlay.take_notices());
+        notices.0 = overlay.take_notices();
         let changes = overlay.into_changes();
         let is_cut_short =
             has_strayed.get() || has_script && self.call.cx.may_run_long && is_time_over();

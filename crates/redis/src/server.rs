@@ -3,11 +3,14 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use crate::blocking::Blocked;
 use crate::call::Outcome;
 use crate::clients::Clients;
+use crate::exchange::Exchange;
 use crate::request::Request;
 use crate::script_cache::ScriptCache;
 use crate::stats::Stats;
+use crate::subscriptions::{Outlet, Registry};
 
 /// The cursor after the last key. Cursors fit into the numbers of all clients.
 pub const CURSOR_END: u64 = 1 << 52;
@@ -18,6 +21,8 @@ pub struct Shared {
     pub(crate) clients: Arc<Clients>,
     pub(crate) scripts: ScriptCache,
     pub(crate) stats: Stats,
+    pub(crate) subscriptions: Arc<Registry>,
+    pub(crate) blocked: Blocked,
 }
 
 impl Shared {
@@ -112,6 +117,16 @@ pub trait Server {
 
     /// Returns how many other servers have all of this server's acknowledged writes.
     fn other_copy_count(&self) -> usize;
+
+    /// Returns the way to the subscribers of all servers.
+    fn exchange(&self) -> &Exchange;
+
+    /// Returns an outlet to the client. Its messages follow the replies so far.
+    fn outlet(&mut self) -> Box<dyn Outlet>;
+
+    /// Sends the replies so far, and calls `wait`, whose time counts for no command. Requests get
+    /// their full time afterwards. Returns the time of day in milliseconds.
+    fn wait(&mut self, wait: &mut dyn FnMut()) -> u64;
 
     /// Returns whether the client has closed the connection. It costs a system call.
     fn has_client_ended(&self) -> bool;

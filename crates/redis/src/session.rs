@@ -5,13 +5,14 @@ use std::sync::Arc;
 use access::Login;
 use resp::{Arg, Protocol, Writer};
 
-use crate::call::{Call, CallContext, Failure};
+use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::clients::{Endpoints, Registration};
 use crate::command::{Command, Run, flag};
 use crate::commands::transactions::Queue;
 use crate::request::{Request, Scope, Transaction};
 use crate::server::{Server, Shared};
 use crate::stats::Meter;
+use crate::subscriptions::{Kind, Subscriptions};
 use crate::{permissions, table};
 
 /// How much of an unknown command is shown in the error.
@@ -38,6 +39,8 @@ pub struct Session {
     pub(crate) registration: Registration,
     pub(crate) reply_mode: ReplyMode,
     pub(crate) queue: Queue,
+    /// `None` until it first subscribes.
+    pub(crate) subscriptions: Option<Box<Subscriptions>>,
     /// The last command without subcommands: the next one is often the same.
     last_command: Option<&'static Command>,
     /// What the present command has left for the server to execute.
@@ -57,6 +60,8 @@ pub(crate) struct Context<'a> {
 pub enum Accepted<'a> {
     /// The server must execute it, after the connection's earlier requests.
     Request(Request<'a>),
+    /// The server must [publish](crate::Exchange::publish) it, after the connection's earlier requests.
+    Message(Call<'a>),
     /// It is answered.
     Answered(Call<'a>),
     /// It waits for `EXEC`, and is answered with that.
@@ -79,6 +84,7 @@ impl Session {
             registration: Registration::new(&shared.clients, endpoints),
             reply_mode: ReplyMode::On,
             queue: Queue::default(),
+            subscriptions: None,
             last_command: None,
             request: None,
             is_closing: false,
@@ -110,6 +116,37 @@ impl Session {
         matches!(self.reply_mode, ReplyMode::Off | ReplyMode::SkipThis)
     }
 
+    /// Returns whether it has subscriptions. It then never counts as idle.
+    #[must_use]
+    pub fn is_subscribed(&self) -> bool {
+        self.registration.info.is_subscribed()
+    }
+
+    /// Brings all that depends on its subscriptions, its protocol and its user up to date.
+    pub(crate) fn follow_subscriptions(&mut self) {
+        let own = self.subscriptions.as_deref();
+        own.inspect(|own| own.set_client((self.cx.protocol, self.login.clone())));
+        let counts = Kind::ALL.map(|kind| own.map_or(0, |own| own.names(kind).len()));
+        if counts != self.registration.info.subscription_counts {
+            self.registration.change(|info| info.subscription_counts = counts);
+        }
+        self.cx.only_listens = self.is_subscribed() && self.cx.protocol == Protocol::Resp2;
+    }
+
+    /// Checks that the connection may give a command now.
+    fn check(&self, call: &Call<'_>) -> Outcome<()> {
+        call.check_lengths()?;
+        permissions::check(&self.login, call)?;
+        if self.cx.only_listens && !call.command.is(flag::FOR_SUBSCRIBERS) {
+            let allowed = "(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET";
+            let name = call.command.name;
+            let text =
+                format!("ERR Can't execute '{name}': only {allowed} are allowed in this context");
+            return Err(text.into());
+        }
+        call.as_message().map_or(Ok(()), |message| call.cx.check_channel(message.channel))
+    }
+
     /// Takes a command. Unless it becomes a request, its reply is appended to `out`.
     pub fn accept<'a>(
         &mut self,
@@ -123,9 +160,7 @@ impl Session {
             mode => mode,
         };
         let allowed = self.parse(args).and_then(|call| {
-            let checked =
-                call.check_lengths().and_then(|()| permissions::check(&self.login, &call));
-            checked
+            self.check(&call)
                 .map_err(|Failure(text)| (Some(call.command), text.as_bytes().to_vec()))
                 .map(|()| call)
         });
@@ -150,8 +185,16 @@ impl Session {
         server: &mut dyn Server,
         out: &mut Vec<u8>,
     ) -> Accepted<'a> {
+        // With wrong arguments it is an ordinary request, which finds Redis's first error.
+        if let Ok(Some(wait)) = call.wait() {
+            return match self.block((&call, wait), server, out) {
+                Ok(()) => Accepted::Answered(call),
+                Err(failure) => Self::fail(call, failure, out),
+            };
+        }
         let request = match call.command.run {
             Run::One(_) => return Accepted::Request(Request::of(call)),
+            _ if call.command.publishes.is_some() => return Accepted::Message(call),
             Run::Keys(_) | Run::Collections(_) => match self.shared.scripts.attach(&mut call) {
                 Ok(()) => self.request_of(call, None),
                 Err(failure) => return Self::fail(call, failure, out),

@@ -155,6 +155,11 @@ impl<'a> Writer<'a> {
         self.head(if self.protocol == Protocol::Resp2 { b'*' } else { b'~' }, count);
     }
 
+    /// Begins a message that answers no request. Its items follow. In RESP2 it is an array.
+    pub fn push(&mut self, count: usize) {
+        self.head(if self.protocol == Protocol::Resp2 { b'*' } else { b'>' }, count);
+    }
+
     /// Appends bytes that are a reply already.
     pub fn raw(&mut self, reply: &[u8]) {
         self.out.extend_from_slice(reply);

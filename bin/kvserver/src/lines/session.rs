@@ -12,6 +12,7 @@ use bitcask::Found;
 use cluster::Time;
 use hashring::Token;
 use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
+use node::request_counts;
 use node::wall_clock::now_ms;
 use node::{BATCH_COUNT_MAX, Batch, KeyRead, MultiKey, Node, Pipeline, engine_slot};
 use protocol::{Condition, Error, Framer, Range, Reply, Request, With, write_ranges};
@@ -21,7 +22,7 @@ use super::scan::{Scanner, Source};
 use super::unsettled_keys::UnsettledKeys;
 use super::{backups, multi_key, permissions, read_replies};
 use crate::context::ServerContext;
-use crate::{info, recycle, request_counts};
+use crate::{info, recycle};
 
 /// Bytes of values that may wait in a connection for the outcomes of earlier writes. A read that would exceed this
 /// waits for them.

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A script can return any error, so one that begins with `!` gets a second one on the way. Version
-//! 0.1.1 speaks the same, but ignores that a request is a retry.
+//! 0.1.1 speaks the same, but ignores that a request is a retry. A [`Broadcast`] arrives on such a link too.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use std::time::Duration;
 use cluster::{Refusal, Reply, router};
 use net::{Next, Replies};
 use node::wall_clock::now_ms;
-use node::{Attempt, Batch, Node, Outcome, Routable as _};
+use node::{Attempt, Batch, Broadcast, Node, Outcome, Routable as _};
 use redis::{CallContext, Failure, Request};
 use resp::{Arg, Limits, Protocol, RequestReader, Writer, push_decimal};
 
@@ -159,6 +159,9 @@ impl ForwardedSession {
         mut args: Vec<Arg<'a>>,
         cx: CallContext,
     ) -> Result<(Job<'a>, Attempt), Vec<u8>> {
+        if let Some(Broadcast { has_gap, hints, words }) = Broadcast::read(&args) {
+            return Err(self.common.redis.hear(has_gap, hints, words));
+        }
         let tag = args.first().and_then(|tag| read_tag(tag));
         let (protocol, attempt) =
             tag.ok_or_else(|| error("ERR a server has sent a request without a tag"))?;

@@ -9,7 +9,7 @@ use cluster::txn::Plan;
 use cluster::{Compute, NewState, Records, Refusal, SlotId, Update};
 use names::token_of;
 use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, Task};
-use redis::{Current, Failure, Request, Version, Written};
+use redis::{Current, Failure, Notices, Request, Version, Written};
 
 use super::forwarded::{read_outcome, write_request};
 use super::replies::refusal_text;
@@ -155,8 +155,7 @@ impl Compute for Job<'_> {
 
     fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
         let mut reply = Vec::with_capacity(SHORT_REPLY_LEN);
-        self.request.run(&mut Stored(records), &mut reply);
-        reply
+        self.request.run(&mut Stored(records), &mut reply).around(reply)
     }
 
     fn is_script(&self) -> bool {
@@ -173,6 +172,7 @@ impl Compute for Job<'_> {
     }
 
     fn code_of(&self, reply: &[u8]) -> Option<i64> {
+        let reply = Notices::without_hints(reply);
         resp::parse_integer(reply.strip_prefix(b":")?.strip_suffix(b"\r\n")?)
     }
 

@@ -7,12 +7,14 @@
 //! | `job` | a request as the node sees it |
 //! | `server` | what commands such as `SCAN` and `INFO` need from this server and the others |
 //! | `forwarded` | requests between servers, and the connections on which they arrive |
+//! | `messages` | how messages and hints reach subscribers and other servers |
 //! | `replies` | the node's replies in Redis's form |
 //! | `scheduling` | the priority of their threads |
 //! | `service` | the port `--redis-port` |
 
 mod forwarded;
 mod job;
+mod messages;
 mod replies;
 mod scheduling;
 mod server;

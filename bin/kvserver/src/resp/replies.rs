@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 
 use cluster::{Refusal, Reply};
-use redis::{CROSS_SLOT, RESULT_GONE, Request};
+use redis::{CROSS_SLOT, NOT_EXECUTED, RESULT_GONE, Request};
 
 /// The reply to a write whose outcome is unknown.
 pub(super) const UNKNOWN: &str =
@@ -36,9 +36,7 @@ pub(super) fn encode<'r>(
         }
         Reply::Unknown => error(UNKNOWN).into(),
         Reply::Refused(refusal) => match refusal_text(*refusal).strip_prefix("TRYAGAIN ") {
-            Some(why) if !may_repeat => {
-                error(&format!("ERR the command was not executed: {why}")).into()
-            }
+            Some(why) if !may_repeat => error(&format!("{NOT_EXECUTED}: {why}")).into(),
             _ => error(refusal_text(*refusal)).into(),
         },
         Reply::Value(_) | Reply::Missing | Reply::ConditionFailed(_) | Reply::Answered { .. } => {

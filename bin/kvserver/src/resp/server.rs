@@ -9,19 +9,22 @@
 //!
 //! Database 0 is not named, so that older servers understand the question.
 
+use std::time::Instant;
+
 use cluster::router::{self, Access};
 use cluster::{Refusal, Reply, SlotId};
 use names::token_of;
 use node::{Attempt, Client, Node, Outcome, Pipeline, Routable, Task};
-use redis::{Facts, Failure, KeyPage, Member, Request};
+use redis::{Exchange, Facts, Failure, KeyPage, Member, Request};
 use resp::{Arg, Protocol, Writer, parse_integer, read_reply};
 
 use super::forwarded::{AGAIN, read_outcome, write_request};
+use super::messages::Outlet;
 use super::replies::refusal_text;
 use super::window::Window;
 use crate::context::ServerContext;
 use crate::info::resident_len;
-use crate::request_counts::Kind;
+use node::request_counts::{Kind, note_blocked};
 
 const _: () = assert!(node::CURSOR_END == redis::CURSOR_END);
 
@@ -265,6 +268,24 @@ impl redis::Server for Window<'_, '_> {
 
     fn other_copy_count(&self) -> usize {
         self.connection.node.other_copy_count()
+    }
+
+    fn exchange(&self) -> &Exchange {
+        &self.connection.exchange
+    }
+
+    fn outlet(&mut self) -> Box<dyn redis::Outlet> {
+        Box::new(Outlet(self.replies.pusher()))
+    }
+
+    fn wait(&mut self, wait: &mut dyn FnMut()) -> u64 {
+        self.replies.flush_all();
+        let begun_at = Instant::now();
+        wait();
+        note_blocked(begun_at.elapsed());
+        self.connection.meter.start();
+        self.connection.pipeline.resume();
+        node::wall_clock::now_ms()
     }
 
     fn has_client_ended(&self) -> bool {

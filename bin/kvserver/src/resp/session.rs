@@ -75,12 +75,13 @@ fn accept<'a>(
     let flush_count = window.flush_count;
     let accepted = session.accept(args, window, text);
     let has_failed = text.starts_with(b"-");
-    if !session.is_silent() {
+    if !session.is_silent() && !text.is_empty() {
         window.push_text(text);
     }
     *text = recycled(std::mem::take(text));
     match accepted {
         Accepted::Request(request) => window.push(request, session.is_silent()),
+        Accepted::Message(call) => window.push_message(call, session.is_silent()),
         Accepted::Answered(call) => window.note_answered(call, has_failed),
         Accepted::Queued(command) => window.note(Some(command), false),
         Accepted::Rejected(command) => window.note(command, true),
@@ -137,6 +138,8 @@ impl net::Session for RespSession {
             connection.pipeline.end();
         }
         replies.keep_rest(rest.len());
+        let idle_timeout = connection.common.idle_timeouts.redis;
+        replies.limit_idle(idle_timeout.filter(|_| !session.is_subscribed()));
         replies.limit_stranger(session.login.is_pending());
         next
     }

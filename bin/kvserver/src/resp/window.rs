@@ -15,14 +15,15 @@ use net::{LARGE_REPLY_LEN, Replies};
 use node::{
     BATCH_COUNT_MAX, Client, KeyRead, Node, Pipeline, Pool, Routable as _, failed_requests,
 };
-use redis::{Call, Command, Failure, Merge, Meter, Request, WRONG_TYPE, after_deletes};
+use redis::{Call, Command, Exchange, Failure, Merge, Meter, Request, WRONG_TYPE, after_deletes};
 use resp::{Arg, Protocol, Writer, read_reply};
 
 use super::job::Job;
+use super::messages::Peers;
 use super::replies::{UNKNOWN, encode, error, refusal_text};
 use crate::context::ServerContext;
 use crate::recycle;
-use crate::request_counts::Kind;
+use node::request_counts::Kind;
 
 /// Bytes of each buffer that is kept between windows.
 const KEPT_LEN_MAX: usize = 16 * 1024;
@@ -46,7 +47,8 @@ pub(super) struct Connection {
     /// Selects the connection's counters and links.
     pub(super) number: u64,
     pub(super) pipeline: Pipeline,
-    meter: Meter,
+    pub(super) meter: Meter,
+    pub(super) exchange: Exchange,
 }
 
 impl Connection {
@@ -58,7 +60,8 @@ impl Connection {
     ) -> Self {
         let (common, pipeline, node) =
             (Arc::clone(common), Pipeline::new(node, number), Arc::clone(node));
-        Self { common, node, number, pipeline, meter }
+        let exchange = Exchange::new(&common.redis, Peers(Arc::clone(&node)));
+        Self { common, node, number, pipeline, meter, exchange }
     }
 }
 
@@ -68,6 +71,8 @@ pub(super) struct Window<'a, 'c> {
     pub(super) connection: &'c mut Connection,
     pub(super) replies: &'c mut Replies,
     jobs: Vec<Job<'a>>,
+    /// Or the messages that are published together, and whether their client wants no reply.
+    messages: Vec<(Call<'a>, bool)>,
     /// Their bytes. A window ends when they could make a value large.
     len: usize,
     /// The replies between them.
@@ -81,8 +86,18 @@ pub(super) struct Window<'a, 'c> {
 impl<'a, 'c> Window<'a, 'c> {
     pub(super) fn new(connection: &'c mut Connection, replies: &'c mut Replies) -> Self {
         connection.meter.start();
-        let ((record, jobs, spare_args), texts) = (SPARE.take(), Vec::new());
-        Self { connection, replies, jobs, len: 0, texts, record, spare_args, flush_count: 0 }
+        let ((record, jobs, spare_args), (texts, messages)) = (SPARE.take(), Default::default());
+        Self {
+            connection,
+            replies,
+            jobs,
+            messages,
+            len: 0,
+            texts,
+            record,
+            spare_args,
+            flush_count: 0,
+        }
     }
 
     /// Returns memory for the arguments of a command.
@@ -96,6 +111,7 @@ impl<'a, 'c> Window<'a, 'c> {
 
     /// Adds a reply that is known already.
     pub(super) fn push_text(&mut self, text: &[u8]) {
+        self.publish();
         if self.jobs.is_empty() {
             self.replies.push_value(text, b"");
             return self.replies.end_reply();
@@ -125,8 +141,37 @@ impl<'a, 'c> Window<'a, 'c> {
         self.keep_args(call.args);
     }
 
+    /// Adds a message. It is published when the requests before it have ended.
+    pub(super) fn push_message(&mut self, call: Call<'a>, is_silent: bool) {
+        if !self.jobs.is_empty() {
+            self.execute();
+        }
+        self.messages.push((call, is_silent));
+    }
+
+    /// Publishes the messages, and replies.
+    fn publish(&mut self) {
+        let Some((first, _)) = self.messages.first() else { return };
+        // Subscribers must not hear of a write that may still be lost (R56).
+        self.replies.wait_completed();
+        let Connection { common, number, pipeline, meter, exchange, .. } = self.connection;
+        let counts = exchange.publish(self.messages.iter().map(|(call, _)| call));
+        for ((call, is_silent), count) in self.messages.iter().zip(counts) {
+            common.counts.add(*number, Kind::Other);
+            meter.note(call.command, false);
+            if !is_silent {
+                Writer::new(self.replies.buffer(), Protocol::Resp2).integer(count);
+            }
+        }
+        meter.charge(Some(first));
+        pipeline.note_effect();
+        self.messages.clear();
+        self.flush_count += 1;
+    }
+
     /// Adds a request.
     pub(super) fn push(&mut self, request: Request<'a>, is_silent: bool) {
+        self.publish();
         let Connection { common, node, number, .. } = self.connection;
         let kind = match (request.is_simple(), request.is_write()) {
             (false, _) => Kind::Other,
@@ -159,6 +204,7 @@ impl<'a, 'c> Window<'a, 'c> {
 
     /// Executes the requests, and replies.
     pub(super) fn flush(&mut self) {
+        self.publish();
         if !self.jobs.is_empty() {
             self.execute();
         }
@@ -166,9 +212,10 @@ impl<'a, 'c> Window<'a, 'c> {
 
     /// Does that, and returns whether the last one is answered too, and need not be split.
     fn execute(&mut self) -> bool {
-        let Connection { node, pipeline, meter, .. } = self.connection;
+        let Connection { node, pipeline, meter, exchange, .. } = self.connection;
         let mut output = Output {
             node,
+            exchange,
             replies: self.replies,
             meter,
             texts: &self.texts,
@@ -212,9 +259,15 @@ impl<'a, 'c> Window<'a, 'c> {
     ) {
         self.flush();
         self.flush_count += 1;
-        let Connection { node, pipeline, .. } = self.connection;
-        let mut collector =
-            Collector { node, replies: self.replies, take, is_synced: true, wants_more: true };
+        let Connection { node, pipeline, exchange, .. } = self.connection;
+        let mut collector = Collector {
+            node,
+            exchange,
+            replies: self.replies,
+            take,
+            is_synced: true,
+            wants_more: true,
+        };
         while collector.wants_more && !collector.replies.is_dead() {
             let batch =
                 requests.by_ref().take(BATCH_COUNT_MAX).map(|request| Job::new(node, request));
@@ -247,6 +300,7 @@ impl<'a, 'c> Window<'a, 'c> {
                 Ok(Some((resp::Reply::Integer(count), _))) => sum += count,
                 _ if is_silent || failure.is_some() => {}
                 _ if has_begun || part.len() >= LARGE_REPLY_LEN || reply.len() >= HELD_LEN_MAX => {
+                    replies.set_in_parts(true);
                     replies.buffer().append(&mut reply);
                     replies.push_value(part, b"");
                     replies.end_reply();
@@ -273,6 +327,7 @@ impl<'a, 'c> Window<'a, 'c> {
         if !is_silent {
             self.push_text(&reply);
         }
+        self.replies.set_in_parts(false);
     }
 }
 
@@ -291,6 +346,7 @@ fn final_reply<'r>(
 /// Sends a window's replies in order.
 struct Output<'w> {
     node: &'w Node,
+    exchange: &'w Exchange,
     replies: &'w mut Replies,
     meter: &'w mut Meter,
     texts: &'w [u8],
@@ -384,6 +440,9 @@ impl Client<Job<'_>> for Output<'_> {
         }
         let has_written = !reply.is_reading() && !matches!(reply, Reply::Refused(_));
         let reply = final_reply(job, &reply, may_repeat, self.replies);
+        let position = self.held.as_ref().map(|held| held.position);
+        let reply =
+            self.exchange.open(reply, || position.is_none_or(|it| self.node.await_sync(it)));
         self.meter.note(job.request.call().command, reply.starts_with(b"-"));
         match &mut self.held {
             _ if job.is_silent => {}
@@ -398,7 +457,6 @@ impl Client<Job<'_>> for Output<'_> {
             }
         }
         if std::mem::take(&mut self.has_claim) {
-            let position = self.held.as_ref().map(|held| held.position);
             self.release();
             self.replies.flush_all();
             position.inspect(|position| self.hold(*position));
@@ -420,6 +478,7 @@ impl Client<Job<'_>> for Output<'_> {
 /// Gives replies to a function, when they are as durable as `--sync` says.
 struct Collector<'w, F> {
     node: &'w Node,
+    exchange: &'w Exchange,
     replies: &'w mut Replies,
     take: F,
     is_synced: bool,
@@ -430,7 +489,7 @@ impl<F: FnMut(&[u8], &mut Replies) -> bool> Client<Job<'_>> for Collector<'_, F>
     fn reply(&mut self, job: &Job<'_>, reply: Reply, may_repeat: bool) {
         let reply = if self.is_synced { reply } else { reply.given_up() };
         let reply = final_reply(job, &reply, may_repeat, self.replies);
-        self.wants_more &= (self.take)(&reply, self.replies);
+        self.wants_more &= (self.take)(&self.exchange.open(reply, || true), self.replies);
     }
 
     fn hold(&mut self, position: u64) {

@@ -16,7 +16,8 @@ use names::{PagesId, is_head, token_of};
 
 use crate::call::{CallContext, Failure, Outcome};
 use crate::change::{Change, Current};
-use crate::keyspace::{Keyspace, Notice, REPLY_LEN_MAX};
+use crate::envelope::Notice;
+use crate::keyspace::{Keyspace, REPLY_LEN_MAX};
 use crate::tree::{Node, Pages, Source, Tree};
 
 /// Most bytes of a leaf, and so of a collection without pages. A change writes the whole leaf.

@@ -6,7 +6,9 @@ use crate::call::{Call, Failure, Outcome, count};
 use crate::clients::ClientInfo;
 use crate::command::Run::Session;
 use crate::command::{Command, command};
+use crate::server::Shared;
 use crate::session::{Context, ReplyMode};
+use crate::waiters::End;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -19,6 +21,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("client|reply", 3, "noscript loading stale", (0, 0, 0), Session(reply), "connection 3.2.0", "Switches replies on and off"),
     command("client|setinfo", 4, "noscript loading stale", (0, 0, 0), Session(setinfo), "connection 7.2.0", "Tells the name and version of the client"),
     command("client|setname", 3, "noscript loading stale", (0, 0, 0), Session(setname), "connection 2.6.9", "Names the connection"),
+    command("client|unblock", -3, "admin noscript loading stale", (0, 0, 0), Session(unblock), "connection 5.0.0", "Ends the wait of a blocking command"),
 ];
 
 /// Returns whether the text has only visible ASCII characters.
@@ -93,41 +96,63 @@ fn no_evict(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     Ok(())
 }
 
-fn write_lines<'c>(clients: impl IntoIterator<Item = &'c ClientInfo>, out: &mut Writer<'_>) {
+fn write_lines<'c>(
+    clients: impl IntoIterator<Item = &'c ClientInfo>,
+    shared: &Shared,
+    out: &mut Writer<'_>,
+) {
     let mut lines = Vec::new();
-    clients.into_iter().for_each(|info| info.write(&mut lines));
+    clients.into_iter().for_each(|info| info.write(shared.blocked.contains(info.id), &mut lines));
     out.verbatim(&String::from_utf8_lossy(&lines));
 }
 
 fn info(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    write_lines([&cx.session.registration.info], out);
+    write_lines([&cx.session.registration.info], &cx.session.shared, out);
     Ok(())
 }
 
-/// Returns whether a type is `normal`, which all clients are.
-fn is_normal(kind: &[u8]) -> Outcome<bool> {
+/// Keeps the clients of a type.
+fn retain_type(clients: &mut Vec<ClientInfo>, kind: &[u8]) -> Outcome<()> {
     match kind.to_ascii_lowercase().as_slice() {
-        b"normal" => Ok(true),
-        b"master" | b"replica" | b"slave" | b"pubsub" => Ok(false),
-        _ => Err(format!("ERR Unknown client type '{}'", String::from_utf8_lossy(kind)).into()),
+        b"normal" => clients.retain(|it| !it.is_subscribed()),
+        b"pubsub" => clients.retain(ClientInfo::is_subscribed),
+        b"master" | b"replica" | b"slave" => clients.clear(),
+        _ => {
+            return Err(
+                format!("ERR Unknown client type '{}'", String::from_utf8_lossy(kind)).into()
+            );
+        }
     }
+    Ok(())
+}
+
+/// `CLIENT UNBLOCK id [TIMEOUT | ERROR]`.
+fn unblock(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let end = match call.args_from(2) {
+        [] => End::TimedOut,
+        [reason] if reason.eq_ignore_ascii_case(b"timeout") => End::TimedOut,
+        [reason] if reason.eq_ignore_ascii_case(b"error") => End::Unblocked,
+        [_] => return Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR".into()),
+        _ => return Err(call.wrong_subcommand()),
+    };
+    out.integer(cx.session.shared.blocked.end(call.integer(1)?, end).into());
+    Ok(())
 }
 
 /// `CLIENT LIST [TYPE type | ID id …]`.
 fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let ids: Option<Vec<_>> = match call.args_from(1) {
-        [] => None,
-        [option, kind] if option.eq_ignore_ascii_case(b"type") => {
-            (!is_normal(kind)?).then(Vec::new)
-        }
+    let mut found = cx.session.shared.clients.list();
+    match call.args_from(1) {
+        [] => {}
+        [option, kind] if option.eq_ignore_ascii_case(b"type") => retain_type(&mut found, kind)?,
         [option, given @ ..] if option.eq_ignore_ascii_case(b"id") && !given.is_empty() => {
-            let ids: Option<_> = given.iter().map(|id| parse_integer(id)).collect();
-            Some(ids.ok_or(Failure::from("ERR Invalid client ID"))?)
+            let ids: Option<Vec<_>> = given.iter().map(|id| parse_integer(id)).collect();
+            let ids = ids.ok_or(Failure::from("ERR Invalid client ID"))?;
+            found.retain(|it| ids.contains(&it.id));
         }
         _ => return Err(Failure::SYNTAX),
-    };
-    let all = cx.session.shared.clients.list();
-    write_lines(all.iter().filter(|it| ids.as_ref().is_none_or(|ids| ids.contains(&it.id))), out);
+    }
+    write_lines(&found, &cx.session.shared, out);
     Ok(())
 }
 
@@ -146,7 +171,7 @@ fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
             (b"addr", [_, address]) => found.retain(|it| is_at(it.endpoints.remote, address)),
             (b"laddr", [_, address]) => found.retain(|it| is_at(it.endpoints.local, address)),
             (b"user", [_, user]) => found.retain(|it| it.user.as_bytes() == &**user),
-            (b"type", [_, kind]) => found.truncate(if is_normal(kind)? { usize::MAX } else { 0 }),
+            (b"type", [_, kind]) => retain_type(&mut found, kind)?,
             (b"id", [_, id]) => {
                 let id = parse_integer(id).filter(|id| *id > 0);
                 let id = id.ok_or(Failure::from("ERR client-id should be greater than 0"))?;
@@ -161,7 +186,10 @@ fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     for info in &found {
         match info.id == own_id {
             true => cx.session.is_closing = true,
-            false => cx.session.shared.clients.kill(info.id),
+            false => {
+                cx.session.shared.clients.kill(info.id);
+                cx.session.shared.blocked.end(info.id, End::Closed);
+            }
         }
     }
     match found.len() {

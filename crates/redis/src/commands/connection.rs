@@ -15,9 +15,9 @@ pub(super) static COMMANDS: &[Command] = &[
     command("auth", -2, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(auth), "connection 1.0.0", "Checks a password"),
     command("echo", 2, "loading stale fast", (0, 0, 0), Plain(ping), "connection 1.0.0", "Answers its argument"),
     command("hello", -1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(hello), "connection 6.0.0", "Chooses the version of the protocol"),
-    command("ping", -1, "fast", (0, 0, 0), Plain(ping), "connection 1.0.0", "Answers PONG"),
-    command("quit", -1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(quit), "connection 1.0.0", "Closes the connection").with(flag::UNQUEUED),
-    command("reset", 1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(reset), "connection 6.2.0", "Makes the connection as good as new").with(flag::UNQUEUED),
+    command("ping", -1, "fast", (0, 0, 0), Plain(ping), "connection 1.0.0", "Answers PONG").with(flag::FOR_SUBSCRIBERS),
+    command("quit", -1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(quit), "connection 1.0.0", "Closes the connection").with(flag::UNQUEUED | flag::FOR_SUBSCRIBERS),
+    command("reset", 1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(reset), "connection 6.2.0", "Makes the connection as good as new").with(flag::UNQUEUED | flag::FOR_SUBSCRIBERS),
     command("select", 2, "loading stale fast", (0, 0, 0), Session(select), "connection 1.0.0", "Chooses a database").with(flag::SELECTS | flag::NO_WAIT),
 ];
 
@@ -32,6 +32,10 @@ const HELLO_NEEDS_LOGIN: &str = "NOAUTH HELLO must be called with the client alr
 
 fn ping(call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     match call.args_from(1) {
+        [] | [_] if call.cx.only_listens => {
+            out.array(2);
+            [b"pong", call.arg(1)].iter().for_each(|text| out.bulk(text));
+        }
         [] => out.simple("PONG"),
         [text] => out.bulk(text),
         _ => return Err("ERR wrong number of arguments for 'ping' command".into()),
@@ -57,6 +61,7 @@ fn quit(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()>
 }
 
 fn reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    cx.session.subscriptions = None;
     set_protocol(cx, Protocol::Resp2);
     set_database(cx, 0);
     let session = &mut *cx.session;
@@ -72,6 +77,7 @@ fn set_protocol(cx: &mut Context<'_>, protocol: Protocol) -> u8 {
     let number = if protocol == Protocol::Resp3 { 3 } else { 2 };
     cx.session.cx.protocol = protocol;
     cx.session.registration.change(|info| info.protocol_number = number);
+    cx.session.follow_subscriptions();
     number
 }
 
@@ -151,5 +157,6 @@ fn log_in(
         }
         Err(LoginError::Wrong | LoginError::NoUsers) => return Err(WRONG_PASSWORD.into()),
     }
+    session.follow_subscriptions();
     Ok(())
 }

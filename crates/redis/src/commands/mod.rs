@@ -16,6 +16,7 @@ mod lists;
 mod members;
 mod multi_key;
 mod numbers;
+mod pubsub;
 pub(crate) mod script;
 mod scripting;
 mod server;
@@ -44,6 +45,7 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     lists::COMMANDS,
     multi_key::COMMANDS,
     numbers::COMMANDS,
+    pubsub::COMMANDS,
     scripting::COMMANDS,
     server::COMMANDS,
     sets::COMMANDS,

@@ -8,6 +8,7 @@ use crate::command::{Command, command};
 use crate::glob;
 use crate::session::Context;
 use crate::stats::{SLOW, SLOW_COUNT_MAX};
+use crate::subscriptions::Kind;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -72,7 +73,8 @@ fn keyspace(cx: &Context<'_>) -> Vec<(String, String)> {
 
 /// Returns a section with the fields that Redis clients and monitors read.
 fn fields(section: &str, cx: &Context<'_>) -> Vec<(&'static str, String)> {
-    let (facts, clients) = (cx.server.facts(), &cx.session.shared.clients);
+    let (facts, shared) = (cx.server.facts(), &cx.session.shared);
+    let name_count = |kind| shared.subscriptions.name_count(kind).to_string();
     let (uptime, memory) = (facts.uptime_s, cx.server.memory_len());
     let run_id = format!("{:040x}", facts.id ^ u128::from(facts.run_id));
     let text = |text: &str| text.to_owned();
@@ -90,9 +92,9 @@ fn fields(section: &str, cx: &Context<'_>) -> Vec<(&'static str, String)> {
             ("uptime_in_days", (uptime / 86_400).to_string()),
         ],
         "Clients" => vec![
-            ("connected_clients", clients.count().to_string()),
+            ("connected_clients", shared.clients.count().to_string()),
             ("maxclients", facts.connection_count_max.to_string()),
-            ("blocked_clients", text("0")),
+            ("blocked_clients", shared.blocked.count().to_string()),
         ],
         "Memory" => vec![
             ("used_memory", memory.to_string()),
@@ -103,9 +105,12 @@ fn fields(section: &str, cx: &Context<'_>) -> Vec<(&'static str, String)> {
         ],
         "Persistence" => vec![("loading", text("0")), ("aof_enabled", text("1"))],
         "Stats" => vec![
-            ("total_connections_received", clients.total().to_string()),
+            ("total_connections_received", shared.clients.total().to_string()),
             ("total_commands_processed", facts.request_count.to_string()),
             ("rejected_connections", facts.refused_count.to_string()),
+            ("pubsub_channels", name_count(Kind::Channel)),
+            ("pubsub_patterns", name_count(Kind::Pattern)),
+            ("pubsubshard_channels", name_count(Kind::Shard)),
         ],
         "Replication" => vec![
             ("role", text("master")),

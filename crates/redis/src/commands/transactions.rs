@@ -65,7 +65,7 @@ impl Queue {
     /// Adds a command, or returns why it cannot be part of the transaction.
     pub(crate) fn push(&mut self, call: &Call<'_>) -> Result<(), String> {
         let (calls, len) = (self.calls.get_or_insert_default(), self.calls_len + call.byte_len());
-        if call.command.is(flag::ALL_KEYS) {
+        if call.command.is(flag::ALL_KEYS | flag::NO_MULTI) {
             return Err(format!("ERR {} is not supported in a transaction", call.command.name));
         }
         if calls.len() >= CALL_COUNT_MAX {

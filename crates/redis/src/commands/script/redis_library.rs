@@ -160,7 +160,10 @@ fn execute(
         Ok(call) if call.command.is(flag::NOSCRIPT) => {
             "ERR This Redis command is not allowed from script"
         }
-        Ok(call) if script.is_read_only && call.command.is(flag::WRITE) => {
+        Ok(call)
+            if script.is_read_only
+                && (call.command.is(flag::WRITE) || call.as_message().is_some()) =>
+        {
             "ERR Write commands are not allowed from read-only scripts."
         }
         Ok(call)

@@ -2,41 +2,58 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
 
 /// Number of shares. Each connection uses one, chosen by its number.
 const SHARE_COUNT: usize = 16;
 
 /// Number of kinds.
-pub(crate) const KIND_COUNT: usize = 4;
+pub const KIND_COUNT: usize = 4;
 
 thread_local! {
     /// The requests, by kind, that this connection's thread counted since it was last asked for them.
     static READ: Cell<[u32; KIND_COUNT]> = const { Cell::new([0; KIND_COUNT]) };
+    /// How long it was blocked at its client's wish meanwhile.
+    static BLOCKED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
+/// Notes that this thread was blocked at its client's wish. That is no part of a request's time.
+pub fn note_blocked(time: Duration) {
+    BLOCKED.set(BLOCKED.get() + time);
+}
+
+/// Returns how long this thread was blocked since the last call.
+pub fn take_blocked() -> Duration {
+    BLOCKED.take()
 }
 
 /// Returns how many requests of each kind this thread counted since the last call.
-pub(crate) fn take_read() -> [u32; KIND_COUNT] {
+pub fn take_read() -> [u32; KIND_COUNT] {
     READ.take()
 }
 
 /// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub enum Kind {
+    /// A read of one key.
     Get,
+    /// A write of one key.
     Put,
+    /// A deletion of one key.
     Delete,
+    /// Anything else.
     Other,
 }
 
 impl Kind {
     /// All kinds with their names, in the order of their indexes.
-    pub(crate) const ALL: [(Self, &str); KIND_COUNT] =
+    pub const ALL: [(Self, &str); KIND_COUNT] =
         [(Self::Get, "get"), (Self::Put, "put"), (Self::Delete, "delete"), (Self::Other, "other")];
 }
 
 /// Requests since the start, by kind.
 #[derive(Debug, Default)]
-pub(crate) struct Counts {
+pub struct Counts {
     shares: [Share; SHARE_COUNT],
 }
 
@@ -63,7 +80,7 @@ impl Share {
 
 impl Counts {
     /// Counts one request of connection number `session`.
-    pub(crate) fn add(&self, session: u64, kind: Kind) {
+    pub fn add(&self, session: u64, kind: Kind) {
         let index = usize::try_from(session).unwrap_or_default() % SHARE_COUNT;
         if let Some(share) = self.shares.get(index) {
             share.of(kind).fetch_add(1, Relaxed);
@@ -76,7 +93,7 @@ impl Counts {
     }
 
     /// Returns the number of requests of one kind.
-    pub(crate) fn total(&self, kind: Kind) -> u64 {
+    pub fn total(&self, kind: Kind) -> u64 {
         self.shares.iter().map(|share| share.of(kind).load(Relaxed)).sum()
     }
 }

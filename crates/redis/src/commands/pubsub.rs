@@ -1,0 +1,154 @@
+//! `PUBLISH`, `SUBSCRIBE`, `PUBSUB` and their like. Channels belong to no database and to no slot.
+
+use access::Need;
+use resp::Writer;
+
+use crate::call::{Call, CallContext, Outcome, count};
+use crate::command::Run::{Keys, Session};
+use crate::command::{Command, command, flag};
+use crate::envelope::NO_COUNT;
+use crate::keyspace::Keyspace;
+use crate::permissions::check_channel;
+use crate::session::Context;
+use crate::subscriptions::Kind::{self, Channel, Pattern, Shard};
+use crate::subscriptions::{Message, Subscriptions};
+
+/// The flags of commands that change subscriptions. They have a reply for each name, which the reply
+/// to `EXEC` has no place for.
+const LISTENS: u32 = flag::FOR_SUBSCRIBERS | flag::NO_MULTI;
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("psubscribe", -2, "pubsub noscript loading stale", (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Pattern)), "pubsub 2.0.0", "Listens to the channels that match patterns").with(LISTENS),
+    command("publish", 3, "pubsub loading stale fast", (0, 0, 0), Keys(publish), "pubsub 2.0.0", "Sends a message to a channel").publishes(Channel),
+    command("pubsub|channels", -2, "pubsub loading stale", (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Channel)), "pubsub 2.8.0", "Lists the channels that have subscribers"),
+    command("pubsub|numpat", 2, "pubsub loading stale", (0, 0, 0), Session(numpat), "pubsub 2.8.0", "Counts the patterns that have subscribers"),
+    command("pubsub|numsub", -2, "pubsub loading stale", (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Channel)), "pubsub 2.8.0", "Counts the subscribers of channels"),
+    command("pubsub|shardchannels", -2, "pubsub loading stale", (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Shard)), "pubsub 7.0.0", "Lists the shard channels that have subscribers"),
+    command("pubsub|shardnumsub", -2, "pubsub loading stale", (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Shard)), "pubsub 7.0.0", "Counts the subscribers of shard channels"),
+    command("punsubscribe", -1, "pubsub noscript loading stale", (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Pattern)), "pubsub 2.0.0", "Stops listening to patterns").with(LISTENS),
+    command("spublish", 3, "pubsub loading stale fast", (0, 0, 0), Keys(publish), "pubsub 7.0.0", "Sends a message to a shard channel").publishes(Shard),
+    command("ssubscribe", -2, "pubsub noscript loading stale", (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Shard)), "pubsub 7.0.0", "Listens to shard channels").with(LISTENS),
+    command("subscribe", -2, "pubsub noscript loading stale", (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Channel)), "pubsub 2.0.0", "Listens to channels").with(LISTENS),
+    command("sunsubscribe", -1, "pubsub noscript loading stale", (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Shard)), "pubsub 7.0.0", "Stops listening to shard channels").with(LISTENS),
+    command("unsubscribe", -1, "pubsub noscript loading stale", (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Channel)), "pubsub 2.0.0", "Stops listening to channels").with(LISTENS),
+];
+
+/// Most subscriptions of one kind that a connection can have.
+const SUBSCRIPTION_COUNT_MAX: usize = 1 << 20;
+
+impl CallContext {
+    /// Checks that a channel or a pattern can be used. Matching takes the product of their lengths.
+    pub(crate) fn check_channel(&self, name: &[u8]) -> Outcome<()> {
+        self.check_messages()?;
+        match name.len() {
+            len if len > self.key_len_max => {
+                Err(format!("ERR a channel or pattern has at most {} bytes", self.key_len_max)
+                    .into())
+            }
+            _ if bitcask::reserved::is_reserved(name) => {
+                Err("ERR this channel is reserved for the servers".into())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that no server is too old for messages (R48).
+    fn check_messages(&self) -> Outcome<()> {
+        let text = "ERR pub/sub needs Ringcask 0.1.6 or later on all servers";
+        if self.has_collections { Ok(()) } else { Err(text.into()) }
+    }
+}
+
+impl Call<'_> {
+    /// Returns the message that it publishes, if any.
+    #[inline]
+    pub(crate) fn as_message(&self) -> Option<Message<'_>> {
+        Some(Message { kind: self.command.publishes?, channel: self.arg(1), payload: self.arg(2) })
+    }
+}
+
+/// `PUBLISH` in a transaction or a script. The message leaves after the commit.
+fn publish(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    let Some(message) = call.as_message() else { unreachable!("its row has the kind") };
+    call.cx.check_channel(message.channel)?;
+    keyspace.publish(message, Some(out.written_len())).map(|()| out.raw(NO_COUNT))
+}
+
+/// Changes the connection's subscriptions. The confirmations follow its earlier replies.
+fn change(cx: &mut Context<'_>, change: impl FnOnce(&mut Subscriptions)) {
+    let (session, outlet) = (&mut *cx.session, cx.server.outlet());
+    let subscriptions = session.subscriptions.get_or_insert_with(|| {
+        let (id, client) =
+            (session.registration.info.id, (session.cx.protocol, session.login.clone()));
+        Box::new(Subscriptions::new(&session.shared.subscriptions, (id, outlet), client))
+    });
+    change(subscriptions);
+    subscriptions.flush();
+    session.follow_subscriptions();
+}
+
+fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
+    let names = call.args_from(1);
+    for name in names {
+        call.cx.check_channel(name)?;
+        // All channels that match a pattern begin with what comes before its first special byte.
+        let prefix = name.split(|byte| kind == Pattern && b"*?[\\".contains(byte)).next();
+        check_channel(&cx.session.login, Need::Read(prefix.unwrap_or_default()))?;
+    }
+    let old_count = cx.session.subscriptions.as_ref().map_or(0, |own| own.names(kind).len());
+    if old_count + names.len() > SUBSCRIPTION_COUNT_MAX {
+        return Err(
+            format!("ERR a connection has at most {SUBSCRIPTION_COUNT_MAX} subscriptions").into()
+        );
+    }
+    change(cx, |own| names.iter().for_each(|name| own.add(kind, name)));
+    Ok(())
+}
+
+fn unsubscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
+    change(cx, |own| match call.args_from(1) {
+        [] if own.names(kind).is_empty() => own.remove(kind, None),
+        [] => own.names(kind).clone().iter().for_each(|name| own.remove(kind, Some(name))),
+        names => names.iter().for_each(|name| own.remove(kind, Some(name))),
+    });
+    Ok(())
+}
+
+/// `PUBSUB CHANNELS [pattern]`. It leaves out the channels that the user may not read.
+fn channels(
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+    out: &mut Writer<'_>,
+    kind: Kind,
+) -> Outcome<()> {
+    let pattern = match call.args_from(1) {
+        [] => &b"*"[..],
+        [pattern] => pattern,
+        _ => return Err(call.wrong_subcommand()),
+    };
+    call.cx.check_channel(pattern)?;
+    let mut names = cx.server.exchange().names(kind, pattern);
+    names.retain(|name| cx.session.login.may_read(name));
+    out.array(names.len());
+    names.iter().for_each(|name| out.bulk(name));
+    Ok(())
+}
+
+fn numpat(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    call.cx.check_messages()?;
+    out.integer(count(cx.server.exchange().names(Pattern, b"*").len()));
+    Ok(())
+}
+
+fn numsub(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>, kind: Kind) -> Outcome<()> {
+    let names = call.args_from(1);
+    call.cx.check_messages()?;
+    names.iter().try_for_each(|name| check_channel(&cx.session.login, Need::Read(name)))?;
+    out.array(2 * names.len());
+    for (name, count) in names.iter().zip(cx.server.exchange().subscriber_counts(kind, names)) {
+        out.bulk(name);
+        out.integer(count);
+    }
+    Ok(())
+}

@@ -1,0 +1,278 @@
+//! Who has subscribed to what at this server, and the delivery of messages to them.
+//!
+//! Messages and confirmations are queued under the registry's lock, so a client gets a channel's
+//! messages only between its two confirmations. They are sent after the lock is released.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+
+use access::Login;
+use resp::{Protocol, Writer};
+
+use crate::call::count;
+use crate::glob;
+
+/// The way to a client for messages that are no replies.
+pub trait Outlet: fmt::Debug + Send + Sync {
+    /// Queues a message, or closes the connection if the client is too slow. It never waits.
+    fn queue(&self, message: Arc<[u8]>);
+
+    /// Sends what is queued. It never waits.
+    fn flush(&self);
+
+    /// Closes the connection.
+    fn close(&self);
+}
+
+/// The kinds of subscriptions. Each has names of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Kind {
+    Channel,
+    Pattern,
+    Shard,
+}
+
+impl Kind {
+    pub(crate) const ALL: [Self; 3] = [Self::Channel, Self::Pattern, Self::Shard];
+
+    /// Returns what its commands and messages begin with. Servers name it so, too.
+    pub(crate) fn prefix(self) -> &'static [u8] {
+        match self {
+            Self::Channel => b"",
+            Self::Pattern => b"p",
+            Self::Shard => b"s",
+        }
+    }
+
+    pub(crate) fn of_prefix(prefix: &[u8]) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.prefix() == prefix)
+    }
+}
+
+/// One value for each [`Kind`].
+#[derive(Debug, Default)]
+struct ByKind<T> {
+    channels: T,
+    patterns: T,
+    shards: T,
+}
+
+impl<T> ByKind<T> {
+    fn get(&self, kind: Kind) -> &T {
+        match kind {
+            Kind::Channel => &self.channels,
+            Kind::Pattern => &self.patterns,
+            Kind::Shard => &self.shards,
+        }
+    }
+
+    fn get_mut(&mut self, kind: Kind) -> &mut T {
+        match kind {
+            Kind::Channel => &mut self.channels,
+            Kind::Pattern => &mut self.patterns,
+            Kind::Shard => &mut self.shards,
+        }
+    }
+}
+
+/// A message for the subscribers of a channel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Message<'a> {
+    pub(crate) kind: Kind,
+    pub(crate) channel: &'a [u8],
+    pub(crate) payload: &'a [u8],
+}
+
+/// A connection that gets messages.
+#[derive(Debug)]
+struct Subscriber {
+    outlet: Box<dyn Outlet>,
+    client: Mutex<(Protocol, Login)>,
+}
+
+impl Subscriber {
+    fn client(&self) -> MutexGuard<'_, (Protocol, Login)> {
+        self.client.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns its protocol, if its user may still read the channel.
+    fn protocol_for(&self, channel: &[u8]) -> Option<Protocol> {
+        let (protocol, login) = &mut *self.client();
+        login.refresh();
+        login.may_read(channel).then_some(*protocol)
+    }
+}
+
+/// Subscribers by the numbers of their connections.
+type Subscribers = BTreeMap<i64, Arc<Subscriber>>;
+
+type Names = ByKind<BTreeMap<Vec<u8>, Subscribers>>;
+
+/// The subscriptions of a server.
+#[derive(Debug, Default)]
+pub(crate) struct Registry(RwLock<Names>);
+
+impl Registry {
+    fn read(&self) -> RwLockReadGuard<'_, Names> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn write(&self) -> RwLockWriteGuard<'_, Names> {
+        self.0.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sends messages to their subscribers, and returns how many each has reached.
+    pub(crate) fn deliver(&self, messages: &[Message<'_>]) -> Vec<i64> {
+        let mut reached = Subscribers::new();
+        let deliver = |&Message { kind, channel, payload }| {
+            let names = self.read();
+            let head = [kind.prefix(), b"message"].concat();
+            let named = names.get(kind).get(channel);
+            let mut sum =
+                named.map_or(0, |all| queue(all, &[&head, channel, payload], &mut reached));
+            for (pattern, all) in names.patterns.iter().take_while(|_| kind == Kind::Channel) {
+                if glob::matches(pattern, channel) {
+                    sum += queue(all, &[b"pmessage", pattern, channel, payload], &mut reached);
+                }
+            }
+            sum
+        };
+        let counts = messages.iter().map(deliver).collect();
+        reached.values().for_each(|subscriber| subscriber.outlet.flush());
+        counts
+    }
+
+    /// Disconnects all subscribers, and returns how many there were.
+    pub(crate) fn disconnect_all(&self) -> usize {
+        let (names, mut all) = (self.read(), Subscribers::new());
+        for subscribers in Kind::ALL.iter().flat_map(|kind| names.get(*kind).values()) {
+            all.extend(subscribers.iter().map(|(id, it)| (*id, Arc::clone(it))));
+        }
+        drop(names);
+        all.values().for_each(|subscriber| subscriber.outlet.close());
+        all.len()
+    }
+
+    /// Returns the names that have subscribers and match a pattern.
+    pub(crate) fn names(&self, kind: Kind, pattern: &[u8]) -> Vec<Vec<u8>> {
+        self.read().get(kind).keys().filter(|name| glob::matches(pattern, name)).cloned().collect()
+    }
+
+    /// Returns how many names have subscribers.
+    pub(crate) fn name_count(&self, kind: Kind) -> usize {
+        self.read().get(kind).len()
+    }
+
+    pub(crate) fn subscriber_count(&self, kind: Kind, name: &[u8]) -> usize {
+        self.read().get(kind).get(name).map_or(0, BTreeMap::len)
+    }
+}
+
+/// Queues a message, whose words end with channel and payload. Returns for how many subscribers.
+fn queue(subscribers: &Subscribers, words: &[&[u8]], reached: &mut Subscribers) -> i64 {
+    let [.., channel, _] = words else { unreachable!("a message has a channel") };
+    let (mut in_resp2, mut in_resp3, mut sum) = (None, None, 0);
+    for (id, subscriber) in subscribers {
+        let Some(protocol) = subscriber.protocol_for(channel) else {
+            subscriber.outlet.close();
+            continue;
+        };
+        let written = if protocol == Protocol::Resp2 { &mut in_resp2 } else { &mut in_resp3 };
+        let bytes = written.get_or_insert_with(|| {
+            let mut bytes = Vec::new();
+            let mut out = Writer::new(&mut bytes, protocol);
+            out.push(words.len());
+            words.iter().for_each(|word| out.bulk(word));
+            Arc::<[u8]>::from(bytes)
+        });
+        subscriber.outlet.queue(Arc::clone(bytes));
+        reached.entry(*id).or_insert_with(|| Arc::clone(subscriber));
+        sum += 1;
+    }
+    sum
+}
+
+/// The subscriptions of one connection. They end with it.
+#[derive(Debug)]
+pub(crate) struct Subscriptions {
+    registry: Arc<Registry>,
+    id: i64,
+    subscriber: Arc<Subscriber>,
+    names: ByKind<BTreeSet<Vec<u8>>>,
+}
+
+impl Subscriptions {
+    /// Returns none yet, for the connection with this number.
+    pub(crate) fn new(
+        registry: &Arc<Registry>,
+        (id, outlet): (i64, Box<dyn Outlet>),
+        client: (Protocol, Login),
+    ) -> Self {
+        let subscriber = Arc::new(Subscriber { outlet, client: Mutex::new(client) });
+        Self { registry: Arc::clone(registry), id, subscriber, names: ByKind::default() }
+    }
+
+    /// Takes over the connection's new protocol or user.
+    pub(crate) fn set_client(&self, client: (Protocol, Login)) {
+        *self.subscriber.client() = client;
+    }
+
+    pub(crate) fn names(&self, kind: Kind) -> &BTreeSet<Vec<u8>> {
+        self.names.get(kind)
+    }
+
+    /// Subscribes, and queues the confirmation.
+    pub(crate) fn add(&mut self, kind: Kind, name: &[u8]) {
+        self.names.get_mut(kind).insert(name.to_vec());
+        let mut names = self.registry.write();
+        let subscribers = names.get_mut(kind).entry(name.to_vec()).or_default();
+        subscribers.insert(self.id, Arc::clone(&self.subscriber));
+        self.confirm(kind, b"subscribe", Some(name));
+    }
+
+    /// Unsubscribes, and queues the confirmation. Without a name it only confirms.
+    pub(crate) fn remove(&mut self, kind: Kind, name: Option<&[u8]>) {
+        if let Some(name) = name.filter(|name| self.names.get_mut(kind).remove(*name)) {
+            self.unregister(kind, name);
+        }
+        self.confirm(kind, b"unsubscribe", name);
+    }
+
+    /// Sends the confirmations.
+    pub(crate) fn flush(&self) {
+        self.subscriber.outlet.flush();
+    }
+
+    fn unregister(&self, kind: Kind, name: &[u8]) {
+        let mut names = self.registry.write();
+        let Some(subscribers) = names.get_mut(kind).get_mut(name) else { return };
+        subscribers.remove(&self.id);
+        if subscribers.is_empty() {
+            names.get_mut(kind).remove(name);
+        }
+    }
+
+    fn confirm(&self, kind: Kind, verb: &[u8], name: Option<&[u8]>) {
+        let (mut bytes, protocol) = (Vec::new(), self.subscriber.client().0);
+        let mut out = Writer::new(&mut bytes, protocol);
+        out.push(3);
+        out.bulk([kind.prefix(), verb].concat());
+        match name {
+            Some(name) => out.bulk(name),
+            None => out.null(),
+        }
+        let ByKind { channels, patterns, shards } = &self.names;
+        let left = if kind == Kind::Shard { shards.len() } else { channels.len() + patterns.len() };
+        out.integer(count(left));
+        self.subscriber.outlet.queue(bytes.into());
+    }
+}
+
+impl Drop for Subscriptions {
+    fn drop(&mut self) {
+        for kind in Kind::ALL {
+            self.names.get(kind).iter().for_each(|name| self.unregister(kind, name));
+        }
+    }
+}
