@@ -24,6 +24,8 @@ pub(super) mod algebra;
 pub(super) mod random;
 pub(super) mod scan;
 pub(super) mod scores;
+#[cfg(test)]
+mod tests;
 
 use std::ops::{ControlFlow, Range};
 
