@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use mlua::{Lua, LuaString, MultiValue, Table, Value};
-use resp::{Arg, Protocol, Writer, read_reply};
+use resp::{Arg, Protocol, Reply, Writer, read_reply};
 use sha1::{Digest, Sha1};
 
 use super::arguments::{Arguments, function};
@@ -139,7 +139,10 @@ pub(super) fn call(
     let reply = execute(script, protocol, args.all(), &mut Guarded { keyspace, check });
     limits::check_len(lua, reply.len())?;
     match read_reply(&reply) {
-        Ok(Some((resp::Reply::Error(text), _))) if is_raised => Err(error_reply(lua, text)),
+        Ok(Some((Reply::Error(text), _))) if is_raised => Err(error_reply(lua, text)),
+        Ok(Some((Reply::Array(items), _))) if reply.starts_with(b"~") => {
+            values::set_to_lua(lua, &items)
+        }
         Ok(Some((reply, _))) => values::to_lua(lua, &reply, protocol),
         Ok(None) => Ok(Value::Nil),
         Err(_) => Err(mlua::Error::runtime("a reply cannot be read")),

@@ -6,6 +6,7 @@
 //! | bulk string | string |
 //! | simple string, error | a table with `ok` or `err` |
 //! | array | table; back, it ends before the first `nil` |
+//! | float, map, set (RESP3) | a table with `double`, `map` or `set` |
 //! | no value | `false`, or `nil` after `redis.setresp(3)` |
 
 use mlua::{Lua, Table, Value};
@@ -29,7 +30,11 @@ pub(super) fn to_lua(lua: &Lua, reply: &Reply<'_>, protocol: Protocol) -> mlua::
         Reply::Simple(text) => tagged("ok", text),
         Reply::Error(text) => tagged("err", text),
         Reply::Integer(number) => Ok(Value::Number(*number as f64)),
-        Reply::Bulk(text) | Reply::Float(text) => Ok(Value::String(lua.create_string(text)?)),
+        Reply::Bulk(text) => Ok(Value::String(lua.create_string(text)?)),
+        Reply::Float(text) => {
+            let number = String::from_utf8_lossy(text).parse().unwrap_or(f64::NAN);
+            lua.create_table_from([("double", Value::Number(number))]).map(Value::Table)
+        }
         Reply::Null if protocol == Protocol::Resp3 => Ok(Value::Nil),
         Reply::Null => Ok(Value::Boolean(false)),
         Reply::Boolean(is_true) => Ok(Value::Boolean(*is_true)),
@@ -49,6 +54,13 @@ pub(super) fn to_lua(lua: &Lua, reply: &Reply<'_>, protocol: Protocol) -> mlua::
             Ok(Value::Table(outer))
         }
     }
+}
+
+/// Returns the items of a set as a Lua value. [`Reply`] has them as an array.
+pub(super) fn set_to_lua(lua: &Lua, items: &[Reply<'_>]) -> mlua::Result<Value> {
+    let table = lua.create_table()?;
+    items.iter().try_for_each(|item| table.raw_set(to_lua(lua, item, Protocol::Resp3)?, true))?;
+    lua.create_table_from([("set", table)]).map(Value::Table)
 }
 
 /// Fails if a reply, with those before it in its transaction, would be too long.
