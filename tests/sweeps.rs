@@ -5,7 +5,7 @@ use std::fs;
 use crate::data_in_and_out::{folder, kvclient};
 use crate::harness::disk::{Mount, SMALL_DISK_FLAGS, SMALL_DISK_LEN};
 use crate::harness::resp::Resp;
-use crate::harness::{Cluster, Launch, Server, eventually, figure, is_root, skip};
+use crate::harness::{Cluster, Launch, Server, Setup, eventually, figure, is_root, skip};
 
 /// Makes a list with a page for each element.
 fn push(connection: &mut Resp, key: &str, count: usize) {
@@ -107,4 +107,18 @@ fn a_clusters_backup_has_the_pages_and_the_format_for_them() {
         let (store, _) = bitcask::Store::open(&copy, bitcask::Config::default()).unwrap();
         assert_eq!(store.page_count() as u64, count);
     }
+}
+
+#[test]
+fn a_batch_of_14_000_pages_is_replicated_and_survives_a_restart_r55() {
+    // A debug build on a busy machine needs seconds for it.
+    let mut cluster = Setup::of(3).with_servers(&["--stall-ms", "30000"]).start();
+    push(&mut Resp::connect(cluster.servers[0].address()), "list", 14_000);
+    let count = page_count(&cluster.servers);
+    assert!(count > 14_000);
+    cluster.servers.iter_mut().for_each(Server::kill);
+    cluster.servers.iter_mut().for_each(Server::start_again);
+    await_pages(&cluster.servers, count);
+    let mut connection = Resp::connect(cluster.servers[0].address());
+    eventually("it is served", || connection.number("LLEN list") == Some(14_000));
 }

@@ -160,8 +160,7 @@ impl Start {
         let machine = Server::new(config, identity, map, &storage);
         let (heartbeats, renewals) = HeartbeatState::new(machine.terms(), heartbeat_every);
         let (heartbeats, permits) = (Arc::new(heartbeats), machine.permits());
-        let (keeper, deltas) = unbounded();
-        let (pages, tickets) = bounded(PAGE_COUNT_MAX);
+        let ((keeper, deltas), (pages, tickets)) = (unbounded(), bounded(PAGE_COUNT_MAX));
         let ((inbox, calls), is_strict) = (Inbox::new(), self.has_strict_pipelines);
         let (unsynced, shared) = (unsynced_replies.clone(), Arc::clone(&heartbeats));
         let mut core = Core::new(machine, storage, sync, keeper, is_standalone, unsynced, shared);

@@ -41,7 +41,7 @@ fn an_atomic_batch_counts_as_one_pending_write_r55() {
     host.ack(link);
     host.wait(Duration::from_millis(20));
     let deletes = |count| Ask::Update { update: Update(Arc::new(Deletes(count))), request: None };
-    assert_eq!([9, 9, 9].map(|count| host.ask("k", deletes(count))), [None, None, None]);
+    assert_eq!([150_000, 9, 9].map(|count| host.ask("k", deletes(count))), [None, None, None]);
     assert_eq!(host.ask("k", put(b"v")), Some(Reply::Refused(Refusal::Busy)));
     host.ack(link);
     assert_eq!(host.ask("k", put(b"v")), None);
