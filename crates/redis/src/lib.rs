@@ -17,7 +17,7 @@
 //! | `server` | what commands need from the server |
 //! | `request` | a command, a transaction or a script as a function of records |
 //! | `keyspace`, `overlay`, `change`, `read_cache` | what it reads, and its changes until they are written |
-//! | `collection/`, `tree/` | lists, hashes, sets, sorted sets and streams as records; the tree in their pages |
+//! | `collection`, `tree/` | lists, hashes, sets, sorted sets and streams as records; the tree in their pages |
 //! | `forwarded` | a request as servers send it to each other |
 //! | `subscriptions`, `exchange`, `envelope` | pub/sub: at this server, among all servers, and after a commit |
 //! | `blocking`, `waiters` | how a blocking command waits; who is woken |

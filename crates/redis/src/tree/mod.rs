@@ -8,6 +8,7 @@
 //! | `mod` | reads |
 //! | `edit` | inserts and removes, and splits and joins nodes |
 //! | `node` | the bytes of a node |
+//! | `head` | the bytes of a collection's head, which has the roots |
 //! | `pages` | loads pages, and collects their changes |
 //!
 //! **No function fails.** If a page cannot be read, its [`Source`] is told, and the tree acts as if that
@@ -16,6 +17,7 @@
 //! wait for the tree to shrink or grow.
 
 mod edit;
+mod head;
 mod node;
 mod pages;
 #[cfg(test)]
@@ -24,6 +26,7 @@ mod tests;
 use std::ops::{ControlFlow, Range};
 use std::rc::Rc;
 
+pub(crate) use head::{Head, Kind};
 use node::Entry;
 pub(crate) use node::{Node, put_bytes, put_number, take_bytes, take_number};
 pub(crate) use pages::{Pages, Source};

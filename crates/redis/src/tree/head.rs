@@ -9,7 +9,7 @@
 use bitcask::reserved::PREFIX;
 use names::PagesId;
 
-use crate::tree::{Node, put_bytes, put_number, take_bytes, take_number};
+use super::node::{Node, put_bytes, put_number, take_bytes, take_number};
 
 /// The type of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,16 +34,16 @@ const KINDS: [(Kind, &str, [&str; 2]); 5] = [
 #[derive(Debug)]
 pub(crate) struct Head {
     pub(crate) kind: Kind,
-    pub(super) id: Option<PagesId>,
-    pub(super) last_page: u64,
+    pub(crate) id: Option<PagesId>,
+    pub(crate) last_page: u64,
     pub(crate) page_count: u64,
-    pub(super) meta: Vec<u8>,
-    pub(super) roots: [Node; 2],
+    pub(crate) meta: Vec<u8>,
+    pub(crate) roots: [Node; 2],
 }
 
 impl Head {
     /// Returns the head of a collection without elements.
-    pub(super) fn new(kind: Kind) -> Self {
+    pub(crate) fn new(kind: Kind) -> Self {
         let (meta, roots) = Default::default();
         Self { kind, id: None, last_page: 0, page_count: 0, meta, roots }
     }
@@ -59,7 +59,7 @@ impl Head {
         Some(Self { kind, id: PagesId::in_head(value), last_page, page_count, meta, roots })
     }
 
-    pub(super) fn to_bytes(&self) -> Vec<u8> {
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let id = self.id.map_or(0, |id| id.0).to_be_bytes();
         let mut out = [&PREFIX[..], &[self.kind as u8], &id].concat();
         [self.last_page, self.page_count].into_iter().for_each(|it| put_number(it, &mut out));

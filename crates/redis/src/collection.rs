@@ -6,18 +6,16 @@
 //!
 //! Deleting or replacing a collection touches only the head. The sweep finds the pages (R54).
 
-mod head;
-
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-pub(crate) use head::{Head, Kind};
 use names::{PagesId, is_head, token_of};
 
 use crate::call::{CallContext, Failure, Outcome};
 use crate::change::{Change, Current};
 use crate::envelope::Notice;
 use crate::keyspace::{Keyspace, REPLY_LEN_MAX};
+pub(crate) use crate::tree::{Head, Kind};
 use crate::tree::{Node, Pages, Source, Tree};
 
 /// Most bytes of a leaf, and so of a collection without pages. A change writes the whole leaf.
