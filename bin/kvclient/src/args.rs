@@ -71,7 +71,7 @@ Examples:
   echo 'get greeting' | kvclient      one command per line
   printf 'begin\\nput a 1\\nput b 2\\ncommit\\n' | kvclient
                                       both puts, or none
-  kvclient export all.txt             every record as a `put` line; --format csv makes a table
+  kvclient export all.txt             every string as a `put` line; --format csv makes a table, jsonl has all types
   kvclient cluster status             servers, shares, moves, and whether all copies are there
 ";
 
@@ -165,14 +165,14 @@ pub(crate) enum OneShot {
         #[arg(required_unless_present = "cluster")]
         folder: Option<PathBuf>,
     },
-    /// Check all checksums of a server's folder, its backup, or the backup of a cluster. No server may be using it.
+    /// Check all checksums and collections of a server's folder, its backup, or the backup of a cluster. No server may be using it.
     Verify {
         /// The folder.
         folder: PathBuf,
     },
-    /// Store the entries of a file (`put` lines, CSV, TSV, JSON Lines), or the strings of a running Redis.
+    /// Store the entries of a file (`put` lines, CSV, TSV, JSON Lines), or all keys of a running Redis.
     Import(ImportArgs),
-    /// Write every entry to a file: as `put` lines, CSV, TSV or JSON Lines.
+    /// Write all keys to a file as JSON Lines, or the strings of database 0 as `put` lines, CSV or TSV.
     Export(ExportArgs),
     /// Add a user to a file for `--users`, or change a user's password. Needs no server.
     ///

@@ -13,10 +13,10 @@ use std::io;
 
 use client::Client;
 
-use crate::data::entry::{End, Entry};
+use crate::data::entry::Entry;
 use crate::data::entry_writer::Extras;
 use crate::data::redis_connection::RedisConnection;
-use crate::data::redis_strings::{Held, ValueReader};
+use crate::data::redis_values::{Held, ValueReader};
 
 /// Asks for what a scan does not return.
 pub(crate) struct Details {
@@ -30,7 +30,7 @@ impl Details {
         let mut ends = None;
         if extras.has_ends {
             let connection = RedisConnection::beside(client)?;
-            ends = Some(ValueReader::new(connection, b"PEXPIRETIME", "-1".to_owned()));
+            ends = Some(ValueReader::new(connection, true, "-1".to_owned()));
         }
         Ok(Self { has_versions: extras.has_versions, ends })
     }
@@ -73,7 +73,7 @@ impl Details {
                 }
             };
             if let Some((key, Held::Text(value, end))) = held.transpose()? {
-                write(&Entry { key, value, end: u64::try_from(end).ok().map(End), ..entry })?;
+                write(&Entry { key, value, end, ..entry })?;
             }
         }
         Ok(())

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use protocol::Limits;
 
 use crate::data::entry::{Entry, Found};
+use crate::data::piece::{self, Piece};
 use crate::data::source::Source;
 use crate::exit_status::{Status, complain};
 use crate::show;
@@ -46,11 +47,12 @@ pub(crate) fn run(
             Ok(Found::Nothing) => continue,
             Ok(_) if is_skipped => continue,
             Ok(Found::Bad(why)) => why,
-            Ok(Found::Entry(entry)) => match check(&entry, limits) {
+            Ok(found) => match check(&found, limits) {
                 Ok(()) => {
-                    count += 1;
-                    if count <= SHOWN_COUNT {
-                        writeln!(out, "{}", shown(&entry))?;
+                    let line = shown(&found);
+                    count += u64::from(line.is_some());
+                    if let Some(line) = line.filter(|_| count <= SHOWN_COUNT) {
+                        writeln!(out, "{line}")?;
                     }
                     continue;
                 }
@@ -94,23 +96,27 @@ pub(crate) fn run(
     Ok(if is_clean { Status::Done } else { Status::Refused })
 }
 
-/// Returns why the client would not send an entry.
-fn check(entry: &Entry, limits: Limits) -> Result<(), String> {
-    let Limits { key_len_max, value_len_max } = limits;
-    let is_over = |part: &str, len: usize, len_max: usize| {
-        (len > len_max).then(|| format!("the {part} has {len} bytes; {len_max} are allowed"))
-    };
-    let empty = entry.key.is_empty().then(|| "the key is empty".to_owned());
-    let why = empty
-        .or_else(|| is_over("key", entry.key.len(), key_len_max))
-        .or_else(|| is_over("value", entry.value.len(), value_len_max));
-    why.map_or(Ok(()), Err)
+/// Returns why the client would not send an entry or a piece.
+fn check(found: &Found, limits: Limits) -> Result<(), String> {
+    match found {
+        Found::Entry(entry) => piece::check_lengths(&entry.key, entry.value.len(), limits),
+        Found::Piece(piece) => piece.check(limits),
+        _ => Ok(()),
+    }
 }
 
-/// Returns one line for an entry.
-fn shown(entry: &Entry) -> String {
-    let begin = entry.value.get(..VALUE_LEN_MAX).unwrap_or(&entry.value);
-    let dots = if begin.len() < entry.value.len() { "…" } else { "" };
-    let end = entry.end.map(|end| format!("   (until {end})")).unwrap_or_default();
-    format!("{} = {}{dots}{end}", show::key(&entry.key), show::value(begin))
+/// Returns one line for an entry, or for the last piece of a key.
+fn shown(found: &Found) -> Option<String> {
+    let (text, end) = match found {
+        Found::Entry(Entry { key, value, end, .. }) => {
+            let begin = value.get(..VALUE_LEN_MAX).unwrap_or(value);
+            let dots = if begin.len() < value.len() { "…" } else { "" };
+            (format!("{} = {}{dots}", show::key(key), show::value(begin)), end)
+        }
+        Found::Piece(Piece { database, key, part, end, is_last: true, .. }) => {
+            (format!("{}: a {}", piece::shown_key(*database, key), part.type_name()), end)
+        }
+        _ => return None,
+    };
+    Some(text + &end.map(|end| format!("   (until {end})")).unwrap_or_default())
 }

@@ -8,7 +8,9 @@
 //! A scan returns neither ends nor versions. On request they are asked for key by key, and the value with them, so that both belong
 //! together.
 //!
-//! Entries that cannot be read are left out and listed on standard error, and the exit code reports this.
+//! A scan has only the strings of database 0. The other keys follow in pieces, over Redis's protocol.
+//!
+//! Keys that cannot be read, or that the format cannot hold, are left out and listed on standard error, and the exit code reports this.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -17,12 +19,16 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Parser;
-use client::{Client, Error, LeftOut};
+use client::{Client, Error};
+use indicatif::ProgressBar;
 
 use crate::answer::{self, Answer};
-use crate::data::entry::Entry;
+use crate::data::entry::{Entry, Found};
 use crate::data::entry_writer::{EntryWriter, Extras};
 use crate::data::format::Format;
+use crate::data::redis_connection::RedisConnection;
+use crate::data::redis_keys::{RedisKeys, Wanted};
+use crate::data::source::Source as _;
 use crate::details::Details;
 use crate::exit_status::{Status, complain};
 use crate::part::Part;
@@ -34,7 +40,7 @@ pub(crate) struct ExportArgs {
     /// Only entries whose key begins with this. All are read, so it takes as long.
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true)]
     prefix: OsString,
-    /// The format [default: put; with --with-ttl or --with-version by the file's name: .csv, .tsv, .jsonl].
+    /// The format; only jsonl holds collections and databases 1 to 15 [default: put; with --with-ttl or --with-version by the file's name: .csv, .tsv, .jsonl].
     #[arg(long, value_enum)]
     format: Option<Format>,
     /// Also write when each value with a time to live expires. Not in the format put.
@@ -124,7 +130,7 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Exported
     } else {
         to_file(client, path, form)
     };
-    let (count, left_out) = match written {
+    let Written { count, left_out, notes } = match written {
         Ok(written) => written,
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Err(error),
         Err(error) => {
@@ -140,6 +146,7 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Exported
         format!("{name} gets `put` lines; add --format {} for what its name says", named.word());
     let mut remarks: Vec<String> = is_misnamed.then_some(misnamed).into_iter().collect();
     remarks.extend((!args.with_ttl).then(|| note_of_ttls(client)).flatten());
+    remarks.extend(notes);
     remarks.extend(left_out.iter().map(|part| format!("not exported: {part}")));
     let status = if left_out.is_empty() { Status::Done } else { Status::Refused };
     let summary = Some(format!("exported {} to {name}", show::count(count, "record")));
@@ -166,7 +173,15 @@ struct Form<'a> {
     extras: Extras,
 }
 
-fn to_file(client: &mut Client, path: &Path, form: Form<'_>) -> io::Result<(u64, Vec<LeftOut>)> {
+/// How many keys were written, and which were left out.
+#[derive(Debug, Default)]
+struct Written {
+    count: u64,
+    left_out: Vec<String>,
+    notes: Vec<String>,
+}
+
+fn to_file(client: &mut Client, path: &Path, form: Form<'_>) -> io::Result<Written> {
     // A symbolic link stays, and its target is replaced.
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     if path.is_dir() {
@@ -183,13 +198,9 @@ fn to_file(client: &mut Client, path: &Path, form: Form<'_>) -> io::Result<(u64,
     Ok(exported)
 }
 
-/// Writes every record that can be read to `output`. Returns how many, and which were left out. The error is that of the output, or
+/// Writes every record that can be read to `output`. The error is that of the output, or
 /// has the client's [`Error`] inside.
-fn export(
-    client: &mut Client,
-    output: impl Write,
-    form: Form<'_>,
-) -> io::Result<(u64, Vec<LeftOut>)> {
+fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result<Written> {
     // The server's number of keys is good enough for the length of the progress bar.
     let info = client.info().map_err(io::Error::other)?;
     // The limits may have been lowered since a key was stored.
@@ -220,8 +231,66 @@ fn export(
             None => break,
         }
     }
+    let left_out = left_out.iter().map(ToString::to_string).collect();
+    let mut written = Written { count, left_out, notes: Vec::new() };
+    if server_info::knows_collections(&info) {
+        export_pieces(client, &mut output, form, &mut written, &progress)?;
+    }
     output.finish()?;
-    Ok((count, left_out))
+    Ok(written)
+}
+
+/// Writes the collections and databases 1 to 15, or counts their keys if the format cannot hold them.
+fn export_pieces(
+    client: &mut Client,
+    output: &mut EntryWriter<impl Write>,
+    form: Form<'_>,
+    written: &mut Written,
+    progress: &ProgressBar,
+) -> io::Result<()> {
+    const REST: &str = "collections and databases 1 to 15";
+    let wanted = match form.format {
+        Format::Jsonl => Wanted::Pieces,
+        _ => Wanted::Types("only --format jsonl holds collections and databases 1 to 15"),
+    };
+    let opened = RedisConnection::beside(client);
+    let mut keys = match opened.and_then(|own| RedisKeys::of_own(own, wanted, form.prefix)) {
+        Ok(keys) => keys,
+        Err(error) => {
+            match error.kind() {
+                io::ErrorKind::Unsupported => {
+                    written.notes.push(format!("note: {REST} were not looked for: {error}"));
+                }
+                _ => written.left_out.push(format!("{REST}, if there are any: {error}")),
+            }
+            return Ok(());
+        }
+    };
+    let interrupt = client.config().interrupt.clone().unwrap_or_default();
+    while !interrupt.is_raised() {
+        match keys.next() {
+            Ok(Found::Piece(piece)) => {
+                output.write_piece(&piece)?;
+                written.count += u64::from(piece.is_last);
+                progress.inc(piece.is_last.into());
+            }
+            // A collection that has become a string since the scan.
+            Ok(Found::Entry(entry)) => {
+                output.write(&entry)?;
+                written.count += 1;
+            }
+            Ok(Found::Nothing) => {}
+            ended => {
+                written.left_out.extend(keys.left_out());
+                written
+                    .left_out
+                    .extend(ended.err().map(|why| format!("the rest of the {REST}: {why}")));
+                return Ok(());
+            }
+        }
+    }
+    let server = client.server().unwrap_or_default().to_owned();
+    Err(io::Error::other(Error::Interrupted { server }))
 }
 
 /// Returns how many records the next page should have, to reach the goal at this page's mean length.

@@ -99,7 +99,7 @@ The state is absent, present, or a version from `export --with-version`.
         summary: "write entries to a file",
         detail: "\
     --prefix <prefix>   only keys that begin with it
-    --format <format>   put, csv, tsv or jsonl
+    --format <format>   put, csv, tsv, or jsonl for all types and databases
     --with-ttl          keep times to live; not in the format put
     --with-version      add versions; not in the format put",
     },

@@ -7,18 +7,24 @@
 //!
 //! An import that ended early names the first line that may not be stored, and `--from-line` continues there. Importing a file again does
 //! no harm if no other client has written since, because each record is stored under its key.
+//!
+//! Strings of database 0 go through the client's pipeline, and all other keys as pieces through a [`PieceWriter`]. The last of
+//! several lines for one key counts, so the pipeline is emptied before a batch of pieces is sent, and a string waits for a batch
+//! that has its key.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use client::{Answer, Client, Error, Interrupt, Outcome, Pipeline, PutOptions, Stored};
+use client::{Answer, Client, Error, Interrupt, Limits, Outcome, Pipeline, PutOptions, Stored};
 use indicatif::ProgressBar;
 use protocol::TOO_MANY_CONNECTIONS;
 
 use crate::answer;
 use crate::data::entry::{Entry, Found, Place};
+use crate::data::piece::{Piece, Tally};
+use crate::data::piece_writer::{PieceWriter, Written};
 use crate::data::reading::{Form, Reading};
 use crate::data::redis_address::{RedisTls, shown};
 use crate::data::source::Source;
@@ -41,7 +47,7 @@ pub(crate) struct ImportArgs {
     /// Begin at this line, where an earlier import ended.
     #[arg(long, value_name = "NUMBER", default_value = "1")]
     from_line: u64,
-    /// The file, - for standard input, or `redis[s]://[USER:PASSWORD@]HOST[:PORT][/DATABASE]` for the strings of a running Redis.
+    /// The file, - for standard input, or `redis[s]://[USER:PASSWORD@]HOST[:PORT][/DATABASE]` for the keys of a running Redis.
     #[arg(value_name = "FILE")]
     file: PathBuf,
     #[command(flatten)]
@@ -68,23 +74,36 @@ pub(crate) fn show(
 
 /// Stores the entries of a file, of standard input or of a Redis.
 pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> {
-    if let Err(error) = server_info::adopt_limits(client) {
-        complain(&answer::explain(&error));
+    let adopted = server_info::adopt_limits(client);
+    let Ok(has_pieces) = adopted.inspect_err(|error| complain(&answer::explain(error))) else {
         return Ok(Status::Refused);
-    }
+    };
     let Some((source, amount)) = open(args, client.config()) else { return Ok(Status::Refused) };
-    store(client, source, amount, &args.file, args.from_line, args.keep_going)
+    let rules = Rules { from: args.from_line, keep_going: args.keep_going, has_pieces };
+    store(client, source, amount, &args.file, rules)
 }
 
-/// Stores the entries of `source` that are not before the place with the number `from`. `path` names the source in messages.
+/// Which entries are stored.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rules {
+    /// The number of the first place that is not skipped.
+    pub(crate) from: u64,
+    pub(crate) keep_going: bool,
+    /// Whether the server knows collections and databases. Otherwise their keys are only counted.
+    pub(crate) has_pieces: bool,
+}
+
+/// Stores the entries of `source`. `path` names the source in messages.
 pub(crate) fn store(
     client: &mut Client,
     source: Box<dyn Source>,
     amount: Amount,
     path: &Path,
-    from: u64,
-    keep_going: bool,
+    Rules { from, keep_going, has_pieces }: Rules,
 ) -> io::Result<Status> {
+    let (server, config) = (client.server().unwrap_or_default(), client.config());
+    let writer = has_pieces.then(|| PieceWriter::new(server.to_owned(), config.clone()));
+    let limits = config.limits;
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     let pipeline = match client.pipeline() {
         Ok(pipeline) => pipeline,
@@ -101,6 +120,10 @@ pub(crate) fn store(
     let mut import = Import {
         source,
         pipeline,
+        writer,
+        limits,
+        is_key_dropped: false,
+        unfit: Tally::default(),
         progress: progress::bar(form, "storing", len),
         keep_going,
         from,
@@ -121,6 +144,7 @@ fn open(args: &ImportArgs, config: &client::Config) -> Option<(Box<dyn Source>, 
     let reading = Reading {
         form: args.form.clone(),
         redis_tls: args.redis_tls.clone(),
+        from_line: args.from_line,
         timeout: config.timeout,
         limits: config.limits,
         interrupt: config.interrupt.clone().unwrap_or_default(),
@@ -148,6 +172,12 @@ struct Counts {
 struct Import<'c> {
     source: Box<dyn Source>,
     pipeline: Pipeline<'c>,
+    writer: Option<PieceWriter>,
+    limits: Limits,
+    /// Whether the other pieces of the present key are not sent.
+    is_key_dropped: bool,
+    /// The keys that the server's version cannot hold.
+    unfit: Tally,
     progress: ProgressBar,
     keep_going: bool,
     from: u64,
@@ -169,8 +199,9 @@ impl Import<'_> {
     fn feed(&mut self) -> io::Result<()> {
         let mut read = Ok(());
         while !self.has_ended && !self.interrupt.is_raised() {
-            if !self.places.is_empty() && self.source.is_quiet() {
-                self.take_all();
+            let has_batch = self.writer.as_ref().is_some_and(|writer| !writer.is_empty());
+            if (has_batch || !self.places.is_empty()) && self.source.is_quiet() {
+                self.flush();
                 continue;
             }
             let found = match self.source.next() {
@@ -190,6 +221,7 @@ impl Import<'_> {
                 }
                 _ if is_skipped => {}
                 Found::Entry(entry) => self.send(place, &entry),
+                Found::Piece(piece) => self.send_piece(&place, piece),
                 Found::Bad(why) => self.refused(&place, &why, false),
                 Found::Nothing | Found::End => self.counts.skipped += 1,
             }
@@ -198,12 +230,15 @@ impl Import<'_> {
         if self.interrupt.is_raised() {
             self.end_at(&self.source.place());
         }
-        self.take_all();
+        self.flush();
         read
     }
 
     /// Sends an entry when there is room for it.
     fn send(&mut self, place: Place, entry: &Entry) {
+        if self.writer.as_ref().is_some_and(|writer| writer.has_key(&entry.key)) {
+            self.flush();
+        }
         while !self.pipeline.has_room() {
             self.take();
         }
@@ -222,9 +257,46 @@ impl Import<'_> {
         }
     }
 
-    fn take_all(&mut self) {
+    /// Adds a piece to the batch, unless its key is left out.
+    fn send_piece(&mut self, place: &Place, piece: Piece) {
+        if piece.number == 1 {
+            let is_over = piece.end.is_some_and(|end| end.time_left().is_none());
+            self.counts.expired += u64::from(is_over);
+            self.is_key_dropped = is_over || self.writer.is_none();
+            if self.is_key_dropped && !is_over {
+                self.unfit.add(piece.part.type_name(), piece.database, &piece.key);
+            }
+        }
+        if let Some(why) = piece.check(self.limits).err().filter(|_| !self.is_key_dropped) {
+            self.is_key_dropped = true;
+            self.refused(place, &why, false);
+        }
+        for piece in piece.split() {
+            if self.writer.as_ref().is_some_and(|writer| !writer.has_room(piece.database)) {
+                self.flush();
+            }
+            let is_wanted = !self.is_key_dropped && !self.has_ended;
+            let Some(writer) = self.writer.as_mut().filter(|_| is_wanted) else { return };
+            if let Err(error) = writer.add(place.clone(), &piece) {
+                self.refused(place, &error, true);
+            }
+        }
+    }
+
+    /// Reads the answers to all entries, and then stores the batch of pieces.
+    fn flush(&mut self) {
         while !self.places.is_empty() {
             self.take();
+        }
+        for (place, written) in self.writer.as_mut().map(PieceWriter::flush).unwrap_or_default() {
+            match written {
+                Written::Stored { has_replaced } => {
+                    self.counts.stored += 1;
+                    self.counts.replaced += u64::from(has_replaced);
+                }
+                Written::Refused(why) => self.refused(&place, &why, false),
+                Written::Unknown(why) => self.unknown(&place, &why, true),
+            }
         }
     }
 
@@ -244,7 +316,9 @@ impl Import<'_> {
                 };
                 self.refused(&place, &answer::explain(&error), is_lost);
             }
-            Some(Answer::Put(Outcome::Unknown(error))) => self.unknown(&place, &error),
+            Some(Answer::Put(Outcome::Unknown(error))) => {
+                self.unknown(&place, &error, !matches!(error, Error::Doubt { .. }));
+            }
             Some(Answer::Get(_) | Answer::Delete(_)) | None => {}
         }
     }
@@ -272,11 +346,11 @@ impl Import<'_> {
     }
 
     /// Reports an entry with an unknown outcome. Only the first one is reported.
-    fn unknown(&mut self, place: &Place, error: &Error) {
+    fn unknown(&mut self, place: &Place, error: &dyn Display, is_lost: bool) {
         self.counts.unknown += 1;
         let is_first = self.status < Status::Unknown;
         self.status = Status::Unknown;
-        if !matches!(error, Error::Doubt { .. }) || !self.keep_going {
+        if is_lost || !self.keep_going {
             self.end_at(place);
         }
         if is_first {
@@ -301,7 +375,9 @@ impl Import<'_> {
                 "note: {count} replaced a value that the key had, from an earlier line or from before the import; the last one counts"
             ));
         }
-        for left_out in source.left_out() {
+        let unfit =
+            self.unfit.lines("before version 0.1.6, a server has only strings in database 0");
+        for left_out in source.left_out().into_iter().chain(unfit) {
             complain(&format!("not imported: {left_out}"));
             status = status.max(Status::Refused);
         }
@@ -322,7 +398,7 @@ impl Import<'_> {
         let counts = &self.counts;
         let thing = match self.source.place() {
             Place::Line(_) => "line",
-            Place::Key(_) | Place::Part(_) => "key",
+            Place::Key(..) | Place::Part(_) => "key",
         };
         let mut summary = format!("stored {}", show::count(counts.stored, "record"));
         if counts.refused > 0 {

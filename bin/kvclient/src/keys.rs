@@ -6,7 +6,7 @@ use client::Client;
 use resp::Reply;
 
 use crate::answer::Answer;
-use crate::data::redis_connection::RedisConnection;
+use crate::data::redis_connection::{RedisConnection, prefix_pattern};
 use crate::exit_status::Status;
 use crate::show;
 
@@ -66,8 +66,7 @@ fn scan(
     prefix: &[u8],
     take: &mut dyn FnMut(Vec<u8>) -> bool,
 ) -> io::Result<()> {
-    let mut pattern: Vec<u8> = prefix.iter().flat_map(|byte| [b'\\', *byte]).collect();
-    pattern.push(b'*');
+    let pattern = prefix_pattern(prefix);
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     let (mut connection, mut cursor) = (RedisConnection::beside(client)?, Some(b"0".to_vec()));
     while let Some(at) = cursor {

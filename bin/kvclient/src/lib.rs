@@ -8,8 +8,8 @@
 //!   kvclient cluster …                     cluster ──▶ client ──▶ ECS
 //!   kvclient bench …                       bench ──▶ the program kvbench
 //!   kvclient local …                       local ──▶ the programs ecs and kvserver
-//!   kvclient verify, restore               offline ──▶ bitcask
-//!   kvclient backup, restore --cluster     whole ──▶ client, bitcask
+//!   kvclient verify, restore               offline, stored ──▶ bitcask, redis
+//!   kvclient backup, restore --cluster     whole ──▶ client, stored
 //! ```
 //!
 //! `options` finds the options among a command's words. `words` parses what is typed, and `show` prints stored bytes so that they
@@ -49,6 +49,7 @@ mod server_info;
 mod session;
 mod show;
 mod signals;
+mod stored;
 mod transaction;
 mod ttl;
 mod whole;

@@ -20,19 +20,23 @@ use crate::part::Part;
 use crate::progress;
 use crate::show::count;
 use crate::signals::Signals;
+use crate::stored;
 
 /// The file that a process locks while it uses a folder. It is not part of the data.
 const LOCK_NAME: &str = "LOCK";
 
-/// Checks every checksum in `folder`, and reports the result.
-pub(crate) fn verify(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
-    match check(folder) {
-        Ok(report) => {
-            writeln!(out, "{}", shown(&report))?;
-            Ok(if report.is_clean() { Status::Done } else { Status::Refused })
-        }
-        Err(error) => Ok(refuse(&error)),
-    }
+/// Checks every checksum in `folder` and reads the collections whose names are wanted. Returns the report as lines, and
+/// whether nothing is damaged.
+pub(crate) fn examine(
+    folder: &Path,
+    is_wanted: impl Fn(&[u8]) -> bool,
+) -> Result<(String, bool), String> {
+    let report = check(folder).map_err(|error| error.to_string())?;
+    let broken = match report.is_clean() {
+        true => stored::broken_collections(folder, is_wanted).map_err(|error| error.to_string())?,
+        false => Vec::new(),
+    };
+    Ok((shown(&report, &broken), report.is_clean() && broken.is_empty()))
 }
 
 /// Checks every checksum in `folder`.
@@ -43,8 +47,8 @@ pub(crate) fn check(folder: &Path) -> bitcask::Result<VerifyReport> {
     })
 }
 
-/// Returns what a check has found, as lines.
-pub(crate) fn shown(report: &VerifyReport) -> String {
+/// Returns what a check has found, as lines. `broken` says why collections cannot be read.
+fn shown(report: &VerifyReport, broken: &[String]) -> String {
     let damage = report.damage.iter().map(|damage| {
         let path = damage.path.display();
         format!("damaged: {path} at {}, {} bytes: {}", damage.offset, damage.len, damage.what)
@@ -53,12 +57,15 @@ pub(crate) fn shown(report: &VerifyReport) -> String {
     let hints = report.unusable_hints.iter();
     let hints = hints.map(|path| format!("unusable, will be rebuilt: {}", path.display()));
     let mut lines: Vec<String> = damage.chain(missing).chain(hints).collect();
+    lines.extend(broken.iter().map(|why| format!("damaged: {why}")));
     if report.torn_len > 0 {
         let len = report.torn_len;
         lines.push(format!("cut short by a crash, nothing acknowledged is lost: {len} bytes"));
     }
     let (damaged, missing) = (report.damage.len(), report.missing.len());
-    let verdict = if report.is_clean() {
+    let verdict = if !broken.is_empty() {
+        count(broken.len(), "damaged collection")
+    } else if report.is_clean() {
         "no damage".to_owned()
     } else {
         format!("{}, {}", count(damaged, "damaged place"), count(missing, "missing file"))
@@ -81,7 +88,7 @@ pub(crate) fn restore(source: &Path, target: &Path, out: &mut impl Write) -> io:
         Err(error) => return Ok(refuse(&error)),
     };
     if !report.is_clean() {
-        writeln!(out, "{}", shown(&report))?;
+        writeln!(out, "{}", shown(&report, &[]))?;
         return Ok(refuse(&"the backup is damaged, so nothing was restored"));
     }
     let interrupt = Interrupt::default();

@@ -82,10 +82,7 @@ fn run_with_files(
             let copied = session.client().and_then(|client| copy_cluster::run(client, &folder));
             write(&copied.unwrap_or_else(|answer| answer))
         }),
-        OneShot::Verify { folder } if verify_cluster::is_meant(&folder) => {
-            verify_cluster::run(&folder, &mut io::stdout().lock())
-        }
-        OneShot::Verify { folder } => offline::verify(&folder, &mut io::stdout().lock()),
+        OneShot::Verify { folder } => verify_cluster::run(&folder, &mut io::stdout().lock()),
         OneShot::Restore { backup, folder: Some(folder), .. } => {
             offline::restore(&backup, &folder, &mut io::stdout().lock())
         }

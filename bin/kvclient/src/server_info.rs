@@ -11,13 +11,20 @@ pub(crate) const CEILINGS: Limits = Limits {
     value_len_max: bitcask::Config::VALUE_LEN_CEILING,
 };
 
+/// Returns whether a server's `info` is that of a version with collections and databases.
+pub(crate) fn knows_collections(info: &[(String, String)]) -> bool {
+    let version: String = figure(info, "version").unwrap_or_default();
+    version.split(['.', '-']).map_while(|number| number.parse::<u32>().ok()).ge([0, 1, 6])
+}
+
 /// Returns a figure of a server's `info`.
 pub(crate) fn figure<T: FromStr>(info: &[(String, String)], name: &str) -> Option<T> {
     info.iter().find(|(found, _)| found == name)?.1.parse().ok()
 }
 
 /// Gives the client the limits of its server. One that does not tell them, before version 0.1.2, gets anything and refuses by itself.
-pub(crate) fn adopt_limits(client: &mut Client) -> Result<(), Error> {
+/// Returns whether the server knows collections.
+pub(crate) fn adopt_limits(client: &mut Client) -> Result<bool, Error> {
     let info = match client.info() {
         Err(Error::Complaint { .. }) => Vec::new(),
         info => info?,
@@ -26,14 +33,14 @@ pub(crate) fn adopt_limits(client: &mut Client) -> Result<(), Error> {
         key_len_max: figure(&info, "max_key_bytes").unwrap_or(CEILINGS.key_len_max),
         value_len_max: figure(&info, "max_value_bytes").unwrap_or(CEILINGS.value_len_max),
     });
-    Ok(())
+    Ok(knows_collections(&info))
 }
 
 /// Does so only if a key or value is beyond the present limits, which saves a round trip for all others.
 pub(crate) fn fit(client: &mut Client, key: &[u8], value: &[u8]) -> Result<(), Error> {
     let Limits { key_len_max, value_len_max } = client.config().limits;
     let fits = key.len() <= key_len_max && value.len() <= value_len_max;
-    if fits { Ok(()) } else { adopt_limits(client) }
+    if fits { Ok(()) } else { adopt_limits(client).map(drop) }
 }
 
 /// Returns whether any server has values with a time to live; `None` if one does not tell.

@@ -5,9 +5,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use jiff::Timestamp;
 
-use crate::show;
+use super::piece::{Piece, shown_key};
 
-/// An entry.
+/// A string of database 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub(crate) key: Vec<u8>,
@@ -49,8 +49,8 @@ impl fmt::Display for End {
 pub(crate) enum Place {
     /// A line of a file, from 1.
     Line(u64),
-    /// A key of another store.
-    Key(Vec<u8>),
+    /// A key of another store, with the database that it gets.
+    Key(u8, Vec<u8>),
     /// A part of a backup, from 1.
     Part(u64),
 }
@@ -61,7 +61,7 @@ impl Place {
         match self {
             Self::Line(number) => Some((*number, "--from-line")),
             Self::Part(number) => Some((*number, "--from-part")),
-            Self::Key(_) => None,
+            Self::Key(..) => None,
         }
     }
 
@@ -75,7 +75,7 @@ impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Line(number) => write!(f, "line {number}"),
-            Self::Key(key) => write!(f, "key {}", show::key(key)),
+            Self::Key(database, key) => write!(f, "key {}", shown_key(*database, key)),
             Self::Part(number) => write!(f, "part {number}"),
         }
     }
@@ -86,6 +86,8 @@ impl fmt::Display for Place {
 pub(crate) enum Found {
     /// An entry.
     Entry(Entry),
+    /// A piece of any other key.
+    Piece(Piece),
     /// Nothing to store: a blank line or a comment.
     Nothing,
     /// Something that cannot be read as an entry, and why.

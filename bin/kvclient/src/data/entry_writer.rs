@@ -4,12 +4,14 @@ use std::io::{self, Write};
 
 use protocol::Request;
 use serde::Serializer as _;
-use serde::ser::SerializeMap as _;
+use serde::ser::SerializeMap;
 
 use super::cells::{self, WRITTEN_AS};
 use super::entry::Entry;
 use super::format::Format;
 use super::header::{EXPIRES_AT, VERSION};
+use super::json_pieces::{self, DATABASE, MORE, PIECE};
+use super::piece::Piece;
 
 /// What is written besides keys and values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -86,16 +88,8 @@ impl<W: Write> EntryWriter<W> {
             Form::Json(output) => {
                 let mut serializer = serde_json::Serializer::new(&mut self.buffer);
                 let mut object = serializer.serialize_map(None)?;
-                for (name, bytes) in [("key", &entry.key), ("value", &entry.value)] {
-                    match cells::text(bytes) {
-                        Some(text) => object.serialize_entry(name, text)?,
-                        // Control characters take six bytes each, and a line has a limit.
-                        None => {
-                            let name = format!("{name}_base64");
-                            object.serialize_entry(&name, &cells::to_base64(bytes))?;
-                        }
-                    }
-                }
+                add_bytes(&mut object, "key", &entry.key)?;
+                add_bytes(&mut object, "value", &entry.value)?;
                 if let Some(end) = end {
                     object.serialize_entry(EXPIRES_AT, &end)?;
                 }
@@ -110,11 +104,47 @@ impl<W: Write> EntryWriter<W> {
         Ok(())
     }
 
+    /// Writes a piece. Only JSON Lines can hold one.
+    pub(crate) fn write_piece(&mut self, piece: &Piece) -> io::Result<()> {
+        let Form::Json(output) = &mut self.form else {
+            return Err(io::ErrorKind::Unsupported.into());
+        };
+        self.buffer.clear();
+        let mut serializer = serde_json::Serializer::new(&mut self.buffer);
+        let mut object = serializer.serialize_map(None)?;
+        if piece.database != 0 {
+            object.serialize_entry(DATABASE, &piece.database)?;
+        }
+        add_bytes(&mut object, "key", &piece.key)?;
+        if piece.number > 1 {
+            object.serialize_entry(PIECE, &piece.number)?;
+        }
+        object.serialize_entry(piece.part.name(), &json_pieces::write(piece.part, &piece.rows))?;
+        if let Some(end) = piece.end.filter(|_| self.extras.has_ends) {
+            object.serialize_entry(EXPIRES_AT, &end.to_string())?;
+        }
+        if !piece.is_last {
+            object.serialize_entry(MORE, &true)?;
+        }
+        object.end()?;
+        self.buffer.push(b'\n');
+        output.write_all(&self.buffer)
+    }
+
     /// Writes all that has been collected.
     pub(crate) fn finish(self) -> io::Result<()> {
         match self.form {
             Form::Put(mut output) | Form::Json(mut output) => output.flush(),
             Form::Rows(mut rows) => rows.flush(),
         }
+    }
+}
+
+/// Adds a field with text, or with Base64 under `<name>_base64`.
+fn add_bytes<M: SerializeMap>(object: &mut M, name: &str, bytes: &[u8]) -> Result<(), M::Error> {
+    match cells::text(bytes) {
+        Some(text) => object.serialize_entry(name, text),
+        // Control characters take six bytes each, and a line has a limit.
+        None => object.serialize_entry(&format!("{name}_base64"), &cells::to_base64(bytes)),
     }
 }

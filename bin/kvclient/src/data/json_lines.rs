@@ -1,9 +1,10 @@
-//! Entries as JSON, one object in each line.
+//! Entries and pieces as JSON, one object in each line.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 
+use names::DATABASE_COUNT;
 use serde::Deserializer as _;
 use serde::de::{MapAccess, Visitor};
 use serde_json::value::RawValue;
@@ -17,6 +18,8 @@ use super::entry::{Entry, Found, Place};
 use super::expiries::Expiries;
 use super::header::{self, EXPIRES_AT};
 use super::input::Input;
+use super::json_pieces::{self, DATABASE, MORE, PIECE};
+use super::piece::{Part, Piece};
 use super::reading::Form;
 use super::source::Source;
 
@@ -45,7 +48,7 @@ impl JsonLines {
         Self { input, form, expiries, unused, line: Vec::new(), number: 0, other_value_count: 0 }
     }
 
-    fn entry(&mut self) -> Result<Entry, String> {
+    fn parse(&mut self) -> Result<Found, String> {
         let text = std::str::from_utf8(&self.line).map_err(|_error| NOT_UTF_8.to_owned())?;
         let mut parser = serde_json::Deserializer::from_str(text);
         let fields = parser.deserialize_map(Fields(Vec::new())).and_then(|fields| {
@@ -56,17 +59,19 @@ impl JsonLines {
             format!("not a JSON object: {} at column {}", plain(&error), error.column())
         })?;
         let key = fields.bytes(&self.form.key)?;
-        let value = fields.bytes(&self.form.value)?;
+        let part = fields.part(&self.form)?;
         if key.is_json && !key.bytes.first().is_some_and(|byte| matches!(byte, b'0'..=b'9' | b'-'))
         {
             return Err("the key is neither a string nor a number".to_owned());
         }
-        self.other_value_count = self.other_value_count.saturating_add(u64::from(value.is_json));
         let Form { key: key_name, value: value_name, ignore_expiry, .. } = &self.form;
         let has_expiry = !ignore_expiry && key_name != EXPIRES_AT && value_name != EXPIRES_AT;
         for (name, _) in &fields.0 {
             let plain = name.strip_suffix("_base64").unwrap_or(name);
             let is_used = [key_name, value_name].iter().any(|used| *used == name || *used == plain);
+            let is_used = is_used
+                || part
+                    .is_some_and(|(it, _)| [it.name(), DATABASE, PIECE, MORE].contains(&&**name));
             let is_new = self.unused.len() < NAMED_COUNT_MAX && !self.unused.contains(name);
             if is_new && !is_used && !(has_expiry && name == EXPIRES_AT) {
                 self.unused.insert(name.clone());
@@ -77,7 +82,12 @@ impl JsonLines {
             serde_json::from_str(json.get()).unwrap_or_else(|_error| json.get().to_owned())
         });
         let end = self.expiries.read(self.number, &time)?;
-        Ok(Entry { key: key.bytes, value: value.bytes, end, version: None })
+        if let Some((part, rows)) = part {
+            return fields.piece(Piece::new(0, key.bytes, end, part), rows).map(Found::Piece);
+        }
+        let value = fields.bytes(value_name)?;
+        self.other_value_count = self.other_value_count.saturating_add(u64::from(value.is_json));
+        Ok(Found::Entry(Entry { key: key.bytes, value: value.bytes, end, version: None }))
     }
 }
 
@@ -101,8 +111,8 @@ impl Source for JsonLines {
             [b'{'] => Found::Hopeless(format!(
                 "an object over several lines; write each entry in a line of its own, for example with jq -c . or, {TO_ENTRIES}"
             )),
-            _ => match self.entry() {
-                Ok(entry) => Found::Entry(entry),
+            _ => match self.parse() {
+                Ok(found) => found,
                 // JSON has no raw carriage return inside a text.
                 Err(_) if self.line.contains(&b'\r') => Found::Bad(lines::ENDED_BY_CR.to_owned()),
                 Err(why) => Found::Bad(why),
@@ -149,6 +159,42 @@ impl<'j> Fields<'j> {
             (_, Some(_)) => Err(format!("the object has {} twice", show::key(name.as_bytes()))),
             (first, None) => Ok(first),
         }
+    }
+
+    /// Returns the part and the rows if the object is a piece. One that has a value is an entry,
+    /// whatever else it has.
+    fn part(&self, form: &Form) -> Result<Option<(Part, &'j RawValue)>, String> {
+        let is_value = |(name, _): &(String, _)| matches!(&**name, "value" | "value_base64");
+        if form.value != "value" || self.0.iter().any(is_value) {
+            return Ok(None);
+        }
+        let mut parts =
+            self.0.iter().filter(|(name, _)| *name != form.key).filter_map(|(name, json)| {
+                Some((Part::ALL.into_iter().find(|part| part.name() == name)?, *json))
+            });
+        match (parts.next(), parts.next()) {
+            (Some((first, _)), Some((second, _))) => Err(format!(
+                "the object has {} and {}; each needs a line of its own",
+                first.name(),
+                second.name()
+            )),
+            (first, _) => Ok(first),
+        }
+    }
+
+    /// Completes a piece that has its key, expiry and part.
+    fn piece(&self, piece: Piece, rows: &RawValue) -> Result<Piece, String> {
+        let text = |name, default| self.one(name).map(|it| it.map_or(default, RawValue::get));
+        let database = text(DATABASE, "0")?.parse().ok().filter(|it| *it < DATABASE_COUNT);
+        let database = database.ok_or("database is no number from 0 to 15")?;
+        let number = text(PIECE, "1")?.parse().ok().filter(|it| *it > 0);
+        let number = number.ok_or("piece is no whole number from 1")?;
+        let has_more: bool = text(MORE, "false")?.parse().or(Err("more is not true or false"))?;
+        if piece.part == Part::String && (has_more || number > 1) {
+            return Err("a string has only one piece".to_owned());
+        }
+        let rows = json_pieces::read(piece.part, rows)?;
+        Ok(Piece { database, number, is_last: !has_more, rows, ..piece })
     }
 
     /// Returns the bytes of the field `name`, or of its Base64 form.

@@ -1,11 +1,11 @@
 //! Entries in the forms in which people have them: files of text, and a running Redis.
 //!
 //! ```text
-//!   file ──▶ input ──▶ detect ──┬▶ put_lines ──┐
-//!                               ├▶ rows ───────┼──▶ source ──▶ import
-//!                               └▶ json_lines ─┤
-//!   Redis ──▶ redis_strings ───────────────────┘
-//!                                      export ──▶ entry_writer ──▶ file
+//!   file ──▶ input ──▶ detect ──┬▶ put_lines ───────────────┐
+//!                               ├▶ rows ────────────────────┼──▶ source ──▶ import ──▶ the client, piece_writer
+//!                               └▶ json_lines ──▶ in_order ─┤
+//!   Redis ──▶ redis_keys ───────────────────────────────────┘
+//!                                         export ──▶ entry_writer ──▶ file
 //! ```
 //!
 //! | format | an entry | bytes that are no text |
@@ -13,6 +13,8 @@
 //! | `put` | `put KEY VALUE`, as in the protocol | escapes: `\xff` |
 //! | `csv`, `tsv` | a row below a header with the columns `key` and `value` | Base64; the column `written_as` says in which cells |
 //! | `jsonl` | `{"key":"…","value":"…"}` | Base64, under `key_base64` and `value_base64` |
+//!
+//! An entry is a string of database 0. All other keys travel as [`piece`]s, which only `jsonl` can hold.
 
 mod cells;
 mod delimited;
@@ -22,27 +24,34 @@ pub(crate) mod entry_writer;
 mod expiries;
 pub(crate) mod format;
 mod header;
+mod in_order;
 mod input;
 mod json_lines;
+mod json_pieces;
+pub(crate) mod piece;
+pub(crate) mod piece_writer;
 mod put_lines;
 pub(crate) mod reading;
 pub(crate) mod redis_address;
 pub(crate) mod redis_connection;
-pub(crate) mod redis_strings;
+pub(crate) mod redis_keys;
+pub(crate) mod redis_values;
 mod rows;
 pub(crate) mod source;
+pub(crate) mod walk;
 
 use std::io;
 use std::path::Path;
 
 use delimited::Delimited;
 use format::Format;
+use in_order::InOrder;
 use input::Input;
 use json_lines::JsonLines;
 use put_lines::PutLines;
 use reading::Reading;
 use redis_address::RedisAddress;
-use redis_strings::RedisStrings;
+use redis_keys::RedisKeys;
 use source::Source;
 
 /// How much there is to read.
@@ -60,7 +69,7 @@ type Opened = Result<(Box<dyn Source>, Amount), String>;
 pub(crate) fn open(path: &Path, reading: Reading) -> io::Result<Opened> {
     match RedisAddress::parse(path) {
         Some(Ok(address)) => {
-            let (source, count) = RedisStrings::open(&address, &reading)?;
+            let (source, count) = RedisKeys::open(&address, &reading)?;
             Ok(Ok((Box::new(source), Amount::Keys(count))))
         }
         Some(Err(why)) => Ok(Err(why)),
@@ -69,7 +78,7 @@ pub(crate) fn open(path: &Path, reading: Reading) -> io::Result<Opened> {
 }
 
 fn open_file(path: &Path, reading: Reading) -> io::Result<Opened> {
-    let Reading { form, limits, interrupt, .. } = reading;
+    let Reading { form, limits, interrupt, from_line, .. } = reading;
     let (mut input, len) = Input::open(path, interrupt, limits)?;
     let amount = len.map_or(Amount::Unknown, Amount::Bytes);
     if let Some(why) = detect::foreign(input.text()) {
@@ -85,7 +94,10 @@ fn open_file(path: &Path, reading: Reading) -> io::Result<Opened> {
     };
     let delimiters: &[u8] = match format {
         Format::Put => return Ok(Ok((Box::new(PutLines::new(input, limits)), amount))),
-        Format::Jsonl => return Ok(Ok((Box::new(JsonLines::new(input, form)), amount))),
+        Format::Jsonl => {
+            let lines = InOrder::new(JsonLines::new(input, form), from_line);
+            return Ok(Ok((Box::new(lines), amount)));
+        }
         Format::Csv => header::DELIMITERS,
         Format::Tsv if form.format.is_some() => b"\t",
         Format::Tsv => b"\t,;|",

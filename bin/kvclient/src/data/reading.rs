@@ -54,6 +54,8 @@ impl Form {
 pub(crate) struct Reading {
     pub(crate) form: Form,
     pub(crate) redis_tls: RedisTls,
+    /// The first line that is imported.
+    pub(crate) from_line: u64,
     /// How long a Redis may take for an answer.
     pub(crate) timeout: Duration,
     /// The longest key and value.

@@ -99,11 +99,8 @@ impl RedisAddress {
         let opened =
             RedisConnection::open(&self.server, timeout, tls.as_ref(), credentials.as_ref());
         let mut connection = opened.map_err(|error| self.advise(error))?;
-        let database = self.database.unwrap_or(0).to_string();
-        // A Redis Cluster refuses even `SELECT 0` in older versions.
-        let first: &[&[u8]] =
-            if database == "0" { &[b"DBSIZE"] } else { &[b"SELECT", database.as_bytes()] };
-        connection.call(first, |_| Some(())).map_err(|error| self.advise(error))?;
+        let selected = connection.select(self.database.unwrap_or(0));
+        selected.and_then(|()| connection.key_count()).map_err(|error| self.advise(error))?;
         Ok(connection)
     }
 

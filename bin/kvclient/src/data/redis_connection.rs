@@ -4,7 +4,8 @@ use std::io::{self, Read as _, Write as _};
 use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
-use client::{Client, Credentials, Tls};
+use client::{Client, Config, Credentials, Tls};
+use names::DATABASE_COUNT;
 use resp::{Reply, read_reply, write_request};
 use tls::Socket;
 
@@ -25,6 +26,7 @@ pub(crate) struct RedisConnection {
     replies: Vec<u8>,
     /// How many bytes of `replies` have been read.
     at: usize,
+    database: u32,
 }
 
 impl RedisConnection {
@@ -39,7 +41,8 @@ impl RedisConnection {
         tls.map_or(Ok(()), |tls| tls.connect(&stream, address, timeout))?;
         stream.tcp().set_read_timeout(Some(timeout))?;
         stream.tcp().set_write_timeout(Some(timeout))?;
-        let mut connection = Self { stream, requests: Vec::new(), replies: Vec::new(), at: 0 };
+        let mut connection =
+            Self { stream, requests: Vec::new(), replies: Vec::new(), at: 0, database: 0 };
         if let Some(Credentials { user, password }) = credentials {
             let user = Some(user.as_bytes()).filter(|user| !user.is_empty());
             let words: Vec<&[u8]> =
@@ -56,12 +59,15 @@ impl RedisConnection {
     pub(crate) fn beside(client: &mut Client) -> io::Result<Self> {
         // The client explains a refusal in its usual words.
         client.ping().map_err(|error| io::Error::other(crate::answer::explain(&error)))?;
-        let config = client.config();
-        let server = client.server().unwrap_or_default();
+        Self::to(client.server().unwrap_or_default(), client.config())
+    }
+
+    /// Connects to a Ringcask server with the TLS and the user of `config`.
+    pub(crate) fn to(server: &str, config: &Config) -> io::Result<Self> {
         let mut connection =
             Self::open(server, config.timeout, config.tls.as_ref(), config.credentials.as_ref())?;
         connection.call(&[b"PING"], |_| Some(())).map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => io::Error::other(format!(
+            io::ErrorKind::InvalidData => io::Error::new(io::ErrorKind::Unsupported, format!(
                 "this needs Redis's protocol, which {server} does not speak on this port: it has version 0.1.0 or another --dialect"
             )),
             _ => error,
@@ -81,6 +87,36 @@ impl RedisConnection {
             None => take(reply).ok_or_else(|| refused(None)),
             why => Err(refused(why)),
         })?
+    }
+
+    /// Selects a database. Sends nothing if it is the present one: an old Redis Cluster refuses even `SELECT 0`.
+    pub(crate) fn select(&mut self, database: u32) -> io::Result<()> {
+        if database != self.database {
+            self.call(&[b"SELECT", database.to_string().as_bytes()], |_| Some(()))?;
+            self.database = database;
+        }
+        Ok(())
+    }
+
+    /// Returns the number of keys in the present database.
+    pub(crate) fn key_count(&mut self) -> io::Result<u64> {
+        self.call(&[b"DBSIZE"], |reply| match reply {
+            Reply::Integer(count) => u64::try_from(*count).ok(),
+            _ => None,
+        })
+    }
+
+    /// Returns databases 0 to 15 with their numbers of keys, up to the first that cannot be selected.
+    pub(crate) fn key_counts(&mut self) -> io::Result<Vec<(u32, u64)>> {
+        let mut counts = Vec::new();
+        for database in 0..u32::from(DATABASE_COUNT) {
+            match self.select(database) {
+                Err(error) if error.kind() == io::ErrorKind::Other => break,
+                selected => selected?,
+            }
+            counts.push((database, self.key_count()?));
+        }
+        Ok(counts)
     }
 
     /// Makes one step of a scan for keys that match `pattern`.
@@ -110,7 +146,7 @@ impl RedisConnection {
     }
 
     /// Waits for the next reply, and returns what `take` makes of it.
-    pub(crate) fn reply<T>(&mut self, take: impl Fn(&Reply<'_>) -> T) -> io::Result<T> {
+    pub(crate) fn reply<T>(&mut self, take: impl FnOnce(&Reply<'_>) -> T) -> io::Result<T> {
         loop {
             let found = read_reply(self.replies.get(self.at..).unwrap_or_default());
             let found = found.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
@@ -146,6 +182,11 @@ fn connect(address: &str, timeout: Duration) -> io::Result<TcpStream> {
         }
     }
     Err(last_error)
+}
+
+/// Returns the pattern for keys that begin with `prefix`.
+pub(crate) fn prefix_pattern(prefix: &[u8]) -> Vec<u8> {
+    prefix.iter().flat_map(|byte| [b'\\', *byte]).chain(*b"*").collect()
 }
 
 /// Returns the text of a reply that is an error.

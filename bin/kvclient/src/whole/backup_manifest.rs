@@ -176,9 +176,9 @@ pub(crate) fn held(ranges: &[Range], server: &str) -> Slots {
     slots
 }
 
-/// Returns the slot of a key.
+/// Returns the slot of the record with this name.
 pub(crate) fn slot_of(key: &[u8]) -> u16 {
-    SlotId::of_key(key).index()
+    names::token_of(key).slot().index()
 }
 
 #[cfg(test)]

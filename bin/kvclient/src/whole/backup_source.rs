@@ -5,13 +5,14 @@
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use bitcask::{Config, Lsn, ReadOnlyDisk, Records, SlotId, Store};
+use bitcask::{Lsn, Record, Records, SlotId, Store};
 use cluster::txn::FIRST_VOTE;
 
 use crate::data::entry::{End, Entry, Found, Place};
+use crate::data::piece::{Part, Piece};
 use crate::data::source::Source;
+use crate::stored::{Collection, open, publish_pending};
 
 use super::backup_manifest::{Slots, slot_of};
 
@@ -32,6 +33,8 @@ pub(crate) struct BackupSource {
     from_part: u64,
     part: u64,
     position: u64,
+    /// Why collections could not be read.
+    left_out: Vec<String>,
 }
 
 /// The copy that is being read.
@@ -41,7 +44,9 @@ struct Current {
     first_part: u64,
     /// The store's slots that have not been read.
     left: VecDeque<SlotId>,
-    records: Option<Records>,
+    /// The slot that is being read.
+    records: Option<(SlotId, Records)>,
+    collection: Option<Collection>,
 }
 
 impl BackupSource {
@@ -54,6 +59,7 @@ impl BackupSource {
             from_part,
             part: from_part.max(first_part + 1),
             position: 0,
+            left_out: Vec::new(),
         }
     }
 
@@ -67,31 +73,9 @@ impl BackupSource {
         let first_part = u64::try_from(index).unwrap_or(u64::MAX).saturating_mul(slot_count);
         let first_part = first_part.saturating_add(self.first_part);
         let left = SlotId::all().filter(|slot| store.has_slot(*slot)).collect();
-        self.current = Some(Current { store, slots, first_part, left, records: None });
+        self.current =
+            Some(Current { store, slots, first_part, left, records: None, collection: None });
         Ok(true)
-    }
-}
-
-/// Opens a copy without changing it.
-fn open(folder: &Path) -> io::Result<Store> {
-    let disk = Arc::new(ReadOnlyDisk::open(folder)?);
-    let config = Config {
-        key_len_max: Config::KEY_LEN_CEILING,
-        value_len_max: Config::VALUE_LEN_CEILING,
-        cache_len: 0,
-        reserve_len: 0,
-        has_background: false,
-        ..Config::default()
-    };
-    let (store, _) = Store::open_on(disk, config).map_err(io::Error::other)?;
-    Ok(store)
-}
-
-/// Publishes a slot's pending records. They may have been acknowledged: a server learns that a little
-/// later. A copy has all of an atomic batch or nothing (R25), so this splits none.
-fn publish_pending(store: &Store, slot: SlotId) {
-    for pending in store.pending(slot) {
-        store.publish_pending(slot, pending.lsn, &pending.key);
     }
 }
 
@@ -114,10 +98,28 @@ impl Current {
             }
             publish_pending(&self.store, slot);
             let records = self.store.records(slot, Lsn::default()).map_err(io::Error::other)?;
-            self.records = Some(records.without_reserved());
+            self.records = Some((slot, records));
             return Ok(Some(part));
         }
         Ok(None)
+    }
+
+    /// Returns a string. A collection is begun, and other records are not restored.
+    fn found(&mut self, slot: SlotId, record: Record) -> Option<Found> {
+        let value = record.value.filter(|_| self.slots.contains(&slot_of(&record.key)))?;
+        let (database, key) = names::key_in(&record.key)?;
+        let (key, end) = (key.to_vec(), record.expires_at_ms.map(End));
+        if names::is_head(&value) {
+            self.collection = Some(Collection::new(&self.store, slot, database, &key, end));
+            return None;
+        }
+        Some(match database {
+            0 => Found::Entry(Entry { key, value, end, version: None }),
+            _ => Found::Piece(Piece {
+                rows: vec![vec![value]],
+                ..Piece::new(database, key, end, Part::String)
+            }),
+        })
     }
 }
 
@@ -130,21 +132,23 @@ impl Source for BackupSource {
                     false => return Ok(Found::End),
                 }
             };
-            match current.records.as_mut().and_then(Iterator::next) {
-                Some(Ok(record)) => {
-                    let is_wanted = current.slots.contains(&slot_of(&record.key));
-                    if let Some(value) = record.value.filter(|_| is_wanted) {
+            match current.collection.as_mut().and_then(|it| it.next(&current.store)) {
+                Some(Ok(piece)) => {
+                    self.position = self.position.saturating_add(piece.is_last.into());
+                    return Ok(Found::Piece(piece));
+                }
+                Some(Err(why)) => self.left_out.push(why),
+                None => {}
+            }
+            current.collection = None;
+            match current.records.as_mut().and_then(|(slot, all)| Some((*slot, all.next()?))) {
+                Some((slot, Ok(record))) => {
+                    if let Some(found) = current.found(slot, record) {
                         self.position = self.position.saturating_add(1);
-                        let end = record.expires_at_ms.map(End);
-                        return Ok(Found::Entry(Entry {
-                            key: record.key,
-                            value,
-                            end,
-                            version: None,
-                        }));
+                        return Ok(found);
                     }
                 }
-                Some(Err(error)) => return Ok(Found::Bad(error.to_string())),
+                Some((_, Err(error))) => return Ok(Found::Bad(error.to_string())),
                 None => match current.begin_next(self.from_part)? {
                     Some(part) => self.part = part,
                     None => self.current = None,
@@ -159,5 +163,9 @@ impl Source for BackupSource {
 
     fn position(&self) -> u64 {
         self.position
+    }
+
+    fn left_out(&self) -> Vec<String> {
+        self.left_out.clone()
     }
 }

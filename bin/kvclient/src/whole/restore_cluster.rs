@@ -7,6 +7,7 @@ use client::Client;
 
 use crate::answer;
 use crate::data::Amount;
+use crate::data::redis_connection::RedisConnection;
 use crate::exit_status::{Status, complain};
 use crate::signals::Signals;
 use crate::{import, offline, server_info, show};
@@ -20,9 +21,10 @@ pub(crate) fn run(client: &mut Client, folder: &Path, from_part: u64) -> io::Res
         Ok(manifest) => manifest,
         Err(why) => return Ok(refuse(&why)),
     };
-    if let Err(error) = server_info::adopt_limits(client) {
-        return Ok(refuse(&answer::explain(&error)));
-    }
+    let has_pieces = match server_info::adopt_limits(client) {
+        Ok(has_pieces) => has_pieces,
+        Err(error) => return Ok(refuse(&answer::explain(&error))),
+    };
     let (copies, missing) = choose(folder, &manifest);
     if !missing.is_empty() {
         return Ok(refuse(&format!(
@@ -32,16 +34,8 @@ pub(crate) fn run(client: &mut Client, folder: &Path, from_part: u64) -> io::Res
             folder.display()
         )));
     }
-    if from_part <= 1 {
-        match client.entries().next() {
-            None => {}
-            Some(Ok(_)) => {
-                return Ok(refuse(
-                    &"the cluster has data; restore into a new one, or go on with --from-part",
-                ));
-            }
-            Some(Err(error)) => return Ok(refuse(&answer::explain(&error))),
-        }
+    if let Some(why) = (from_part <= 1).then(|| check_empty(client, has_pieces).err()).flatten() {
+        return Ok(refuse(&why));
     }
     let first_part = first_part(&copies);
     if from_part > 1 && from_part / PART_COUNT_MAX != first_part / PART_COUNT_MAX {
@@ -52,7 +46,24 @@ pub(crate) fn run(client: &mut Client, folder: &Path, from_part: u64) -> io::Res
     let count = copies.iter().map(|chosen| expected_count(&manifest, chosen)).sum();
     let source = Box::new(BackupSource::new(copies, first_part, from_part));
     let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
-    signals.finish(|| import::store(client, source, Amount::Keys(count), folder, from_part, false))
+    let rules = import::Rules { from: from_part, keep_going: false, has_pieces };
+    signals.finish(|| import::store(client, source, Amount::Keys(count), folder, rules))
+}
+
+/// Checks that the cluster has no key, in any database.
+fn check_empty(client: &mut Client, has_databases: bool) -> Result<(), String> {
+    let first = client.entries().next().transpose().map_err(|error| answer::explain(&error))?;
+    let mut has_data = first.is_some();
+    if has_databases && !has_data {
+        has_data = match RedisConnection::beside(client).and_then(|mut own| own.key_counts()) {
+            Ok(counts) => counts.iter().any(|(_, count)| *count > 0),
+            // Such a port takes strings all the same.
+            Err(error) if error.kind() == io::ErrorKind::Unsupported => false,
+            Err(error) => return Err(error.to_string()),
+        };
+    }
+    let why = "the cluster has data; restore into a new one, or go on with --from-part";
+    if has_data { Err(why.to_owned()) } else { Ok(()) }
 }
 
 /// More than the parts of a backup.

@@ -1,4 +1,6 @@
-//! `verify` for the backup of a cluster: checks each copy that is there, and that the whole ones have all slots.
+//! `verify`. In the backup of a cluster it checks each copy that is there, and that the whole ones have all slots.
+//!
+//! Collections are read only in the slots that a copy has completely. In others their pages may be missing.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -7,23 +9,40 @@ use crate::exit_status::{Status, complain};
 use crate::offline;
 use crate::show::count;
 
-use super::backup_manifest::{self, Manifest, NAME, copy_names, is_store};
+use super::backup_manifest::{
+    self, Manifest, NAME, Slots, copy_names, is_store, label_of, slot_of,
+};
+
+/// Checks a server's folder or any backup, and reports the result.
+pub(crate) fn run(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
+    if is_of_cluster(folder) {
+        return run_for_cluster(folder, out);
+    }
+    let slots: Option<Slots> = label_of(folder).map(|label| label.slots.into_iter().collect());
+    let is_wanted = |name: &[u8]| slots.as_ref().is_none_or(|it| it.contains(&slot_of(name)));
+    let Ok((text, is_whole)) = offline::examine(folder, is_wanted).inspect_err(|why| complain(why))
+    else {
+        return Ok(Status::Refused);
+    };
+    writeln!(out, "{text}")?;
+    Ok(if is_whole { Status::Done } else { Status::Refused })
+}
 
 /// Returns whether `folder` is the backup of a cluster, and not of one server.
-pub(crate) fn is_meant(folder: &Path) -> bool {
+fn is_of_cluster(folder: &Path) -> bool {
     let has_copies = || copy_names(folder).is_ok_and(|names| !names.is_empty());
     !is_store(folder) && (folder.join(NAME).exists() || has_copies())
 }
 
-/// Checks the backup, and reports the result.
-pub(crate) fn run(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
+fn run_for_cluster(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
     let Ok(manifest) = Manifest::find(folder).inspect_err(|why| complain(why)) else {
         return Ok(Status::Refused);
     };
     let (mut whole, mut damaged_count) = (Vec::new(), 0);
     for copy in &manifest.copies {
         let path = folder.join(&copy.name);
-        let (text, is_whole) = match offline::check(&path) {
+        let slots = copy.slots();
+        let (text, is_whole) = match offline::examine(&path, |it| slots.contains(&slot_of(it))) {
             _ if !path.exists() => {
                 writeln!(
                     out,
@@ -32,11 +51,10 @@ pub(crate) fn run(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
                 )?;
                 continue;
             }
-            Ok(report) => (offline::shown(&report), report.is_clean()),
-            Err(error) => (error.to_string(), false),
+            examined => examined.unwrap_or_else(|why| (why, false)),
         };
         writeln!(out, "{}: {text}", copy.name)?;
-        whole.extend(is_whole.then(|| copy.slots()));
+        whole.extend(is_whole.then_some(slots));
         damaged_count += usize::from(!is_whole);
     }
     let missing = backup_manifest::missing(whole.iter());

@@ -1,0 +1,220 @@
+//! A *piece* of a key on its way in or out: some elements of a collection, or a string of a database
+//! other than 0. Strings of database 0 are [entries](super::entry::Entry).
+//!
+//! A key's pieces follow each other. The first replaces the key, and the last gives it its expiry.
+
+use std::collections::BTreeMap;
+
+use protocol::Limits;
+
+use crate::show;
+
+use super::entry::End;
+
+/// The most rows of a piece. With [`LEN_GOAL`], one request stays far below a cluster's limits.
+pub(crate) const ROW_COUNT_MAX: usize = 1000;
+
+/// The most bytes of a piece that has several rows.
+pub(crate) const LEN_GOAL: usize = 1024 * 1024;
+
+/// An element, as words in the form of Redis's protocol. An empty word is a number that is not known.
+pub(crate) type Row = Vec<Vec<u8>>;
+
+/// What the rows of a piece are. The parts of a stream must come in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Part {
+    String,
+    Hash,
+    List,
+    Set,
+    SortedSet,
+    Groups,
+    Consumers,
+    Pending,
+    Stream,
+    LastId,
+}
+
+/// What a word of a row is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Column {
+    Bytes,
+    Score,
+    Id,
+    Number,
+    OptionalNumber,
+}
+
+impl Part {
+    pub(crate) const ALL: [Self; 10] = [
+        Self::String,
+        Self::Hash,
+        Self::List,
+        Self::Set,
+        Self::SortedSet,
+        Self::Groups,
+        Self::Consumers,
+        Self::Pending,
+        Self::Stream,
+        Self::LastId,
+    ];
+
+    /// Returns its name, and the name and kind of each word of a row. An entry of a stream may have
+    /// more fields and values.
+    pub(crate) fn layout(self) -> (&'static str, &'static [(&'static str, Column)]) {
+        use Column::{Bytes, Id, Number, OptionalNumber, Score};
+        match self {
+            Self::String => ("string", &[("value", Bytes)]),
+            Self::Hash => ("hash", &[("field", Bytes), ("value", Bytes)]),
+            Self::List => ("list", &[("element", Bytes)]),
+            Self::Set => ("set", &[("member", Bytes)]),
+            Self::SortedSet => ("zset", &[("member", Bytes), ("score", Score)]),
+            Self::Groups => (
+                "groups",
+                &[("group", Bytes), ("last delivered id", Id), ("entries read", OptionalNumber)],
+            ),
+            Self::Consumers => ("consumers", &[("group", Bytes), ("consumer", Bytes)]),
+            Self::Pending => (
+                "pending",
+                &[
+                    ("group", Bytes),
+                    ("id", Id),
+                    ("consumer", Bytes),
+                    ("time of delivery", Number),
+                    ("deliveries", Number),
+                ],
+            ),
+            Self::Stream => ("stream", &[("id", Id), ("field", Bytes), ("value", Bytes)]),
+            Self::LastId => (
+                "last_id",
+                &[("last id", Id), ("entries added", OptionalNumber), ("largest deleted id", Id)],
+            ),
+        }
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        self.layout().0
+    }
+
+    /// Returns the type of its key, as `TYPE` does.
+    pub(crate) fn type_name(self) -> &'static str {
+        if self >= Self::Groups { "stream" } else { self.name() }
+    }
+}
+
+/// A piece.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Piece {
+    pub(crate) database: u8,
+    pub(crate) key: Vec<u8>,
+    pub(crate) end: Option<End>,
+    /// Its place among the pieces of its key, from 1.
+    pub(crate) number: u64,
+    pub(crate) is_last: bool,
+    pub(crate) part: Part,
+    pub(crate) rows: Vec<Row>,
+}
+
+impl Piece {
+    /// Returns the only piece of a key, still without rows.
+    pub(crate) fn new(database: u8, key: Vec<u8>, end: Option<End>, part: Part) -> Self {
+        Self { database, key, end, number: 1, is_last: true, part, rows: Vec::new() }
+    }
+
+    /// Returns it as one or more pieces within [`ROW_COUNT_MAX`] and [`LEN_GOAL`], numbered from its own on.
+    pub(crate) fn split(mut self) -> Vec<Self> {
+        let (mut pieces, mut len) = (Vec::new(), 0);
+        for row in std::mem::take(&mut self.rows) {
+            let row_len = len_of(&row);
+            if self.rows.len() == ROW_COUNT_MAX || !self.rows.is_empty() && len + row_len > LEN_GOAL
+            {
+                let rows = std::mem::take(&mut self.rows);
+                pieces.push(Self { rows, is_last: false, ..self.clone() });
+                (self.number, len) = (self.number.saturating_add(1), 0);
+            }
+            len += row_len;
+            self.rows.push(row);
+        }
+        pieces.push(self);
+        pieces
+    }
+
+    /// Returns why a server with these limits would refuse it.
+    pub(crate) fn check(&self, limits: Limits) -> Result<(), String> {
+        let longest = self.rows.iter().flatten().map(Vec::len).max().unwrap_or(0);
+        check_lengths(&self.key, longest, limits)
+    }
+}
+
+/// Returns why a server with these limits would refuse a key with a value of that length.
+pub(crate) fn check_lengths(key: &[u8], value_len: usize, limits: Limits) -> Result<(), String> {
+    let is_over = |part: &str, len: usize, len_max: usize| {
+        (len > len_max).then(|| format!("the {part} has {len} bytes; {len_max} are allowed"))
+    };
+    let empty = key.is_empty().then(|| "the key is empty".to_owned());
+    let why = empty
+        .or_else(|| is_over("key", key.len(), limits.key_len_max))
+        .or_else(|| is_over("value", value_len, limits.value_len_max));
+    why.map_or(Ok(()), Err)
+}
+
+/// Returns the bytes of a row.
+pub(crate) fn len_of(row: &Row) -> usize {
+    row.iter().map(Vec::len).sum()
+}
+
+/// Parses the id of a stream's entry: `1700000000000-0`.
+pub(crate) fn parse_id(word: &[u8]) -> Option<(u64, u64)> {
+    let (ms, sequence) = str::from_utf8(word).ok()?.split_once('-')?;
+    ms.parse().ok().zip(sequence.parse().ok())
+}
+
+/// Returns a key for messages, with its database unless that is 0.
+pub(crate) fn shown_key(database: u8, key: &[u8]) -> String {
+    match database {
+        0 => show::key(key),
+        _ => format!("{} in database {database}", show::key(key)),
+    }
+}
+
+/// Counts keys by their type, and remembers the first of each.
+#[derive(Debug, Default)]
+pub(crate) struct Tally(BTreeMap<String, (u64, String)>);
+
+impl Tally {
+    pub(crate) fn add(&mut self, type_name: &str, database: u8, key: &[u8]) {
+        let first = || (0, shown_key(database, key));
+        self.0.entry(type_name.to_owned()).or_insert_with(first).0 += 1;
+    }
+
+    /// Returns a line for each type, which ends with `why`.
+    pub(crate) fn lines(&self, why: &str) -> Vec<String> {
+        let line = |(name, (count, first)): (&String, &(u64, String))| {
+            format!("{} of type {name} (the first is {first}); {why}", show::count(*count, "key"))
+        };
+        self.0.iter().map(line).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_piece_is_split_at_its_limits_and_only_the_last_ends_the_key() {
+        let half = LEN_GOAL / 2;
+        for (lens, counts) in [
+            (vec![], vec![0]),
+            (vec![1; ROW_COUNT_MAX], vec![ROW_COUNT_MAX]),
+            (vec![1; ROW_COUNT_MAX + 1], vec![ROW_COUNT_MAX, 1]),
+            (vec![half, half, 1], vec![2, 1]),
+            (vec![3 * half, 0, 3 * half], vec![1, 1, 1]),
+        ] {
+            let rows = lens.iter().map(|len| vec![vec![0; *len]]).collect();
+            let pieces = Piece { rows, ..Piece::new(0, b"k".into(), None, Part::List) }.split();
+            let found = pieces.iter().map(|it| (it.rows.len(), it.number as usize, it.is_last));
+            let expected = counts.iter().zip(1..).map(|(it, at)| (*it, at, at == counts.len()));
+            assert!(found.eq(expected), "{counts:?}");
+        }
+    }
+}

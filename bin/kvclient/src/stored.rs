@@ -1,0 +1,142 @@
+//! Reads a server's folder without a server, and without changing it.
+//!
+//! A collection is read by the commands that a server would run, on the folder's records. So this file
+//! knows nothing of pages. The folder's keys are in memory.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bitcask::{Config, Lsn, ReadOnlyDisk, SlotId, Store};
+use redis::{CallContext, Current, Failure, Outcome, Records, Request, Version, Written};
+use resp::{Reply, read_reply};
+
+use crate::data::entry::End;
+use crate::data::piece::{Piece, shown_key};
+use crate::data::walk::Walk;
+use crate::server_info::CEILINGS;
+
+/// Opens a folder without changing it.
+pub(crate) fn open(folder: &Path) -> io::Result<Store> {
+    let disk = Arc::new(ReadOnlyDisk::open(folder)?);
+    let config = Config {
+        key_len_max: Config::KEY_LEN_CEILING,
+        value_len_max: Config::VALUE_LEN_CEILING,
+        cache_len: 0,
+        reserve_len: 0,
+        has_background: false,
+        ..Config::default()
+    };
+    let (store, _) = Store::open_on(disk, config).map_err(io::Error::other)?;
+    Ok(store)
+}
+
+/// Publishes a slot's pending records. They may have been acknowledged: a server learns that a little
+/// later. A copy has all of an atomic batch or nothing (R25), so this splits none.
+pub(crate) fn publish_pending(store: &Store, slot: SlotId) {
+    for pending in store.pending(slot) {
+        store.publish_pending(slot, pending.lsn, &pending.key);
+    }
+}
+
+/// Reads each collection in `folder` whose name `is_wanted`. Returns why some cannot be read.
+pub(crate) fn broken_collections(
+    folder: &Path,
+    is_wanted: impl Fn(&[u8]) -> bool,
+) -> io::Result<Vec<String>> {
+    let (store, mut broken) = (open(folder)?, Vec::new());
+    for slot in SlotId::all().filter(|slot| store.has_slot(*slot)) {
+        publish_pending(&store, slot);
+        for record in store.records(slot, Lsn::default()).map_err(io::Error::other)? {
+            let record = record.map_err(io::Error::other)?;
+            let is_head = record.value.is_some_and(|value| names::is_head(&value));
+            let key = names::key_in(&record.key).filter(|_| is_head && is_wanted(&record.key));
+            let Some((database, key)) = key else { continue };
+            let mut collection = Collection::new(&store, slot, database, key, None);
+            collection.walk.iter_mut().for_each(Walk::include_ranks);
+            broken.extend(std::iter::from_fn(|| collection.next(&store)).find_map(Result::err));
+        }
+    }
+    Ok(broken)
+}
+
+/// A collection that is being read.
+pub(crate) struct Collection {
+    slot: SlotId,
+    /// Its time stands still, so that the key does not expire half way.
+    cx: CallContext,
+    /// `None` if the key has expired, or its head cannot be read.
+    walk: Option<Walk>,
+    failure: Option<String>,
+}
+
+impl Collection {
+    /// Begins with a key whose head is in `slot`.
+    pub(crate) fn new(
+        store: &Store,
+        slot: SlotId,
+        database: u8,
+        key: &[u8],
+        end: Option<End>,
+    ) -> Self {
+        let mut cx = CallContext::new(CEILINGS);
+        (cx.database, cx.now_ms) = (database, End::after(Duration::ZERO).0);
+        let reply = execute(store, slot, cx, vec![b"TYPE".into(), key.into()]);
+        let name = String::from_utf8_lossy(reply.get(1..).unwrap_or_default().trim_ascii());
+        let walk = Walk::new(database, key, &name, end);
+        let failure = (walk.is_none() && name != "none")
+            .then(|| format!("key {} cannot be read: {name}", shown_key(database, key)));
+        Self { slot, cx, walk, failure }
+    }
+
+    /// Returns the next piece, or why the key cannot be read.
+    pub(crate) fn next(&mut self, store: &Store) -> Option<Result<Piece, String>> {
+        let Some(walk) = &mut self.walk else { return self.failure.take().map(Err) };
+        while let Some(words) = walk.request() {
+            let bytes = execute(store, self.slot, self.cx, words);
+            let reply = read_reply(&bytes).ok().flatten().map_or(Reply::Null, |(reply, _)| reply);
+            walk.take(&reply, End(self.cx.now_ms));
+        }
+        walk.pop()
+    }
+}
+
+/// Executes a command that reads, and returns its reply.
+fn execute(store: &Store, slot: SlotId, cx: CallContext, words: Vec<Vec<u8>>) -> Vec<u8> {
+    let mut reply = Vec::new();
+    match Request::parse(words.into_iter().map(Into::into).collect(), cx) {
+        Ok(request) => request.run(&mut SlotRecords { store, slot, now_ms: cx.now_ms }, &mut reply),
+        Err(Failure(why)) => reply = format!("-{why}\r\n").into_bytes(),
+    }
+    reply
+}
+
+/// The records of one slot. A collection's pages are in that of its head.
+struct SlotRecords<'s> {
+    store: &'s Store,
+    slot: SlotId,
+    now_ms: u64,
+}
+
+impl Records for SlotRecords<'_> {
+    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
+        let record = self.store.record(self.slot, key).map_err(|error| format!("ERR {error}"))?;
+        let live = record.filter(|it| it.expires_at_ms.is_none_or(|ms| ms > self.now_ms));
+        look(live.as_ref().and_then(|record| {
+            Some(Current { value: record.value.as_ref()?, expires_at_ms: record.expires_at_ms })
+        }));
+        Ok(())
+    }
+
+    fn version(&mut self, key: &[u8], _: u64) -> Outcome<Version> {
+        let number = self.store.entry(self.slot, key).map_or(0, |entry| entry.lsn.0);
+        let mut is_live = false;
+        self.read(key, &mut |current| is_live = current.is_some())?;
+        Ok(Version { number, is_live })
+    }
+
+    fn write(&mut self, _: &[u8], _: Written) {
+        unreachable!("a walk only reads");
+    }
+}
