@@ -96,7 +96,7 @@ pub(crate) fn names(folder: &std::path::Path) -> Vec<String> {
 }
 
 #[test]
-fn the_strings_of_a_running_redis_come_with_their_ends_and_other_types_are_named() {
+fn the_strings_of_a_running_redis_come_with_their_ends() {
     if !has_command("redis-server") {
         return skip("the source is Debian's package redis-server");
     }
@@ -105,30 +105,23 @@ fn the_strings_of_a_running_redis_come_with_their_ends_and_other_types_are_named
     for (key, value) in entries() {
         assert_eq!(redis.ask(&["SET", &key, &value]), b"+OK\r\n");
     }
-    for request in ["SET ends x EX 3600", "RPUSH list a", "HSET hash1 a 1", "HSET hash2 a 1"] {
-        redis.words(request);
-    }
+    redis.words("SET ends x EX 3600");
     let server = Server::start(&["--sync", "never"]);
-    let ended = kvclient(&server, &["import", &format!("redis://{address}")]);
-    assert_eq!(ended.code(), 1, "{ended:?}");
-    for part in
-        ["2 keys of type hash (the first is hash", "1 key of type list", "stored 2,001 records"]
-    {
-        assert!(ended.stderr.contains(part), "{part}: {ended:?}");
-    }
+    let ended = kvclient(&server, &["import", &format!("redis://{address}")]).succeeded();
+    assert_eq!(ended.stdout, "stored 2,001 records\n");
     assert_loaded(&server);
 }
 
 #[test]
-fn other_databases_of_a_redis_are_named_and_its_password_never_is() {
+fn databases_of_a_redis_that_are_not_read_are_named_and_its_password_never_is() {
     if !has_command("redis-server") {
         return skip("the source is Debian's package redis-server");
     }
-    let (_redis, address, _folder) = start_redis_with("16");
+    let (_redis, address, _folder) = start_redis_with("17");
     let mut redis = Resp::connect(address);
     for request in [
         "SET a 0",
-        "SELECT 2",
+        "SELECT 16",
         "SET b 2",
         "ACL SETUSER ann on >se/cret ~* +@all",
         "ACL SETUSER default off",
@@ -137,8 +130,8 @@ fn other_databases_of_a_redis_are_named_and_its_password_never_is() {
     }
     let server = Server::start(&["--sync", "never"]);
     for (url, code, said) in [
-        ("redis://ann:se%2Fcret@ADDRESS", 1, "not imported: 1 key in database 2"),
-        ("redis://ann:se/cret@ADDRESS/2", 0, "note: not imported: 1 key in database 0"),
+        ("redis://ann:se%2Fcret@ADDRESS", 1, "not imported: 1 key in database 16, and Ringcask"),
+        ("redis://ann:se/cret@ADDRESS/16", 0, "note: not imported: 1 key in database 0"),
         ("redis://bob:se/cret@ADDRESS", 1, "WRONGPASS"),
         ("redis://ADDRESS", 1, "REDISCLI_AUTH"),
         ("valkey://ann:se/cret@ADDRESS", 1, "cannot read valkey://***@"),

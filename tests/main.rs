@@ -13,6 +13,7 @@ mod certificates;
 mod client_commands;
 mod clocks;
 mod cluster_script;
+mod collections_in_and_out;
 mod comings_and_goings;
 mod connections;
 mod crowds;

@@ -132,7 +132,7 @@ impl RedisKeys {
         });
         let others = info.lines().filter_map(|line| {
             let (number, rest) = line.strip_prefix("db")?.split_once(":keys=")?;
-            let number = number.parse().ok().filter(|it| read.iter().all(|(own, _)| own != it))?;
+            let number = number.parse::<u32>().ok().filter(|it| read.iter().all(|(own, _)| own != it))?;
             let keys = show::count(rest.split(',').next()?.parse::<u64>().ok()?, "key");
             let why = match number >= u32::from(DATABASE_COUNT) {
                 _ if is_chosen => "",
@@ -266,10 +266,12 @@ impl Source for RedisKeys {
                     Some(Err(why)) => self.left_out.push(why),
                     None => drop(self.walks.pop_front()),
                 },
-                None if !self.advance()? => return Ok(Found::End),
-                // A scan may find nothing for long, and the caller must be able to stop.
-                None if self.wanted != Wanted::All => return Ok(Found::Nothing),
-                None => {}
+                None => match self.advance()? {
+                    false => return Ok(Found::End),
+                    // A scan may find nothing for long, and the caller must be able to stop.
+                    true if self.wanted != Wanted::All => return Ok(Found::Nothing),
+                    true => {}
+                },
             }
         }
     }

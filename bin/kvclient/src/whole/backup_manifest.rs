@@ -7,7 +7,7 @@ use std::path::Path;
 
 use client::Range;
 use cluster::BackupLabel;
-use hashring::{SLOT_COUNT, SlotId};
+use hashring::SLOT_COUNT;
 use serde::{Deserialize, Serialize};
 
 use crate::data::entry::End;
@@ -184,7 +184,7 @@ pub(crate) fn slot_of(key: &[u8]) -> u16 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hashring::{Arc, Token};
+    use hashring::{Arc, SlotId, Token};
 
     #[test]
     fn slots_are_those_of_all_arcs_of_a_server() {

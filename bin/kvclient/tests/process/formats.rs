@@ -31,6 +31,21 @@ fn assert_meant(server: &FakeServer, ran: &Ran, name: &str) {
 }
 
 #[test]
+fn a_server_without_collections_gets_the_strings_and_the_other_keys_are_counted() {
+    let server = FakeServer::start();
+    let lines = br#"{"key":"q","list":["x"],"more":true}
+{"key":"q","piece":2,"list":["y"]}
+{"database":1,"key":"b","string":"2"}
+{"key":"a","value":"1"}"#;
+    let ran = import(&server, "jsonl", &[], lines);
+    let parts = ["1 key of type list", "(the first is b in database 1)", "stored 1 record"];
+    assert!(ran.code == 1 && parts.iter().all(|part| ran.stderr.contains(part)), "{ran:?}");
+    assert_eq!(server.count(), 1);
+    let shown = import(&server, "jsonl", &["--dry-run"], lines).stdout;
+    assert!(shown.starts_with("q: a list\nb in database 1: a string\na = 1\n"), "{shown}");
+}
+
+#[test]
 fn a_table_means_the_same_in_every_form_in_which_it_is_saved() {
     let plain = table("", ',', "\n");
     let json =
