@@ -98,7 +98,7 @@ impl Local {
                 keys.iter().for_each(|(_, key)| out.bulk(key));
             }
             _ => match Request::parse(args.iter().map(|arg| (*arg).into()).collect(), self.cx) {
-                Ok(request) => request.run(self, reply),
+                Ok(request) => drop(request.run(self, reply)),
                 Err(Failure(text)) if text.contains("Wrong number") => out.error(wrong_arity(args)),
                 Err(Failure(text)) => out.error(text.as_bytes()),
             },
