@@ -9,6 +9,7 @@ use resp::{Arg, Protocol, Writer, parse_integer};
 use crate::change::{Change, Current};
 use crate::collection::LEAF_LEN_MAX;
 use crate::command::{Command, Run, Wait, flag};
+use crate::listings::{self, Listings};
 use crate::table;
 
 /// The version of Redis whose replies are given. Clients choose their commands by it.
@@ -155,6 +156,21 @@ pub(crate) fn check_name_len(len: usize) -> Outcome<()> {
 pub(crate) struct KnownScript {
     pub(crate) sha: String,
     pub(crate) source: Vec<u8>,
+    /// Whether it names the command `KEYS`.
+    pub(crate) names_keys: bool,
+    /// In the copy for one execution of such a script, the replies to that.
+    pub(crate) listings: Option<Listings>,
+}
+
+impl KnownScript {
+    pub(crate) fn new(sha: String, source: &[u8]) -> Self {
+        Self {
+            sha,
+            source: source.into(),
+            names_keys: listings::are_needed_by(source),
+            listings: None,
+        }
+    }
 }
 
 /// A command with its arguments.

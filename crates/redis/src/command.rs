@@ -78,6 +78,8 @@ pub(crate) mod flag {
     pub(crate) const FOR_SUBSCRIBERS: u32 = 1 << 30;
     /// It cannot be part of a transaction.
     pub(crate) const NO_MULTI: u32 = 1 << 31;
+    /// It is `KEYS`, which a script can call by its [listings](crate::listings).
+    pub(crate) const LISTS: u32 = 1 << 27;
 
     /// The words of Redis's flags.
     pub(super) const WORDS: [(&str, u32); 5] = [

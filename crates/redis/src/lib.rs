@@ -22,6 +22,7 @@
 //! | `subscriptions`, `exchange`, `envelope` | pub/sub: at this server, among all servers, and after a commit |
 //! | `blocking`, `waiters` | how a blocking command waits; who is woken |
 //! | `commands/script/`, `script_cache` | Lua; the scripts that a server knows |
+//! | `listings` | `KEYS` in scripts |
 //! | `clients`, `stats` | what `CLIENT LIST`, `SLOWLOG` and `INFO commandstats` show |
 //! | `glob` | patterns such as `user:*` |
 //!
@@ -39,6 +40,7 @@ mod exchange;
 mod forwarded;
 mod glob;
 mod keyspace;
+mod listings;
 mod overlay;
 mod permissions;
 mod read_cache;

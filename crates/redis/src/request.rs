@@ -17,6 +17,7 @@ use crate::command::{Command, Merge, Run, flag};
 use crate::commands::script::{is_time_over, seed_random, share_time, take_turn_for};
 use crate::envelope::Notices;
 use crate::keyspace::{Guarded, Keyspace as _, Records, Version, execute};
+use crate::listings::Listings;
 use crate::overlay::Overlay;
 use crate::permissions::check_key;
 use crate::read_cache::ReadCache;
@@ -156,6 +157,9 @@ impl<'a> Request<'a> {
     /// names, so the user must have permission for that.
     #[must_use]
     pub fn may_be_forwarded(&self) -> bool {
+        if self.call.listings().is_some() {
+            return false;
+        }
         let Scope::Any(Some(login)) = &self.scope else { return true };
         let scripts = self.calls().filter(|call| call.command.is(flag::ANY_KEYS));
         let script =
@@ -411,6 +415,7 @@ impl<'a> Request<'a> {
             }
             overlay.end_savepoint(out.get(begin) == Some(&b'-'));
         };
+        self.call.listings().inspect(|listings| listings.begin_run());
         match &self.transaction {
             None => run(&self.call, out),
             Some(transaction) => {
@@ -420,6 +425,9 @@ impl<'a> Request<'a> {
                     Step::Answered(reply) => out.extend_from_slice(reply),
                 });
             }
+        }
+        if self.call.listings().is_some_and(Listings::is_missing_one) {
+            return Ok(());
         }
         notices.0 = overlay.take_notices();
         let changes = overlay.into_changes();

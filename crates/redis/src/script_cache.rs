@@ -69,10 +69,7 @@ impl ScriptCache {
                 known.evaluated_len -= len;
             }
             known.loaded_len += len;
-            known.loaded.insert(
-                sha.clone(),
-                Arc::new(KnownScript { sha: sha.clone(), source: source.into() }),
-            );
+            known.loaded.insert(sha.clone(), Arc::new(KnownScript::new(sha.clone(), source)));
         }
         Some(sha)
     }
@@ -90,7 +87,7 @@ impl ScriptCache {
         {
             known.evaluated_len -= ENTRY_LEN + old.source.len();
         }
-        let script = Arc::new(KnownScript { sha: sha.clone(), source: source.into() });
+        let script = Arc::new(KnownScript::new(sha.clone(), source));
         known.evaluated.put(sha, Arc::clone(&script));
         script
     }

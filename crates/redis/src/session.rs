@@ -13,7 +13,7 @@ use crate::request::{Request, Scope, Transaction};
 use crate::server::{Server, Shared};
 use crate::stats::Meter;
 use crate::subscriptions::{Kind, Subscriptions};
-use crate::{permissions, table};
+use crate::{listings, permissions, table};
 
 /// How much of an unknown command is shown in the error.
 const SHOWN_LEN_MAX: usize = 128;
@@ -196,6 +196,15 @@ impl Session {
             Run::One(_) => return Accepted::Request(Request::of(call)),
             _ if call.command.publishes.is_some() => return Accepted::Message(call),
             Run::Keys(_) | Run::Collections(_) => match self.shared.scripts.attach(&mut call) {
+                Ok(()) if call.script.as_ref().is_some_and(|script| script.names_keys) => {
+                    return match listings::execute(&call, &mut Context { session: self, server }) {
+                        Ok(mut reply) => {
+                            out.append(&mut reply);
+                            Accepted::Answered(call)
+                        }
+                        Err(failure) => Self::fail(call, failure, out),
+                    };
+                }
                 Ok(()) => self.request_of(call, None),
                 Err(failure) => return Self::fail(call, failure, out),
             },

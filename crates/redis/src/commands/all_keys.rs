@@ -23,7 +23,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("dbsize", 1, "readonly fast", (0, 0, 0), Session(dbsize), "server 1.0.0", "Counts the keys").with(flag::ALL_KEYS),
     command("flushall", -1, "write", (0, 0, 0), Session(flushall), "server 1.0.0", "Deletes all keys of all databases").with(flag::ALL_KEYS),
     command("flushdb", -1, "write", (0, 0, 0), Session(flushdb), "server 1.0.0", "Deletes all keys of the database").with(flag::ALL_KEYS),
-    command("keys", 2, "readonly", (0, 0, 0), Session(keys), "generic 1.0.0", "Returns all keys that match a pattern").with(flag::ALL_KEYS | flag::NEEDS_READ),
+    command("keys", 2, "readonly", (0, 0, 0), Session(keys), "generic 1.0.0", "Returns all keys that match a pattern").with(flag::ALL_KEYS | flag::NEEDS_READ | flag::LISTS),
     command("randomkey", 1, "readonly", (0, 0, 0), Session(randomkey), "generic 1.0.0", "Returns any key").with(flag::ALL_KEYS | flag::NEEDS_READ),
     command("scan", -2, "readonly", (0, 0, 0), Session(scan), "generic 2.8.0", "Returns the keys in parts").with(flag::ALL_KEYS | flag::NEEDS_READ),
 ];
@@ -48,15 +48,15 @@ pub(super) const PAGE_COUNT: usize = 20_000;
 /// Stretches of the ring that `FLUSHALL` walks at the same time, so that several primaries have work.
 const STRETCH_COUNT: u64 = 8;
 
-/// Gives all keys from a cursor on to `take`, page by page, with the number of keys on the page that
+/// Gives all keys of a database from a cursor on to `take`, page by page, with the number of keys on the page that
 /// the user may not read.
 pub(super) fn walk(
     cx: &mut Context<'_>,
-    (mut cursor, count): (u64, usize),
+    (database, mut cursor, count): (u8, u64, usize),
     mut take: impl FnMut(KeyPage, usize) -> ControlFlow<()>,
 ) -> Outcome<()> {
     while cursor < CURSOR_END {
-        let mut page = cx.server.keys_from(cx.session.cx.database, cursor, count)?;
+        let mut page = cx.server.keys_from(database, cursor, count)?;
         cursor = if page.next == 0 { CURSOR_END } else { page.next };
         let all_count = page.keys.len();
         page.keys.retain(|key| cx.session.login.may_read(key));
@@ -97,7 +97,7 @@ fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     }
     let is_wanted = |key: &Vec<u8>| pattern.is_none_or(|it| glob::matches(it, key));
     let (mut found, mut seen_count, mut next) = (Vec::new(), 0, 0);
-    walk(cx, (cursor, count), |page, hidden_count| {
+    walk(cx, (call.cx.database, cursor, count), |page, hidden_count| {
         (seen_count, next) = (seen_count + page.keys.len() + hidden_count, page.next);
         found.extend(page.keys.into_iter().filter(is_wanted));
         if seen_count >= count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -127,7 +127,7 @@ fn keep_type(
 
 fn keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut found = Vec::new();
-    walk(cx, (0, PAGE_COUNT), |page, _| {
+    walk(cx, (call.cx.database, 0, PAGE_COUNT), |page, _| {
         found.extend(page.keys.into_iter().filter(|key| glob::matches(call.arg(1), key)));
         ControlFlow::Continue(())
     })?;
@@ -135,10 +135,10 @@ fn keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     Ok(())
 }
 
-fn randomkey(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn randomkey(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     for from in [fastrand::u64(..CURSOR_END), 0] {
         let mut found = None;
-        walk(cx, (from, 1), |page, _| {
+        walk(cx, (call.cx.database, from, 1), |page, _| {
             found = fastrand::choice(page.keys);
             if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;

@@ -175,6 +175,12 @@ fn execute(
             let name = call.arg(0).escape_ascii();
             &format!("ERR {name} command is not allowed with BLOCK option from scripts")
         }
+        Ok(call) if call.command.is(flag::LISTS) && script.listings.is_some() => {
+            match script.listings.and_then(|listings| listings.reply(&call)) {
+                Some(reply) => return reply,
+                None => "ERR the keys are not listed yet",
+            }
+        }
         Ok(call) if call.command.is(flag::SELECTS) => {
             let mut out = Writer::new(&mut reply, protocol);
             match call.database(1).map(|database| script.database.set(database)) {
