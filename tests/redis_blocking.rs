@@ -82,6 +82,28 @@ fn the_oldest_client_is_served_first_and_one_that_has_gone_takes_nothing_r57() {
 }
 
 #[test]
+fn a_write_at_any_server_wakes_a_client_before_its_first_poll() {
+    let cluster = Setup::of(3).with_servers(&NO_SYNC).start();
+    let own = &cluster.servers[0];
+    for (server, (wait, write)) in cluster.running().zip([
+        ("BLPOP other l 0.9", "RPUSH l element"),
+        ("BZPOPMIN z 0.9", "MULTI,ZADD z 1 element,SET k v,EXEC"),
+        ("XREAD BLOCK 900 STREAMS s $", "XADD s * f element"),
+    ]) {
+        let [mut waiting, mut writer] = [own, server].map(|it| Resp::connect(it.address()));
+        let mut observer = Resp::connect(own.address());
+        eventually(wait, || {
+            writer.words("DEL l z");
+            waiting.send_together(&[wait.into()]);
+            let mut looks = (0..100).map(|_| observer.words("INFO clients"));
+            let was_blocked = looks.any(|info| info.contains("blocked_clients:1"));
+            writer.last_of(write);
+            waiting.gist().contains("element") && was_blocked
+        });
+    }
+}
+
+#[test]
 fn a_client_waits_in_its_database_and_through_the_death_of_the_primary() {
     let mut cluster = Setup::of(3).with_servers(&NO_SYNC).start();
     let primary = cluster.primary("q");

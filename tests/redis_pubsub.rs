@@ -1,5 +1,7 @@
 //! Pub/sub among servers, with slow subscribers, failures and users. `redis/pubsub.txt` has the replies.
 
+use std::fs::{self, File};
+use std::process::Stdio;
 use std::thread;
 use std::time::Instant;
 
@@ -8,7 +10,8 @@ use rustix::process::Signal;
 use crate::harness::resp::Resp;
 use crate::harness::secrets::{Secrets, until_logged};
 use crate::harness::shim::Shim;
-use crate::harness::{Cluster, Server, Setup, eventually};
+use crate::harness::tool::Group;
+use crate::harness::{Cluster, Server, Setup, eventually, has_command, run, skip};
 
 const NO_SYNC: [&str; 2] = ["--sync", "never"];
 
@@ -201,6 +204,35 @@ fn a_user_has_the_permissions_for_a_channel_that_it_has_for_the_key() {
     eventually("it gets no more", || shop.last_of("PUBLISH cart:1 m") == ":0");
     while listener.try_reply().is_ok() {}
     assert_eq!(shop.last_of("PUBSUB NUMPAT"), ":0");
+}
+
+#[test]
+fn messages_and_permissions_cross_a_cluster_with_tls_and_users() {
+    if !has_command("redis-cli") {
+        return skip("`redis-cli` is needed");
+    }
+    let secrets = Secrets::new(&["shop read=cart: write=cart:"]);
+    let setup = Setup::of(3).with_all(secrets.flags("TLS USERS SECRET")).with_servers(&NO_SYNC);
+    let cluster = setup.with_clients(secrets.config()).start();
+    let cli = |server: &Server, words: &str| {
+        let login = "--tls --cacert certs/ca.pem --user shop --pass shop-word";
+        secrets.command(&format!("redis-cli -p {} {login} {words}", server.address().port()))
+    };
+    let heard = File::create(secrets.path("heard")).unwrap();
+    let mut listener = cli(&cluster.servers[0], "subscribe cart:news");
+    let _listener = Group::spawn(listener.stdout(heard).stderr(Stdio::null()));
+    let heard = || fs::read_to_string(secrets.path("heard")).unwrap();
+    eventually("it has subscribed", || heard().contains("subscribe"));
+    for server in cluster.running() {
+        let said = |words: &str| run(&mut cli(server, words)).stdout;
+        assert_eq!(said("publish cart:news plain"), "1\n");
+        // At two of the servers the script is forwarded to one that does not know its user.
+        let script = "eval return(redis.call('publish',ARGV[1],'scripted')) 1 cart:1";
+        assert!(said(&format!("{script} secret")).contains("NOPERM"));
+        assert_eq!(said(&format!("{script} cart:news")), "0\n");
+    }
+    let all = "message\ncart:news\nplain\nmessage\ncart:news\nscripted\n".repeat(3);
+    eventually("it has heard all", || heard() == format!("subscribe\ncart:news\n1\n{all}"));
 }
 
 #[test]

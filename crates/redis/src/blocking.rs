@@ -169,6 +169,8 @@ impl Session {
         out: &mut Vec<u8>,
     ) -> Outcome<()> {
         server.settle();
+        // A client that does not read its earlier replies must not hold up a queue.
+        server.wait(&mut || {});
         let (mut call, shared) = (call.clone(), Arc::clone(&self.shared));
         call.command.pins.map_or(Ok(()), |pins| pins(&mut call, server))?;
         // It joins before its first try, so that no hint falls between the two.

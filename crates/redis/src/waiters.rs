@@ -6,7 +6,7 @@
 //! |---|---|
 //! | a client begins to wait | that client |
 //! | a hint comes | the first of each queue; for a stream, all |
-//! | a client has not polled for [`POLL_EVERY`] | that client, if a hint would be for it |
+//! | a client has not polled for [`POLL_EVERY`] | that client, if a hint would be for it, and each tenth time in any case |
 //! | a client leaves with a hint or a poll that no empty try has followed | the next |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +14,9 @@ use std::time::{Duration, Instant};
 
 /// How long a lost hint delays a client at most, and how long one that has gone is counted.
 const POLL_EVERY: Duration = Duration::from_secs(1);
+
+/// After so many polls a client also tries where it is not the first, since that one may be stuck.
+const POLL_ALL_EVERY: u64 = 10;
 
 /// What a client waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,6 +57,7 @@ struct Waiter {
     due: BTreeSet<usize>,
     trying: BTreeSet<usize>,
     poll_at: Instant,
+    poll_count: u64,
     ends_at: Option<Instant>,
     end: Option<End>,
     is_blocked: bool,
@@ -84,9 +88,19 @@ impl Waiters {
             let queue = self.queues.entry(name.clone()).or_default().entry(wanted).or_default();
             queue.entry(ticket).or_insert((client, index));
         }
-        let (due, trying, end, is_blocked) = Default::default();
-        let waiter =
-            Waiter { wanted, ticket, names, due, trying, poll_at, ends_at, end, is_blocked };
+        let (due, trying, poll_count, end, is_blocked) = Default::default();
+        let waiter = Waiter {
+            wanted,
+            ticket,
+            names,
+            due,
+            trying,
+            poll_at,
+            poll_count,
+            ends_at,
+            end,
+            is_blocked,
+        };
         self.clients.insert(client, waiter);
     }
 
@@ -108,13 +122,15 @@ impl Waiters {
             return Step::End(end);
         }
         if waiter.poll_at <= now {
-            waiter.poll_at = now + POLL_EVERY;
+            (waiter.poll_at, waiter.poll_count) = (now + POLL_EVERY, waiter.poll_count + 1);
+            let tries_all =
+                waiter.wanted == Wanted::Stream || waiter.poll_count.is_multiple_of(POLL_ALL_EVERY);
             let is_first = |name: &Vec<u8>| {
                 let queue = self.queues.get(name).and_then(|queues| queues.get(&waiter.wanted));
                 queue.and_then(|queue| queue.keys().next()) == Some(&waiter.ticket)
             };
             let all = waiter.names.iter().enumerate();
-            let polled = all.filter(|(_, name)| waiter.wanted == Wanted::Stream || is_first(name));
+            let polled = all.filter(|(_, name)| tries_all || is_first(name));
             waiter.due.extend(polled.map(|(index, _)| index));
         }
         if waiter.due.is_empty() {
@@ -228,6 +244,14 @@ mod tests {
         let steps = [1, 2, 3].map(|client| waiters.step(now + POLL_EVERY, client));
         assert_eq!(steps, [Step::Try([0].into()), Step::Try([1].into()), ASLEEP]);
         assert_eq!(waiters.remove(1), [2]);
+    }
+
+    #[test]
+    fn a_client_behind_one_that_is_stuck_tries_after_some_polls() {
+        let (mut waiters, now) = waiting(&[(List, "a"), (List, "a")]);
+        let asleep =
+            (1..99).take_while(|count| waiters.step(now + POLL_EVERY * *count, 2) == ASLEEP);
+        assert_eq!(asleep.count() as u64, POLL_ALL_EVERY - 1);
     }
 
     #[test]

@@ -152,3 +152,16 @@ fn numsub(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>, kind: Kin
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn channels_are_refused_while_a_server_is_too_old() {
+        let mut cx = CallContext::new(protocol::Limits { key_len_max: 9, value_len_max: 9 });
+        assert_eq!(cx.check_channel(b"c"), Ok(()));
+        cx.has_collections = false;
+        assert!(cx.check_channel(b"c").is_err_and(|failure| failure.0.contains("on all servers")));
+    }
+}
