@@ -126,6 +126,10 @@ impl Sides<'_> {
         if REFUSALS.iter().any(is_refused) {
             return Ok(());
         }
+        if args.iter().any(|arg| arg.starts_with(b"SORT")) {
+            // Redis sorts no numbers while `errno` is left from one like 1e400. This clears it.
+            self.theirs.say(&[b"ZADD", b"none", b"XX", b"1", b"a"]);
+        }
         let theirs = match mode {
             Mode::Pops if args.len() > 1 => self.pop_from_a_copy(args),
             _ => run(self.theirs, mode, args),
