@@ -106,7 +106,9 @@ impl Collection {
 fn execute(store: &Store, slot: SlotId, cx: CallContext, words: Vec<Vec<u8>>) -> Vec<u8> {
     let mut reply = Vec::new();
     match Request::parse(words.into_iter().map(Into::into).collect(), cx) {
-        Ok(request) => request.run(&mut SlotRecords { store, slot, now_ms: cx.now_ms }, &mut reply),
+        Ok(request) => {
+            _ = request.run(&mut SlotRecords { store, slot, now_ms: cx.now_ms }, &mut reply)
+        }
         Err(Failure(why)) => reply = format!("-{why}\r\n").into_bytes(),
     }
     reply

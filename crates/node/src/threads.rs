@@ -156,9 +156,8 @@ impl Start {
         let (store, unsynced) = (self.store.clone(), unsynced_replies.clone());
         let storage = NodeStorage::new(store, map.slot_count(), is_standalone, unsynced);
         let config = if is_standalone { standalone::config(self.config) } else { self.config };
-        let heartbeat_every = config.beacon_every;
-        let machine = Server::new(config, identity, map, &storage);
-        let (heartbeats, renewals) = HeartbeatState::new(machine.terms(), heartbeat_every);
+        let (every, machine) = (config.beacon_every, Server::new(config, identity, map, &storage));
+        let (heartbeats, renewals) = HeartbeatState::new(machine.terms(), every);
         let (heartbeats, permits) = (Arc::new(heartbeats), machine.permits());
         let ((keeper, deltas), (pages, tickets)) = (unbounded(), bounded(PAGE_COUNT_MAX));
         let ((inbox, calls), is_strict) = (Inbox::new(), self.has_strict_pipelines);

@@ -178,7 +178,10 @@ impl Session {
         let mut tried = self.try_keys(&call, None, server);
         let end = loop {
             match tried {
-                Tried::Reply(mut reply) => return Ok(out.append(&mut reply)),
+                Tried::Reply(mut reply) => {
+                    out.append(&mut reply);
+                    return Ok(());
+                }
                 Tried::Gone => break End::Closed,
                 Tried::Nothing => {}
             }

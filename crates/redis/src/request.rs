@@ -359,6 +359,15 @@ impl<'a> Request<'a> {
         Ok(())
     }
 
+    /// Returns the version of its key, for `WATCH`.
+    fn version_in(&self, records: &mut dyn Records) -> Outcome<Version> {
+        let mut version = records.version(self.key(), self.now_ms())?;
+        if !version.is_live {
+            version.number = version.number.max(records.mark(self.key()));
+        }
+        Ok(version)
+    }
+
     fn run_steps(
         &self,
         records: &mut dyn Records,
@@ -372,11 +381,7 @@ impl<'a> Request<'a> {
             return Ok(());
         }
         if self.call.command.is(flag::AT_PRIMARY) {
-            let mut version = records.version(self.key(), now_ms)?;
-            if !version.is_live {
-                version.number = version.number.max(records.mark(self.key()));
-            }
-            Writer::new(out, protocol).bulk(version.to_text());
+            Writer::new(out, protocol).bulk(self.version_in(records)?.to_text());
             return Ok(());
         }
         for (key, version) in self.transaction.iter().flat_map(|transaction| &transaction.watched) {
