@@ -130,7 +130,7 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Exported
     } else {
         to_file(client, path, form)
     };
-    let Written { count, left_out, notes } = match written {
+    let Written { count, left_out } = match written {
         Ok(written) => written,
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Err(error),
         Err(error) => {
@@ -146,7 +146,6 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Exported
         format!("{name} gets `put` lines; add --format {} for what its name says", named.word());
     let mut remarks: Vec<String> = is_misnamed.then_some(misnamed).into_iter().collect();
     remarks.extend((!args.with_ttl).then(|| note_of_ttls(client)).flatten());
-    remarks.extend(notes);
     remarks.extend(left_out.iter().map(|part| format!("not exported: {part}")));
     let status = if left_out.is_empty() { Status::Done } else { Status::Refused };
     let summary = Some(format!("exported {} to {name}", show::count(count, "record")));
@@ -178,7 +177,6 @@ struct Form<'a> {
 struct Written {
     count: u64,
     left_out: Vec<String>,
-    notes: Vec<String>,
 }
 
 fn to_file(client: &mut Client, path: &Path, form: Form<'_>) -> io::Result<Written> {
@@ -232,7 +230,7 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
         }
     }
     let left_out = left_out.iter().map(ToString::to_string).collect();
-    let mut written = Written { count, left_out, notes: Vec::new() };
+    let mut written = Written { count, left_out };
     if server_info::knows_collections(&info) {
         export_pieces(client, &mut output, form, &mut written, &progress)?;
     }
@@ -257,12 +255,7 @@ fn export_pieces(
     let mut keys = match opened.and_then(|own| RedisKeys::of_own(own, wanted, form.prefix)) {
         Ok(keys) => keys,
         Err(error) => {
-            match error.kind() {
-                io::ErrorKind::Unsupported => {
-                    written.notes.push(format!("note: {REST} were not looked for: {error}"));
-                }
-                _ => written.left_out.push(format!("{REST}, if there are any: {error}")),
-            }
+            written.left_out.push(format!("{REST}, if there are any: {error}"));
             return Ok(());
         }
     };

@@ -164,14 +164,15 @@ impl<'j> Fields<'j> {
     /// Returns the part and the rows if the object is a piece. One that has a value is an entry,
     /// whatever else it has.
     fn part(&self, form: &Form) -> Result<Option<(Part, &'j RawValue)>, String> {
+        // Programs for tables write `null` for each field that only other lines have.
+        let given = self.0.iter().filter(|(name, json)| *name != form.key && json.get() != "null");
         let is_value = |(name, _): &(String, _)| matches!(&**name, "value" | "value_base64");
-        if form.value != "value" || self.0.iter().any(is_value) {
+        if form.value != "value" || given.clone().any(is_value) {
             return Ok(None);
         }
-        let mut parts =
-            self.0.iter().filter(|(name, _)| *name != form.key).filter_map(|(name, json)| {
-                Some((Part::ALL.into_iter().find(|part| part.name() == name)?, *json))
-            });
+        let mut parts = given.filter_map(|(name, json)| {
+            Some((Part::ALL.into_iter().find(|part| part.name() == name)?, *json))
+        });
         match (parts.next(), parts.next()) {
             (Some((first, _)), Some((second, _))) => Err(format!(
                 "the object has {} and {}; each needs a line of its own",
@@ -184,7 +185,12 @@ impl<'j> Fields<'j> {
 
     /// Completes a piece that has its key, expiry and part.
     fn piece(&self, piece: Piece, rows: &RawValue) -> Result<Piece, String> {
-        let text = |name, default| self.one(name).map(|it| it.map_or(default, RawValue::get));
+        // They also write whole numbers as `2.0` or `"2"`.
+        let text = |name, default| {
+            let text = self.one(name)?.map(RawValue::get).filter(|text| *text != "null");
+            let text = text.unwrap_or(default).trim_matches('"');
+            Ok::<_, String>(text.strip_suffix(".0").unwrap_or(text))
+        };
         let database = text(DATABASE, "0")?.parse().ok().filter(|it| *it < DATABASE_COUNT);
         let database = database.ok_or("database is no number from 0 to 15")?;
         let number = text(PIECE, "1")?.parse().ok().filter(|it| *it > 0);

@@ -212,8 +212,9 @@ mod tests {
         ] {
             let rows = lens.iter().map(|len| vec![vec![0; *len]]).collect();
             let pieces = Piece { rows, ..Piece::new(0, b"k".into(), None, Part::List) }.split();
-            let found = pieces.iter().map(|it| (it.rows.len(), it.number as usize, it.is_last));
-            let expected = counts.iter().zip(1..).map(|(it, at)| (*it, at, at == counts.len()));
+            let found = pieces.iter().map(|it| (it.rows.len(), it.number, it.is_last));
+            let expected =
+                counts.iter().zip(1..).map(|(it, at)| (*it, at, at == counts.len() as u64));
             assert!(found.eq(expected), "{counts:?}");
         }
     }

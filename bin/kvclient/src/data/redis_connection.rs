@@ -67,7 +67,7 @@ impl RedisConnection {
         let mut connection =
             Self::open(server, config.timeout, config.tls.as_ref(), config.credentials.as_ref())?;
         connection.call(&[b"PING"], |_| Some(())).map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => io::Error::new(io::ErrorKind::Unsupported, format!(
+            io::ErrorKind::InvalidData => io::Error::other(format!(
                 "this needs Redis's protocol, which {server} does not speak on this port: it has version 0.1.0 or another --dialect"
             )),
             _ => error,

@@ -55,12 +55,8 @@ fn check_empty(client: &mut Client, has_databases: bool) -> Result<(), String> {
     let first = client.entries().next().transpose().map_err(|error| answer::explain(&error))?;
     let mut has_data = first.is_some();
     if has_databases && !has_data {
-        has_data = match RedisConnection::beside(client).and_then(|mut own| own.key_counts()) {
-            Ok(counts) => counts.iter().any(|(_, count)| *count > 0),
-            // Such a port takes strings all the same.
-            Err(error) if error.kind() == io::ErrorKind::Unsupported => false,
-            Err(error) => return Err(error.to_string()),
-        };
+        let counts = RedisConnection::beside(client).and_then(|mut own| own.key_counts());
+        has_data = counts.map_err(|error| error.to_string())?.iter().any(|(_, count)| *count > 0);
     }
     let why = "the cluster has data; restore into a new one, or go on with --from-part";
     if has_data { Err(why.to_owned()) } else { Ok(()) }

@@ -34,8 +34,8 @@ fn assert_meant(server: &FakeServer, ran: &Ran, name: &str) {
 fn a_server_without_collections_gets_the_strings_and_the_other_keys_are_counted() {
     let server = FakeServer::start();
     let lines = br#"{"key":"q","list":["x"],"more":true}
-{"key":"q","piece":2,"list":["y"]}
-{"database":1,"key":"b","string":"2"}
+{"key":"q","piece":2.0,"list":["y"],"value":null,"set":null,"more":null}
+{"database":"1","key":"b","string":"2"}
 {"key":"a","value":"1"}"#;
     let ran = import(&server, "jsonl", &[], lines);
     let parts = ["1 key of type list", "(the first is b in database 1)", "stored 1 record"];
