@@ -38,6 +38,8 @@ pub mod clearings;
 #[cfg(feature = "simulator")]
 pub mod client;
 #[cfg(feature = "simulator")]
+pub mod connection;
+#[cfg(feature = "simulator")]
 pub mod disk;
 #[cfg(feature = "simulator")]
 pub mod ecs;

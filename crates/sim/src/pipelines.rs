@@ -1,4 +1,4 @@
-//! Connections that send pipelines to any server, whose shipped [`Router`] forwards and repeats them.
+//! Connections that send pipelines to any server, whose shipped router forwards and repeats them.
 //!
 //! Each write appends its own number to a list, so the committed lists show what took effect, how
 //! often, and in which order. A list's length is a counter.
@@ -12,15 +12,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cluster::router::{
-    Access, Action, Command, Event, Outcome, Place, Router, Settings, Try, TryId, View,
-};
-use cluster::{Ask, Bytes, Compute, NewState, Records, Reply, SlotId, Time, Update};
+use cluster::router::{Access, Command, Event, Outcome, Place, Try, TryId};
+use cluster::{Ask, Bytes, Compute, NewState, Records, Reply, SlotId, Update};
 use fastrand::Rng;
 use hashring::Token;
 
 use crate::asks::Owner;
 use crate::client::slot_of;
+use crate::connection::{Connection, Routed};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
 use crate::world::World;
@@ -90,23 +89,12 @@ struct Sent {
     may_repeat: bool,
 }
 
-#[derive(Debug)]
-struct Connection {
-    node: usize,
-    boot: u32,
-    router: Router,
-    /// The ids of its present pipeline, and the next one to be answered.
-    ids: std::ops::Range<usize>,
-    next: usize,
-    /// The tries under way, by their attempts.
-    tries: BTreeMap<usize, TryId>,
-    well_at: Time,
-}
-
 /// The connections, and all that they have sent.
 #[derive(Debug)]
 pub struct Pipelines {
     connections: [Option<Connection>; CONNECTION_COUNT],
+    /// The tries that each has under way, by their attempts.
+    tries: [BTreeMap<usize, TryId>; CONNECTION_COUNT],
     /// When each wants to be woken.
     wake_at: [Nanos; CONNECTION_COUNT],
     sent: Vec<Sent>,
@@ -118,6 +106,7 @@ impl Pipelines {
     pub fn new(rng: Rng) -> Self {
         Self {
             connections: Default::default(),
+            tries: Default::default(),
             wake_at: [0; CONNECTION_COUNT],
             sent: Vec::new(),
             client_count: 0,
@@ -244,44 +233,28 @@ impl World {
         let first = self.pipelines.sent.len();
         let commands = self.pipelines.draw(client, self.now, self.plan.slots);
         let connection = self.pipelines.connections[index].as_mut().unwrap();
-        (connection.ids, connection.next) = (first..first + commands.len(), first);
-        let submits = commands.into_iter().map(Event::Submit);
-        self.step_router(
-            index,
-            [Event::PipelineEnded].into_iter().chain(submits).chain([Event::Tick]).collect(),
-        );
+        let events = connection.submit(first, commands);
+        self.step_router(index, events);
     }
 
     /// Connects to any server unless there is a connection. Returns its client id.
     fn connect_pipeline(&mut self, index: usize) -> Option<u64> {
-        let Pipelines { connections, client_count, rng, .. } = &mut self.pipelines;
+        let Pipelines { connections, tries, client_count, rng, .. } = &mut self.pipelines;
         if connections[index].is_none() {
             let node = rng.usize(..self.servers.len());
             let host = Some(&self.servers[node]).filter(|host| host.machine.is_some())?;
             *client_count += 1;
-            let settings =
-                Settings { own: host.id, is_standalone: false, is_strict: rng.u8(..4) == 0 };
-            let router = Router::new(settings, (CLIENT_FIRST + *client_count, 0));
-            let (ids, tries) = Default::default();
-            connections[index] = Some(Connection {
-                node,
-                boot: host.boot,
-                router,
-                ids,
-                next: 0,
-                tries,
-                well_at: Time(0),
-            });
+            let (client, is_strict) = (CLIENT_FIRST + *client_count, rng.u8(..4) == 0);
+            connections[index] = Some(Connection::new((node, host), client, is_strict));
+            tries[index].clear();
         }
         connections[index].as_ref().map(|connection| connection.router.ids().0)
     }
 
     /// A try has ended; `None`: its connection has broken.
     pub fn tried(&mut self, index: usize, attempt: usize, reply: Option<Reply>) {
-        let connection = self.pipelines.connections[index].as_mut();
-        let Some(id) = connection.and_then(|connection| connection.tries.remove(&attempt)) else {
-            return;
-        };
+        let id = self.pipelines.tries[index].remove(&attempt);
+        let Some(id) = id.filter(|_| self.pipelines.connections[index].is_some()) else { return };
         self.step_router(
             index,
             vec![Event::Tried(id, Outcome::Replied(reply.unwrap_or(Reply::Unknown)))],
@@ -290,27 +263,17 @@ impl World {
 
     fn step_router(&mut self, index: usize, events: Vec<Event>) {
         let connection = self.pipelines.connections[index].as_mut().unwrap();
-        let host = &self.servers[connection.node];
-        let Some(machine) = host.machine.as_ref().filter(|_| host.boot == connection.boot) else {
-            return;
-        };
-        let (now, mut actions) = (host.local(self.now), Vec::new());
-        if machine.is_all_well(now) {
-            connection.well_at = now;
-        }
-        let view = View { map: machine.map(), well_at: connection.well_at };
-        events.into_iter().for_each(|event| connection.router.step(now, event, view, &mut actions));
+        let Some(all) = connection.route(&self.servers, self.now, events) else { return };
         let is_idle = connection.router.is_idle();
         // The last attempt for each server, behind which the next one travels.
         let mut last = BTreeMap::new();
-        for action in actions {
-            match action {
-                Action::Try(tried) => self.send_try(index, tried, &mut last),
-                Action::Reply { reply, may_repeat } => self.note_answer(index, reply, may_repeat),
-                Action::WakeAt(at) => {
-                    self.wake_pipeline(index, self.now + at.since(now).as_nanos() as u64 + MS / 10)
+        for routed in all {
+            match routed {
+                Routed::Try(id, tried) => self.send_try(index, (id, tried), &mut last),
+                Routed::Reply { id, reply, may_repeat } => {
+                    self.note_answer((index, id), reply, may_repeat)
                 }
-                Action::Claim(_) => unreachable!("no value is large"),
+                Routed::WakeIn(time) => self.wake_pipeline(index, self.now + time + MS / 10),
             }
         }
         if is_idle {
@@ -319,9 +282,13 @@ impl World {
         }
     }
 
-    fn send_try(&mut self, index: usize, tried: Try, last: &mut BTreeMap<usize, usize>) {
-        let connection = self.pipelines.connections[index].as_mut().unwrap();
-        let id = connection.ids.start + tried.id.index;
+    fn send_try(
+        &mut self,
+        index: usize,
+        (id, tried): (usize, Try),
+        last: &mut BTreeMap<usize, usize>,
+    ) {
+        let connection = self.pipelines.connections[index].as_ref().unwrap();
         let (from, Sent { kind, key, after, .. }) = (connection.node, &self.pipelines.sent[id]);
         let is_early = connection.next < *after;
         let node = match tried.place {
@@ -334,7 +301,7 @@ impl World {
         let ask =
             if tried.is_update { Ask::Update { update, request: tried.request } } else { Ask::Get };
         let (key, attempt) = (key.clone(), self.attempts.len());
-        connection.tries.insert(attempt, tried.id);
+        self.pipelines.tries[index].insert(attempt, tried.id);
         let owner = Owner::Router { index, node: from };
         self.ask_behind(
             last.insert(node, attempt),
@@ -348,12 +315,10 @@ impl World {
         }
     }
 
-    fn note_answer(&mut self, index: usize, reply: Reply, may_repeat: bool) {
-        let connection = self.pipelines.connections[index].as_mut().unwrap();
-        let (id, ids) = (connection.next, connection.ids.clone());
-        connection.next += 1;
+    fn note_answer(&mut self, (index, id): (usize, usize), reply: Reply, may_repeat: bool) {
+        let ids = self.pipelines.connections[index].as_ref().unwrap().ids.clone();
         tell!(self, "command {id} is answered: {}", crate::words::reply(&reply));
-        if may_repeat && matches!(reply, Reply::Refused(refusal) if refusal.is_transient()) {
+        if may_repeat {
             self.pipelines.sent[ids].iter_mut().for_each(|sent| sent.may_repeat = true);
         }
         self.tally.routed += u64::from(!matches!(reply, Reply::Refused(_) | Reply::Unknown));

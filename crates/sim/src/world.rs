@@ -14,7 +14,7 @@
 //! | `load` | what is no fault and must remove nobody: bandwidth, long steps, slow disks, crowds |
 //! | `ecs` `group` | the coordinator's host, or in its place the nodes of a replicated ECS |
 //! | `asks` `client` `pairs` | the clients' host, the clients, and who changes two keys at once |
-//! | `pipelines` | connections whose commands any server forwards |
+//! | `connection` `pipelines` | connections whose commands any server forwards |
 //! | `clearings` | who clears slots |
 //! | `transactions` | connections that use keys of several slots at once |
 //! | `network` `faults` `ambush` `hang` | what goes wrong |

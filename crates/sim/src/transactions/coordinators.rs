@@ -150,8 +150,8 @@ impl World {
             }
             Action::Settle(settlement) => self.settle(node, settlement),
             Action::WakeAt(at) => {
-                let at = self.true_time(at, self.servers[node].local(self.now));
-                self.wake_coordinator((number, node), at);
+                let time = at.since(self.servers[node].local(self.now)).as_nanos() as Nanos;
+                self.wake_coordinator((number, node), self.true_time(time));
             }
             Action::End(Outcome::Replied(reply)) => {
                 let (client, id) = self.transactions.coordinators.remove(&number).unwrap().tried;

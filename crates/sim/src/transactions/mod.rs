@@ -1,4 +1,4 @@
-//! Connections that send transactions to any server, where the shipped [`Router`] and
+//! Connections that send transactions to any server, where the shipped router and
 //! [`Transaction`](cluster::txn::Transaction) execute them (R40 to R47).
 //!
 //! | file | what |
@@ -21,12 +21,13 @@ mod workload;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cluster::router::{Access, Action, Event, Outcome, Place, Router, Settings, Try, TryId, View};
+use cluster::router::{Access, Event, Outcome, Place, Try, TryId};
 use cluster::txn::{Names, StepId};
-use cluster::{Ask, Lsn, Reply, ServerId, Time, Update};
+use cluster::{Ask, Lsn, Reply, ServerId, Update};
 use fastrand::Rng;
 
 use crate::asks::Owner;
+use crate::connection::{Connection, Routed};
 use crate::plan::{Plan, Under};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
@@ -82,17 +83,6 @@ struct Sent {
     may_repeat: bool,
     /// Whether its reply may be lost, by the exceptions of R47.
     may_lose_reply: bool,
-}
-
-#[derive(Debug)]
-struct Connection {
-    node: usize,
-    boot: u32,
-    router: Router,
-    /// The commands of its present pipeline, and the next one to be answered.
-    ids: std::ops::Range<usize>,
-    next: usize,
-    well_at: Time,
 }
 
 /// The connections, their coordinators, and all that they have sent.
@@ -202,7 +192,7 @@ impl Transactions {
     /// Draws a pipeline, and returns the events that submit it.
     fn draw_pipeline(&mut self, index: usize, now: Nanos, has_expiry: bool) -> Vec<Event> {
         let (first, count) = (self.sent.len(), [1, 1, 1, 2, 3, 5][self.rng.usize(..6)]);
-        let mut events = vec![Event::PipelineEnded];
+        let mut commands = Vec::new();
         for id in first..first + count {
             let request = self.draw((index, first), now, has_expiry);
             let is_ordered = |other: &usize| self.is_ordered([self.sent[*other].request, request]);
@@ -215,12 +205,9 @@ impl Transactions {
                 may_repeat: false,
                 may_lose_reply: false,
             });
-            events.push(Event::Submit(self.workload.command(&self.requests[request])));
+            commands.push(self.workload.command(&self.requests[request]));
         }
-        let connection = self.connections[index].as_mut().unwrap();
-        (connection.ids, connection.next) = (first..first + count, first);
-        events.push(Event::Tick);
-        events
+        self.connections[index].as_mut().unwrap().submit(first, commands)
     }
 }
 
@@ -279,14 +266,14 @@ impl World {
         let is_busy = connection.as_ref().is_some_and(|it| !it.router.is_idle());
         self.transactions.connections[index] = connection.or_else(|| self.open_connection());
         if is_busy {
-            self.route(index, vec![Event::Tick]);
+            self.step_connection(index, vec![Event::Tick]);
         } else if self.healed_at == 0 && self.transactions.connections[index].is_none() {
             self.await_burst(index);
         } else if self.healed_at == 0 {
             // The engine has its own clock.
             let has_expiry = self.plan.storage == Under::Model;
             let events = self.transactions.draw_pipeline(index, self.now, has_expiry);
-            self.route(index, events);
+            self.step_connection(index, events);
         }
     }
 
@@ -296,10 +283,8 @@ impl World {
         let host = &self.servers[node];
         host.machine.as_ref().filter(|machine| machine.map().has_transactions())?;
         let is_strict = self.transactions.rng.u8(..4) == 0;
-        let settings = Settings { own: host.id, is_standalone: false, is_strict };
         let client = CLIENT_FIRST + self.transactions.next_number() as u64;
-        let router = Router::new(settings, (client, 0));
-        Some(Connection { node, boot: host.boot, router, ids: 0..0, next: 0, well_at: Time(0) })
+        Some(Connection::new((node, host), client, is_strict))
     }
 
     fn end_try(&mut self, client: u64, id: TryId, reply: Reply) {
@@ -310,30 +295,22 @@ impl World {
         {
             sent.may_lose_reply |= reply != Reply::Refused(cluster::Refusal::NeedsLocks);
         }
-        self.route(index, vec![Event::Tried(id, Outcome::Replied(reply))]);
+        self.step_connection(index, vec![Event::Tried(id, Outcome::Replied(reply))]);
     }
 
-    fn route(&mut self, index: usize, events: Vec<Event>) {
+    fn step_connection(&mut self, index: usize, events: Vec<Event>) {
         let connection = self.transactions.connections[index].as_mut().unwrap();
-        let host = &self.servers[connection.node];
-        let Some(machine) = host.machine.as_ref().filter(|_| host.boot == connection.boot) else {
-            return;
-        };
-        let (now, mut actions) = (host.local(self.now), Vec::new());
-        if machine.is_all_well(now) {
-            connection.well_at = now;
-        }
-        let view = View { map: machine.map(), well_at: connection.well_at };
-        events.into_iter().for_each(|event| connection.router.step(now, event, view, &mut actions));
+        let Some(all) = connection.route(&self.servers, self.now, events) else { return };
         let is_idle = connection.router.is_idle();
         // The first and the last attempt for each server. They travel behind each other.
         let mut links = BTreeMap::new();
-        for action in actions {
-            match action {
-                Action::Try(tried) => self.begin_try(index, tried, &mut links),
-                Action::Reply { reply, may_repeat } => self.note_reply(index, reply, may_repeat),
-                Action::WakeAt(at) => self.wake_connection(index, self.true_time(at, now)),
-                Action::Claim(_) => unreachable!("no value is large"),
+        for routed in all {
+            match routed {
+                Routed::Try(id, tried) => self.begin_try(index, (id, tried), &mut links),
+                Routed::Reply { id, reply, may_repeat } => {
+                    self.note_reply((index, id), reply, may_repeat)
+                }
+                Routed::WakeIn(time) => self.wake_connection(index, self.true_time(time)),
             }
         }
         links.into_values().for_each(|(first, _)| self.risk_mishap(first, 3));
@@ -342,20 +319,24 @@ impl World {
         }
     }
 
-    /// Returns when a server's clock, which shows `now`, will have reached `at`.
-    fn true_time(&self, at: Time, now: Time) -> Nanos {
-        self.now + at.since(now).as_nanos() as u64 * 102 / 100 + 1
+    /// Returns when a server's clock will have gone on by `time`.
+    fn true_time(&self, time: Nanos) -> Nanos {
+        self.now + time * 102 / 100 + 1
     }
 
     fn node_of(&self, id: ServerId) -> usize {
         self.servers.iter().position(|host| host.id == id).unwrap()
     }
 
-    fn begin_try(&mut self, index: usize, tried: Try, links: &mut BTreeMap<usize, (usize, usize)>) {
+    fn begin_try(
+        &mut self,
+        index: usize,
+        (id, tried): (usize, Try),
+        links: &mut BTreeMap<usize, (usize, usize)>,
+    ) {
         let all = &self.transactions;
         let connection = all.connections[index].as_ref().unwrap();
         let (from, client) = (connection.node, connection.router.ids().0);
-        let id = connection.ids.start + tried.id.index;
         let number = all.sent[id].request;
         let node = match tried.place {
             Place::Coordinator => return self.begin_coordinator(index, number, tried),
@@ -405,14 +386,12 @@ impl World {
         }
     }
 
-    fn note_reply(&mut self, index: usize, reply: Reply, may_repeat: bool) {
+    fn note_reply(&mut self, (index, id): (usize, usize), reply: Reply, may_repeat: bool) {
         let all = &mut self.transactions;
-        let connection = all.connections[index].as_mut().unwrap();
-        let (id, ids) = (connection.next, connection.ids.clone());
-        connection.next += 1;
+        let ids = all.connections[index].as_ref().unwrap().ids.clone();
         // A later write of the slot makes a primary forget an earlier one that has left no reply.
         all.sent[id].may_lose_reply |= ids.len() > 1 && reply == Reply::Unknown;
-        if may_repeat && matches!(reply, Reply::Refused(refusal) if refusal.is_transient()) {
+        if may_repeat {
             all.sent[ids].iter_mut().for_each(|sent| sent.may_repeat = true);
         }
         let number = all.sent[id].request;
