@@ -95,8 +95,8 @@ pub use message::{
 };
 #[cfg(feature = "mutants")]
 pub use mutants::{
-    ELASTIC_MUTANTS, GOSSIP_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, TRANSACTION_MUTANTS,
-    is_planted,
+    COLLECTION_MUTANTS, ELASTIC_MUTANTS, GOSSIP_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted,
+    TRANSACTION_MUTANTS, is_planted,
 };
 pub use permit::{PermitSnapshot, Permits};
 pub use server::{Identity, Role, Server, SlotStatus, TransactionCounts, Waits};

@@ -179,6 +179,21 @@ mod planted {
         ("a repetition with another home", "R47"),
     ];
 
+    /// Every defect of collections that can be planted, with the rule that it breaks. Those that would
+    /// be in a command or in the sweep's host are planted by the simulator.
+    pub const COLLECTION_MUTANTS: &[(&str, &str)] = &[
+        ("a page changed without its head", "R52"),
+        ("pending pages overlooked", "R52"),
+        ("a page newer than its head refused", "R52"),
+        ("pages read without a second look", "R53"),
+        ("pages published under a permit", "R53"),
+        ("many pages read in the state machine", "R53"),
+        ("a sweep that trusts its listing", "R54"),
+        ("a sweep passes locks", "R54"),
+        ("a sweep leaves an expired head", "R54"),
+        ("an anchor swept before its pages", "R54"),
+    ];
+
     /// Every defect of gossip that can be planted, with the rule that it breaks, for the gossip simulation.
     pub const GOSSIP_MUTANTS: &[(&str, &str)] = &[
         ("no refutation", "SWIM: a suspect that lives says so"),
@@ -247,7 +262,8 @@ mod planted {
     pub struct Planted(());
 
     impl Planted {
-        /// Plants one of [`MUTANTS`], [`TRANSACTION_MUTANTS`], [`GOSSIP_MUTANTS`], [`GROUP_MUTANTS`] or [`ELASTIC_MUTANTS`].
+        /// Plants one of [`MUTANTS`], [`TRANSACTION_MUTANTS`], [`COLLECTION_MUTANTS`],
+        /// [`GOSSIP_MUTANTS`], [`GROUP_MUTANTS`] or [`ELASTIC_MUTANTS`].
         ///
         /// # Panics
         /// If there is no such defect.
@@ -267,7 +283,7 @@ mod planted {
 
     fn is_known(name: &str) -> bool {
         let all = MUTANTS.iter().chain(GOSSIP_MUTANTS).chain(GROUP_MUTANTS).chain(ELASTIC_MUTANTS);
-        all.chain(TRANSACTION_MUTANTS).any(|(known, _)| *known == name)
+        all.chain(TRANSACTION_MUTANTS).chain(COLLECTION_MUTANTS).any(|(known, _)| *known == name)
     }
 
     /// Returns whether this thread has planted the defect.
@@ -283,6 +299,6 @@ mod planted {
 
 #[cfg(feature = "mutants")]
 pub use planted::{
-    ELASTIC_MUTANTS, GOSSIP_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, TRANSACTION_MUTANTS,
-    is_planted,
+    COLLECTION_MUTANTS, ELASTIC_MUTANTS, GOSSIP_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted,
+    TRANSACTION_MUTANTS, is_planted,
 };

@@ -74,11 +74,14 @@ impl Sweep {
         let (value, expires_at_ms) = head.map_or((None, None), |it| (it.value, it.expires_at_ms));
         match Owner::of(self.id, value.as_deref(), expires_at_ms, self.now_ms) {
             Owner::Live { .. } => return Ok(false),
+            Owner::Expired if mutant!("a sweep leaves an expired head") => {}
             // Otherwise a copy with a slower clock has a head without pages.
             Owner::Expired => records.write(slot, &name, NewState::Absent),
             Owner::Gone => {}
         }
-        for name in self.pages.iter().chain(self.is_last.then_some(&anchor)) {
+        let is_last =
+            self.is_last || !self.pages.is_empty() && mutant!("an anchor swept before its pages");
+        for name in self.pages.iter().chain(is_last.then_some(&anchor)) {
             records.write(slot, name, NewState::Absent);
         }
         Ok(true)

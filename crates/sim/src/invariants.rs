@@ -96,7 +96,9 @@ impl SlotTruth {
             true => self.named[*name].request == record.request,
             false => !(may_be_batched(&name.1) && may_be_batched(&record.key)),
         };
-        let name = self.names_of(record.lsn).find(is_it).cloned();
+        // Only the first of a batch's names can be of another kind.
+        let count = if record.is_request_only() { usize::MAX } else { 2 };
+        let name = self.names_of(record.lsn).take(count).find(is_it).cloned();
         name.unwrap_or_else(|| (record.lsn, record.key.clone()))
     }
 

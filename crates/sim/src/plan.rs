@@ -150,6 +150,8 @@ pub struct Plan {
     pub has_clearings: bool,
     /// Whether connections send transactions.
     pub has_transactions: bool,
+    /// Whether those are Redis's commands for lists.
+    pub has_lists: bool,
     /// What slows the cluster down or sets its servers apart.
     pub strain: Strain,
     /// Whether the story is told in full.
@@ -230,6 +232,7 @@ impl Plan {
             has_pipelines: false,
             has_clearings: false,
             has_transactions: false,
+            has_lists: false,
             strain,
             is_traced: false,
             look_every: 64,
@@ -237,13 +240,14 @@ impl Plan {
     }
 
     /// Returns the plan of a seed: mostly one with faults, sometimes one with load alone. A third has pipelines,
-    /// and two fifths have transactions.
+    /// and three fifths have transactions, of which one has them on lists.
     pub fn any(seed: u64) -> Self {
         match seed.is_multiple_of(20) {
             true => Self::loaded(seed),
             false => Self {
                 has_pipelines: seed.is_multiple_of(3),
-                has_transactions: matches!(seed % 5, 2 | 4),
+                has_transactions: matches!(seed % 5, 1 | 2 | 4),
+                has_lists: seed % 5 == 1,
                 ..Self::new(seed)
             },
         }

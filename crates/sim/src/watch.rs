@@ -3,13 +3,13 @@
 //! Such readers take no lock, so they may look between any two things that a step does, where the simulation has no
 //! event. What they must not see is that something changes and the permit still stands: a record that is appended or
 //! published at a backup (R14), a slot that is dropped. At a primary a value may change while it is read, since nobody
-//! was told of the new one before.
+//! was told of the new one before. But a page must not change together with another record (R53).
 
 use std::sync::Arc;
 
 use cluster::{
     Entry, Lsn, Page, PendingInfo, Permits, Position, Record, Refused, RequestEntry, Role, Server,
-    SlotId, Storage, Time,
+    SlotId, Storage, Time, Write,
 };
 
 use crate::disk::Disk;
@@ -21,6 +21,8 @@ pub struct Watch<'a> {
     now: Time,
     /// Slots that others may read here although another server leads them, when the step begins.
     backed: Vec<SlotId>,
+    /// The last key or page that was published: its slot, its lsn, and whether it is a page.
+    published: Option<(SlotId, Lsn, bool)>,
     /// What was changed in spite of a permit.
     pub wrong: Option<(SlotId, &'static str)>,
 }
@@ -39,7 +41,7 @@ impl<'a> Watch<'a> {
                 && machine.slot_status(now, *slot).role == Role::Backup
         };
         let backed = slots.filter(is_backed).collect();
-        Self { disk, permits, now, backed, wrong: None }
+        Self { disk, permits, now, backed, published: None, wrong: None }
     }
 
     fn note(&mut self, slot: SlotId, what: &'static str) {
@@ -119,10 +121,24 @@ impl Storage for Watch<'_> {
         &mut self,
         slot: SlotId,
         lsn: Lsn,
-        write: &cluster::Write<'_>,
+        write: &Write<'_>,
         request: Option<cluster::Request>,
     ) -> Result<(), Refused> {
         self.disk.commit(slot, lsn, write, request)
+    }
+
+    /// Only a standalone server has writes of several slots here.
+    fn commit_group(&mut self, writes: &[(SlotId, Lsn, Write<'_>)]) -> Result<(), Refused> {
+        let record = |(_, lsn, write): &(SlotId, Lsn, Write<'_>)| {
+            let (key, value) = (write.key.into(), write.value.map(Into::into));
+            Record { lsn: *lsn, key, value, expires_at_ms: write.expires_at_ms, request: None }
+        };
+        let (slot, last, _) = writes[writes.len() - 1];
+        self.note(slot, "commits records");
+        self.disk.append_group(slot, &writes.iter().map(record).collect::<Vec<_>>())?;
+        writes.iter().for_each(|(_, lsn, write)| self.disk.publish(slot, *lsn, write.key));
+        self.disk.set_commit_point(slot, last);
+        Ok(())
     }
 
     fn appended(&self) -> Position {
@@ -135,6 +151,13 @@ impl Storage for Watch<'_> {
 
     fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {
         self.note_backed(slot, "publishes a record");
+        let is_page = names::is_page(key);
+        if is_page || !key.is_empty() && names::key_in(key).is_some() {
+            let before = self.published.replace((slot, lsn, is_page));
+            if before.is_some_and(|it| (it.0, it.1) == (slot, lsn) && (it.2 || is_page)) {
+                self.note(slot, "publishes half a change of pages");
+            }
+        }
         self.disk.publish(slot, lsn, key);
     }
 

@@ -16,7 +16,7 @@
 //! | `asks` `client` `pairs` | the clients' host, the clients, and who changes two keys at once |
 //! | `connection` `pipelines` | connections whose commands any server forwards |
 //! | `clearings` | who clears slots |
-//! | `transactions` | connections that use keys of several slots at once |
+//! | `transactions` | connections that use keys of several slots at once, or lists; the sweep |
 //! | `network` `faults` `ambush` `hang` | what goes wrong |
 //! | `operator` | who puts it right |
 //! | `invariants` `history` `check` | what must not |
@@ -182,7 +182,7 @@ impl World {
             pairs: (0..pair_count).map(|slot| Pair::new(slot, plan.slots)).collect(),
             pipelines: Pipelines::new(plan.rng(21)),
             clearings: vec![Clearings::default(); usize::from(plan.slots)],
-            transactions: Transactions::new(plan.slots, plan.rng(22)),
+            transactions: Transactions::new(plan),
             crowd: Crowd::default(),
             probes: Probes::default(),
             violation: None,

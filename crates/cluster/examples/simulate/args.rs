@@ -64,6 +64,10 @@ pub struct Args {
     #[arg(long = "transactions", global = true)]
     pub has_transactions: bool,
 
+    /// Have Redis's commands for lists in every seed
+    #[arg(long = "lists", global = true, conflicts_with_all = ["has_transactions", "has_clearings"])]
+    pub has_lists: bool,
+
     /// Threads, each with a run of its own; 0: one a processor
     #[arg(long, value_name = "N", default_value_t = 0, global = true)]
     pub threads: usize,

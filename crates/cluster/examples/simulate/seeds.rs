@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
-use cluster::{GROUP_MUTANTS, MUTANTS, Planted, TRANSACTION_MUTANTS};
+use cluster::{COLLECTION_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, TRANSACTION_MUTANTS};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::args::{Args, Storage};
@@ -69,20 +69,21 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
     let plan = match (args.is_elastic, args.has_group) {
         (true, _) => Plan::elastic(seed),
         (_, true) => Plan::with_group(seed),
-        _ if args.has_transactions => Plan::new(seed),
+        _ if args.has_transactions || args.has_lists => Plan::new(seed),
         _ => Plan::any(seed),
     };
     // Other defects are planted without transactions, so that their seeds outlast changes of those.
     let is_planting = args.mutant.is_some() || args.command.is_some();
-    let has_transactions = args.has_transactions || plan.has_transactions && !is_planting;
-    let plan = Plan { has_transactions, ..plan };
+    let has_transactions =
+        args.has_transactions || args.has_lists || plan.has_transactions && !is_planting;
+    let plan = Plan { has_transactions, has_lists: args.has_lists || plan.has_lists, ..plan };
     Plan { storage, has_pairs: args.has_pairs && !plan.strain.is_load_alone, ..plan }
 }
 
 /// Returns the name as the crate knows it.
 fn known_mutant(name: &str) -> Result<&'static str, String> {
-    let known =
-        MUTANTS.iter().chain(GROUP_MUTANTS).chain(TRANSACTION_MUTANTS).map(|(known, _)| *known);
+    let known = [MUTANTS, GROUP_MUTANTS, TRANSACTION_MUTANTS, COLLECTION_MUTANTS];
+    let known = known.into_iter().flatten().map(|(known, _)| *known);
     known.clone().find(|known| *known == name).ok_or_else(|| {
         let names: Vec<_> = known.collect();
         format!("no mutant {name:?}; there are:\n  {}", names.join("\n  "))
@@ -147,9 +148,10 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let pairs = if args.has_pairs { " --pairs" } else { "" };
     let clearings = if args.has_clearings { " --clearings" } else { "" };
     let transactions = if args.has_transactions { " --transactions" } else { "" };
+    let lists = if args.has_lists { " --lists" } else { "" };
     let ecs = if args.has_group { " --ecs" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{ecs}{clearings} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{ecs}{clearings} --trace\n"
     ));
 }
 

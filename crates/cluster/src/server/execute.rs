@@ -118,7 +118,7 @@ impl Run<'_> {
             let refusal = if self.leave() { Refusal::NeedsLocks } else { Refusal::CrossSlot };
             return self.refuse(refusal);
         }
-        if self.server.is_locked(slot, key, is_write) {
+        if self.server.is_locked(slot, key, is_write) && !mutant!("a sweep passes locks") {
             self.ran.locked.get_or_insert_with(|| (slot, key.into(), is_write));
             return self.refuse(Refusal::Locked);
         }
@@ -130,7 +130,7 @@ impl Run<'_> {
         self.check(slot, key, false)?;
         let replica = self.server.replica(slot).filter(|it| slot == self.home.0 || it.is_alone());
         let Some(replica) = replica else { return self.refuse(Refusal::Stopped) };
-        if replica.pending.is_empty() {
+        if replica.pending.is_empty() || mutant!("pending pages overlooked") && is_page(key) {
             return Ok(None);
         }
         let pending = newest(replica, key, self.storage).filter(|newest| newest.is_pending);
@@ -175,6 +175,7 @@ impl Records for Run<'_> {
         if is_page(key) {
             self.pages = (self.pages.0 + 1, self.pages.1 + len);
             let is_long = self.pages.0 > PAGE_COUNT_MAX || self.pages.1 > PAGES_LEN_MAX;
+            let is_long = is_long && !mutant!("many pages read in the state machine");
             return if is_long && self.leave() { Err(Refusal::NeedsLocks) } else { Ok(()) };
         }
         let is_counted = len >= COUNTED_LEN_MIN && !self.server.config.is_standalone;
@@ -207,7 +208,7 @@ impl Records for Run<'_> {
     }
 
     fn peek(&mut self, slot: SlotId, key: &[u8]) -> Result<Option<Record>, Refusal> {
-        if self.server.is_locked(slot, key, true) {
+        if self.server.is_locked(slot, key, true) && !mutant!("a sweep passes locks") {
             return Err(Refusal::Locked);
         }
         match self.pending(slot, key)? {

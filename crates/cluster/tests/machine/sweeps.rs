@@ -7,6 +7,7 @@ use cluster::txn::{Lock, Name, Read, Step};
 use cluster::{Ask, Storage as _, Sweep, Update};
 use names::PagesId;
 
+use crate::heard::assert_caught;
 use crate::host::{B, Host, put, slot};
 
 const ID: PagesId = PagesId(7);
@@ -77,18 +78,36 @@ fn a_listing_begins_when_the_end_of_the_head_is_committed_and_the_anchor_goes_la
 }
 
 #[test]
-fn a_sweep_follows_a_rename_and_does_not_wait_for_a_lock_r54() {
+fn a_sweep_follows_a_rename_r54() {
     let mut host = primary();
     host.ask("new", head(ID, None));
     host.send(slot(0), &ID.anchor(), put(b"new"));
     host.ask("k", Ask::Delete { request: None });
     assert_eq!(sweep(&mut host, true), (false, [false, true, true]));
+}
+
+/// Returns a primary whose collection has expired.
+fn expired() -> Host {
     let mut host = primary();
     host.ask("k", head(ID, Some(NOW_MS)));
     host.ack(host.out(B));
-    let read = Read { keys: vec![b"k"[..].into()], len_max: Some(100), now_ms: 0 };
-    let lock =
-        Lock { name: Name { run: 1, number: 1 }, age: 1, lifetime_ms: 800, is_first: true, read };
-    host.ask("", Ask::Step(Box::new(Step::Lock(lock))));
-    assert_eq!(sweep(&mut host, true), (false, [true; 3]), "its holder may take the expiry away");
+    host
+}
+
+#[test]
+fn a_sweep_skips_a_locked_head_whose_holder_may_take_the_expiry_away_r54() {
+    assert_caught(&["a sweep passes locks"], || {
+        let (mut host, name) = (expired(), Name { run: 1, number: 1 });
+        let read = Read { keys: vec![b"k"[..].into()], len_max: Some(100), now_ms: 0 };
+        let lock = Lock { name, age: 1, lifetime_ms: 800, is_first: true, read };
+        host.ask("", Ask::Step(Box::new(Step::Lock(lock))));
+        sweep(&mut host, true) == (false, [true; 3])
+    });
+}
+
+#[test]
+fn an_expired_head_goes_with_the_first_page_so_that_no_slower_clock_sees_it_r54() {
+    assert_caught(&["a sweep leaves an expired head"], || {
+        sweep(&mut expired(), false) == (true, [false, false, true])
+    });
 }

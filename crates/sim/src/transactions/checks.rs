@@ -7,7 +7,7 @@
 //! | R41 | a run takes effect in all its keys or in none |
 //! | R30, R40 to R45 | those that do are strictly serializable, and keep each connection's order |
 //! | R47 | a reply is lost only with a time limit, or by a stated exception |
-//! | R41, R43 | soon after the faults no lock, vote or commit record is left |
+//! | R41, R43, R54 | soon after the faults no lock, vote, commit record or garbage is left |
 //!
 //! A value that has expired counts as the same version, which may be seen with or without it.
 //! Transactions join slots, so nothing is demanded once any slot has lost its last copy.
@@ -26,6 +26,9 @@ use crate::world::World;
 /// How long locks and votes may remain when the cluster is whole, and how long commit records may.
 const LOCKED_FOR_MAX: Nanos = 2 * SECOND;
 const RECORDS_FOR_MAX: Nanos = 4 * SECOND;
+
+/// How long the sweep may take then. It skips a key whose lock was abandoned, which may last 30 s.
+const GARBAGE_FOR_MAX: Nanos = 35 * SECOND;
 
 /// No router gives a request up sooner.
 const TRIED_FOR_MIN: Nanos = 2_400 * MS;
@@ -161,6 +164,14 @@ impl Facts<'_> {
         Ok(())
     }
 
+    /// Returns whether a command for lists has had a run that leaves only a tombstone.
+    fn may_have_deleted(&self, request: usize) -> bool {
+        let is_it = |run: &Run| {
+            run.request == request && run.puts.is_empty() && self.tombstone_of(run).is_some()
+        };
+        self.world.plan.has_lists && self.runs.iter().any(is_it)
+    }
+
     /// Returns what a request has done. It is empty if it has done nothing.
     fn transaction(&self, request: usize, run: Option<usize>) -> Result<Transaction, String> {
         let sent = &self.sent[request];
@@ -170,7 +181,7 @@ impl Facts<'_> {
         match run {
             Some(run) => self.add_run(run, &mut it)?,
             None if kind == Kind::Get => self.add_get(sent[0], &mut it)?,
-            None if ret.is_some() && kind != Kind::Delete => {
+            None if ret.is_some() && kind != Kind::Delete && !self.may_have_deleted(request) => {
                 return Err("R41: nothing is left of what was acknowledged".into());
             }
             None => {}
@@ -230,10 +241,16 @@ impl Facts<'_> {
             let request = if id < self.sent.len() { self.describe(id) } else { "a delete".into() };
             format!("\n  {request}\n    run {:?}, {:?}", effective.get(&id), all[id])
         };
-        serial::check(&all).map_err(|cycle| {
+        let is_serial = serial::check(&all).map_err(|cycle| {
             let lines: String = cycle.into_iter().map(line).collect();
             format!("not strictly serializable: each must come before the next{lines}")
-        })
+        });
+        match is_serial {
+            Ok(()) if self.world.plan.has_lists => {
+                self.world.check_lists(self.runs, effective.into_values().collect())
+            }
+            other => other,
+        }
     }
 }
 
@@ -277,11 +294,13 @@ impl World {
                 host.machine.as_ref().map(|it| it.transaction_counts(host.local(self.now)));
             counts.is_some_and(|counts| counts.holder_count > 0)
         });
-        let (what, time_max) = match () {
-            () if has_record(b'v') => ("R41: a vote", LOCKED_FOR_MAX),
-            () if has_locks => ("R41: a lock", LOCKED_FOR_MAX),
-            () if has_record(b'c') => ("R43: a commit record", RECORDS_FOR_MAX),
-            () => return true,
+        let garbage = self.garbage();
+        let (what, time_max) = match &garbage {
+            _ if has_record(b'v') => ("R41: a vote", LOCKED_FOR_MAX),
+            _ if has_locks => ("R41: a lock", LOCKED_FOR_MAX),
+            _ if has_record(b'c') => ("R43: a commit record", RECORDS_FOR_MAX),
+            Some(what) => (&**what, GARBAGE_FOR_MAX),
+            None => return true,
         };
         if whole_for > time_max {
             self.fail(format!("{what} is left {} ms after the cluster is whole", whole_for / MS));

@@ -2,7 +2,8 @@
 
 use cluster::router::{Outcome, Try, TryId};
 use cluster::txn::{
-    Action, Answer, Event, Found, Names, Ran, Read, Settlement, Step, StepId, Transaction, View,
+    Action, Answer, Event, Found, Names, Plan, Ran, Read, Settlement, Step, StepId, Transaction,
+    View,
 };
 use cluster::{Ask, Bytes, Refusal, Reply, ServerId, SlotId};
 
@@ -16,6 +17,9 @@ use crate::world::World;
 
 /// How long a long run takes at most.
 const LONG_RUN_MAX: Nanos = 200 * MS;
+
+/// Bytes of pages that a transaction reads without a claim: those of a few dozen elements.
+const SMALL_LEN_MAX: usize = 1024;
 
 /// A transaction under way.
 #[derive(Debug)]
@@ -65,8 +69,10 @@ impl World {
     pub(super) fn begin_coordinator(&mut self, index: usize, request: usize, tried: Try) {
         let all = &mut self.transactions;
         let plan = all.workload.plan(&all.requests[request], tried.request);
-        // With the higher limit its locks last so long that writes are refused instead of waiting.
-        let transaction = Transaction::new(plan);
+        let small_len_max =
+            Some(SMALL_LEN_MAX).filter(|_| self.plan.has_lists && !tried.may_be_large);
+        let transaction =
+            Transaction::new(Plan { small_len_max, claimed_len: tried.claimed_len, ..plan });
         let connection = all.connections[index].as_ref().unwrap();
         let (node, tried) = (connection.node, (connection.router.ids().0, tried.id));
         let (number, wake_at) = (all.next_number(), self.now);
@@ -139,9 +145,12 @@ impl World {
                     .into_iter()
                     .for_each(|to| self.send_step((node, to), (slot, step.clone()), None));
             }
-            Action::Run { is_long, .. } => {
+            Action::Run { is_long, now_ms } => {
                 let (all, host) = (&mut self.transactions, &self.servers[node]);
-                let program = all.program(all.coordinators[&number].request, self.now, false);
+                let mut program = all.program(all.coordinators[&number].request, self.now, false);
+                if self.plan.has_lists {
+                    (program.now_ms, program.is_apart) = (now_ms, true);
+                }
                 let coordinator = all.coordinators.get_mut(&number).unwrap();
                 let map = host.machine.as_ref().unwrap().map();
                 coordinator.ran = Some(coordinator.transaction.run(&program, map));
@@ -153,12 +162,12 @@ impl World {
                 let time = at.since(self.servers[node].local(self.now)).as_nanos() as Nanos;
                 self.wake_coordinator((number, node), self.true_time(time));
             }
-            Action::End(Outcome::Replied(reply)) => {
+            Action::End(outcome) => {
                 let (client, id) = self.transactions.coordinators.remove(&number).unwrap().tried;
-                self.tally.transactions += u64::from(matches!(reply, Reply::Updated { .. }));
-                self.end_try(client, id, reply);
+                let is_done = matches!(outcome, Outcome::Replied(Reply::Updated { .. }));
+                self.tally.transactions += u64::from(is_done);
+                self.end_try(client, id, outcome);
             }
-            Action::End(Outcome::Large(_)) => unreachable!("no value is large"),
         }
     }
 
@@ -185,11 +194,16 @@ impl World {
         self.risk_mishap(attempt, 1);
     }
 
-    /// Now and then cuts a primary off or ends it just when a step arrives that writes. Drawn faults
-    /// seldom meet the millisecond in which its record is pending.
+    /// Now and then cuts a primary off or ends it just when a step or a command for lists arrives that
+    /// writes. Drawn faults seldom meet the millisecond in which its record is pending.
     pub fn strike_at_step(&mut self, attempt: usize) {
-        let Ask::Step(step) = &self.attempts[attempt].ask else { return };
-        let writes = step.is_write() || matches!(**step, Step::Resolve(_, true));
+        let writes = match &self.attempts[attempt].ask {
+            Ask::Step(step) => step.is_write() || matches!(**step, Step::Resolve(_, true)),
+            Ask::Update { request: Some(_), .. } => {
+                self.plan.has_transactions && self.plan.has_lists
+            }
+            _ => false,
+        };
         if !writes || !self.is_time_for_faults() || !self.has_mishap(1) {
             return;
         }

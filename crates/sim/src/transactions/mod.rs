@@ -7,6 +7,8 @@
 //! | `mod` | connections and their routers |
 //! | `coordinators` | the host of transactions and settlements |
 //! | `checks` | what must hold at the end |
+//! | `lists`, `list_checks` | the shipped commands for lists as the requests; what must hold of them |
+//! | `sweeps` | the host of the sweep |
 //!
 //! Connections send their pipelines at about the same moments, so that few requests meet often. Beside
 //! the plan's faults they have *mishaps*: a step or a try is lost or late, a coordinator vanishes, or a
@@ -14,8 +16,11 @@
 
 mod checks;
 mod coordinators;
+mod list_checks;
+mod lists;
 #[cfg(test)]
 mod planted;
+mod sweeps;
 mod workload;
 
 use std::collections::BTreeMap;
@@ -33,6 +38,7 @@ use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
 use crate::world::World;
 use coordinators::{Coordinator, Look, Settling};
+use sweeps::Sweeping;
 pub use workload::is_of_transactions;
 use workload::{Kind, Program, Request, Run, Workload};
 
@@ -58,6 +64,8 @@ pub enum Happening {
     Look(usize),
     /// An attempt has ended.
     Ended(usize),
+    /// The server at this place looks for pages to sweep.
+    Sweep(usize),
 }
 
 /// Who waits for an attempt.
@@ -67,6 +75,7 @@ enum Waiter {
     Router(u64, TryId),
     Coordinator(usize, StepId),
     Settlement(usize),
+    Sweep(usize),
 }
 
 /// A request as one connection has sent it.
@@ -98,11 +107,12 @@ pub struct Transactions {
     coordinators: BTreeMap<usize, Coordinator>,
     settlements: BTreeMap<usize, Settling>,
     looks: BTreeMap<usize, Look>,
+    sweeps: BTreeMap<usize, Sweeping>,
     /// The names of each life of a server.
     names: BTreeMap<u64, Names>,
     /// The attempts under way, with their replies once these have arrived.
     waiters: BTreeMap<usize, (Waiter, Reply)>,
-    /// The last number given to a connection, a coordinator, a settlement or a look.
+    /// The last number given to a connection, a coordinator, a settlement, a look or a sweep.
     counter: usize,
     /// Mishaps in a thousand occasions.
     mishap_rate: u32,
@@ -116,12 +126,19 @@ impl Plan {
     pub fn with_transactions(seed: u64) -> Self {
         Self { has_transactions: true, ..Self::new(seed) }
     }
+
+    /// Returns the plan of a seed, with commands for lists.
+    pub fn with_lists(seed: u64) -> Self {
+        Self { has_lists: true, ..Self::with_transactions(seed) }
+    }
 }
 
 impl Transactions {
-    pub fn new(slot_count: u16, mut rng: Rng) -> Self {
+    pub fn new(plan: &Plan) -> Self {
+        let (draw, mut rng) =
+            (if plan.has_lists { Workload::of_lists } else { Workload::new }, plan.rng(22));
         Self {
-            workload: Arc::new(Workload::new(slot_count, &mut rng)),
+            workload: Arc::new(draw(plan.slots, &mut rng)),
             requests: Vec::new(),
             sent: Vec::new(),
             repeats: Vec::new(),
@@ -130,6 +147,7 @@ impl Transactions {
             coordinators: BTreeMap::new(),
             settlements: BTreeMap::new(),
             looks: BTreeMap::new(),
+            sweeps: BTreeMap::new(),
             names: BTreeMap::new(),
             waiters: BTreeMap::new(),
             counter: 0,
@@ -158,17 +176,24 @@ impl Transactions {
     fn program(&self, request: usize, now: Nanos, is_retry: bool) -> Program {
         let (workload, request) =
             (self.workload.clone(), (request, self.requests[request].clone()));
-        Program { workload, request, now_ms: now / MS, is_retry }
+        Program { workload, request, now_ms: now / MS, is_retry, is_apart: false }
     }
 
     /// Draws the next request of a pipeline that begins at `first`, and returns its number.
-    fn draw(&mut self, (index, first): (usize, usize), now: Nanos, has_expiry: bool) -> usize {
+    fn draw(&mut self, (index, first): (usize, usize), now: Nanos, plan: &Plan) -> usize {
+        // The engine has its own clock.
+        let has_expiry = plan.storage == Under::Model;
         if let Some(request) = self.repeats.pop_if(|_| self.rng.u8(..4) == 0) {
             return request;
         }
         let before = self.sent[first..].last().map(|sent| &self.requests[sent.request]);
-        let (mut request, number) =
-            (self.workload.draw(before, &mut self.rng), self.requests.len());
+        let number = self.requests.len();
+        if plan.has_lists {
+            let request = self.workload.draw_for_lists((number, before), has_expiry, &mut self.rng);
+            self.requests.push(request);
+            return number;
+        }
+        let mut request = self.workload.draw(before, &mut self.rng);
         if has_expiry && self.rng.u8(..8) == 0 {
             request.expires_at_ms = Some(now / MS + self.rng.u64(1..300));
         }
@@ -190,11 +215,11 @@ impl Transactions {
     }
 
     /// Draws a pipeline, and returns the events that submit it.
-    fn draw_pipeline(&mut self, index: usize, now: Nanos, has_expiry: bool) -> Vec<Event> {
+    fn draw_pipeline(&mut self, index: usize, now: Nanos, plan: &Plan) -> Vec<Event> {
         let (first, count) = (self.sent.len(), [1, 1, 1, 2, 3, 5][self.rng.usize(..6)]);
         let mut commands = Vec::new();
         for id in first..first + count {
-            let request = self.draw((index, first), now, has_expiry);
+            let request = self.draw((index, first), now, plan);
             let is_ordered = |other: &usize| self.is_ordered([self.sent[*other].request, request]);
             self.sent.push(Sent {
                 request,
@@ -217,6 +242,11 @@ impl World {
         if self.plan.has_transactions {
             (0..CONNECTION_COUNT).for_each(|index| self.wake_connection(index, SECOND));
         }
+        if self.plan.has_transactions && self.plan.has_lists {
+            // The ids of pages come from the thread's generator.
+            fastrand::seed(self.plan.seed);
+            (0..self.servers.len()).for_each(|node| self.begin_sweeps(node));
+        }
     }
 
     /// Lets something happen at a server.
@@ -225,11 +255,15 @@ impl World {
             Happening::Wake(index) => self.tick_connection(index),
             Happening::Tick(number) => self.tick_coordinator(number),
             Happening::Look(number) => self.try_permit(number),
+            Happening::Sweep(node) => self.begin_sweeps(node),
             Happening::Ended(attempt) => {
                 match self.transactions.waiters.remove(&attempt).unwrap() {
-                    (Waiter::Router(client, id), reply) => self.end_try(client, id, reply),
+                    (Waiter::Router(client, id), reply) => {
+                        self.end_try(client, id, Outcome::Replied(reply))
+                    }
                     (Waiter::Coordinator(number, id), reply) => self.end_step(number, id, reply),
                     (Waiter::Settlement(number), reply) => self.go_on_settling(number, reply),
+                    (Waiter::Sweep(number), reply) => self.go_on_sweeping(number, &reply),
                 }
             }
         }
@@ -252,7 +286,9 @@ impl World {
     fn await_burst(&mut self, index: usize) {
         let rng = &mut self.transactions.rng;
         let offset = rng.u64(..[MS, 4 * MS, 20 * MS][rng.clone().usize(..3)]);
-        self.wake_connection(index, (self.now / BURST_EVERY + 1) * BURST_EVERY + offset);
+        // A command for lists costs twice as much to simulate.
+        let every = if self.plan.has_lists { 2 * BURST_EVERY } else { BURST_EVERY };
+        self.wake_connection(index, (self.now / every + 1) * every + offset);
     }
 
     /// A connection's time has come: it connects, sends a pipeline, or goes on with one.
@@ -270,9 +306,7 @@ impl World {
         } else if self.healed_at == 0 && self.transactions.connections[index].is_none() {
             self.await_burst(index);
         } else if self.healed_at == 0 {
-            // The engine has its own clock.
-            let has_expiry = self.plan.storage == Under::Model;
-            let events = self.transactions.draw_pipeline(index, self.now, has_expiry);
+            let events = self.transactions.draw_pipeline(index, self.now, &self.plan);
             self.step_connection(index, events);
         }
     }
@@ -287,15 +321,16 @@ impl World {
         Some(Connection::new((node, host), client, is_strict))
     }
 
-    fn end_try(&mut self, client: u64, id: TryId, reply: Reply) {
+    fn end_try(&mut self, client: u64, id: TryId, outcome: Outcome) {
         let Some(index) = self.transactions.index_of(client) else { return };
         let first = self.transactions.connections[index].as_ref().unwrap().ids.start;
-        if matches!(reply, Reply::Refused(refusal) if !refusal.is_transient())
+        if let Outcome::Replied(Reply::Refused(refusal)) = outcome
+            && !refusal.is_transient()
             && let Some(sent) = self.transactions.sent.get_mut(first + id.index)
         {
-            sent.may_lose_reply |= reply != Reply::Refused(cluster::Refusal::NeedsLocks);
+            sent.may_lose_reply |= refusal != cluster::Refusal::NeedsLocks;
         }
-        self.step_connection(index, vec![Event::Tried(id, Outcome::Replied(reply))]);
+        self.step_connection(index, vec![Event::Tried(id, outcome)]);
     }
 
     fn step_connection(&mut self, index: usize, events: Vec<Event>) {

@@ -9,8 +9,9 @@ use cluster::router::{Access, Command};
 use cluster::txn::Plan;
 use cluster::{Bytes, Compute, Lsn, NewState, Records, Refusal, SlotId};
 use fastrand::Rng;
-use hashring::Token;
+use names::token_of;
 
+use super::lists;
 use crate::client::slot_of;
 
 /// Replies are kept until the year 2100, because the engine goes by the real clock.
@@ -42,6 +43,8 @@ pub enum Kind {
     Move,
     /// Reads its key and writes the one that the value names, now and then its own too.
     Follow,
+    /// A shipped command for lists.
+    List,
 }
 
 const KINDS: [Kind; 18] = {
@@ -64,6 +67,10 @@ pub struct Request {
     pub own_id: Option<(u64, u64)>,
     /// When the values that it writes expire.
     pub expires_at_ms: Option<u64>,
+    /// Its command, if it is one for lists.
+    pub list: Option<lists::Command>,
+    /// Whether it goes to a coordinator although its keys have one slot.
+    pub is_apart: bool,
 }
 
 /// What a run has found under a key.
@@ -84,13 +91,25 @@ pub struct Run {
     pub puts: Vec<usize>,
     /// The key that it deletes, which is the first that it has read.
     pub delete: Option<usize>,
+    /// For lists: the real reply, the pages that it has read, and whether a coordinator has run it.
+    pub reply: Vec<u8>,
+    pub page_count: usize,
+    pub is_apart: bool,
 }
 
 /// The keys with their slots, and all runs so far.
-#[derive(Debug)]
 pub struct Workload {
     pub keys: Vec<(SlotId, Bytes)>,
     pub runs: Mutex<Vec<Run>>,
+    /// The numbers of the requests that make a list long.
+    pub long_pushes: Vec<usize>,
+}
+
+/// Each try would tell the whole log.
+impl std::fmt::Debug for Workload {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Workload").finish_non_exhaustive()
+    }
 }
 
 /// A try of a request, as it is executed.
@@ -100,16 +119,19 @@ pub struct Program {
     pub request: (usize, Request),
     pub now_ms: u64,
     pub is_retry: bool,
+    /// Whether a coordinator runs it.
+    pub is_apart: bool,
 }
 
 /// Returns whether a key is one of this workload.
 pub fn is_of_transactions(key: &[u8]) -> bool {
-    key.starts_with(b"txn")
+    names::key_in(key).is_some_and(|(_, key)| key.starts_with(b"txn"))
 }
 
 /// Returns the run that a value or a reply names.
 pub fn run_in(bytes: &[u8]) -> usize {
-    std::str::from_utf8(bytes).unwrap().parse().unwrap()
+    let digits = &bytes[bytes.len().saturating_sub(lists::MARK_LEN)..];
+    std::str::from_utf8(digits).unwrap().parse().unwrap()
 }
 
 impl Workload {
@@ -122,7 +144,14 @@ impl Workload {
             all.filter(move |(slot, _)| slot.index() == index).take(2)
         };
         let keys = rng.choose_multiple(0..slot_count, count).into_iter().flat_map(keys_of);
-        Self { keys: keys.collect(), runs: Mutex::default() }
+        Self { keys: keys.collect(), runs: Mutex::default(), long_pushes: Vec::new() }
+    }
+
+    /// Draws the keys of lists. In one workload in six, two requests make a list long.
+    pub fn of_lists(slot_count: u16, rng: &mut Rng) -> Self {
+        let count = if rng.u8(..6) == 0 { 2 } else { 0 };
+        let long_pushes = (0..count).map(|_| rng.usize(..150)).collect();
+        Self { keys: lists::draw_keys(slot_count, rng), runs: Mutex::default(), long_pushes }
     }
 
     /// Logs a run, and returns its number as a value.
@@ -145,7 +174,16 @@ impl Workload {
         keys.truncate(if has_one { 1 } else { [2, 2, 2, 3, 4][rng.usize(..5)] });
         let is_slow = !is_simple(kind) && rng.u8(..24) == 0;
         let keeps_reply = kind != Kind::Put && rng.bool();
-        Request { kind, keys, is_slow, keeps_reply, own_id: None, expires_at_ms: None }
+        Request {
+            kind,
+            keys,
+            is_slow,
+            keeps_reply,
+            own_id: None,
+            expires_at_ms: None,
+            list: None,
+            is_apart: false,
+        }
     }
 
     /// Returns what the router must know of a request.
@@ -154,11 +192,15 @@ impl Workload {
         let has_one_slot = request.keys.iter().all(|key| self.keys[*key].0 == *slot);
         Command {
             slot: *slot,
-            key: (request.keys.len() == 1).then(|| Command::hash_of(Token::of_key(key))),
-            shape: request.kind as u64,
+            key: request
+                .keys
+                .iter()
+                .all(|it| *it == request.keys[0])
+                .then(|| Command::hash_of(token_of(key))),
+            shape: request.shipped().map_or(request.kind as u64, |it| it.shape()),
             access: request.access(),
             is_script: request.is_script(),
-            is_spanning: !has_one_slot || request.own_id.is_some(),
+            is_spanning: !has_one_slot || request.own_id.is_some() || request.is_apart,
         }
     }
 
@@ -180,8 +222,14 @@ fn is_simple(kind: Kind) -> bool {
 }
 
 impl Request {
+    /// Returns its command for lists.
+    fn shipped(&self) -> Option<redis::Request<'_>> {
+        self.list.as_ref().map(|command| command.parse(0))
+    }
+
     pub fn access(&self) -> Access {
         match self.kind {
+            Kind::List if self.shipped().is_some_and(|it| !it.is_write()) => Access::Inspect,
             Kind::Get => Access::Read,
             Kind::Snapshot | Kind::Exists | Kind::Peek => Access::Inspect,
             _ => Access::Write,
@@ -189,7 +237,7 @@ impl Request {
     }
 
     pub fn is_script(&self) -> bool {
-        !is_simple(self.kind)
+        self.shipped().map_or(!is_simple(self.kind), |it| !it.is_simple())
     }
 }
 
@@ -248,7 +296,10 @@ impl Compute for Program {
     }
 
     fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
-        let Request { is_slow, expires_at_ms, .. } = self.request.1;
+        let Request { is_slow, expires_at_ms, ref list, .. } = self.request.1;
+        if let Some(command) = list {
+            return self.run_on_lists(command, records);
+        }
         let Ok(run) = self.decide(records) else { return Vec::new() };
         if is_slow && records.leave() {
             return Vec::new();
@@ -272,7 +323,9 @@ impl Compute for Program {
     }
 
     fn reply_until_ms(&self) -> Option<u64> {
-        self.request.1.keeps_reply.then_some(REPLY_UNTIL_MS)
+        let (request, is_kept) =
+            (&self.request.1, |it: redis::Request<'_>| it.repeated_reply().is_none());
+        request.shipped().map_or(request.keeps_reply, is_kept).then_some(REPLY_UNTIL_MS)
     }
 
     fn code_of(&self, reply: &[u8]) -> Option<i64> {
