@@ -24,6 +24,8 @@
 #[path = "faults/asks.rs"]
 mod asks;
 mod harness;
+#[path = "faults/jobs.rs"]
+mod jobs;
 #[path = "faults/ledger.rs"]
 mod ledger;
 #[path = "faults/load.rs"]

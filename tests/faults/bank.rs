@@ -41,7 +41,8 @@ const SNAPSHOT_KEY_COUNT: usize = 1024;
 const SCRIPT: &str = "redis.call('DECRBY',KEYS[1],ARGV[1]);redis.call('INCRBY',KEYS[2],ARGV[1]);\
                       return(redis.call('INCR',ARGV[2]))";
 /// How the errors begin that say that nothing was done.
-const REFUSALS: [&str; 4] = ["TRYAGAIN", "OOM", "NOREPLICAS", "ERR the command was not executed"];
+pub(crate) const REFUSALS: [&str; 4] =
+    ["TRYAGAIN", "OOM", "NOREPLICAS", "ERR the command was not executed"];
 
 /// The bank of one round, with its clients at work.
 #[derive(Debug)]

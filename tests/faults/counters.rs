@@ -35,6 +35,7 @@ pub(crate) struct Counters {
 }
 
 /// A client that goes to the next server when one fails it.
+#[derive(Debug)]
 pub(crate) struct Caller {
     addresses: Vec<SocketAddr>,
     next: usize,
@@ -46,16 +47,20 @@ impl Caller {
         Self { addresses: addresses.to_vec(), next: first, connection: None }
     }
 
+    /// Connects to the next server unless it has a connection. Returns whether it has one now.
+    pub(crate) fn connect(&mut self) -> bool {
+        if self.connection.is_none() {
+            self.next += 1;
+            let address = self.addresses[self.next % self.addresses.len()];
+            self.connection = Resp::open(address, TIMEOUT).ok();
+        }
+        self.connection.is_some()
+    }
+
     /// Returns the reply to a request; `None`: none came.
     pub(crate) fn ask(&mut self, request: &str) -> Option<Vec<u8>> {
-        let mut connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => {
-                self.next += 1;
-                let address = self.addresses[self.next % self.addresses.len()];
-                Resp::open(address, TIMEOUT).ok()?
-            }
-        };
+        self.connect();
+        let mut connection = self.connection.take()?;
         let words: Vec<_> = request.split(' ').collect();
         let reply = connection.try_ask(&words).ok()?;
         self.connection = Some(connection);

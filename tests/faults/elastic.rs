@@ -28,8 +28,9 @@ use crate::patience::wait_for;
 const VALUE_LEN: usize = 64 << 10;
 /// Bytes of the ballast, besides a third of what is stored already.
 const BALLAST_LEN: u64 = 12 << 20;
-/// What is stored in a round besides, at most. Up to 2 MiB of it are the bank's receipts and replies.
-const ROUND_LEN: u64 = 6 << 20;
+/// What is stored in a round besides, at most. Up to 2 MiB of it are the bank's receipts and replies,
+/// and up to 1 MiB the queue's jobs and replies.
+const ROUND_LEN: u64 = 7 << 20;
 /// How long the thread waits for the ring to follow before it goes on all the same: a few faults.
 const FOLLOW_MAX: Duration = Duration::from_secs(8);
 /// How long the ring may take to follow when there are no faults.

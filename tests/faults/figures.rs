@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::fault::Kind;
 use crate::history::{Operation, Status, Told};
-use crate::ledger;
+use crate::{jobs, ledger};
 
 /// Operations that must have been done for each fault, or the history says little about it. This is no speed: a slow machine
 /// does ten times as many.
@@ -35,6 +35,8 @@ pub(crate) struct Figures {
     pub(crate) redis_count: usize,
     /// What the bank's clients have done, by kind.
     pub(crate) bank_counts: BTreeMap<&'static str, usize>,
+    /// The same of the queue's clients.
+    pub(crate) queue_counts: BTreeMap<&'static str, usize>,
     /// All that was judged, reads at the end among it.
     pub(crate) judged_count: usize,
     /// Faults, by kind.
@@ -86,6 +88,9 @@ impl Figures {
         let is_rare = |kind: &&str| self.bank_counts.get(kind) < Some(&self.fault_count());
         let rare = ledger::KINDS.into_iter().filter(is_rare);
         complaints.extend(rare.map(|kind| format!("the bank had more faults than {kind}")));
+        let is_rare = |kind: &&str| self.queue_counts.get(kind) < Some(&self.fault_count());
+        let rare = jobs::KINDS.into_iter().filter(is_rare);
+        complaints.extend(rare.map(|kind| format!("the queue had more faults than {kind}")));
         if self.unknown_percent() > UNKNOWN_PERCENT_MAX {
             complaints.push(format!("more than {UNKNOWN_PERCENT_MAX} % of unknown outcome"));
         }
@@ -118,6 +123,9 @@ impl fmt::Display for Figures {
         writeln!(f, "done for Redis clients    {:>9}", self.redis_count)?;
         for (kind, count) in &self.bank_counts {
             writeln!(f, "bank: {kind:<20}{count:>9}")?;
+        }
+        for (kind, count) in &self.queue_counts {
+            writeln!(f, "queue: {kind:<19}{count:>9}")?;
         }
         writeln!(f, "refused                   {:>9}", self.refused_count)?;
         writeln!(

@@ -25,6 +25,7 @@
 //! | [`load`], [`asks`] | client threads, and what they ask and note |
 //! | [`counters`], [`tallies`] | Redis clients that count up and want locks, and whether what they were told is right |
 //! | [`bank`], [`ledger`] | clients that move money in transactions, and whether it adds up |
+//! | [`queue`], [`jobs`] | Redis clients that push, move and pop jobs, and whether each is popped once |
 //! | [`fault`] | the faults: how each is made, proven and undone |
 //! | [`halfway`] | kills in the middle of a join or a leave |
 //! | [`elastic`] | rounds in which the ring grows and shrinks by itself |
@@ -69,11 +70,13 @@ mod elastic;
 mod fault;
 mod figures;
 mod halfway;
+mod jobs;
 mod ledger;
 mod load;
 mod network;
 mod node;
 mod patience;
+mod queue;
 mod records;
 mod relay;
 mod round;

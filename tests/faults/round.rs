@@ -33,6 +33,7 @@ use crate::history::{History, Status};
 use crate::load::{Load, Plan};
 use crate::network::Place;
 use crate::patience::wait_for;
+use crate::queue::Queue;
 use crate::shelter;
 
 /// How long a run is unless it is said, in minutes.
@@ -128,6 +129,7 @@ impl Run {
         let load = plan.start();
         let counters = Counters::start(plan.round, &plan.addresses);
         let bank = Bank::open(plan.round, &plan.addresses)?;
+        let queue = Queue::open(plan.round, &plan.addresses)?;
         let began_at = Instant::now();
         let movement = self.begin_movement();
         let tide = (movement == Movement::Elastic).then(|| Tide::begin(&mut self.cluster));
@@ -144,6 +146,9 @@ impl Run {
         let worked = began_at.elapsed().saturating_sub(down);
         self.figures.redis_count += counters.judge()?.known_count();
         bank.judge()?.add_counts_to(&mut self.figures.bank_counts);
+        for (kind, count) in queue.judge()?.counts {
+            *self.figures.queue_counts.entry(kind).or_default() += count;
+        }
         let mut operations = load.stop();
         self.figures.note(&operations, worked);
         let keys: BTreeSet<String> =

@@ -1,0 +1,193 @@
+//! The queue: Redis clients that push jobs, move them to a second list, and pop them from both.
+//!
+//! Each job takes a page of its own, and the first list begins with enough for two levels of pages below its head.
+//! Reading all of it is therefore a transaction. [`jobs`](crate::jobs) judges what clients were told.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use fastrand::Rng;
+use resp::{Reply, read_reply};
+
+use crate::bank::REFUSALS;
+use crate::counters::Caller;
+use crate::jobs::{self, Jobs};
+use crate::patience::wait_for;
+
+const CLIENT_COUNT: usize = 6;
+/// Between two turns of a client.
+const PAUSE: Duration = Duration::from_millis(50);
+/// Bytes of a job: more than half a leaf.
+const JOB_LEN: usize = 520;
+/// The jobs that are there at first. An inner page has about 50 children.
+const FIRST_COUNT: usize = 300;
+/// How long the cluster may take to serve the lists when no fault is there.
+const SERVED_MAX: Duration = Duration::from_secs(60);
+
+/// The queue of one round, with its clients at work.
+#[derive(Debug)]
+pub(crate) struct Queue {
+    opener: Worker,
+    is_over: Arc<AtomicBool>,
+    threads: Vec<JoinHandle<Result<Jobs, String>>>,
+}
+
+/// A client.
+#[derive(Debug)]
+struct Worker {
+    number: usize,
+    caller: Caller,
+    lists: [String; 2],
+    jobs: Jobs,
+}
+
+/// How a command has ended. One that is done has the jobs of its reply.
+enum Told {
+    Done(Vec<String>),
+    Refused,
+    Unknown,
+}
+
+fn padded(job: &str) -> String {
+    format!("{job:.<JOB_LEN$}")
+}
+
+/// Returns the jobs in a reply, without their padding. One with wrong padding is kept as it is.
+fn jobs_in(reply: &Reply<'_>) -> Vec<String> {
+    match reply {
+        Reply::Bulk(job) if job.len() != JOB_LEN => vec![job.escape_ascii().to_string()],
+        Reply::Bulk(job) => vec![String::from_utf8_lossy(job).trim_end_matches('.').to_owned()],
+        Reply::Array(all) => all.iter().flat_map(jobs_in).collect(),
+        _ => Vec::new(),
+    }
+}
+
+impl Queue {
+    /// Pushes the first jobs, and sets clients to work.
+    ///
+    /// # Errors
+    /// If the cluster takes no list.
+    pub(crate) fn open(round: u32, addresses: &[String]) -> Result<Self, String> {
+        let sockets: Vec<SocketAddr> =
+            addresses.iter().map(|it| it.parse().expect("an address")).collect();
+        let worker = |number| Worker {
+            number,
+            caller: Caller::new(&sockets, number),
+            lists: ["waiting", "active"].map(|name| format!("q{round}-{name}")),
+            jobs: Jobs::default(),
+        };
+        let (mut opener, is_over) = (worker(CLIENT_COUNT), Arc::<AtomicBool>::default());
+        opener.insist("LPUSH", |it| it.push(FIRST_COUNT))?;
+        let begin = |number| {
+            let (mut worker, is_over) = (worker(number), Arc::clone(&is_over));
+            let mut rng = Rng::with_seed(u64::from(round) << 32 | number as u64);
+            thread::spawn(move || {
+                while !wait_for(PAUSE, || is_over.load(Ordering::Relaxed)) {
+                    worker.take_turn(&mut rng)?;
+                }
+                Ok(worker.jobs)
+            })
+        };
+        let threads = (0..CLIENT_COUNT).map(begin).collect();
+        Ok(Self { opener, is_over, threads })
+    }
+
+    /// Stops the clients, reads and deletes the lists, and judges. Returns what clients were told.
+    ///
+    /// # Errors
+    /// What cannot be.
+    pub(crate) fn judge(self) -> Result<Jobs, String> {
+        let Self { mut opener, is_over, threads } = self;
+        is_over.store(true, Ordering::Relaxed);
+        for thread in threads {
+            opener.jobs.add(thread.join().expect("no client panics")?);
+        }
+        // A move whose outcome is unknown may still happen, so both lists are read at one moment.
+        let lists = opener.lists.join(" ");
+        let both = "return{redis.call('LRANGE',KEYS[1],0,-1),redis.call('LRANGE',KEYS[2],0,-1)}";
+        let left = opener.insist("reading", |it| it.ask(&format!("EVAL_RO {both} 2 {lists}")))?;
+        opener.jobs.check(&left)?;
+        opener.insist("DEL", |it| it.ask(&format!("DEL {lists}")))?;
+        Ok(opener.jobs)
+    }
+}
+
+impl Worker {
+    /// Sends a command.
+    ///
+    /// # Errors
+    /// An error that no fault explains, such as a damaged page.
+    fn ask(&mut self, request: &str) -> Result<Told, String> {
+        if !self.caller.connect() {
+            return Ok(Told::Refused);
+        }
+        let Some(reply) = self.caller.ask(request) else { return Ok(Told::Unknown) };
+        let begins =
+            |text: &[u8], all: &[&str]| all.iter().any(|it| text.starts_with(it.as_bytes()));
+        match read_reply(&reply).expect("a reply").expect("a whole one").0 {
+            Reply::Error(text) if begins(text, &REFUSALS) => Ok(Told::Refused),
+            Reply::Error(text) if begins(text, &["ERR the command ", "ERR the disk failed"]) => {
+                Ok(Told::Unknown)
+            }
+            Reply::Error(text) => Err(format!("{request:.60} got {}", text.escape_ascii())),
+            reply => Ok(Told::Done(jobs_in(&reply))),
+        }
+    }
+
+    /// Tries something until it is done, and returns its jobs.
+    fn insist(
+        &mut self,
+        what: &str,
+        mut attempt: impl FnMut(&mut Self) -> Result<Told, String>,
+    ) -> Result<Vec<String>, String> {
+        let mut told = Ok(Told::Unknown);
+        wait_for(SERVED_MAX, || {
+            told = attempt(self);
+            !matches!(told, Ok(Told::Refused | Told::Unknown))
+        });
+        match told? {
+            Told::Done(jobs) => Ok(jobs),
+            Told::Refused | Told::Unknown => {
+                Err(format!("no fault is there, and {what} of the queue fails"))
+            }
+        }
+    }
+
+    /// Pushes new jobs.
+    fn push(&mut self, count: usize) -> Result<Told, String> {
+        let first = self.jobs.pushed.len();
+        let new: Vec<_> =
+            (first..first + count).map(|it| format!("{}-{it}", self.number)).collect();
+        let words: Vec<_> = new.iter().map(|job| padded(job)).collect();
+        let told = self.ask(&format!("LPUSH {} {}", self.lists[0], words.join(" ")))?;
+        let is_done = (!matches!(told, Told::Unknown)).then_some(matches!(told, Told::Done(_)));
+        self.jobs.pushed.extend(new.into_iter().map(|job| (job, is_done)));
+        self.jobs.count(jobs::PUSHES, usize::from(is_done == Some(true)));
+        Ok(told)
+    }
+
+    /// Sends one command. Pushes and pops balance each other.
+    fn take_turn(&mut self, rng: &mut Rng) -> Result<(), String> {
+        let [waiting, active] = &self.lists;
+        let (kind, request) = match rng.u8(..32) {
+            0..8 => return self.push(rng.usize(1..=3)).map(drop),
+            8..16 => (jobs::POPS, format!("RPOP {waiting}")),
+            16..23 => (jobs::POPS, format!("BRPOP {active} {waiting} 0.05")),
+            23..31 => (jobs::MOVES, format!("LMOVE {waiting} {active} RIGHT LEFT")),
+            _ => (jobs::READS, format!("LRANGE {waiting} 0 -1")),
+        };
+        match self.ask(&request)? {
+            Told::Done(mut found) => {
+                self.jobs.count(kind, usize::from(!found.is_empty()));
+                // `BRPOP` names the list first.
+                self.jobs.popped.extend(found.pop().filter(|_| kind == jobs::POPS));
+            }
+            Told::Unknown if kind == jobs::POPS => self.jobs.count(jobs::UNKNOWN_POPS, 1),
+            Told::Unknown | Told::Refused => {}
+        }
+        Ok(())
+    }
+}
