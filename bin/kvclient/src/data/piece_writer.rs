@@ -43,9 +43,9 @@ pub(crate) struct PieceWriter {
     connection: Option<RedisConnection>,
     database: u8,
     waiting: Vec<Waiting>,
-    /// The keys of the batch, its commands and their bytes.
+    /// The keys of the batch, its commands or elements, and their bytes.
     keys: HashSet<Vec<u8>>,
-    command_count: usize,
+    work_count: usize,
     len: usize,
     /// Of the key whose replies are being read: whether it replaced one, or `None` if a piece failed.
     has_replaced: Option<bool>,
@@ -61,7 +61,7 @@ impl PieceWriter {
             database: 0,
             waiting,
             keys,
-            command_count: 0,
+            work_count: 0,
             len: 0,
             has_replaced: None,
         }
@@ -78,7 +78,7 @@ impl PieceWriter {
 
     /// Returns whether the batch can take a piece of that database.
     pub(crate) fn has_room(&self, database: u8) -> bool {
-        let is_full = self.command_count >= ROW_COUNT_MAX || self.len >= LEN_GOAL;
+        let is_full = self.work_count >= ROW_COUNT_MAX || self.len >= LEN_GOAL;
         self.is_empty() || !is_full && database == self.database
     }
 
@@ -102,7 +102,8 @@ impl PieceWriter {
             self.len = connection.add(words);
         });
         self.connection = Some(connection);
-        self.command_count += command_count;
+        // A server may execute the whole batch before its first reply, which has a time limit.
+        self.work_count += command_count.max(piece.rows.len());
         self.keys.insert(piece.key.clone());
         let (is_first, is_last) = (piece.number == 1, piece.is_last);
         self.waiting.push(Waiting { place, is_first, is_last, command_count });
@@ -111,7 +112,7 @@ impl PieceWriter {
 
     /// Sends the batch. Returns the keys that are complete now, and the first failure of each other one.
     pub(crate) fn flush(&mut self) -> Vec<(Place, Written)> {
-        (self.command_count, self.len) = (0, 0);
+        (self.work_count, self.len) = (0, 0);
         self.keys.clear();
         let Some(mut connection) = self.connection.take() else { return Vec::new() };
         let (mut all, mut lost) = (Vec::new(), connection.send().err());
