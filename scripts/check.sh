@@ -31,9 +31,15 @@ RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))} run cargo test --works
 # Private items are documented too, so a link to one leads somewhere.
 RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" run cargo doc --workspace --no-deps --document-private-items --quiet
 if command -v shellcheck >/dev/null; then
-    run shellcheck scripts/*.sh scripts/package/debian/p* tests/*.sh tests/clients/*.sh tests/packages/* .ci/run
+    run shellcheck scripts/*.sh scripts/package/debian/p* tests/*.sh tests/clients/*.sh tests/clients/applications/*.sh tests/packages/* .ci/run
 else
     echo "SKIPPED: shellcheck is not installed"
+fi
+if command -v python3 >/dev/null && command -v npm >/dev/null; then
+    # It ends with 3, and says so, if a registry cannot be reached.
+    run tests/clients/run.sh --lint || [ $? -eq 3 ]
+else
+    echo "SKIPPED: ruff and ESLint need python3 and npm"
 fi
 if command -v cargo-deny >/dev/null; then
     run cargo deny --log-level error check licenses sources

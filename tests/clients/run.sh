@@ -3,7 +3,8 @@
 #
 #   run.sh PROGRAM… -- HOST:PORT [HOST:PORT …]
 #   run.sh --list       prints the programs. Each works on a standalone server and on a cluster, or needs a cluster
-#   run.sh --install    installs the clients and runs nothing
+#   run.sh --install    installs the clients, and the applications of applications/, and runs nothing
+#   run.sh --lint       checks the Python and JavaScript of both folders with ruff and ESLint
 #
 # Prints `ok NAME` or `FAILED NAME` for each program, with its output if it failed. A program named *_cluster gets every
 # address, any other one the first. Clients are installed once, into $CLIENTS_DIR (default: target/clients).
@@ -18,14 +19,14 @@ clients=${CLIENTS_DIR:-$here/../../target/clients}
 
 wrong_usage() {
     echo "run.sh: $*" >&2
-    sed -n '4,6s/^#   /usage: /p' "${BASH_SOURCE[0]}" >&2
+    sed -n '4,7s/^#   /usage: /p' "${BASH_SOURCE[0]}" >&2
     exit 2
 }
 
 list() {
     local file
     for file in "$here"/*.{js,py,sh}; do
-        [ "$file" = "$here/run.sh" ] || echo "${file##*/}"
+        [[ $file == "$here/run.sh" || $file == "$here/eslint.config.js" ]] || echo "${file##*/}"
     done
 }
 
@@ -51,14 +52,17 @@ install_clients() {
 
 # Installs again only when the pinned versions changed. The lock is for tests that start at the same time.
 install_changed() {
+    local file python
     exec 9>"$clients/lock"
     flock 9
-    if ! cmp -s "$here/requirements.txt" "$clients/python/installed"; then
-        rm -rf "$clients/python"
-        python3 -m venv "$clients/python"
-        "$clients/python/bin/pip" install --quiet --disable-pip-version-check --no-deps -r "$here/requirements.txt"
-        cp "$here/requirements.txt" "$clients/python/installed"
-    fi
+    for file in "$here"/requirements*.txt; do
+        python=$clients/$(basename "$file" .txt)
+        ! cmp -s "$file" "$python/installed" || continue
+        rm -rf "$python"
+        python3 -m venv "$python"
+        "$python/bin/pip" install --quiet --disable-pip-version-check --no-deps -r "$file"
+        cp "$file" "$python/installed"
+    done
     if ! cmp -s "$here/package-lock.json" "$clients/node/installed"; then
         rm -rf "$clients/node"
         mkdir "$clients/node"
@@ -69,11 +73,17 @@ install_changed() {
     exec 9>&-
 }
 
+lint() {
+    cd "$here"
+    "$clients/requirements/bin/ruff" check --no-cache --quiet
+    NODE_PATH="$clients/node/node_modules" "$clients/node/node_modules/.bin/eslint" --max-warnings 0
+}
+
 run() {
     local program=$1 command
     shift
     case $program in
-    *.py) command=("$clients/python/bin/python" -B) ;;
+    *.py) command=("$clients/requirements/bin/python" -B) ;;
     *.js) command=(node) ;;
     *.sh) command=(bash) ;;
     esac
@@ -83,9 +93,10 @@ run() {
 }
 
 case ${1-} in
---list | --install)
+--list | --install | --lint)
     [ $# -eq 1 ] || wrong_usage "$1 takes nothing else"
     if [ "$1" = --list ]; then list; else install_clients; fi
+    [ "$1" != --lint ] || lint
     exit
     ;;
 esac
