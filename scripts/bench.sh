@@ -14,12 +14,14 @@ warmup=1
 keys=1m
 requests=200000
 keys_large=2k
+elements=1m
 servers=ringcask,redis,memcached
 rows=()
 parent=$top/target
 dir=
 before=
 has_transactions=
+has_collections=
 pids=()
 third=()
 declare -A addresses=()
@@ -30,6 +32,7 @@ declare -A addresses=()
 # Cluster of three primaries, which keeps one copy of each key (`never3`). The last groups compare two things by redis-benchmark,
 # in a table of their own. Of them `resp_sync` and `resp_three` sync every write, and there Redis does not wait for its replicas.
 # The rows of `txn` are transactions on three servers, with their number of keys as the mix: see bench-transactions.sh.
+# Those of `coll_*` are collections and job queues: see bench-collections.sh.
 readonly grid="
 get-50-1    : memory :  50 :  1 : get : GET, 50 connections
 set-50-1    : memory :  50 :  1 : set : SET, 50 connections
@@ -68,6 +71,29 @@ resp3-script  : resp_three : 50 :  1 : script : that script on three servers, sy
 txn-2-1       : txn :  1 :  1 : 2 : 2 keys, 1 connection
 txn-2-50      : txn : 50 :  1 : 2 : 2 keys, 50 connections
 txn-5-50      : txn : 50 :  1 : 5 : 5 keys, 50 connections
+coll-lpush    : coll_command : 50 : 1 : lpush : LPUSH, standalone
+coll-hset     : coll_command : 50 : 1 : hset : HSET, standalone
+coll-sadd     : coll_command : 50 : 1 : sadd : SADD, standalone
+coll-zadd     : coll_command : 50 : 1 : zadd : ZADD on a large sorted set, standalone
+coll3-lpush   : coll_command3 : 50 : 1 : lpush : LPUSH, three servers
+coll3-hset    : coll_command3 : 50 : 1 : hset : HSET, three servers
+coll3-sadd    : coll_command3 : 50 : 1 : sadd : SADD, three servers
+coll3-zadd    : coll_command3 : 50 : 1 : zadd : ZADD on a large sorted set, three servers
+jobs-celery   : coll_jobs : 1 : 1 : celery : Celery, standalone
+jobs-rq       : coll_jobs : 1 : 1 : rq : RQ, standalone
+jobs-sidekiq  : coll_jobs : 1 : 1 : sidekiq : Sidekiq, standalone
+jobs-bullmq   : coll_jobs : 1 : 1 : bullmq : BullMQ, standalone
+jobs3-celery  : coll_jobs3 : 1 : 1 : celery : Celery, three servers
+jobs3-rq      : coll_jobs3 : 1 : 1 : rq : RQ, three servers
+jobs3-sidekiq : coll_jobs3 : 1 : 1 : sidekiq : Sidekiq, three servers
+jobs3-bullmq  : coll_jobs3 : 1 : 1 : bullmq : BullMQ, three servers
+size-lpush    : coll_size : 1 : 1 : lpush : LPUSH, at two sizes
+size-rpop     : coll_size : 1 : 1 : rpop : RPOP, at two sizes
+size-hset     : coll_size : 1 : 1 : hset : HSET, at two sizes
+size-zadd     : coll_size : 1 : 1 : zadd : ZADD, at two sizes
+size-zrank    : coll_size : 1 : 1 : zrank : ZRANK, at two sizes
+memory-list   : coll_memory : 1 : 1 : list : memory of a list
+memory-hash   : coll_memory : 1 : 1 : hash : memory of a hash
 empty-get-1   : empty  : 50 :  1 : get : GET, depth 1, a server that does no work and Redis
 empty-get-16  : empty  : 50 : 16 : get : GET, depth 16, a server that does no work and Redis
 tls-set-1     : tls    : 50 :  1 : set : SET, depth 1, with and without TLS
@@ -97,6 +123,7 @@ Options:
   --requests N       in each round of redis-benchmark; five times as many at depth 16 [default: $requests]
   --keys N           keys of 100 B values [default: $keys]
   --keys-large N     keys of 100 KiB values [default: $keys_large]
+  --elements N       in the collections of '*-zadd' and 'size-*'; ten times as many in 'memory-*' [default: $elements]
   --servers A,B,C    which servers [default: $servers]
   --dir FOLDER       where the temporary folder is made; a real disk, for the synced rows [default: target]
   --before FOLDER    in the rows 'resp*', also measure the programs in this folder, such as those of the last release
@@ -129,7 +156,7 @@ parse() {
             usage
             exit 0
             ;;
-        --row | --runs | --seconds | --warmup | --requests | --keys | --keys-large | --servers | --dir | --before)
+        --row | --runs | --seconds | --warmup | --requests | --keys | --keys-large | --elements | --servers | --dir | --before)
             [ $# -ge 2 ] || fail "$1 needs a value; see --help" 2
             set_option "$1" "$2"
             shift 2
@@ -142,7 +169,7 @@ parse() {
 set_option() {
     case $1 in
     --row)
-        each_row | grep -q "^${2/\*/[^ ]*} *:" || fail "no row $2; see --help" 2
+        grep -q "^${2/\*/[^ ]*} *:" < <(each_row) || fail "no row $2; see --help" 2
         rows+=("${2/\*/.*}")
         ;;
     --runs) runs=$2 ;;
@@ -151,6 +178,7 @@ set_option() {
     --requests) requests=$2 ;;
     --keys) keys=$2 ;;
     --keys-large) keys_large=$2 ;;
+    --elements) elements=$2 ;;
     --servers) servers=$2 ;;
     --dir) parent=$2 ;;
     --before) before=$2 ;;
@@ -518,6 +546,10 @@ measure() {
             has_transactions=true
             continue
         fi
+        if [[ $kind == coll_* ]]; then
+            [[ $servers != *redis* || $servers != *ringcask* ]] || has_collections=true
+            continue
+        fi
         if is_pair "$kind"; then
             [[ $servers == *redis* && $servers == *ringcask* ]] || continue
             is_pair "$group" || printf '\n| redis-benchmark, 50 connections | first | second | first ÷ second |\n|---|---|---|---|\n'
@@ -553,7 +585,8 @@ main() {
     measure
     stop
     [ -z "$has_transactions" ] || RINGCASK_BINARIES=$binaries to_its_end "$top/scripts/bench-transactions.sh" "$@"
+    [ -z "$has_collections" ] || RINGCASK_BINARIES=$binaries to_its_end "$top/scripts/bench-collections.sh" "$@"
 }
 
-# scripts/bench-etcd.sh reads this file for its functions.
+# scripts/bench-etcd.sh and scripts/bench-collections.sh read this file for its functions.
 [ "${BASH_SOURCE[0]}" != "$0" ] || main "$@"
