@@ -41,6 +41,7 @@ mod packages;
 mod page;
 mod plain_readers;
 mod programs;
+mod redis_applications;
 mod redis_blocking;
 mod redis_clients;
 mod redis_collections;

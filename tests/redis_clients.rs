@@ -341,19 +341,27 @@ fn succeed(mut command: Command) {
     assert!(output.status.success(), "{said}\n{}", String::from_utf8_lossy(&output.stderr));
 }
 
+/// Installs the clients and applications. Returns `false` if a registry cannot be reached: someone
+/// else's outage says nothing of Ringcask.
+pub(crate) fn install_clients() -> bool {
+    let install = clients_command().arg("--install").output().unwrap();
+    let said = String::from_utf8_lossy(&install.stderr);
+    match install.status.code() {
+        Some(0) => {}
+        Some(3) => pass_over(&format!("no clients can be installed: {said}")),
+        _ => panic!("{said}"),
+    }
+    install.status.success()
+}
+
 #[test]
 #[ignore = "heavy: installs clients from their registries"]
 fn real_clients_and_what_people_build_on_them_work_unmodified() {
     if !["redis-cli", "python3", "npm"].into_iter().all(has_command) {
         return skip("real clients need redis-tools, python3 and npm");
     }
-    // Someone else's outage says nothing of Ringcask.
-    let install = clients_command().arg("--install").output().unwrap();
-    let said = String::from_utf8_lossy(&install.stderr);
-    match install.status.code() {
-        Some(0) => {}
-        Some(3) => return pass_over(&format!("no clients can be installed: {said}")),
-        _ => panic!("{said}"),
+    if !install_clients() {
+        return;
     }
     let is_special = |name: &String| name.contains("cluster") || name.contains("survives");
     let (special, plain): (Vec<_>, Vec<_>) = programs().into_iter().partition(is_special);
