@@ -1,7 +1,7 @@
 # redis-py's strings, times to live, pipelines, WATCH, scans and Lock, with RESP2 and RESP3.
 import sys
+import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 from unittest import TestCase
 
 import redis
@@ -135,9 +135,21 @@ def locks(client):
 
 # Runs the same work in several threads and raises what one of them raised.
 def in_threads(count, work):
-    with ThreadPoolExecutor(count) as threads:
-        for running in [threads.submit(work) for _ in range(count)]:
-            running.result()
+    errors = []
+
+    def guarded():
+        try:
+            work()
+        except BaseException as error:
+            errors.append(error)
+
+    threads = [threading.Thread(target=guarded) for _ in range(count)]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    for error in errors:
+        raise error
 
 
 for protocol in 2, 3:

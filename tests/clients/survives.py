@@ -4,7 +4,6 @@ import sys
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
-from itertools import chain
 from unittest import TestCase
 
 import redis
@@ -46,7 +45,7 @@ print("writing", flush=True)
 end = time.monotonic() + seconds
 with ThreadPoolExecutor() as threads:
     written, counted, errors, pauses = zip(*threads.map(write, range(4)))
-keys, counts, errors = list(chain(*written)), list(chain(*counted)), sum(errors)
+keys, counts, errors = sum(written, []), sum(counted, []), sum(errors)
 print(f"acknowledged: {len(keys)} SET, {len(counts)} INCR; failed: {errors} INCR; longest pause: {max(pauses):.1f} s", flush=True)
 
 expect.assertGreater(len(counts), 0)
