@@ -271,6 +271,16 @@ fn assert_refuses_transactions(server: &Server) {
     assert_eq!(client.get(b"half").unwrap(), None);
 }
 
+fn assert_refuses_collections(upgraded: &Server) {
+    let mut connection = Resp::connect(upgraded.address());
+    for request in ["SELECT 1", "PUBLISH channel message"] {
+        let reply = connection.words(request);
+        assert!(reply.contains("0.1.6 or later"), "{request}: {reply}");
+    }
+    // The error depends on the version of the key's server.
+    assert!(connection.words("RPUSH list element").starts_with('-'));
+}
+
 /// Upgrades the cluster server by server while line clients write and read, the ECS at `ecs_turn`. Calls `after_each` with each turn.
 /// Two more nodes are started as soon as the ECS is upgraded, and get votes when the last server is.
 fn upgrade(cluster: &mut Cluster, ecs_turn: usize, after_each: impl Fn(&Cluster, usize)) {
@@ -289,6 +299,7 @@ fn upgrade(cluster: &mut Cluster, ecs_turn: usize, after_each: impl Fn(&Cluster,
                 assert_eq!(status.level, Some(Level::BASE));
                 assert_eq!(status.level_obstacles.len(), 3 - turn, "{:?}", status.level_obstacles);
                 cluster.running().for_each(assert_refuses_transactions);
+                cluster.servers[..turn].iter().for_each(assert_refuses_collections);
             }
             if let Some(server) = cluster.servers.get_mut(turn) {
                 progress.wait_for(100);

@@ -164,6 +164,40 @@ fn redis_clients_reach_no_other_keys_by_scripts_transactions_or_lists() {
 }
 
 #[test]
+fn collections_and_databases_open_no_way_to_other_keys() {
+    let secrets = Secrets::new(&[SHOP]);
+    let (alone, cluster) = (secrets.server("USERS"), cluster(&secrets));
+    for server in cluster.running().chain([&alone]) {
+        let mut redis = Resp::connect(server.address());
+        let script = "AUTH root root-word => OK
+            FLUSHALL => OK
+            SELECT 1 => OK
+            MSET wo:{t}1 hidden ro:{t}1 shown => OK
+            SADD ro:set 1 => :1
+            AUTH shop shop-word => OK
+            RPUSH wo:list hidden => :1
+            RPOP wo:list => NOPERM
+            BLMPOP 1 2 own:none wo:list LEFT => NOPERM
+            LMOVE wo:list own:list LEFT LEFT => NOPERM
+            ZUNIONSTORE own:z 1 ro:set => :1
+            ZUNIONSTORE own:z 2 ro:set wo:set => NOPERM
+            SUNIONSTORE ro:set own:none => NOPERM
+            XREAD STREAMS wo:stream 0 => NOPERM
+            RPUSH own:{t}l 1 => :1
+            SORT own:{t}l GET ro:{t}* => shown
+            SORT own:{t}l GET wo:{t}* => NOPERM
+            SORT own:{t}l GET wo:{t}* STORE wo:{t}1 => NOPERM
+            SORT own:{t}l STORE ro:{t}1 => NOPERM
+            MOVE ro:set 2 => NOPERM
+            EVAL return(redis.call('get','wo:{t}1')) 1 own:{t}l => NOPERM
+            EVAL return(#redis.call('keys','wo:*')) 0 => :0
+            SELECT 0 => OK
+            EVAL redis.call('select',1);return(redis.call('rpop','wo:list')) 1 own:1 => NOPERM";
+        converse(|request| redis.words(request), script);
+    }
+}
+
+#[test]
 fn a_user_who_may_read_nothing_starts_no_walk_over_the_keys() {
     let secrets = Secrets::new(&["blind write=wo:"]);
     let cluster = cluster(&secrets);
