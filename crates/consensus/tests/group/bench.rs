@@ -49,7 +49,8 @@ pub(crate) fn assert_needs(defect: &'static str, ends_well: impl Fn() -> bool) {
 }
 
 fn without_level(message: &Message) -> Message {
-    Message::from_line(message.to_line().replace(r#"},"level":1}"#, "}}").as_bytes()).unwrap()
+    let level = format!(r#"}},"level":{}}}"#, Level::OWN.0);
+    Message::from_line(message.to_line().replace(&level, "}}").as_bytes()).unwrap()
 }
 
 impl Bench {
