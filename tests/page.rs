@@ -76,7 +76,7 @@ fn the_page_fits_a_phone_obeys_the_keyboard_and_shows_names_as_text() {
     stranger.send(format!("server 1 {id}\n"));
     stranger.next();
     let name = "<img/src=x/onerror=document.body.remove()>";
-    stranger.send(format!("level 1\nregister {id} 7 0 complete {name}\n"));
+    stranger.send(format!("level {}\nregister {id} 7 0 complete {name}\n", cluster::Level::OWN.0));
 
     let Some(mut browser) = open(&cluster) else { return };
     browser.wait_until(&format!(
