@@ -115,6 +115,20 @@ fn a_damaged_value_fails_its_own_reads_and_nothing_else() {
 }
 
 #[test]
+fn a_page_that_is_damaged_at_the_primary_comes_from_another_copy_r4() {
+    for request in ["LINDEX list 0", "LMOVE list other LEFT LEFT"] {
+        let cluster = Cluster::of(3);
+        let primary = &cluster.servers[cluster.primary("list")];
+        let mut connection = Resp::connect(primary.address());
+        let push = format!("RPUSH list {}<a>", "v".repeat(100_000));
+        assert_eq!(connection.number(&push), Some(1));
+        damage(primary, "v<a>");
+        assert!(connection.words(request).ends_with("v<a>\r\n"), "{request}");
+        eventually("it has given up its copy", || cluster.ecs.log().contains("resign"));
+    }
+}
+
+#[test]
 fn dbsize_counts_no_expired_key_and_info_counts_those_that_will_expire() {
     let (alone, cluster) = ([Server::start(&[])], Cluster::of(3));
     for servers in [&alone[..], &cluster.servers] {

@@ -43,13 +43,13 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("no reconciliation", 1),
     ("tail dropped instead of kept", 2),
     ("adopted records not awaited", 2),
-    ("serves before it is reconciled", 3),
+    ("serves before it is reconciled", 50),
     ("lsn reused after a restart", 1),
     ("orphans not repaired", 10),
     ("a learner's orphan adopted", 10),
     ("the committed instead of the newest value proposed again", 119),
     ("level before what was noted is there", 128),
-    ("a learner's commit point that moves early", 3),
+    ("a learner's commit point that moves early", 4),
     ("removal asked before the reader has stopped", 2),
     ("joiner not counted while asked for, for writes", 68),
     ("joiner not counted while asked for, for reads", 263),
@@ -70,10 +70,10 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a dead data connection not accused", 31),
     ("a value on its way taken for a stall", 20),
     ("a slow sync taken for a stall", 60),
-    ("a lost write sent with a new number", 3),
+    ("a lost write sent with a new number", 21),
     ("a run that overlaps the one before it", 3),
     ("an overtaken command tried again", 12),
-    ("a pipeline called repeatable after a write", 3),
+    ("a pipeline called repeatable after a write", 24),
 ];
 
 /// Those that `tests/machine` finds, or other tests here.
@@ -122,17 +122,22 @@ const FOUND_BY_HAND: &[&str] = &[
     "a retry without a change leaves no record",
 ];
 
+/// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
+const SEED_COUNT: u64 = 100;
+
 /// Returns what is wrong with a planted defect's line of the table.
 fn complaint(name: &'static str, rule: &str) -> Option<String> {
     let seed = FOUND_BY.iter().find(|(found, _)| *found == name).map(|(_, seed)| *seed);
     let Some(seed) = seed else { return Some(format!("no seed finds {name:?}")) };
-    let plan = Plan { has_transactions: false, ..Plan::any(seed) };
-    if run::run(&plan).violation.is_some() {
-        return Some(format!("seed {seed} fails without {name:?}"));
-    }
-    let _planted = Planted::new(name);
-    let is_found = run::run(&plan).violation.is_some();
-    (!is_found).then(|| format!("{name:?}, against {rule}, passes seed {seed}"))
+    let fails =
+        |seed| run::run(&Plan { has_transactions: false, ..Plan::any(seed) }).violation.is_some();
+    let planted = Planted::new(name);
+    let found = (seed..seed + SEED_COUNT).find(|seed| fails(*seed));
+    drop(planted);
+    let Some(found) = found else {
+        return Some(format!("{name:?}, against {rule}, passes the seeds from {seed} on"));
+    };
+    fails(found).then(|| format!("seed {found} fails without {name:?}"))
 }
 
 /// The rules that have a test of their own below.

@@ -46,7 +46,7 @@ impl Server {
         match done {
             Ok(None) => {}
             Ok(Some(reply)) => Self::reply(op, reply, cx),
-            Err(refusal) => Self::reply(op, Reply::Refused(refusal), cx),
+            Err(refusal) => Self::reply(op, Reply::Refused(self.note_refusal(slot, refusal)), cx),
         }
     }
 

@@ -45,6 +45,16 @@ impl Server {
         Self::reply(ticket.op, Reply::Refused(refusal), cx);
     }
 
+    /// Returns the refusal of an update or a step. One that has met a record which cannot be read has the
+    /// copy replaced, as a get does.
+    pub(super) fn note_refusal(&mut self, slot: SlotId, refusal: Refusal) -> Refusal {
+        if refusal != Refusal::Broken || self.has_failed {
+            return refusal;
+        }
+        self.note_damage(slot);
+        self.refusal_of_damage(slot)
+    }
+
     /// Returns the refusal for a damaged copy. Another member can answer; if there is none, the value is lost.
     fn refusal_of_damage(&self, slot: SlotId) -> Refusal {
         match self.replica(slot).map(|replica| &replica.state) {

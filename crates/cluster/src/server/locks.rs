@@ -192,7 +192,7 @@ impl Server {
                 let is_next = !lock.read.keys.iter().any(|key| wanted.contains(key));
                 let reply = match is_next.then(|| self.try_lock(slot, lock, cx)) {
                     Some(Ok(Some(answer))) => Reply::answered(answer, false),
-                    Some(Err(refusal)) => Reply::Refused(refusal),
+                    Some(Err(refusal)) => Reply::Refused(self.note_refusal(slot, refusal)),
                     _ if cx.now.since(*since) >= WAIT_MAX => Reply::Refused(Refusal::Locked),
                     _ => {
                         wanted.extend(lock.read.keys.iter().cloned());
