@@ -39,6 +39,8 @@ pub(crate) struct Health {
     pub(crate) stall: Option<Cause>,
     /// Whether it was heard and made progress at the last check.
     pub(crate) is_well: bool,
+    /// Whether it then had owed an answer for so long that writes do not wait for it as a learner.
+    pub(crate) is_lagging: bool,
     /// The end and the length of its last quarantine.
     quarantine: Option<(Time, Duration)>,
 }

@@ -159,7 +159,7 @@ impl Server {
 
     fn credit_of_follower(&self, id: ServerId, follower: &Follower) -> Credit {
         let peer = self.peers.get(&id);
-        let is_well = peer.is_some_and(|peer| peer.health.is_well);
+        let is_well = peer.is_some_and(|peer| peer.health.is_well && !peer.health.is_lagging);
         if !flow_control::waits_for(follower.counts(), is_well) {
             return Credit::Any;
         }

@@ -28,11 +28,15 @@ impl Server {
             let is_overdue = self.overdue(peer, owes_since, now).is_some();
             let (silence, was_heard) = self.silence(*id, Time(0), now);
             let is_heard = was_heard && silence < self.config.silence_max;
-            (stall, stall.is_none() && !is_overdue && is_heard, owes_since.filter(|_| is_overdue))
+            let is_well = stall.is_none() && !is_overdue && is_heard;
+            (stall, is_well, self.is_lagging(peer, now), owes_since.filter(|_| is_overdue))
         };
         let verdicts: Vec<_> = self.peers.iter().map(judge).collect();
-        for (peer, (stall, is_well, overdue_since)) in self.peers.values_mut().zip(verdicts) {
+        for (peer, (stall, is_well, is_lagging, overdue_since)) in
+            self.peers.values_mut().zip(verdicts)
+        {
             (peer.health.stall, peer.health.is_well) = (stall, is_well);
+            peer.health.is_lagging = is_lagging;
             // Slots that were idle so far do not wait for it anew.
             peer.health.broken_at = peer.health.broken_at.or(overdue_since);
         }
@@ -51,14 +55,25 @@ impl Server {
         progress::is_stuck(idle >= self.answer_max(peer)).then_some(Cause::Stuck(idle))
     }
 
+    /// Returns whether a peer has owed an answer for a third of its limit. Writes then stop waiting for it
+    /// as a learner, so that the replicas still have their whole limit if their connections are dead too.
+    fn is_lagging(&self, peer: &Peer, now: Time) -> bool {
+        let owes_since = peer.outward.as_ref().and_then(|outward| outward.window.oldest_sent_at());
+        self.waited(peer, owes_since, now).is_some_and(|it| it >= self.answer_max(peer) / 3)
+    }
+
+    fn waited(&self, peer: &Peer, owes_since: Option<Time>, now: Time) -> Option<Duration> {
+        let since = owes_since?.max(peer.health.answered_at).max(peer.health.advanced_at);
+        Some(self.pauses.awake(since, now))
+    }
+
     fn answer_max(&self, peer: &Peer) -> Duration {
         progress::answer_max(progress::sync_max(&self.config, self.syncs), peer.health.syncs())
     }
 
     /// Returns how long a peer has given no answer although it owes one, if that is too long.
     fn overdue(&self, peer: &Peer, owes_since: Option<Time>, now: Time) -> Option<Duration> {
-        let since = owes_since?.max(peer.health.answered_at).max(peer.health.advanced_at);
-        let waited = self.pauses.awake(since, now);
+        let waited = self.waited(peer, owes_since, now)?;
         progress::is_unanswered(waited >= self.answer_max(peer)).then_some(waited)
     }
 
