@@ -497,7 +497,8 @@ fn large_requests_beyond_the_memory_for_them_wait_and_are_all_answered() {
     let folder = tempfile::tempdir().unwrap();
     let server = start(folder.path(), "--buffer-bytes 1MiB --sync never");
     let value = "v".repeat(3_000_000);
-    let mut clients: Vec<_> = (0..4).map(|_| Client::connect(&server)).collect();
+    // In any order, the memory has room for two beginnings, and the one with the turn goes beyond it.
+    let mut clients: Vec<_> = (0..5).map(|_| Client::connect(&server)).collect();
     for (number, client) in clients.iter_mut().enumerate() {
         client.send(format!("put k{number} {}", &value[..400_000]).as_bytes());
     }
