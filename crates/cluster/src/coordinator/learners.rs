@@ -10,8 +10,9 @@
 //!      └── no longer wanted, absent, failed, or a learner for longer than `learner_max`
 //! ```
 //!
-//! **Order.** Slots with the fewest members come first, so that lost copies are replaced before data moves for balance. Among
-//! those, the slots whose learners were given up the fewest times come first. If a slot lacks several members, its future primary
+//! **Order.** Slots with the fewest members come first, so that lost copies are replaced before data moves for balance. Each
+//! learner that took too long counts like a member, or a slot that cannot be copied would keep a place for ever longer times. Among
+//! equals, the slots whose learners were given up the fewest times come first. If a slot lacks several members, its future primary
 //! comes last, so that the slot is handed to it when all backups are in place.
 //!
 //! **Limits.** Each primary has `learner_count_max` places for learners, and small slots take only part of a place (see
@@ -249,7 +250,10 @@ impl Coordinator {
             .filter(|(id, slot)| self.map.ideal(*id).iter().any(|ideal| !slot.is_member(*ideal)))
             .filter(|(id, _)| learner_backoff(id).until <= now)
             .collect();
-        queue.sort_by_key(|(id, slot)| (slot.members().count(), learner_backoff(id).count, *id));
+        queue.sort_by_key(|(id, slot)| {
+            let backoff = learner_backoff(id);
+            (slot.members().count() + backoff.overdue_count as usize, backoff.count, *id)
+        });
         queue
     }
 

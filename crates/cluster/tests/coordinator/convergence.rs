@@ -78,6 +78,29 @@ fn a_learner_that_takes_too_long_is_given_up_and_others_get_their_turn() {
 }
 
 #[test]
+fn a_slot_that_cannot_be_copied_lets_slots_with_more_copies_go_first() {
+    let mut play = Play::new(Settings { learner_count_max: 1, ..small() });
+    play.start(id(1));
+    play.start(id(2));
+    let named = |play: &Play| {
+        let is_named = |slot: &Slot| slot.primary_id() == Some(id(1)) && slot.learner.is_some();
+        play.map().slots().find(|(_, slot)| is_named(slot)).map(|(id, _)| id)
+    };
+    let stuck = named(&play).unwrap();
+    play.wait(play.settings.learner_max + ms(200));
+    // All other slots get their second copy, and want a third.
+    play.start(id(3));
+    let mut passed_count = 0;
+    while let Some(slot) = named(&play).filter(|slot| *slot != stuck) {
+        let Slot { epoch, learner, .. } = *play.map().slot(slot);
+        passed_count += usize::from(play.map().slot(slot).members().count() == 2);
+        play.ask(id(1), vec![Change::Promote { slot, epoch, learner: learner.unwrap() }]);
+    }
+    assert!(passed_count >= 15, "{passed_count} slots with two copies went first");
+    assert_eq!(named(&play), Some(stuck));
+}
+
+#[test]
 fn a_slot_that_takes_long_to_copy_gets_more_time_with_each_try() {
     let mut play = Play::with_servers(&[1]);
     play.start(id(2));
