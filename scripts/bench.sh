@@ -518,7 +518,7 @@ median() {
 
 # measure_pair TITLE CONNECTIONS DEPTH COMMAND: fills both sides, measures them in turn, and prints a row.
 measure_pair() {
-    local one other old=0 fill=(-t set -P 64 -n 300000) work=(-c "$2" -P "$3" -n $(($3 > 1 ? 5 * requests : requests)))
+    local one other old=0 round order side fill=(-t set -P 64 -n 300000) work=(-c "$2" -P "$3" -n $(($3 > 1 ? 5 * requests : requests)))
     case $4 in
     script) work+=(eval "return redis.call('incr', KEYS[1])" 1 counter:__rand_int__) ;;
     *) work+=(-t "$4") ;;
@@ -526,10 +526,17 @@ measure_pair() {
     rate "${first[@]}" "${fill[@]}" >/dev/null
     rate "${second[@]}" "${fill[@]}" >/dev/null
     [ ${#third[@]} -eq 0 ] || rate "${third[@]}" "${fill[@]}" >/dev/null
-    for _ in $(seq "$runs"); do
-        one=$(rate "${first[@]}" "${work[@]}")
-        other=$(rate "${second[@]}" "${work[@]}")
-        [ ${#third[@]} -eq 0 ] || old=$(rate "${third[@]}" "${work[@]}") || old=0
+    # A store's merges and write-backs slow down whoever is next, so the order is reversed in every other round.
+    for round in $(seq "$runs"); do
+        order=(first second third)
+        ((round % 2)) || order=(third second first)
+        for side in "${order[@]}"; do
+            case $side in
+            first) one=$(rate "${first[@]}" "${work[@]}") ;;
+            second) other=$(rate "${second[@]}" "${work[@]}") ;;
+            third) [ ${#third[@]} -eq 0 ] || old=$(rate "${third[@]}" "${work[@]}") || old=0 ;;
+            esac
+        done
         echo "$one $other $old"
     done >"$dir/rounds"
     LC_ALL=C printf '| %s | %.0f | %.0f | %.2f × |' "$1" "$(median first)" "$(median second)" "$(median first/second)"
