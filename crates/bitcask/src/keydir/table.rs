@@ -196,6 +196,7 @@ impl Table {
     pub(crate) fn prefetch_entry(&self, place: u32, key_len: usize) {
         let byte = |offset| self.arena.get(place as usize + offset).copied();
         black_box((byte(0), byte(ENTRY_LEN + key_len - 1), self.live_len, self.has_unneeded));
+        self.counts.prefetch();
     }
 
     /// Keeps the record of `key`, which was read at `entry`, if that is still the newest. What was merged meanwhile is kept by
