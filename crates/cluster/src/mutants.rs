@@ -179,9 +179,16 @@ mod planted {
         ("a repetition with another home", "R47"),
     ];
 
-    /// Every defect of collections that can be planted, with the rule that it breaks. Those that would
-    /// be in a command or in the sweep's host are planted by the simulator.
+    /// Every defect of collections that can be planted, with the rule that it breaks. Some stand in
+    /// `redis` and `node`, and a few in the simulator's host of the sweep.
     pub const COLLECTION_MUTANTS: &[(&str, &str)] = &[
+        ("collections below their format level", "R48"),
+        ("a string that begins like a head", "R51"),
+        ("a client writes a page", "R51"),
+        ("pages left in another slot", "R51"),
+        ("a cursor by rank", "R52"),
+        ("a rank counted from the leaves", "R52"),
+        ("a pop on a full disk", "R52"),
         ("a page changed without its head", "R52"),
         ("pending pages overlooked", "R52"),
         ("a page newer than its head refused", "R52"),
@@ -192,6 +199,17 @@ mod planted {
         ("a sweep passes locks", "R54"),
         ("a sweep leaves an expired head", "R54"),
         ("an anchor swept before its pages", "R54"),
+        ("a message sent before its commit", "R56"),
+        ("subscribers kept after a gap", "R56"),
+        ("a gap told only once", "R56"),
+        ("a push without a hint", "R57"),
+        ("waiters that rely on hints", "R57"),
+        ("a turn that is not passed on", "R57"),
+        ("one reader of a stream woken", "R57"),
+        ("a first try before its client queues", "R57"),
+        ("a pop for a client that has gone", "R57"),
+        ("a time-out that abandons a try", "R57"),
+        ("a stream's end taken anew by each try", "R57"),
     ];
 
     /// Every defect of gossip that can be planted, with the rule that it breaks, for the gossip simulation.

@@ -21,7 +21,7 @@ const REQUEST_HEAD_LEN: usize = 1024;
 
 /// What this server knows of those that it broadcasts to.
 #[derive(Debug, Default)]
-pub(crate) struct Audience(BTreeMap<ServerId, Listener>);
+pub struct Audience(BTreeMap<ServerId, Listener>);
 
 #[derive(Debug, Default)]
 struct Listener {
@@ -32,24 +32,27 @@ struct Listener {
 
 /// What a request carries.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Cargo {
-    pub(crate) len: usize,
-    pub(crate) has_messages: bool,
+pub struct Cargo {
+    /// Its bytes.
+    pub len: usize,
+    /// Whether its loss leaves a gap.
+    pub has_messages: bool,
 }
 
 /// A request that is to be sent.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sending {
+pub struct Sending {
     to: ServerId,
     cargo: Cargo,
     /// Whether it must tell the server of a gap.
-    pub(crate) has_gap: bool,
-    pub(crate) is_awaited: bool,
+    pub has_gap: bool,
+    /// Whether a client waits for its answer.
+    pub is_awaited: bool,
 }
 
 impl Audience {
     /// Returns how a request is sent, or `None` if it is dropped.
-    pub(crate) fn begin(&mut self, to: ServerId, cargo: Cargo) -> Option<Sending> {
+    pub fn begin(&mut self, to: ServerId, cargo: Cargo) -> Option<Sending> {
         let listener = self.0.entry(to).or_default();
         if listener.open_len >= OPEN_LEN_MAX {
             listener.has_gap |= cargo.has_messages;
@@ -61,31 +64,33 @@ impl Audience {
     }
 
     /// Notes that a request was answered, or that its link has ended.
-    pub(crate) fn end(&mut self, Sending { to, cargo, has_gap, .. }: Sending, is_answered: bool) {
+    pub fn end(&mut self, Sending { to, cargo, has_gap, .. }: Sending, is_answered: bool) {
         let Some(listener) = self.0.get_mut(&to) else { return };
         listener.open_len = listener.open_len.saturating_sub(REQUEST_HEAD_LEN + cargo.len);
         listener.is_silent = !is_answered;
+        let has_gap = has_gap && !mutant!("a gap told only once");
         listener.has_gap |= !is_answered && (has_gap || cargo.has_messages);
     }
 
     /// Notes that a client has waited for a server in vain.
-    pub(crate) fn note_late(&mut self, server: ServerId) {
+    pub fn note_late(&mut self, server: ServerId) {
         self.0.entry(server).and_modify(|listener| listener.is_silent = true);
     }
 
     /// Returns whether a server is expected to answer.
-    pub(crate) fn is_awaited(&self, server: ServerId) -> bool {
+    #[must_use]
+    pub fn is_awaited(&self, server: ServerId) -> bool {
         self.0.get(&server).is_none_or(|listener| !listener.is_silent)
     }
 
     /// Returns the servers that need an empty request: to end their silence, or to learn of a gap.
-    pub(crate) fn to_probe(&self) -> impl Iterator<Item = ServerId> {
+    pub fn to_probe(&self) -> impl Iterator<Item = ServerId> {
         let is_due = |it: &Listener| it.open_len == 0 && (it.is_silent || it.has_gap);
         self.0.iter().filter(move |(_, it)| is_due(it)).map(|(id, _)| *id)
     }
 
     /// Forgets the servers that have left the cluster.
-    pub(crate) fn retain(&mut self, is_member: impl Fn(ServerId) -> bool) {
+    pub fn retain(&mut self, is_member: impl Fn(ServerId) -> bool) {
         self.0.retain(|id, _| is_member(*id));
     }
 }

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use resp::{Arg, Writer};
 
@@ -27,8 +27,36 @@ pub(crate) struct Blocked(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     waiters: Waiters,
-    alarms: BTreeMap<i64, Arc<Condvar>>,
+    alarms: BTreeMap<i64, Arc<Alarm>>,
     is_stopping: bool,
+}
+
+/// Wakes a blocked client.
+#[derive(Debug, Default)]
+pub struct Alarm {
+    has_rung: Mutex<bool>,
+    bell: Condvar,
+}
+
+impl Alarm {
+    fn has_rung(&self) -> MutexGuard<'_, bool> {
+        self.has_rung.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn ring(&self) {
+        *self.has_rung() = true;
+        self.bell.notify_one();
+    }
+
+    /// Waits until it has rung, at most for `limit`. Returns whether it has.
+    pub fn wait(&self, limit: Duration) -> bool {
+        let mut has_rung = self.has_rung();
+        if !*has_rung && !limit.is_zero() {
+            let woken = self.bell.wait_timeout(has_rung, limit);
+            has_rung = woken.unwrap_or_else(PoisonError::into_inner).0;
+        }
+        *has_rung
+    }
 }
 
 impl Blocked {
@@ -43,7 +71,7 @@ impl Blocked {
         let alarms: Vec<_> =
             clients.iter().filter_map(|it| state.alarms.get(it).cloned()).collect();
         drop(state);
-        alarms.iter().for_each(|alarm| alarm.notify_one());
+        alarms.iter().for_each(|alarm| alarm.ring());
         alarms.len()
     }
 
@@ -80,31 +108,32 @@ impl Shared {
 struct Place<'b> {
     blocked: &'b Blocked,
     client: i64,
-    alarm: Arc<Condvar>,
+    alarm: Arc<Alarm>,
 }
 
 impl<'b> Place<'b> {
-    fn take(blocked: &'b Blocked, client: i64, call: &Call<'_>, wait: Wait) -> Self {
+    fn take(
+        blocked: &'b Blocked,
+        client: i64,
+        call: &Call<'_>,
+        times: (Instant, Option<Instant>),
+    ) -> Self {
         let names = call.awaited_keys().map(|key| call.cx.name(key).into_owned()).collect();
-        let (now, alarm) = (Instant::now(), Arc::<Condvar>::default());
-        let ends_at = if let Wait::For(limit) = wait { now.checked_add(limit) } else { None };
+        let alarm = Arc::<Alarm>::default();
         let mut state = blocked.lock();
-        state.waiters.add(client, (call.wanted(), names), (now, ends_at));
+        state.waiters.add(client, (call.wanted(), names), times);
         state.alarms.insert(client, Arc::clone(&alarm));
         Self { blocked, client, alarm }
     }
 
-    /// Returns the next step. If that is to sleep, it has slept.
-    fn step(&self) -> Step {
+    /// Returns the next step. Whatever happens after it rings the alarm.
+    fn step(&self, now: Instant) -> Step {
         let mut state = self.blocked.lock();
-        let step = match state.is_stopping {
+        *self.alarm.has_rung() = false;
+        match state.is_stopping {
             true => Step::End(End::Closed),
-            false => state.waiters.step(Instant::now(), self.client),
-        };
-        if let Step::Sleep(limit) = step {
-            drop(self.alarm.wait_timeout(state, limit));
+            false => state.waiters.step(now, self.client),
         }
-        step
     }
 }
 
@@ -172,12 +201,22 @@ impl Session {
         // A client that does not read its earlier replies must not hold up a queue.
         server.wait(&mut || {});
         let (mut call, shared) = (call.clone(), Arc::clone(&self.shared));
-        call.command.pins.map_or(Ok(()), |pins| pins(&mut call, server))?;
+        let pins = call.command.pins.filter(|_| !mutant!("a stream's end taken anew by each try"));
+        pins.map_or(Ok(()), |pins| pins(&mut call, server))?;
+        let early = mutant!("a first try before its client queues")
+            .then(|| self.try_keys(&call, None, server));
+        let now = server.now();
+        let ends_at = if let Wait::For(limit) = wait { now.checked_add(limit) } else { None };
         // It joins before its first try, so that no hint falls between the two.
-        let place = Place::take(&shared.blocked, self.registration.info.id, &call, wait);
-        let mut tried = self.try_keys(&call, None, server);
+        let place = Place::take(&shared.blocked, self.registration.info.id, &call, (now, ends_at));
+        let mut tried = early.unwrap_or_else(|| self.try_keys(&call, None, server));
         let end = loop {
             match tried {
+                _ if mutant!("a time-out that abandons a try")
+                    && ends_at.is_some_and(|at| at <= server.now()) =>
+                {
+                    break End::TimedOut;
+                }
                 Tried::Reply(mut reply) => {
                     out.append(&mut reply);
                     return Ok(());
@@ -185,8 +224,9 @@ impl Session {
                 Tried::Gone => break End::Closed,
                 Tried::Nothing => {}
             }
-            let mut step = Step::End(End::Closed);
-            call.cx.now_ms = server.wait(&mut || step = place.step());
+            let step = place.step(server.now());
+            let limit = if let Step::Sleep(limit) = step { limit } else { Duration::ZERO };
+            call.cx.now_ms = server.await_alarm(&place.alarm, limit);
             self.cx.now_ms = call.cx.now_ms;
             tried = match step {
                 Step::End(end) => break end,
@@ -234,7 +274,7 @@ impl Session {
     }
 
     fn try_once(&self, call: Call<'_>, server: &mut dyn Server) -> Tried {
-        if server.has_client_ended() {
+        if server.has_client_ended() && !mutant!("a pop for a client that has gone") {
             return Tried::Gone;
         }
         let reply = server.execute(vec![self.request_of(call, None)]).concat();

@@ -122,13 +122,17 @@ impl CallContext {
     /// Checks that no server is too old for collections and databases.
     pub(crate) fn check_level(&self) -> Outcome<()> {
         let text = "ERR collections and databases need Ringcask 0.1.6 or later on all servers";
-        if self.has_collections { Ok(()) } else { Err(text.into()) }
+        if self.has_collections || mutant!("collections below their format level") {
+            Ok(())
+        } else {
+            Err(text.into())
+        }
     }
 
     pub(crate) fn check_key_len(&self, key: &[u8]) -> Outcome<()> {
         match key.len() {
             0 => Err("ERR a key has at least one byte".into()),
-            _ if bitcask::reserved::is_reserved(key) => {
+            _ if bitcask::reserved::is_reserved(key) && !mutant!("a client writes a page") => {
                 Err("ERR this key is reserved for the servers".into())
             }
             len if len > self.key_len_max => {
@@ -348,8 +352,8 @@ impl<'a> Call<'a> {
             current => run(self, current, &mut writer),
         };
         let change = change.and_then(|change| match change.makes_a_head(current) {
-            true => Err(Failure::RESERVED_VALUE),
-            false => Ok(change),
+            true if !mutant!("a string that begins like a head") => Err(Failure::RESERVED_VALUE),
+            _ => Ok(change),
         });
         change.unwrap_or_else(|Failure(text)| {
             out.truncate(begin);

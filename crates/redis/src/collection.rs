@@ -214,7 +214,7 @@ impl<'k> Database<'k> {
         let last_page = if id.is_some() { pages.last.get() } else { 0 };
         let head = Head { kind, id, last_page, page_count, meta, roots: [main.root, second.root] };
         keyspace.put(&name, exists.then(|| (head.to_bytes(), expires_at_ms)))?;
-        if exists && is_ready {
+        if exists && is_ready && !mutant!("a push without a hint") {
             keyspace.emit(Notice::Ready(name));
         }
         Ok(())
@@ -225,7 +225,10 @@ impl<'k> Database<'k> {
     pub(crate) fn copy(&self, from: &[u8], to: &[u8], is_moved: bool) -> Outcome<()> {
         let Some((head, expires_at_ms)) = self.head(from)? else { return Ok(()) };
         let mut collection = self.collection(to.to_vec(), head, expires_at_ms);
-        match collection.id.filter(|id| is_moved && id.slot() == token_of(to).slot()) {
+        let is_there = |id: &PagesId| {
+            id.slot() == token_of(to).slot() || mutant!("pages left in another slot")
+        };
+        match collection.id.filter(|id| is_moved && is_there(id)) {
             Some(id) => self.keyspace.borrow_mut().put(&id.anchor(), Some((to.to_vec(), None)))?,
             None => {
                 [&collection.main, &collection.second].into_iter().for_each(Tree::copy_pages);

@@ -78,7 +78,8 @@ impl Exchange {
             self.shared.blocked.hint(name);
             self.peers.hint(name);
         }
-        let is_sent = !envelope.messages.is_empty() && await_commit();
+        let is_sent = !envelope.messages.is_empty()
+            && (mutant!("a message sent before its commit") || await_commit());
         envelope.reply_with(if is_sent { self.send(&envelope.messages) } else { Vec::new() }).into()
     }
 
@@ -111,6 +112,7 @@ impl Shared {
     /// Takes what another server has sent to all, and returns the answer. After a gap in its
     /// messages all subscribers are disconnected, so that none waits for one of them (R56).
     pub fn hear(&self, has_gap: bool, hints: &[Arg<'_>], words: &[Arg<'_>]) -> Vec<u8> {
+        let has_gap = has_gap && !mutant!("subscribers kept after a gap");
         if has_gap && let count @ 1.. = self.subscriptions.disconnect_all() {
             log::warn!(
                 "disconnected {count} subscribers, because messages of another server were lost"

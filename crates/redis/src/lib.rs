@@ -24,9 +24,13 @@
 //! | `commands/script/`, `script_cache` | Lua; the scripts that a server knows |
 //! | `listings` | `KEYS` in scripts |
 //! | `clients`, `stats` | what `CLIENT LIST`, `SLOWLOG` and `INFO commandstats` show |
+//! | `mutants` | defects that the simulator plants |
 //! | `glob` | patterns such as `user:*` |
 //!
 //! The replies and error texts are those of Redis 7.0. `docs/REDIS.md` lists the differences.
+
+#[macro_use]
+mod mutants;
 
 mod blocking;
 mod call;
@@ -56,6 +60,7 @@ mod tests;
 mod tree;
 mod waiters;
 
+pub use blocking::Alarm;
 pub use call::{
     CROSS_SLOT, Call, CallContext, Failure, NOT_EXECUTED, Outcome, RESULT_GONE, WRONG_TYPE,
 };
@@ -68,6 +73,8 @@ pub use commands::script::SHORT_RUN_MAX;
 pub use envelope::Notices;
 pub use exchange::{Exchange, Peers};
 pub use keyspace::{REPLY_LEN_MAX, Records, Version};
+#[cfg(feature = "mutants")]
+pub use mutants::IS_PLANTED;
 pub use permissions::NO_LOGIN;
 pub use request::Request;
 pub use server::{CURSOR_END, Facts, KeyPage, Member, Server, Shared};

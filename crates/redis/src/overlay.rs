@@ -51,7 +51,8 @@ fn change_len(key: &[u8], written: &Written) -> usize {
 
 /// Returns what must be noted about a change to `key`, unless its way back is complete.
 fn open_undo<'s>(savepoint: &'s mut Option<Savepoint>, key: &[u8]) -> Option<&'s mut Undo> {
-    let undo = savepoint.as_mut()?.undos.entry(key.to_vec()).or_default();
+    // The way back to no changes needs no notes.
+    let undo = savepoint.as_mut().filter(|it| it.len > 0)?.undos.entry(key.to_vec()).or_default();
     undo.replaced.is_none().then_some(undo)
 }
 
@@ -203,6 +204,9 @@ impl Keyspace for Overlay<'_> {
         };
         self.len = len;
         self.notices.truncate(notice_count);
+        if len == 0 {
+            self.changes.clear();
+        }
         for (key, Undo { replaced, edits, .. }) in undos {
             let present = self.changes.remove(&key);
             let Some(mut written) = replaced.unwrap_or(present) else { continue };

@@ -2,8 +2,9 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use crate::blocking::Blocked;
+use crate::blocking::{Alarm, Blocked};
 use crate::call::Outcome;
 use crate::clients::Clients;
 use crate::exchange::Exchange;
@@ -127,6 +128,16 @@ pub trait Server {
     /// Sends the replies so far, and calls `wait`, whose time counts for no command. Requests get
     /// their full time afterwards. Returns the time of day in milliseconds.
     fn wait(&mut self, wait: &mut dyn FnMut()) -> u64;
+
+    /// [Waits](Self::wait) until the alarm rings, at most for `limit`.
+    fn await_alarm(&mut self, alarm: &Alarm, limit: Duration) -> u64 {
+        self.wait(&mut || _ = alarm.wait(limit))
+    }
+
+    /// Returns the time by which blocked clients go.
+    fn now(&self) -> Instant {
+        Instant::now()
+    }
 
     /// Returns whether the client has closed the connection. It costs a system call.
     fn has_client_ended(&self) -> bool;

@@ -108,7 +108,8 @@ impl Waiters {
     pub(crate) fn hint(&mut self, name: &[u8]) -> Vec<i64> {
         let queues = self.queues.get(name).into_iter().flatten();
         let firsts = queues.flat_map(|(wanted, queue)| {
-            queue.values().take(if *wanted == Wanted::Stream { usize::MAX } else { 1 })
+            let is_for_all = *wanted == Wanted::Stream && !mutant!("one reader of a stream woken");
+            queue.values().take(if is_for_all { usize::MAX } else { 1 })
         });
         firsts.filter_map(|place| make_due(&mut self.clients, *place)).collect()
     }
@@ -131,6 +132,7 @@ impl Waiters {
             };
             let all = waiter.names.iter().enumerate();
             let polled = all.filter(|(_, name)| tries_all || is_first(name));
+            let polled = polled.filter(|_| !mutant!("waiters that rely on hints"));
             waiter.due.extend(polled.map(|(index, _)| index));
         }
         if waiter.due.is_empty() {
@@ -155,6 +157,7 @@ impl Waiters {
             let queue = queues.entry(waiter.wanted).or_default();
             queue.remove(&waiter.ticket);
             let has_turn = waiter.due.contains(&index) || waiter.trying.contains(&index);
+            let has_turn = has_turn && !mutant!("a turn that is not passed on");
             let next =
                 queue.values().next().filter(|_| has_turn && waiter.wanted != Wanted::Stream);
             woken.extend(next.and_then(|place| make_due(&mut self.clients, *place)));

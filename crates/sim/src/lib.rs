@@ -5,6 +5,7 @@
 //! | `history`, `check`, `wishes` | what clients saw, the checkers for it, and the workload |
 //! | `world` | whole clusters from a seed; it lists the simulator's other files |
 //! | `swim` | gossip alone, among up to thousands of servers |
+//! | `queues` | Redis clients that block, publish and scan, at servers that share a model of the store |
 //! | `one_server` | one server, whose peers and ECS a test plays by hand |
 //! | `pool` | runs seeds on all processors |
 //!
@@ -83,6 +84,8 @@ pub mod plan;
 pub mod pool;
 #[cfg(feature = "simulator")]
 pub mod queue;
+#[cfg(feature = "simulator")]
+pub mod queues;
 #[cfg(feature = "simulator")]
 pub mod reads;
 #[cfg(feature = "simulator")]

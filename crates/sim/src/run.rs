@@ -151,6 +151,9 @@ impl World {
         self.check_end();
         self.check_pipelines();
         self.check_transactions();
+        if self.violation.is_none() && self.plan.has_transactions && self.plan.has_lists {
+            crate::queues::run(self.plan.seed).err().into_iter().for_each(|text| self.fail(text));
+        }
         let checked = || match self.plan.has_clearings {
             true => crate::check::check_registers(&self.history),
             false => crate::check::check(&self.history).map(drop),

@@ -150,8 +150,9 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let transactions = if args.has_transactions { " --transactions" } else { "" };
     let lists = if args.has_lists { " --lists" } else { "" };
     let ecs = if args.has_group { " --ecs" } else { "" };
+    let elastic = if args.is_elastic { " --elastic" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{ecs}{clearings} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{ecs}{elastic}{clearings} --trace\n"
     ));
 }
 

@@ -96,7 +96,9 @@ fn outcome_of(changes: &[Change]) -> Outcome {
 
 impl Ran {
     fn has_put(&self) -> bool {
-        self.changes.iter().any(|change| change.state != NewState::Absent)
+        let is_put = |change: &Change| change.state != NewState::Absent;
+        let is_pop = || mutant!("a pop on a full disk") && !self.changes.iter().all(is_put);
+        self.changes.iter().any(is_put) && !is_pop()
     }
 
     /// Returns the bytes of its changes, as [`CHANGES_LEN_MAX`] counts them.

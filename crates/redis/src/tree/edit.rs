@@ -30,7 +30,10 @@ impl Tree<'_> {
     /// Stores a key's value, and returns the old one.
     pub(crate) fn put(&mut self, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
         let (rank, old) = self.find(key);
-        self.insert((Place::Key(key), rank), (key, value), old.is_some());
+        // The result is discarded after a miss, and the search has asked for all pages on the way.
+        if !self.pages.has_missed.get() {
+            self.insert((Place::Key(key), rank), (key, value), old.is_some());
+        }
         old
     }
 
@@ -73,14 +76,21 @@ impl Tree<'_> {
             let span = next.start..if new.is_replacing { next.end } else { next.start };
             (span, encode(new.key, new.value))
         } else {
-            let (positions, entry) = place.child_in(node)?;
-            let old = self.pages.load(entry.child(), node.level, true)?;
-            let mut child = Node::clone(&old);
-            self.insert_below(&mut child, place.after(positions.start), new)?;
-            (
-                entry.span.clone(),
-                self.store((entry.key, Some((entry.child(), &old))), child, new.end),
-            )
+            let (start, entry) = place.child_in(node)?;
+            let Child { page, count } = entry.child();
+            let (mut child, stored) = self.pages.take(entry.child(), node.level)?;
+            if self.insert_below(Rc::make_mut(&mut child), place.after(start), new).is_none() {
+                stored.is_none().then(|| self.pages.put(page, child));
+                return None;
+            }
+            let bytes = if child.is_overfull(self.pages.len_max(&child)) {
+                let old = Some((entry.child(), stored.as_deref()));
+                self.store((entry.key, old), Rc::unwrap_or_clone(child), new.end)
+            } else {
+                (stored.as_ref() != Some(&child)).then(|| self.pages.put(page, child));
+                Child { page, count: count + usize::from(!new.is_replacing) }.encode(entry.key)
+            };
+            (entry.span, bytes)
         };
         node.replace(span, &bytes);
         Some(())
@@ -92,16 +102,16 @@ impl Tree<'_> {
     }
 
     /// Stores a node in as many pages as it needs, and returns their entries for its parent. It has this
-    /// key there, and takes the place of an old node. A part that equals that one is not written again.
+    /// key there, and takes the place of an old node. A part that equals the stored one is not written again.
     fn store(
         &self,
-        (key, old): (&[u8], Option<(Child, &Node)>),
+        (key, old): (&[u8], Option<(Child, Option<&Node>)>),
         node: Node,
         end: Option<End>,
     ) -> Vec<u8> {
         let mut parts = Vec::new();
         self.split((key.to_vec(), node), end, &mut parts);
-        let same = parts.iter().position(|(_, part)| old.is_some_and(|(_, old)| old == part));
+        let same = parts.iter().position(|(_, part)| old.and_then(|old| old.1) == Some(part));
         let mut page = old.filter(|_| same.is_none()).map(|(child, _)| child.page);
         let entries = parts.into_iter().enumerate().map(|(index, (key, part))| match old {
             Some((child, _)) if same == Some(index) => child.encode(&key),

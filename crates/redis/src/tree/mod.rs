@@ -62,19 +62,25 @@ pub(crate) struct Tree<'s> {
 }
 
 impl Place<'_> {
-    /// Returns the child of an inner node to which it belongs, with the positions of its elements.
-    fn child_in<'n>(self, node: &'n Node) -> Option<(Range<usize>, Entry<'n>)> {
-        let is_reached = |(positions, entry): &(Range<usize>, Entry<'_>)| match self {
-            Self::Key(key) => positions.start == 0 || entry.key <= key,
-            Self::Index(index) => positions.start <= index,
-        };
-        node.counted().take_while(is_reached).last()
+    /// Returns the child of an inner node to which it belongs, and how many elements are before that.
+    fn child_in<'n>(self, node: &'n Node) -> Option<(usize, Entry<'n>)> {
+        let mut entries = node.entries();
+        let (mut start, mut found) = (0_usize, entries.next()?);
+        for entry in entries {
+            let end = start.saturating_add(found.child().count);
+            match self {
+                Self::Key(key) if is_before(key, entry.key) => break,
+                Self::Index(index) if index < end => break,
+                _ => (start, found) = (end, entry),
+            }
+        }
+        Some((start, found))
     }
 
     /// Returns the first entry of a leaf that is not before it, with its position.
     fn entry_in<'n>(self, leaf: &'n Node) -> Option<(usize, Entry<'n>)> {
         leaf.entries().enumerate().find(|(position, entry)| match self {
-            Self::Key(key) => entry.key >= key,
+            Self::Key(key) => !is_before(entry.key, key),
             Self::Index(index) => *position == index,
         })
     }
@@ -106,8 +112,11 @@ impl<'s> Tree<'s> {
                 };
                 return (rank + position, (entry.key == key).then(|| entry.value.to_vec()));
             }
-            let below = Place::Key(key).child_in(node).and_then(|(positions, entry)| {
-                rank += positions.start;
+            let below = Place::Key(key).child_in(node).and_then(|(start, entry)| {
+                rank += start;
+                if mutant!("a rank counted from the leaves") {
+                    self.each(0..rank, Order::Ascending, |_, _| ());
+                }
                 self.pages.load(entry.child(), node.level, true)
             });
             if below.is_none() {
@@ -195,6 +204,11 @@ impl<'s> Tree<'s> {
             self.pages.store(Some(child.page), Rc::unwrap_or_clone(below));
         }
     }
+}
+
+/// Compares keys. Most differ within a few bytes, which is too soon for `memcmp` to pay.
+fn is_before(a: &[u8], b: &[u8]) -> bool {
+    a.iter().zip(b).find(|(a, b)| a != b).map_or(a.len() < b.len(), |(a, b)| a < b)
 }
 
 /// Returns which of the positions `all` are in `range`, counted from the first of them.

@@ -47,14 +47,24 @@ pub(crate) fn put_number(mut number: u64, out: &mut Vec<u8>) {
 }
 
 /// Takes a number from the front of `bytes`.
-#[inline]
+#[inline(always)]
 pub(crate) fn take_number(bytes: &mut &[u8]) -> Option<u64> {
+    let (number, rest) = match **bytes {
+        [low @ ..0x80, ref rest @ ..] => (low.into(), rest),
+        [low, high @ ..0x80, ref rest @ ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, rest),
+        _ => long_number(bytes)?,
+    };
+    *bytes = rest;
+    Some(number)
+}
+
+/// Returns the number at the front of `bytes`, and the rest.
+fn long_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let mut number = 0;
-    for shift in (0..u64::BITS).step_by(7) {
-        let byte = *bytes.split_off_first()?;
-        number |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(number);
+    for (index, byte) in bytes.iter().enumerate().take(u64::BITS.div_ceil(7) as usize) {
+        number |= u64::from(byte & 0x7f) << (7 * index);
+        if *byte < 0x80 {
+            return Some((number, bytes.split_at(index + 1).1));
         }
     }
     None
@@ -72,7 +82,7 @@ pub(crate) fn take_bytes<'b>(bytes: &mut &'b [u8]) -> Option<&'b [u8]> {
     bytes.split_off(..len)
 }
 
-#[inline]
+#[inline(always)]
 fn take_len(bytes: &mut &[u8]) -> Option<usize> {
     take_number(bytes)?.try_into().ok()
 }
@@ -88,14 +98,19 @@ pub(super) fn encode(key: &[u8], value: &[u8]) -> Vec<u8> {
 impl Child {
     /// Returns the bytes of its entry.
     pub(super) fn encode(self, key: &[u8]) -> Vec<u8> {
-        let mut value = Vec::new();
-        [self.page, self.count as u64].into_iter().for_each(|it| put_number(it, &mut value));
-        encode(key, &value)
+        let numbers = [self.page, self.count as u64];
+        let value_len: u32 = numbers.iter().map(|it| (it | 1).ilog2() / 7 + 1).sum();
+        let mut out = Vec::with_capacity(key.len() + value_len as usize + 4);
+        [key.len() as u64, value_len.into()].into_iter().for_each(|it| put_number(it, &mut out));
+        out.extend_from_slice(key);
+        numbers.into_iter().for_each(|it| put_number(it, &mut out));
+        out
     }
 }
 
 impl Entry<'_> {
     /// Returns the child of an inner node's entry. One that cannot be read has no page.
+    #[inline]
     pub(super) fn child(&self) -> Child {
         let mut rest = self.value;
         let both = take_number(&mut rest).zip(take_len(&mut rest));
@@ -138,14 +153,14 @@ impl Node {
 
     /// Returns the number of elements below it.
     pub(super) fn count(&self) -> usize {
-        self.counted().last().map_or(0, |(positions, _)| positions.end)
+        match self.level {
+            0 => self.entries().count(),
+            _ => self.entries().fold(0, |sum, entry| sum.saturating_add(entry.child().count)),
+        }
     }
 
     pub(super) fn replace(&mut self, span: Range<usize>, bytes: &[u8]) {
-        let tail = self.bytes.split_off(span.end);
-        self.bytes.truncate(span.start);
-        self.bytes.extend_from_slice(bytes);
-        self.bytes.extend_from_slice(&tail);
+        self.bytes.splice(span, bytes.iter().copied());
     }
 
     /// Returns whether it has more than `len_max` bytes, and can be split.

@@ -4,6 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use foldhash::HashMap;
+
 use super::node::{Child, Node};
 
 /// Where stored pages come from.
@@ -27,7 +29,10 @@ pub(crate) struct Pages<'s> {
     pub(crate) count: Cell<u64>,
     /// Whether a tree was changed, perhaps only in its root.
     pub(crate) has_changed: Cell<bool>,
-    read: RefCell<BTreeMap<u64, Rc<Node>>>,
+    /// Whether a page could not be read.
+    pub(super) has_missed: Cell<bool>,
+    /// `None`: the page could not be read.
+    read: RefCell<HashMap<u64, Option<Rc<Node>>>>,
     /// `None` deletes a page.
     pub(crate) changes: RefCell<BTreeMap<u64, Option<Rc<Node>>>>,
 }
@@ -46,6 +51,7 @@ impl<'s> Pages<'s> {
             last: last.into(),
             count: count.into(),
             has_changed: false.into(),
+            has_missed: false.into(),
             read: RefCell::default(),
             changes: RefCell::default(),
         }
@@ -58,21 +64,36 @@ impl<'s> Pages<'s> {
     /// Returns a child of a node on `level`. It stays in memory if it `is_kept`.
     pub(super) fn load(&self, child: Child, level: u8, is_kept: bool) -> Option<Rc<Node>> {
         let changed = self.changes.borrow().get(&child.page).cloned().flatten();
-        if let Some(node) = changed.or_else(|| self.read.borrow().get(&child.page).cloned())
-            && node.level + 1 == level
-        {
-            return Some(node);
+        match changed.map(Some).or_else(|| self.read.borrow().get(&child.page).cloned()) {
+            Some(Some(node)) if node.level + 1 == level => return Some(node),
+            Some(None) => return None,
+            _ => {}
         }
         let fits =
             |node: &Node| Some(node.level) == level.checked_sub(1) && node.count() == child.count;
-        let Some(node) = self.source.read(child.page).filter(fits).map(Rc::new) else {
+        let node = self.source.read(child.page).filter(fits).map(Rc::new);
+        if node.is_none() {
+            self.has_missed.set(true);
             self.source.note_damage();
-            return None;
-        };
-        if is_kept {
-            self.read.borrow_mut().insert(child.page, Rc::clone(&node));
         }
-        Some(node)
+        if is_kept || node.is_none() {
+            self.read.borrow_mut().insert(child.page, node.clone());
+        }
+        node
+    }
+
+    /// Returns a child that is to be changed, and the same as it is stored. If it has changed before, it
+    /// is taken out of the changes instead, so that it needs no copy. The caller must put it back.
+    pub(super) fn take(&self, child: Child, level: u8) -> Option<(Rc<Node>, Option<Rc<Node>>)> {
+        let node = self.load(child, level, true)?;
+        let changed = self.changes.borrow_mut().get_mut(&child.page).and_then(Option::take);
+        let stored = changed.is_none().then(|| Rc::clone(&node));
+        Some((node, stored))
+    }
+
+    /// Changes a page.
+    pub(super) fn put(&self, page: u64, node: Rc<Node>) {
+        self.changes.borrow_mut().insert(page, Some(node));
     }
 
     /// Stores a node, in a new page unless it has one.
@@ -83,7 +104,7 @@ impl<'s> Pages<'s> {
             self.last.get()
         });
         let child = Child { page, count: node.count() };
-        self.changes.borrow_mut().insert(page, Some(Rc::new(node)));
+        self.put(page, Rc::new(node));
         child
     }
 

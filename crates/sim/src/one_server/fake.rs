@@ -20,6 +20,8 @@ pub struct Fake {
     pub lens: BTreeMap<SlotId, u64>,
     /// Appends that are still taken.
     pub room: usize,
+    /// Whether it is full, but for its reserve.
+    pub is_low: bool,
     /// Calls that are durable on return, by name, each with how many slots it was for.
     pub calls: Vec<(&'static str, usize)>,
     /// Request floors that were raised.
@@ -32,6 +34,7 @@ impl Default for Fake {
             inner: SimStorage::new(4, Rng::with_seed(1)),
             unreadable: BTreeSet::new(),
             room: usize::MAX,
+            is_low: false,
             lens: BTreeMap::new(),
             calls: Vec::new(),
             request_floors: Vec::new(),
@@ -119,7 +122,7 @@ impl Storage for Fake {
     }
 
     fn is_full(&self) -> bool {
-        self.inner.is_full()
+        self.is_low || self.inner.is_full()
     }
 
     fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {

@@ -45,6 +45,14 @@ pub fn draw_keys(slot_count: u16, rng: &mut Rng) -> Vec<(SlotId, Bytes)> {
     [first, second].into_iter().chain(tagged.map(|key| place(1, key))).collect()
 }
 
+/// Returns the context of commands with tiny pages, and lets them see planted defects.
+pub fn context() -> CallContext {
+    redis::IS_PLANTED.get_or_init(|| cluster::is_planted);
+    let mut cx = CallContext::new(protocol::Limits::default());
+    cx.leaf_len_max = LEAF_LEN_MAX;
+    cx
+}
+
 /// Returns an element that no other request has. Those of one request have the same length.
 fn element(request: usize, index: usize) -> String {
     format!("{:-<1$}", format!("{request}.{index}"), [8, 16, 24, 40, 80][request % 5])
@@ -53,8 +61,8 @@ fn element(request: usize, index: usize) -> String {
 impl Command {
     /// Returns the shipped request.
     pub fn parse(&self, now_ms: u64) -> redis::Request<'_> {
-        let mut cx = CallContext::new(protocol::Limits::default());
-        (cx.now_ms, cx.database, cx.leaf_len_max) = (now_ms, self.database, LEAF_LEN_MAX);
+        let mut cx = context();
+        (cx.now_ms, cx.database) = (now_ms, self.database);
         let args = self.words.iter().map(|word| word.as_bytes().into());
         redis::Request::parse(args.collect(), cx).unwrap()
     }

@@ -38,6 +38,7 @@ use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
 use crate::world::World;
 use coordinators::{Coordinator, Look, Settling};
+pub use lists::context;
 use sweeps::Sweeping;
 pub use workload::is_of_transactions;
 use workload::{Kind, Program, Request, Run, Workload};

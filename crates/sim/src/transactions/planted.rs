@@ -38,6 +38,7 @@ fn transactions_are_strictly_serializable_and_happen_once_whatever_fails_r40() {
 
 /// Defects that lists find, each with its seed from `simulate --lists mutants`, or `--lists --mutant`.
 const FOUND_BY_LISTS: &[(&str, &str, u64)] = &[
+    ("pages left in another slot", "R51", 1),
     ("a page changed without its head", "R52", 1),
     ("pending pages overlooked", "R52", 1),
     ("a page newer than its head refused", "R52", 19),
@@ -65,9 +66,15 @@ fn assert_found_by_lists(wanted: &str) {
     for (name, _, first) in FOUND_BY_LISTS.iter().filter(|(_, rule, _)| *rule == wanted) {
         assert_found(name, *first, Plan::with_lists);
     }
-    for (name, _) in COLLECTION_MUTANTS.iter().filter(|(_, rule)| *rule == wanted) {
+}
+
+#[test]
+fn every_defect_of_collections_is_planted_by_some_test() {
+    for (name, _) in COLLECTION_MUTANTS {
         let by_hand = include_str!("../../../cluster/tests/machine/sweeps.rs");
-        let is_planted = FOUND_BY_LISTS.iter().any(|it| it.0 == *name) || by_hand.contains(name);
+        let is_planted = FOUND_BY_LISTS.iter().any(|it| it.0 == *name)
+            || crate::queues::tests::FOUND.iter().any(|it| it.0 == *name)
+            || by_hand.contains(name);
         assert!(is_planted, "no test plants {name:?}");
     }
 }
@@ -89,6 +96,11 @@ fn lists_keep_each_element_once_and_leave_no_garbage_whatever_fails_r52() {
 fn a_seed_gives_pages_the_same_names_each_time() {
     let plan = Plan { is_traced: true, faulty_for: SECOND, ..Plan::with_lists(3) };
     assert!(run::run(&plan).trace == run::run(&plan).trace);
+}
+
+#[test]
+fn pages_that_lie_in_another_slot_than_their_head_are_found_r51() {
+    assert_found_by_lists("R51");
 }
 
 #[test]

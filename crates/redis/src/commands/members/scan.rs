@@ -71,11 +71,12 @@ fn walk(
     if collection.is_compact() {
         collection.each_member(ALL, Order::Ascending, visit);
     } else if number_in(&order_of(cursor)) == cursor {
-        let start = collection.map().find(&order_of(cursor)).0;
+        let by_rank = usize::try_from(cursor).ok().filter(|_| mutant!("a cursor by rank"));
+        let start = by_rank.unwrap_or_else(|| collection.map().find(&order_of(cursor)).0);
         collection.map().scan(start..usize::MAX, Order::Ascending, |key, value| {
             let (order, member) = parts(key, ORDER_LEN);
             if seen_count >= count && number_in(order) != last {
-                next = number_in(order);
+                next = by_rank.map_or(number_in(order), |rank| (rank + seen_count) as u64);
                 return ControlFlow::Break(());
             }
             (seen_count, last) = (seen_count + 1, number_in(order));

@@ -1,0 +1,166 @@
+//! What must hold of all clients together.
+//!
+//! | rule | what must hold |
+//! |---|---|
+//! | R48 | before the upgrade, no record is a head or has a reserved name |
+//! | R57 | no client sleeps for long beside what it waits for |
+//! | R57 | at the end each pushed job is in its list or was in one reply |
+//! | R56 | a subscriber gets a publisher's messages once, in order, and only those of committed writes |
+//! | R56 | it gets all that were published after it had subscribed, or it is disconnected |
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+
+use resp::{Reply, read_reply};
+
+use super::store::{LISTS, STREAM};
+use super::{LATE_MAX, State, UPGRADED_AT};
+use crate::queue::{MS, Nanos, SECOND};
+
+/// The messages that a connection has got, and whether its server has closed it.
+#[derive(Clone, Debug, Default)]
+pub struct Inbox(Arc<(Mutex<Vec<String>>, AtomicBool)>);
+
+/// What a blocked client waits for.
+#[derive(Debug)]
+pub struct Wish {
+    pub keys: Vec<&'static str>,
+    /// For a reader of the stream: how many entries that had when the reader first slept.
+    pub entry_count: Option<usize>,
+    is_asleep: bool,
+    /// Since when it has slept beside something.
+    since: Option<Nanos>,
+}
+
+/// What the clients have done.
+#[derive(Debug, Default)]
+pub struct Log {
+    pub pushed: Vec<String>,
+    pub popped: Vec<String>,
+    /// The acknowledged messages, each with the time at which its publisher began.
+    pub published: BTreeMap<String, Nanos>,
+    /// Each with the time at which it was confirmed.
+    pub subscriptions: Vec<(Nanos, Inbox)>,
+    /// By the numbers of the clients.
+    pub wishes: BTreeMap<usize, Wish>,
+    violation: Option<String>,
+}
+
+/// Returns the strings in a reply, in their order.
+pub fn texts_in(reply: &[u8]) -> Vec<String> {
+    fn collect(reply: Reply<'_>) -> Vec<String> {
+        match reply {
+            Reply::Bulk(text) => vec![String::from_utf8_lossy(text).into_owned()],
+            Reply::Array(items) => items.into_iter().flat_map(collect).collect(),
+            _ => Vec::new(),
+        }
+    }
+    read_reply(reply).unwrap().map_or(Vec::new(), |(reply, _)| collect(reply))
+}
+
+impl Inbox {
+    pub fn is_closed(&self) -> bool {
+        self.0.1.load(Relaxed)
+    }
+}
+
+impl redis::Outlet for Inbox {
+    fn queue(&self, message: Arc<[u8]>) {
+        if let ([kind, _, payload], false) = (&texts_in(&message)[..], self.is_closed()) {
+            assert_eq!(kind, "message");
+            self.0.0.lock().unwrap().push(payload.clone());
+        }
+    }
+
+    fn flush(&self) {}
+
+    fn close(&self) {
+        self.0.1.store(true, Relaxed);
+    }
+}
+
+impl Log {
+    pub fn fail(&mut self, what: String) {
+        self.violation.get_or_insert(what);
+    }
+
+    pub fn note_wish(&mut self, client: usize, keys: Vec<&'static str>) {
+        self.wishes.insert(client, Wish { keys, entry_count: None, is_asleep: false, since: None });
+    }
+
+    pub fn note_try(&mut self, client: usize) {
+        self.wishes.entry(client).and_modify(|wish| wish.is_asleep = false);
+    }
+}
+
+impl State {
+    /// Returns how long a client may sleep beside what it waits for. With mishaps, the one before it in
+    /// its queue may be stuck, and it tries by itself after ten polls.
+    pub(super) fn patience(&self) -> Nanos {
+        if self.mishap_rate == 0 { 100 * MS } else { 11 * SECOND + 2 * LATE_MAX }
+    }
+
+    pub(super) fn note_sleep(&mut self, client: usize) {
+        let entry_count = self.store.entry_count();
+        let wish = self.log.wishes.get_mut(&client).unwrap();
+        wish.is_asleep = true;
+        wish.entry_count.get_or_insert(entry_count);
+    }
+
+    pub(super) fn check_now(&mut self) -> Result<(), String> {
+        let is_new = |(name, value): (&Vec<u8>, &Vec<u8>)| {
+            names::is_head(value) || bitcask::reserved::is_reserved(name)
+        };
+        if self.now < UPGRADED_AT && self.store.records.iter().any(is_new) {
+            self.log.fail("R48: a record that an older server would take for damage".into());
+        }
+        let (now, patience, mut wishes) =
+            (self.now, self.patience(), std::mem::take(&mut self.log.wishes));
+        for (client, wish) in &mut wishes {
+            let has_something = match wish.keys[..] {
+                [STREAM] => wish.entry_count.is_some_and(|count| count < self.store.entry_count()),
+                _ => wish.keys.iter().any(|key| self.store.records.contains_key(key.as_bytes())),
+            };
+            wish.since = has_something.then(|| wish.since.unwrap_or(now));
+            if wish.is_asleep && wish.since.is_some_and(|since| now - since > patience) {
+                self.log.fail(format!("R57: client {client} sleeps beside a job: {wish:?}"));
+            }
+        }
+        self.log.wishes = wishes;
+        self.log.violation.take().map_or(Ok(()), |what| Err(format!("{what}, at {now} ns")))
+    }
+
+    /// Returns how many jobs and messages have reached their clients.
+    pub(super) fn check_end(&mut self) -> Result<(usize, usize), String> {
+        let left = LISTS.map(|list| texts_in(&self.store.ask(&["LRANGE", list, "0", "-1"])));
+        let (mut pushed, mut found) = (self.log.pushed.clone(), left.concat());
+        found.extend_from_slice(&self.log.popped);
+        [&mut pushed, &mut found].into_iter().for_each(|jobs| jobs.sort_unstable());
+        if pushed != found {
+            return Err(format!("R57: a job is lost or doubled:\n  {found:?}\n  of {pushed:?}"));
+        }
+        let counts = self.log.subscriptions.iter().map(|it| self.check_messages(it));
+        Ok((self.log.popped.len(), counts.sum::<Result<_, _>>()?))
+    }
+
+    /// Returns how many messages a subscriber has got.
+    fn check_messages(&self, (since, inbox): &(Nanos, Inbox)) -> Result<usize, String> {
+        let (got, mut last) = (inbox.0.0.lock().unwrap(), BTreeMap::new());
+        for message in &*got {
+            if !self.log.published.contains_key(message) {
+                return Err(format!("R56: message {message} tells of a write that was lost"));
+            }
+            let (publisher, number) = message.split_once('.').unwrap();
+            if last.insert(publisher, number) >= Some(number) {
+                return Err(format!("R56: message {message} is doubled or out of order"));
+            }
+        }
+        let got = BTreeSet::from_iter(&*got);
+        let is_missed = |(message, at): &(&String, &Nanos)| *at > since && !got.contains(message);
+        match self.log.published.iter().find(is_missed).filter(|_| !inbox.is_closed()) {
+            Some((message, _)) => Err(format!("R56: a subscriber waits for ever for {message}")),
+            None => Ok(got.len()),
+        }
+    }
+}

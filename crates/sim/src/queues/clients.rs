@@ -1,0 +1,196 @@
+//! What the clients do, and what each demands of its own replies.
+
+use std::collections::BTreeSet;
+
+use fastrand::Rng;
+
+use super::checks::texts_in;
+use super::connection::Connection;
+use super::store::{LISTS, STREAM};
+use super::{QUIET_AT, UPGRADED_AT};
+use crate::queue::{MS, Nanos, SECOND};
+
+pub type Client = fn(&mut Connection<'_>);
+
+/// A rank in [`MEMBER_COUNT`] members takes two walks from the root, and there are 60 leaves.
+const RANK_PAGE_COUNT_MAX: usize = 12;
+const MEMBER_COUNT: usize = 120;
+
+/// Draws how many clients there are of each kind.
+pub fn draw(rng: &mut Rng) -> Vec<Client> {
+    let kinds: [(Client, _); 7] = [
+        (produce, 1..=2),
+        (work, 1..=6),
+        (read_stream, 0..=4),
+        (publish, 0..=2),
+        (subscribe, 1..=3),
+        (scan, 0..=1),
+        (forge, 0..=1),
+    ];
+    kinds.into_iter().flat_map(|(client, counts)| vec![client; rng.usize(counts)]).collect()
+}
+
+fn is_error(reply: &[u8]) -> bool {
+    reply.starts_with(b"-")
+}
+
+impl Connection<'_> {
+    fn draw(&self, limit: u64) -> u64 {
+        self.host.state().rng.u64(..limit)
+    }
+
+    /// Pauses for up to `time`, often much shorter. Returns whether clients still begin new work.
+    fn rest(&self, time: Nanos) -> bool {
+        self.host.pause(self.draw(time) >> self.draw(8));
+        self.host.time() < QUIET_AT
+    }
+
+    fn fail(&self, what: String) {
+        self.host.state().log.fail(what);
+    }
+
+    /// Sends a command until it is not refused.
+    fn insist(&mut self, words: &[impl AsRef<[u8]>]) -> Vec<u8> {
+        std::iter::repeat_with(|| self.ask(words)).find(|it| !it.starts_with(b"-TRYAGAIN")).unwrap()
+    }
+
+    /// Sends a command that waits for these keys. Returns its reply, and how many entries the stream had
+    /// when it first slept.
+    fn block(&mut self, keys: &[&'static str], words: &[&str]) -> (Vec<String>, Option<usize>) {
+        self.host.state().log.note_wish(self.host.number, keys.to_vec());
+        let reply = self.ask(words);
+        let wish = self.host.state().log.wishes.remove(&self.host.number).unwrap();
+        (texts_in(&reply), wish.entry_count)
+    }
+}
+
+/// Pushes jobs, and adds entries to the stream. It begins before the upgrade.
+fn produce(client: &mut Connection<'_>) {
+    for round in 0.. {
+        if client.draw(3) == 0 {
+            client.ask(&["XADD", STREAM, "0-*", "field", "value"]);
+        } else {
+            let job = |index| format!("job {}.{round}.{index}", client.host.number);
+            let jobs: Vec<_> = (0..=client.draw(12) >> client.draw(4)).map(job).collect();
+            let head = ["LPUSH", LISTS[client.draw(2) as usize]].map(String::from);
+            if !is_error(&client.ask(&[&head[..], &jobs].concat())) {
+                client.host.state().log.pushed.extend(jobs);
+            }
+        }
+        if !client.rest(SECOND) {
+            return;
+        }
+    }
+}
+
+/// Pops jobs. Now and then it closes its connection while it waits.
+fn work(client: &mut Connection<'_>) {
+    let keys = [&LISTS[..], &LISTS[..1], &LISTS[1..]][client.draw(3) as usize];
+    let time_out = ["0", "0", "0.003", "0.2"][client.draw(4) as usize];
+    let time_max = [MS, 100 * MS, SECOND][client.draw(3) as usize];
+    loop {
+        let is_busy = client.rest(time_max);
+        if is_busy && client.draw(6) == 0 {
+            client.host.closes_at = client.host.time() + client.draw(200 * MS);
+        }
+        let time_out = if is_busy && client.draw(4) > 0 { time_out } else { "0" };
+        let (reply, _) = client.block(keys, &[&["BRPOP"], keys, &[time_out]].concat());
+        client.host.state().log.popped.extend(reply.into_iter().nth(1));
+        if client.host.closes_at < Nanos::MAX {
+            client.reopen();
+        }
+    }
+}
+
+/// Waits for the next entry of the stream, whose ids are 0-1, 0-2 and so on.
+fn read_stream(client: &mut Connection<'_>) {
+    while client.rest(SECOND) {
+        let (reply, count) =
+            client.block(&[STREAM], &["XREAD", "BLOCK", "0", "STREAMS", STREAM, "$"]);
+        let first = reply.get(1).map(|id| id["0-".len()..].parse::<usize>().unwrap());
+        if first.zip(count).is_some_and(|(first, count)| first > count + 1) {
+            client.fail(format!("R57: a reader of a stream misses the entries before {first:?}"));
+        }
+    }
+}
+
+/// Publishes numbered messages, by themselves or together with a write.
+fn publish(client: &mut Connection<'_>) {
+    client.host.pause(UPGRADED_AT);
+    for number in 0.. {
+        if !client.rest(SECOND) {
+            return;
+        }
+        let (message, at) = (format!("{}.{number:06}", client.host.number), client.host.time());
+        let is_plain = client.draw(2) == 0;
+        if !is_plain {
+            client.ask(&["MULTI"]);
+            client.ask(&["SET", "result", &message]);
+        }
+        client.host.may_lose_write = true;
+        client.ask(&["PUBLISH", "news", &message]);
+        if is_plain || !is_error(&client.ask(&["EXEC"])) {
+            client.host.state().log.published.insert(message, at);
+        }
+    }
+}
+
+/// Subscribes, and does so again when it is disconnected.
+fn subscribe(client: &mut Connection<'_>) {
+    client.host.pause(UPGRADED_AT);
+    while client.rest(SECOND) {
+        client.ask(&["SUBSCRIBE", "news"]);
+        let (at, inbox) = (client.host.time(), client.host.inbox.clone());
+        client.host.state().log.subscriptions.push((at, inbox.clone()));
+        client.host.pause_unless(1000 * SECOND, || inbox.is_closed());
+        client.reopen();
+    }
+}
+
+/// Scans a sorted set while it removes members that it has seen, and asks for a rank.
+fn scan(client: &mut Connection<'_>) {
+    client.host.pause(UPGRADED_AT);
+    // A long member keeps the set from being returned whole.
+    let all: Vec<_> =
+        (0..MEMBER_COUNT).map(|it| format!("{it:0>len$}", len = [65, 8][it.min(1)])).collect();
+    let pairs = all.iter().flat_map(|member| ["1", member]);
+    client.insist(&["ZADD", "ranks"].into_iter().chain(pairs).collect::<Vec<_>>());
+    let member = &all[client.draw(MEMBER_COUNT as u64) as usize];
+    let page_count = {
+        let store = &mut client.host.state().store;
+        store.ask(&["ZRANK", "ranks", member]);
+        store.page_count
+    };
+    if page_count > RANK_PAGE_COUNT_MAX {
+        client.fail(format!("R52: a rank takes {page_count} pages"));
+    }
+    let (mut cursor, mut seen) = ("0".to_owned(), BTreeSet::new());
+    loop {
+        let mut reply = texts_in(&client.insist(&["ZSCAN", "ranks", &cursor, "COUNT", "30"]));
+        cursor = reply.remove(0);
+        client.insist(&["ZREM", "ranks", &reply[0]]);
+        seen.extend(reply.into_iter().step_by(2));
+        if cursor == "0" {
+            break;
+        }
+    }
+    if seen.len() < all.len() {
+        client.fail(format!("R52: a scan skips {} members", all.len() - seen.len()));
+    }
+}
+
+/// Stores a copy of a head as a string, and overwrites a page.
+fn forge(client: &mut Connection<'_>) {
+    client.host.pause(UPGRADED_AT);
+    client.insist(&["RPUSH", "victim", &"x".repeat(100), &"y".repeat(100)]);
+    let head = client.host.state().store.records[&b"victim"[..]].clone();
+    let page = names::PagesId::in_head(&head).unwrap().page(1);
+    client.insist(&[&b"SET"[..], b"string", &head]);
+    client.insist(&[&b"SET"[..], &page, b"value"]);
+    if client.insist(&["TYPE", "string"]) != b"+none\r\n" {
+        client.fail("R51: a string is taken for a head".into());
+    }
+    if texts_in(&client.insist(&["LRANGE", "victim", "0", "-1"])).len() != 2 {
+        client.fail("R51: a client has damaged a collection".into());
+    }
+}
