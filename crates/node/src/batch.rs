@@ -30,7 +30,12 @@ type Then = Box<dyn FnOnce(Vec<Outcome>, Option<u64>) + Send>;
 
 /// The outcomes of some operations, by their positions.
 #[derive(Default)]
-pub struct Batch(Mutex<State>, AtomicBool);
+pub struct Batch {
+    state: Mutex<State>,
+    is_cut: AtomicBool,
+    /// The number of the connection whose order its operations keep.
+    pub(crate) sender: u64,
+}
 
 #[derive(Default)]
 struct State {
@@ -48,16 +53,15 @@ impl fmt::Debug for Batch {
 }
 
 impl Batch {
-    /// Makes `batch` an empty one for `count` outcomes. It keeps its memory, unless others still hold it.
-    pub fn renew(batch: &mut Arc<Self>, count: usize) {
+    /// Makes `batch` an empty one for `count` outcomes of the connection number `sender`. It keeps its
+    /// memory, unless others still hold it.
+    pub fn renew(batch: &mut Arc<Self>, count: usize, sender: u64) {
         if Arc::get_mut(batch).is_none() {
             *batch = Arc::default();
         }
-        let Some(Self(state, is_cut)) = Arc::get_mut(batch) else {
-            unreachable!("nobody else has it")
-        };
-        *is_cut.get_mut() = false;
-        let state = state.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let Some(batch) = Arc::get_mut(batch) else { unreachable!("nobody else has it") };
+        (*batch.is_cut.get_mut(), batch.sender) = (false, sender);
+        let state = batch.state.get_mut().unwrap_or_else(PoisonError::into_inner);
         state.outcomes.clear();
         state.outcomes.shrink_to(count.max(crate::BATCH_COUNT_MAX));
         state.outcomes.resize_with(count, || None);
@@ -66,15 +70,15 @@ impl Batch {
 
     /// Notes that one of its updates must run as a transaction. It is called under the state machine's lock.
     pub(crate) fn cut(&self) {
-        self.1.store(true, Ordering::Relaxed);
+        self.is_cut.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn is_cut(&self) -> bool {
-        self.1.load(Ordering::Relaxed)
+        self.is_cut.load(Ordering::Relaxed)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds outcomes, each for another position. No client may learn of them before `unsynced` is synced.

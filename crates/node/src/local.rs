@@ -25,6 +25,7 @@ use crate::clock;
 use crate::host::Node;
 use crate::operations::{Operation, Task};
 use crate::storage::engine_slot;
+use crate::transactions::batch_of;
 
 /// Longest record that the engine's cache keeps.
 const CACHED_LEN_MAX: usize = 4096;
@@ -258,8 +259,7 @@ impl Node {
         }
         let mut refusals: Vec<_> = reads.iter().map(|_| None).collect();
         if !gets.is_empty() {
-            let mut batch = Arc::default();
-            Batch::renew(&mut batch, gets.len());
+            let batch = batch_of(gets.len());
             self.submit(gets.iter().map(|(_, get)| *get), &batch);
             while !batch.wait(PERMIT_WAIT_MAX) && clock::now().since(now) < PERMIT_WAIT_MAX {}
             batch.take(|index, outcome| {

@@ -281,6 +281,7 @@ impl Core {
                 .into_iter()
                 .for_each(|it| self.effects.answers.push(&batch, it, refused()));
         }
+        self.machine.set_sender(batch.sender);
         let first = self.ops.add(batch, indexes);
         let event = |(op, (slot, key, ask))| Event::Client { op: OpId(op), slot, key, ask };
         self.step_all((first.0..).zip(operations).map(event));

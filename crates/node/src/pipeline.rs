@@ -40,7 +40,7 @@ pub trait Client<R> {
 #[derive(Debug)]
 pub struct Pipeline {
     node: Arc<Node>,
-    /// Selects the links to other servers.
+    /// The connection's number, which selects the links to other servers.
     number: u64,
     router: Router,
     actions: Vec<Action>,
@@ -209,7 +209,7 @@ impl Pipeline {
             let Try { is_update, request, is_retry, may_be_large, .. } = *it;
             Attempt { is_update, request, is_retry, may_be_large, is_first }
         };
-        Batch::renew(&mut self.batch, self.tries.len());
+        Batch::renew(&mut self.batch, self.tries.len(), self.number);
         if let [only @ Try { place: Place::Coordinator, id, .. }] = &self.tries[..]
             && let Some(request) = requests.get_mut(id.index)
         {

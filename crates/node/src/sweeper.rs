@@ -16,10 +16,11 @@ use cluster::{Epoch, Lsn, Owner, SlotId, Sweep, Update};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use names::PagesId;
 
-use crate::batch::{Batch, Outcome};
+use crate::batch::Outcome;
 use crate::host::Node;
 use crate::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 use crate::storage::engine_slot;
+use crate::transactions::batch_of;
 use crate::wall_clock;
 
 /// The pause between two rounds.
@@ -210,8 +211,7 @@ impl Sweeper<'_> {
 
     /// Gives updates to the state machine, and returns for each whether it was done.
     fn submit(&mut self, slot: SlotId, sweeps: &[Sweep]) -> Option<Vec<bool>> {
-        let (mut batch, mut done) = (Arc::default(), Vec::new());
-        Batch::renew(&mut batch, sweeps.len());
+        let (batch, mut done) = (batch_of(sweeps.len()), Vec::new());
         let anchors: Vec<_> = sweeps.iter().map(|sweep| sweep.id.anchor()).collect();
         let operations = sweeps.iter().zip(&anchors).enumerate().map(|(index, (program, key))| {
             let task = Task::Run { key, program, request: None, is_retry: false };

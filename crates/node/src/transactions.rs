@@ -33,10 +33,10 @@ const VOTE_CHECK_EVERY: std::time::Duration = std::time::Duration::from_micros(2
 /// Steps with their slots.
 pub(crate) type Steps = Vec<(SlotId, Step)>;
 
-/// Returns a batch for this many outcomes.
+/// Returns a batch for this many outcomes, whose order does not matter.
 pub(crate) fn batch_of(count: usize) -> Arc<Batch> {
     let mut batch = Arc::default();
-    Batch::renew(&mut batch, count);
+    Batch::renew(&mut batch, count, u64::MAX);
     batch
 }
 

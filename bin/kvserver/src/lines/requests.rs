@@ -98,11 +98,11 @@ impl<'a> ClientRequests<'a> {
     pub(super) fn submit(
         &self,
         (node, dialect): (&Arc<Node>, Dialect),
-        batch: &mut Arc<Batch>,
+        (batch, number): (&mut Arc<Batch>, u64),
         replies: &mut Replies,
     ) -> bool {
         node.prefetch(self.requests.iter().map(|it| (it.slot, &*it.key)), Intent::Write);
-        Batch::renew(batch, self.requests.len());
+        Batch::renew(batch, self.requests.len(), number);
         let all = self.requests.iter().enumerate();
         node.submit(
             all.map(|(index, it)| Operation { index, slot: it.slot, task: it.task() }),

@@ -436,8 +436,11 @@ impl LineSession {
         if requests.is_empty() {
             return;
         }
-        let is_answered =
-            requests.submit((&self.node, self.common.dialect), &mut self.batch, replies);
+        let is_answered = requests.submit(
+            (&self.node, self.common.dialect),
+            (&mut self.batch, self.number),
+            replies,
+        );
         if !is_answered {
             self.unsettled_writes.note(&requests.write_tokens, replies);
             self.unsettled_reads.note(&requests.read_tokens, replies);

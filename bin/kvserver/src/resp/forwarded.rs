@@ -198,7 +198,8 @@ impl net::Session for ForwardedSession {
         let jobs = all.iter().flatten().enumerate();
         let tries: Vec<_> = jobs.map(|(index, (job, attempt))| (index, job, *attempt)).collect();
         let mut outcomes: Vec<_> = tries.iter().map(|_| None).collect();
-        Batch::renew(&mut self.batch, tries.len());
+        // In a cluster, request ids keep the order of each connection.
+        Batch::renew(&mut self.batch, tries.len(), 0);
         self.node.try_here(tries.iter().copied(), &self.batch, &mut self.is_cut);
         self.node.wait_patiently(&self.batch, OUTCOME_MAX);
         self.batch.take(|index, outcome| {

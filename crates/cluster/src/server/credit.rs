@@ -20,7 +20,6 @@ use crate::followers::{Follower, Stage};
 use crate::rules::flow_control;
 use crate::server::credit_queue::Waiting;
 use crate::server::server_machine::{Context, Server};
-use crate::server::wait_queue::Operation;
 use crate::storage::Storage;
 use crate::types::{ServerId, SlotId};
 use crate::window::{Credit, is_small};
@@ -33,14 +32,7 @@ const PASSED_COUNT_MAX: usize = 256;
 
 impl Server {
     /// Begins an operation, or lets a write wait for credit. It waits before all others if it `has_waited` here once.
-    pub(super) fn admit(
-        &mut self,
-        slot: SlotId,
-        asked: Operation,
-        has_waited: bool,
-        cx: &mut Context<'_>,
-    ) {
-        let write = Waiting::new(slot, asked, cx.now);
+    pub(super) fn admit(&mut self, write: Waiting, has_waited: bool, cx: &mut Context<'_>) {
         let index = if has_waited || write.is_step() { 0 } else { self.credit_queue.count() };
         let may_begin = !write.is_write() || self.may_begin(&write, index, cx);
         if may_begin && self.take_turn(write.is_script, cx) {
@@ -52,7 +44,7 @@ impl Server {
 
     /// Begins an operation. If it meets a locked key, it waits at `index`. Returns whether it does.
     fn begin(&mut self, write: Waiting, index: usize, cx: &mut Context<'_>) -> bool {
-        let Waiting { slot, asked, since, is_script, awaited } = write;
+        let Waiting { slot, asked, since, sender, is_script, awaited } = write;
         let role_number = awaited.and_then(|awaited| awaited.upto).map(|(number, _)| number);
         let has_seen_votes = role_number == self.replica(slot).map(|replica| replica.role_number);
         // Only the direct path can change keys of several slots.
@@ -71,7 +63,7 @@ impl Server {
             Self::reply(asked.op, Reply::Refused(Refusal::Locked), cx);
             return false;
         }
-        let write = Waiting { slot, asked, since, is_script, awaited: Some(awaited) };
+        let write = Waiting { slot, asked, since, sender, is_script, awaited: Some(awaited) };
         let inserted = self.credit_queue.insert(index, write);
         inserted.map_err(|op| Self::reply(op, Reply::Refused(Refusal::Busy), cx)).is_ok()
     }
@@ -119,8 +111,9 @@ impl Server {
             // One that will be refused need not wait for that.
             Credit::Small | Credit::None => self.may_write(write.slot).is_err(),
         };
-        // A standalone server's writes have no client id, so only one line keeps each client's order.
-        let is_behind = self.config.is_standalone && before_count > 0
+        // A standalone server's writes have no client id, and its scripts may use any slots.
+        let is_behind = self.config.is_standalone
+            && self.credit_queue.has_same_sender(write, before_count)
             || self.credit_queue.precedes(write, before_count);
         flow_control::may_begin(has_credit)
             && !flow_control::must_stay_behind(is_behind && !write.is_step())
@@ -167,6 +160,12 @@ impl Server {
         // One that is not live yet will be sent all pending records in one piece.
         let is_expected = follower.counts() || !matches!(follower.stage, Stage::Away);
         if is_expected && !follower.is_live() { credit.min(Credit::Small) } else { credit }
+    }
+
+    /// Says which connection has sent the operations of the next steps. On a standalone server they then
+    /// pass those of other connections that wait for a lock. Without this, they pass none.
+    pub fn set_sender(&mut self, sender: u64) {
+        self.credit_queue.sender = Some(sender);
     }
 
     /// Returns how many writes wait for credit.

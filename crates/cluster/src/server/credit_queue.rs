@@ -18,6 +18,8 @@ pub(super) struct Waiting {
     pub(super) slot: SlotId,
     pub(super) asked: Operation,
     pub(super) since: Time,
+    /// The connection that has sent it, if that is known.
+    pub(super) sender: Option<u64>,
     /// Whether it is a script or a transaction, which may use any keys of its slot.
     pub(super) is_script: bool,
     /// The locked key that it has met.
@@ -30,6 +32,8 @@ pub(super) struct CreditQueue {
     writes: VecDeque<Waiting>,
     counts: BTreeMap<SlotId, usize>,
     len: usize,
+    /// The connection whose operations arrive now, if the host says.
+    pub(super) sender: Option<u64>,
 }
 
 impl Waiting {
@@ -38,7 +42,7 @@ impl Waiting {
             Ask::Update { update, .. } => update.0.is_script(),
             Ask::Get | Ask::Put { .. } | Ask::Delete { .. } | Ask::Step(_) => false,
         };
-        Self { slot, asked, since, is_script, awaited: None }
+        Self { slot, asked, since, sender: None, is_script, awaited: None }
     }
 
     /// Returns whether it is a step of a transaction. Steps and other operations pass each other,
@@ -81,6 +85,13 @@ impl CreditQueue {
     pub(super) fn precedes(&self, write: &Waiting, count: usize) -> bool {
         self.counts.contains_key(&write.slot)
             && self.writes.iter().take(count).any(|earlier| earlier.is_related(write))
+    }
+
+    /// Returns whether one of the first `count` writes may have come from the connection of `write`.
+    pub(super) fn has_same_sender(&self, write: &Waiting, count: usize) -> bool {
+        let may_be_same =
+            |earlier: &Waiting| earlier.sender.zip(write.sender).is_none_or(|(a, b)| a == b);
+        self.writes.iter().take(count).any(|earlier| !earlier.is_step() && may_be_same(earlier))
     }
 
     /// Adds a write at a position.

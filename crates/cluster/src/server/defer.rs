@@ -12,6 +12,7 @@
 
 use crate::event::{Ask, Refusal, Reply};
 use crate::replica::Phase;
+use crate::server::credit_queue::Waiting;
 use crate::server::server_machine::{Context, Server};
 use crate::server::wait_queue::{DEFER_MAX, Operation, Waits};
 use crate::types::{SlotId, Time};
@@ -36,7 +37,11 @@ impl Server {
         let line = if is_read { &mut self.deferred_reads } else { &mut self.deferred };
         let refused = if must_wait { line.push(slot, asked, cx.now).err() } else { Some(asked) };
         if let Some(asked) = refused {
-            self.admit(slot, asked, false, cx);
+            self.admit(
+                Waiting { sender: self.credit_queue.sender, ..Waiting::new(slot, asked, cx.now) },
+                false,
+                cx,
+            );
         }
     }
 
@@ -80,7 +85,7 @@ impl Server {
             // One that waited for leases has had its turn, and later ones may be waiting for credit.
             let was_admitted = self.deferred.unleased.contains(&slot);
             let Some(asked) = self.deferred.pop(slot, cx.now) else { break };
-            self.admit(slot, asked, was_admitted, cx);
+            self.admit(Waiting::new(slot, asked, cx.now), was_admitted, cx);
         }
         while let Some(key) = self.deferred_reads.first(slot).cloned()
             && !self.is_read_soon(slot, &key, cx.now)

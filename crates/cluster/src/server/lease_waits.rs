@@ -26,6 +26,7 @@
 
 use crate::event::Reply;
 use crate::replica::{Phase, Primary, RoleState};
+use crate::server::credit_queue::Waiting;
 use crate::server::member_changes::requested_learner;
 use crate::server::server_machine::{Context, Server};
 use crate::server::wait_queue::{DEFER_MAX, Operation};
@@ -95,6 +96,6 @@ impl Server {
             let value = record.and_then(|record| Some((record.value?, record.lsn)));
             return Self::reply(asked.op, Reply::Value(value), cx);
         }
-        self.admit(slot, asked, false, cx);
+        self.admit(Waiting::new(slot, asked, cx.now), false, cx);
     }
 }
