@@ -7,7 +7,7 @@ use std::{fs, thread};
 use resp::{Reply, read_reply};
 
 use crate::harness::resp::Resp;
-use crate::harness::{Cluster, Server, figure};
+use crate::harness::{Cluster, Server, Setup, figure};
 
 const SYNC: [&str; 2] = ["--sync", "never"];
 
@@ -74,6 +74,17 @@ fn a_change_beyond_15_mib_is_refused_whole_in_a_cluster_with_the_name_of_the_lim
     assert_eq!(connection.number("EXISTS other"), Some(0));
     assert_eq!(connection.number("LLEN list"), Some(16));
     assert!(connection.words("RPOP list").contains("element 15"));
+}
+
+#[test]
+fn a_cluster_returns_a_list_beyond_its_64_mib_for_values() {
+    let cluster = Setup::of(3).with_servers(&SYNC).start();
+    cluster.wait_until_settled();
+    let mut connection = Resp::connect(cluster.servers[0].address());
+    push(&mut connection, "list", 4200, 16 << 10);
+    assert!(
+        elements(&mut connection, "list").into_iter().eq((0..4200).map(|it| element(it, 16 << 10)))
+    );
 }
 
 #[test]

@@ -341,7 +341,10 @@ impl Transaction {
         let claimed_len =
             self.plan.small_len_max.map_or(self.plan.claimed_len, |len| len * PAGE_COST);
         match self.phase {
-            Phase::Reading if len > self.read_len_max() => self.refuse(Refusal::TooLarge, cx),
+            // Pages come in many rounds, and with a claim.
+            Phase::Reading if len - pages_len > self.read_len_max() => {
+                self.refuse(Refusal::TooLarge, cx)
+            }
             Phase::Reading if is_large => {
                 self.end(Outcome::Large(len.saturating_mul(self.use_count_max)), cx);
             }

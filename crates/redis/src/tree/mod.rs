@@ -35,6 +35,10 @@ pub(crate) use pages::{Pages, Source};
 /// twice as many with each run, and not much more than a scan needs that ends early.
 const MISS_COUNT_MAX: isize = 32;
 
+/// A scan that needs all its pages may miss this many more, if they are known to be small: 128 MiB.
+/// Otherwise a long reply would be written in vain by a dozen runs.
+const SMALL_MISS_COUNT_MAX: usize = 1 << 17;
+
 /// A scan keeps all pages of a collection with so few. A compact hash is scanned for each field.
 const KEPT_COUNT_MAX: u64 = 32;
 
@@ -145,7 +149,8 @@ impl<'s> Tree<'s> {
         order: Order,
         mut visit: impl FnMut(&[u8], &[u8]),
     ) {
-        self.scan(range, order, |key, value| {
+        let credit = &mut (MISS_COUNT_MAX, SMALL_MISS_COUNT_MAX);
+        _ = self.scan_below(&self.root, (range, order), credit, &mut |key, value| {
             visit(key, value);
             ControlFlow::Continue(())
         });
@@ -158,14 +163,15 @@ impl<'s> Tree<'s> {
         order: Order,
         mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) {
-        _ = self.scan_below(&self.root, (range, order), &mut { MISS_COUNT_MAX }, &mut visit);
+        _ = self.scan_below(&self.root, (range, order), &mut (MISS_COUNT_MAX, 0), &mut visit);
     }
 
+    /// `credit` is how many more pages it may miss: any, and small ones.
     fn scan_below(
         &self,
         node: &Node,
         (range, order): (Range<usize>, Order),
-        credit: &mut isize,
+        credit: &mut (isize, usize),
         visit: Visit<'_>,
     ) -> ControlFlow<()> {
         let parts = node.counted().filter_map(|(all, entry)| Some((part_of(&range, &all)?, entry)));
@@ -182,10 +188,15 @@ impl<'s> Tree<'s> {
             let is_kept = node.level > 1 || part.len() < entry.child().count || part.len() == 1;
             let is_kept = is_kept || self.pages.count.get() <= KEPT_COUNT_MAX;
             let child = self.pages.load(entry.child(), node.level, is_kept);
-            *credit += if child.is_some() { 1 } else { -1 };
+            match child {
+                Some(_) => credit.0 += 1,
+                // Only a leaf with one element can be large.
+                None if entry.child().count > 1 && credit.1 > 0 => credit.1 -= 1,
+                None => credit.0 -= 1,
+            }
             match child {
                 Some(child) => self.scan_below(&child, (part, order), credit, visit)?,
-                None if *credit < 0 => return ControlFlow::Break(()),
+                None if credit.0 < 0 => return ControlFlow::Break(()),
                 None => {}
             }
         }

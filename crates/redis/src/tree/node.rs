@@ -30,6 +30,12 @@ pub(super) struct Entry<'n> {
     pub(super) value: &'n [u8],
 }
 
+/// The entries of a node with `len` bytes.
+pub(super) struct Entries<'n> {
+    rest: &'n [u8],
+    len: usize,
+}
+
 /// What an inner node knows of a child.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Child {
@@ -110,11 +116,24 @@ impl Child {
 
 impl Entry<'_> {
     /// Returns the child of an inner node's entry. One that cannot be read has no page.
-    #[inline]
+    #[inline(always)]
     pub(super) fn child(&self) -> Child {
         let mut rest = self.value;
         let both = take_number(&mut rest).zip(take_len(&mut rest));
         both.map_or_else(Child::default, |(page, count)| Child { page, count })
+    }
+}
+
+impl<'n> Iterator for Entries<'n> {
+    type Item = Entry<'n>;
+
+    /// A search spends most of its time here, and the compiler would leave it a call.
+    #[inline(always)]
+    fn next(&mut self) -> Option<Entry<'n>> {
+        let (start, rest) = (self.len - self.rest.len(), &mut self.rest);
+        let (key_len, value_len) = (take_len(rest)?, take_len(rest)?);
+        let (key, value) = (rest.split_off(..key_len)?, rest.split_off(..value_len)?);
+        Some(Entry { span: start..self.len - rest.len(), key, value })
     }
 }
 
@@ -132,14 +151,8 @@ impl Node {
         [&[self.level][..], &self.bytes].concat()
     }
 
-    pub(super) fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
-        let mut rest = &self.bytes[..];
-        std::iter::from_fn(move || {
-            let start = self.bytes.len() - rest.len();
-            let (key_len, value_len) = (take_len(&mut rest)?, take_len(&mut rest)?);
-            let (key, value) = (rest.split_off(..key_len)?, rest.split_off(..value_len)?);
-            Some(Entry { span: start..self.bytes.len() - rest.len(), key, value })
-        })
+    pub(super) fn entries(&self) -> Entries<'_> {
+        Entries { rest: &self.bytes, len: self.bytes.len() }
     }
 
     /// Returns its entries, each with the positions of its elements among those below this node.

@@ -176,15 +176,21 @@ impl<'d> Collection<'d> {
         order: Order,
         mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) {
+        self.main.scan(range, order, |key, value| {
+            let (member, value) = self.member_in(key, value);
+            visit(member, value)
+        });
+    }
+
+    /// Returns the member and its value in an entry of the main tree.
+    fn member_in<'e>(&self, key: &'e [u8], value: &'e [u8]) -> (&'e [u8], &'e [u8]) {
         let order_len = match self.kind {
             Kind::SortedSet => size_of::<f64>(),
             Kind::Set if self.is_compact() => size_of::<i64>(),
             _ => ORDER_LEN,
         };
-        self.main.scan(range, order, |key, value| {
-            let (order, member) = parts(key, order_len);
-            visit(member, if self.kind == Kind::SortedSet { order } else { value })
-        });
+        let (order, member) = parts(key, order_len);
+        (member, if self.kind == Kind::SortedSet { order } else { value })
     }
 
     /// Gives the members at some positions to `visit`, with their values.
@@ -194,9 +200,9 @@ impl<'d> Collection<'d> {
         order: Order,
         mut visit: impl FnMut(&[u8], &[u8]),
     ) {
-        self.scan_members(range, order, |member, value| {
+        self.main.each(range, order, |key, value| {
+            let (member, value) = self.member_in(key, value);
             visit(member, value);
-            ControlFlow::Continue(())
         });
     }
 
