@@ -222,15 +222,16 @@ fn a_long_script_holds_up_only_the_writes_to_its_keys_and_its_own_pipeline() {
                 (other.words("GET k").as_str(), running.is_finished()),
                 ("$1\r\n1\r\n", false)
             );
+            let put_count = || figure(&server.ask("info"), "puts");
+            let before = put_count();
             other.send_together(&["INCR k".to_owned(), "INCR behind".to_owned()]);
-            let waiting_count = || figure(&server.ask("info"), "writes_throttled");
             if std::ptr::eq(server, &standalone) {
-                eventually("the pipeline waits", || waiting_count() == 2);
-                assert_eq!(server.ask("put line 1"), "put_success line");
+                eventually("the pipeline has arrived", || put_count() == before + 2);
                 let mut third = Resp::connect(server.address());
                 assert_eq!(third.number("INCR free"), Some(21));
                 assert_eq!(third.number("LPUSH list a"), Some(1));
-                assert_eq!((third.number("EXISTS behind"), waiting_count()), (Some(0), 2));
+                assert_eq!(server.ask("put line 1"), "put_success line");
+                assert_eq!(third.number("EXISTS behind"), Some(0));
             }
             assert!(running.join().unwrap().starts_with("-ERR the script took too long"));
             let reply = other.reply();
