@@ -431,6 +431,7 @@ impl World {
         let fit: Vec<SlotId> = self.ecs.map.slots().filter(is_fit).map(|(at, _)| at).collect();
         let Some(slot) = self.faults.rng.choice(fit) else { return };
         if let Some(key) = self.servers[node].disk.damage(slot) {
+            self.note_damage(node, slot, &key);
             let key = String::from_utf8_lossy(&key).into_owned();
             self.note(format!("s{} cannot read {key} of slot {}", node + 1, slot.index()));
         }

@@ -60,6 +60,7 @@ impl World {
             let Some((at, what)) = self.queue.pop() else { break };
             self.now = at;
             self.happen(what);
+            self.watch_damaged_ledger();
             count += 1;
             assert!(count < HAPPENINGS_MAX, "the world goes round in circles");
             let every = self.plan.look_every;

@@ -89,6 +89,11 @@ impl Log {
         self.wishes.insert(client, Wish { keys, entry_count: None, is_asleep: false, since: None });
     }
 
+    /// Returns whether a job may be on its way to a client.
+    pub fn has_open_try(&self) -> bool {
+        self.wishes.values().any(|wish| !wish.is_asleep)
+    }
+
     pub fn note_try(&mut self, client: usize) {
         self.wishes.entry(client).and_modify(|wish| wish.is_asleep = false);
     }

@@ -149,7 +149,7 @@ pub fn run(seed: u64) -> Result<(usize, usize), String> {
         Coroutine::new(move |turns, ()| client(&mut Connection::open(&world, number, turns)))
     };
     let mut running: Vec<Coroutine<(), (), ()>> = all.into_iter().enumerate().map(start).collect();
-    while world.happen() < end {
+    while world.happen() < end || world.state().log.has_open_try() {
         // One client's step may end the wait of another.
         let (mut seen, counter) = (None, || Some(world.state().counter));
         while seen != counter() {

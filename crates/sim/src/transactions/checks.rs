@@ -10,12 +10,13 @@
 //! | R41, R43, R54 | soon after the faults no lock, vote, commit record or garbage is left |
 //!
 //! A value that has expired counts as the same version, which may be seen with or without it.
-//! Transactions join slots, so nothing is demanded once any slot has lost its last copy.
+//! Transactions join slots, so nothing is demanded once any slot has lost its last copy, or that of
+//! a vote or a commit record.
 
 use std::collections::BTreeMap;
 
 use bitcask::reserved::PREFIX;
-use cluster::{Lsn, Record, Reply};
+use cluster::{Lsn, Record, Reply, SlotId};
 
 use super::Sent;
 use super::workload::{Kind, Run, Seen, run_in};
@@ -257,7 +258,22 @@ impl Facts<'_> {
 impl World {
     fn are_transactions_checked(&self) -> bool {
         self.plan.has_transactions
+            && !self.transactions.has_lost_ledger
             && !self.truth.iter().any(|it| it.is_excused || it.was_recovered())
+    }
+
+    /// Takes note of a record that can no longer be read, if it is a vote or a commit record.
+    pub fn note_damage(&mut self, node: usize, slot: SlotId, key: &[u8]) {
+        let is_ledger = matches!(key.strip_prefix(&PREFIX), Some([b'v' | b'c', ..]));
+        self.transactions.damaged_ledger = is_ledger.then_some((node, slot));
+    }
+
+    /// Looks whether that record is now its slot's only copy. A later write may hide the loss.
+    pub fn watch_damaged_ledger(&mut self) {
+        let Some((node, slot)) = self.transactions.damaged_ledger else { return };
+        let host = &self.servers[node];
+        self.transactions.has_lost_ledger |=
+            self.ecs.map.slot(slot).members().eq([host.id]) && host.disk.is_damaged(slot);
     }
 
     /// Looks whether a script's reply is lost although it had to be kept (R47).
@@ -281,6 +297,10 @@ impl World {
     pub fn are_transactions_settled(&mut self) -> bool {
         if !self.are_transactions_checked() {
             return true;
+        }
+        // A server that is still stuck cannot know that its locks have ended.
+        if self.servers.iter().any(|host| host.locked_until > self.now) {
+            return false;
         }
         let whole_for = self.now - *self.transactions.whole_at.get_or_insert(self.now);
         let has_record = |kind: u8| {

@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 use cluster::router::{Access, Event, Outcome, Place, Try, TryId};
 use cluster::txn::{Names, StepId};
-use cluster::{Ask, Lsn, Reply, ServerId, Update};
+use cluster::{Ask, Lsn, Reply, ServerId, SlotId, Update};
 use fastrand::Rng;
 
 use crate::asks::Owner;
@@ -119,6 +119,9 @@ pub struct Transactions {
     mishap_rate: u32,
     /// When the cluster was first whole after the faults.
     whole_at: Option<Nanos>,
+    /// The server and the slot with a damaged vote or commit record, and whether that was its last copy.
+    damaged_ledger: Option<(usize, SlotId)>,
+    has_lost_ledger: bool,
     rng: Rng,
 }
 
@@ -154,6 +157,8 @@ impl Transactions {
             counter: 0,
             mishap_rate: [0, 10, 40][rng.usize(..3)],
             whole_at: None,
+            damaged_ledger: None,
+            has_lost_ledger: false,
             rng,
         }
     }
