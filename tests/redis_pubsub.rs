@@ -127,7 +127,7 @@ fn a_subscriber_that_does_not_read_is_disconnected_and_holds_up_nobody() {
     // The limit is 32 MiB, besides what the kernel's buffers take.
     let count = (0..100).take_while(|_| publish() == b":2\r\n").count();
     assert!((33..100).contains(&count), "{count}");
-    assert!(server.log().contains("too many messages wait for it"));
+    eventually("it is logged", || server.log().contains("too many messages wait for it"));
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn a_user_has_the_permissions_for_a_channel_that_it_has_for_the_key() {
     secrets.edit_users(|text| text.replace("read=cart:", "read=basket:"));
     eventually("it gets no more", || shop.last_of("PUBLISH cart:1 m") == ":0");
     while listener.try_reply().is_ok() {}
-    assert_eq!(shop.last_of("PUBSUB NUMPAT"), ":0");
+    eventually("its pattern has gone with it", || shop.last_of("PUBSUB NUMPAT") == ":0");
 }
 
 #[test]

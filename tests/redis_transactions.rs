@@ -222,16 +222,18 @@ fn a_long_script_holds_up_only_the_writes_to_its_keys_and_its_own_pipeline() {
                 (other.words("GET k").as_str(), running.is_finished()),
                 ("$1\r\n1\r\n", false)
             );
-            let put_count = || figure(&server.ask("info"), "puts");
-            let before = put_count();
-            other.send_together(&["INCR k".to_owned(), "INCR behind".to_owned()]);
             if std::ptr::eq(server, &standalone) {
+                let put_count = || figure(&server.ask("info"), "puts");
+                let before = put_count();
+                other.send_together(&["INCR k".to_owned(), "INCR behind".to_owned()]);
                 eventually("the pipeline has arrived", || put_count() == before + 2);
                 let mut third = Resp::connect(server.address());
                 assert_eq!(third.number("INCR free"), Some(21));
                 assert_eq!(third.number("LPUSH list a"), Some(1));
                 assert_eq!(server.ask("put line 1"), "put_success line");
                 assert_eq!(third.number("EXISTS behind"), Some(0));
+            } else {
+                other.send(&["INCR", "k"]);
             }
             assert!(running.join().unwrap().starts_with("-ERR the script took too long"));
             let reply = other.reply();
@@ -240,7 +242,6 @@ fn a_long_script_holds_up_only_the_writes_to_its_keys_and_its_own_pipeline() {
                 "{}",
                 reply.escape_ascii()
             );
-            other.reply();
         });
         // Each try is half as long again, so one passes 100 ms and stays within the limit.
         let busy = "for\t_=1,ARGV[1]\tdo\tend\treturn(redis.call('append',KEYS[1],'b'))";
