@@ -171,6 +171,7 @@ mod planted {
         ("locks granted before waiting writes", "R44"),
         ("locks granted to a coordinator that is gone", "R44"),
         ("a snapshot of one round", "R45"),
+        ("an old tombstone taken for the last", "R45"),
         ("a snapshot that never takes locks", "R45"),
         ("a retry sent away without a fence", "R46"),
         ("an update that was sent away overtaken", "R46"),

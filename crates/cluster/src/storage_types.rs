@@ -15,6 +15,18 @@ pub struct Entry {
     pub is_live: bool,
 }
 
+impl Entry {
+    /// Returns a key's version, given its newest record. Without a value it is at least the slot's
+    /// `horizon`: after a restart an old tombstone may stand for a newer one that has vanished (R45).
+    pub fn version(newest: Option<Self>, horizon: impl FnOnce() -> Lsn) -> Lsn {
+        match newest {
+            Some(it) if it.is_live || mutant!("an old tombstone taken for the last") => it.lsn,
+            Some(tombstone) => tombstone.lsn.max(horizon()),
+            None => horizon(),
+        }
+    }
+}
+
 /// Published records in lsn order, tombstones included.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {

@@ -16,7 +16,7 @@ use cluster::txn::{
     Action, Answer, Event, Found, KEY_COUNT_MAX, Lock, Plan, Read, Settlement, Step, StepId,
     Transaction, View,
 };
-use cluster::{Map, Refusal, Reply, ServerId, SlotId, Time, TransactionCounts, router};
+use cluster::{Entry, Map, Refusal, Reply, ServerId, SlotId, Time, TransactionCounts, router};
 use names::token_of;
 use net::LARGE_REPLY_LEN;
 
@@ -201,14 +201,18 @@ impl Node {
     fn look(&self, slot: SlotId, read: &Read) -> Option<Answer> {
         let (id, mut buf) = (engine_slot(slot), Vec::new());
         let mut find = |key: &[u8]| {
-            let Some(entry) = self.store.entry(id, key) else {
-                return Some(Found { version: self.store.horizon(id), ..Found::default() });
+            let newest = self.store.entry(id, key);
+            let without_value = |is_live: bool| {
+                let newest = newest.map(|it| Entry { lsn: it.lsn, is_live });
+                let version = Entry::version(newest, || self.store.horizon(id));
+                Some(Found { version, is_live, ..Found::default() })
             };
-            let absent = Found { version: entry.lsn, ..Found::default() };
-            if read.len_max.is_none() {
-                return Some(Found { is_live: self.store.contains(id, key).ok()?, ..absent });
+            if newest.is_none() || read.len_max.is_none() {
+                return without_value(newest.is_some() && self.store.contains(id, key).ok()?);
             }
-            let Some(found) = self.store.get(id, key, &mut buf).ok()? else { return Some(absent) };
+            let Some(found) = self.store.get(id, key, &mut buf).ok()? else {
+                return without_value(false);
+            };
             let (value, expires_at_ms) = (Some(found.value.into()), found.expires_at_ms);
             Some(Found { version: found.lsn, is_live: true, value, expires_at_ms })
         };

@@ -9,7 +9,8 @@
 //! A *kill* of the process leaves all that was appended (the page cache survives); a *power* loss cuts a random
 //! piece off what was not really synced. Records that a newer, durable one of their key replaced may be
 //! merged away at any moment, tombstones below the floor too, so that a wrong floor or a commit point that runs ahead shows.
-//! The last record of a client's request is never merged away.
+//! The last record of a client's request is never merged away. A tombstone that has gone may be back after a crash, in place of a
+//! newer one that has gone too: its record was still in a file.
 //!
 //! A record may be *damaged*: memory knows of it, and it cannot be read (R4). A value past its end is a tombstone from the next
 //! merge on that comes a while later.
@@ -133,6 +134,8 @@ struct Slot {
     request_floor: Lsn,
     /// Records that cannot be read.
     damaged: BTreeSet<Name>,
+    /// The first tombstone of each key that has gone in this life.
+    gone: BTreeMap<Bytes, Record>,
 }
 
 /// What is in force and not durable yet, and how to take it back.
@@ -424,6 +427,9 @@ impl Slot {
         for name in below {
             let Held { position, mut record } = self.held.remove(&name).unwrap();
             self.damaged.remove(&name);
+            if record.lsn == upto && !self.gone.contains_key(key) {
+                self.gone.insert(key.clone(), record.clone());
+            }
             if self.is_needed_for_request(&record) {
                 // The engine keeps the request without the key.
                 record.key = first(record.lsn).1;
@@ -466,6 +472,8 @@ impl Slot {
         self.forced.clear();
         self.held.retain(|_, held| held.position <= cut);
         self.held.values_mut().for_each(|held| held.position = 0);
+        let gone = std::mem::take(&mut self.gone).into_values();
+        self.held.extend(gone.map(|record| (name(&record), Held { position: 0, record })));
         self.newest.clear();
         self.requests.clear();
         self.pending = self.held.keys().cloned().collect();

@@ -18,6 +18,7 @@ use crate::server::primary::Proposal;
 use crate::server::server_machine::{Context, Server};
 use crate::server::wait_queue::Operation;
 use crate::storage::Storage;
+use crate::storage_types::Entry;
 use crate::types::{Bytes, Lsn, ServerId, SlotId, Time};
 use crate::update::Compute;
 
@@ -27,6 +28,12 @@ pub(super) struct Newest {
     pub(super) lsn: Lsn,
     pub(super) is_live: bool,
     pub(super) is_pending: bool,
+}
+
+impl Newest {
+    pub(super) fn entry(self) -> Entry {
+        Entry { lsn: self.lsn, is_live: self.is_live }
+    }
 }
 
 impl Server {

@@ -12,9 +12,10 @@
 //! than the mark, and resolved.
 
 use crate::ledger::FIRST_VOTE;
-use crate::server::clients::newest;
+use crate::server::clients::{Newest, newest};
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
+use crate::storage_types::Entry;
 use crate::types::{Epoch, Lsn, SlotId, Time};
 
 /// A slot without an open vote, with its epoch and the lsn of its last record.
@@ -47,11 +48,9 @@ impl Server {
     #[must_use]
     pub fn is_whole(&self, (slot, epoch, last): Mark, now: Time, storage: &dyn Storage) -> bool {
         let Some(replica) = self.replica(slot).filter(|it| it.epoch == epoch) else { return false };
-        let has_no_vote = match newest(replica, &FIRST_VOTE, storage) {
-            Some(newest) => !newest.is_live && newest.lsn <= last,
-            // A vote's tombstone may have vanished.
-            None => storage.horizon(slot) <= last,
-        };
+        let vote = newest(replica, &FIRST_VOTE, storage).map(Newest::entry);
+        let has_no_vote = vote.is_none_or(|vote| !vote.is_live)
+            && Entry::version(vote, || storage.horizon(slot)) <= last;
         has_no_vote && !self.has_stopped && self.may_read(slot, now).is_ok()
     }
 }

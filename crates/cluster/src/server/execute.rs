@@ -198,8 +198,9 @@ impl Records for Run<'_> {
             // Only a read shows whether the failure has lost this record.
             self.read(slot, key, &mut |_| ())?;
         }
-        let vanished = || Entry { lsn: self.storage.horizon(slot), is_live: false };
-        Ok(Some(self.storage.newest(slot, key).unwrap_or_else(vanished)))
+        let newest = self.storage.newest(slot, key);
+        let lsn = Entry::version(newest, || self.storage.horizon(slot));
+        Ok(Some(Entry { lsn, is_live: newest.is_some_and(|it| it.is_live) }))
     }
 
     fn write(&mut self, slot: SlotId, key: &[u8], state: NewState) {

@@ -15,14 +15,14 @@ use crate::ledger::{self, PLACE_COUNT_MAX, Vote, commit_key, vote_key};
 use crate::lock_table::{Committed, LockTable, OpenVote, fill, free_place};
 use crate::replica::Waiter;
 use crate::rules::pages;
-use crate::server::clients::newest;
+use crate::server::clients::{Newest, newest};
 use crate::server::locks::{ASK_EVERY, TELL_EVERY};
 use crate::server::primary::Proposal;
 use crate::server::server_machine::{Context, Server};
 use crate::server::wait_queue::Operation;
 use crate::steps::{Answer, Commit, Edit, Found, Name, Read, Step};
 use crate::storage::Storage;
-use crate::storage_types::Refused;
+use crate::storage_types::{Entry, Refused};
 use crate::types::{Bytes, Lsn, SlotId};
 use crate::update::Current;
 use crate::write::Write;
@@ -161,10 +161,10 @@ impl Server {
         (wants_value, now_ms): (bool, u64),
         storage: &mut dyn Storage,
     ) -> Result<Found, Refusal> {
-        let Some(newest) = self.replica(slot).and_then(|it| newest(it, key, storage)) else {
-            return Ok(Found { version: storage.horizon(slot), ..Found::default() });
-        };
-        let mut found = Found { version: newest.lsn, is_live: newest.is_live, ..Found::default() };
+        let newest = self.replica(slot).and_then(|it| newest(it, key, storage));
+        let version = Entry::version(newest.map(Newest::entry), || storage.horizon(slot));
+        let Some(newest) = newest else { return Ok(Found { version, ..Found::default() }) };
+        let mut found = Found { version, is_live: newest.is_live, ..Found::default() };
         let mut take = |current: Option<Current<'_>>| {
             found.is_live = current.is_some();
             found.value = current.filter(|_| wants_value).map(|current| current.value.into());

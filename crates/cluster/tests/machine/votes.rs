@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cluster::txn::{Answer, Commit, Edit, Found, Lock, Name, Read, Settlement, Step, Wire};
 use cluster::{
     Action, Ask, Bytes, Compute, Epoch, Event, Lsn, Records, Refusal, Reply, Slot, SlotId,
-    SlotMessage, State, Update,
+    SlotMessage, State, Storage as _, Update,
 };
 use sim::disk::Disk as _;
 
@@ -433,4 +433,18 @@ fn steps_and_replies_survive_their_bytes_and_nonsense_is_no_step() {
     answers.map(|answer| Reply::answered(answer, true)).chain(others).for_each(assert_decoded);
     assert_eq!(u64::from_bytes(&[0x80; 11]), None, "a number without an end");
     assert_eq!(SlotId::from_bytes(&u64::from(hashring::SLOT_COUNT).to_bytes()), None);
+}
+
+#[test]
+fn a_tombstone_below_the_floor_does_not_hide_that_newer_ones_may_have_gone_r45() {
+    assert_caught(&["an old tombstone taken for the last"], || {
+        let mut host = alone();
+        host.ask("k", put(b"v"));
+        host.ask("k", Ask::Delete { request: None });
+        host.ask("later", put(b"v"));
+        let floor = host.storage.newest(slot(0), b"later").unwrap().lsn;
+        host.storage.raise_tombstone_floors(&[(slot(0), floor)]);
+        let Some(Answer::Found(found, _)) = ask(&mut host, lock(1, "k")) else { return false };
+        found == [Found { version: floor, ..Found::default() }]
+    });
 }

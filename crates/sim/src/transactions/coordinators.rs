@@ -54,11 +54,10 @@ pub struct Look {
 
 /// Returns the published state of a key; `None` if it cannot be read.
 fn find(disk: &dyn Disk, slot: SlotId, key: &[u8], wants_value: bool) -> Option<Found> {
-    let Some(entry) = disk.newest(slot, key) else {
-        return Some(Found { version: disk.horizon(slot), ..Found::default() });
-    };
-    let found = Found { version: entry.lsn, is_live: entry.is_live, ..Found::default() };
-    if !entry.is_live || !wants_value {
+    let newest = disk.newest(slot, key);
+    let version = cluster::Entry::version(newest, || disk.horizon(slot));
+    let found = Found { version, is_live: newest.is_some_and(|it| it.is_live), ..Found::default() };
+    if !found.is_live || !wants_value {
         return Some(found);
     }
     let record = disk.read(slot, key)?;
