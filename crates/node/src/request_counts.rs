@@ -81,13 +81,18 @@ impl Share {
 impl Counts {
     /// Counts one request of connection number `session`.
     pub fn add(&self, session: u64, kind: Kind) {
+        self.add_many(session, kind, 1);
+    }
+
+    /// Counts several, which costs as much as one.
+    pub fn add_many(&self, session: u64, kind: Kind, count: u32) {
         let index = usize::try_from(session).unwrap_or_default() % SHARE_COUNT;
         if let Some(share) = self.shares.get(index) {
-            share.of(kind).fetch_add(1, Relaxed);
+            share.of(kind).fetch_add(count.into(), Relaxed);
         }
         let mut read = READ.get();
-        if let Some(count) = read.get_mut(kind as usize) {
-            *count += 1;
+        if let Some(sum) = read.get_mut(kind as usize) {
+            *sum += count;
         }
         READ.set(read);
     }

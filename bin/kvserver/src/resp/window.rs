@@ -79,6 +79,8 @@ pub(super) struct Window<'a, 'c> {
     texts: Vec<u8>,
     record: Vec<u8>,
     spare_args: Vec<Vec<Arg<'a>>>,
+    /// The kind of the last requests, and how many of them are not counted yet.
+    uncounted: (Kind, u32),
     /// How often it has executed requests.
     pub(super) flush_count: usize,
 }
@@ -96,6 +98,7 @@ impl<'a, 'c> Window<'a, 'c> {
             texts,
             record,
             spare_args,
+            uncounted: (Kind::Other, 0),
             flush_count: 0,
         }
     }
@@ -172,16 +175,18 @@ impl<'a, 'c> Window<'a, 'c> {
     /// Adds a request.
     pub(super) fn push(&mut self, request: Request<'a>, is_silent: bool) {
         self.publish();
-        let Connection { common, node, number, .. } = self.connection;
         let kind = match (request.is_simple(), request.is_write()) {
             (false, _) => Kind::Other,
             (true, false) => Kind::Get,
             (true, true) if request.is_delete() => Kind::Delete,
             (true, true) => Kind::Put,
         };
-        common.counts.add(*number, kind);
+        if kind != self.uncounted.0 {
+            self.count();
+        }
+        self.uncounted = (kind, self.uncounted.1 + 1);
         self.len += request.byte_len();
-        let mut job = Job::new(node, request);
+        let mut job = Job::new(&self.connection.node, request);
         (job.text_end, job.is_silent) = (self.texts.len(), is_silent);
         if job.may_split() {
             return self.execute_or_split(job);
@@ -189,6 +194,13 @@ impl<'a, 'c> Window<'a, 'c> {
         self.jobs.push(job);
         if self.jobs.len() >= BATCH_COUNT_MAX || self.len >= LARGE_REPLY_LEN {
             self.flush();
+        }
+    }
+
+    /// Adds the last requests to the server's counters.
+    fn count(&mut self) {
+        if let count @ 1.. = std::mem::take(&mut self.uncounted.1) {
+            self.connection.common.counts.add_many(self.connection.number, self.uncounted.0, count);
         }
     }
 
@@ -205,6 +217,7 @@ impl<'a, 'c> Window<'a, 'c> {
     /// Executes the requests, and replies.
     pub(super) fn flush(&mut self) {
         self.publish();
+        self.count();
         if !self.jobs.is_empty() {
             self.execute();
         }
@@ -212,6 +225,7 @@ impl<'a, 'c> Window<'a, 'c> {
 
     /// Does that, and returns whether the last one is answered too, and need not be split.
     fn execute(&mut self) -> bool {
+        self.count();
         let Connection { node, pipeline, meter, exchange, .. } = self.connection;
         let mut output = Output {
             node,

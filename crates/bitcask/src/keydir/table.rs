@@ -129,7 +129,9 @@ fn read_entry(arena: &[u8], at: usize) -> Option<Placed<'_>> {
 }
 
 fn key_at(arena: &[u8], place: u32) -> &[u8] {
-    read_entry(arena, place as usize).map_or(&[], |placed| placed.key)
+    let parts = arena.get(place as usize..).and_then(<[u8]>::split_first_chunk::<ENTRY_LEN>);
+    let Some(([.., low, high], rest)) = parts else { return &[] };
+    rest.get(..u16::from_le_bytes([*low, *high]).into()).unwrap_or_default()
 }
 
 /// What became of a record that was offered to a table.
@@ -192,11 +194,10 @@ impl Table {
         self.index.find(hash, |_| true).copied()
     }
 
-    /// Makes the processor fetch the entry at `place`, and the counts that change with it.
+    /// Makes the processor fetch the entry at `place`, and the count that changes with it.
     pub(crate) fn prefetch_entry(&self, place: u32, key_len: usize) {
         let byte = |offset| self.arena.get(place as usize + offset).copied();
-        black_box((byte(0), byte(ENTRY_LEN + key_len - 1), self.live_len, self.has_unneeded));
-        self.counts.prefetch();
+        black_box((byte(0), byte(ENTRY_LEN + key_len - 1), self.live_len));
     }
 
     /// Keeps the record of `key`, which was read at `entry`, if that is still the newest. What was merged meanwhile is kept by
@@ -376,10 +377,15 @@ impl Table {
     fn change(&mut self, at: usize, new: &Entry, older_count: u16) {
         let Some(old) = read_entry(&self.arena, at) else { return };
         let (is_wide, Placed { entry, older_count: old_count, .. }) = (old.is_wide(), old);
-        self.uncount(at, &entry, old_count);
         put_at(&mut self.arena, at, &encode(new, is_wide));
         put_at(&mut self.arena, at + OLDER_COUNT_AT, &older_count.to_le_bytes());
-        self.count(at, new, older_count);
+        // Most changes replace a value by one of its kind, and need not fetch the counts.
+        if entry.is_tombstone || new.is_tombstone || entry.has_expiry != new.has_expiry {
+            self.uncount(at, &entry, old_count);
+            self.count(at, new, older_count);
+        } else {
+            self.live_len = self.live_len - entry.live_len() + new.live_len();
+        }
     }
 
     fn count(&mut self, at: usize, entry: &Entry, older_count: u16) {

@@ -48,10 +48,6 @@ impl Counts {
         self.databases.get_mut(index).unwrap_or_else(|| unreachable!("it was just added"))
     }
 
-    pub(super) fn prefetch(&self) {
-        std::hint::black_box(self.database(0));
-    }
-
     pub(super) fn add<'k>(&mut self, entry: &Entry, key: impl FnOnce() -> &'k [u8]) {
         match entry.space {
             _ if entry.is_tombstone => {}
