@@ -458,6 +458,10 @@ impl Client<Job<'_>> for Output<'_> {
         let reply =
             self.exchange.open(reply, || position.is_none_or(|it| self.node.await_sync(it)));
         self.meter.note(job.request.call().command, reply.starts_with(b"-"));
+        // A large reply waits here, so that it needs no copy.
+        if reply.len() >= LARGE_REPLY_LEN && position.is_some_and(|it| self.node.await_sync(it)) {
+            self.release();
+        }
         match &mut self.held {
             _ if job.is_silent => {}
             Some(held) => {
