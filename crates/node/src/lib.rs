@@ -117,4 +117,5 @@ pub use pipeline::{Client, Pipeline};
 pub use pool::Pool;
 pub use standalone::highest_epoch;
 pub use storage::{NodeStorage, engine_slot};
+pub use sweeper::sweep_pause;
 pub use threads::{Start, StoppedNode, Threads};

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bitcask::Store;
 use cluster::{Epoch, Lsn, Owner, SlotId, Sweep, Update};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use names::PagesId;
@@ -73,6 +74,14 @@ impl Program for Sweep {
 pub(crate) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
     let mut sweeper = Sweeper { node, stopped, owed_pause: Duration::ZERO, live: BTreeMap::new() };
     while sweeper.pause(ROUND_PAUSE).and_then(|()| sweeper.round()).is_some() {}
+}
+
+/// Returns how long a sweep pauses after it has written so many tombstones.
+#[doc(hidden)]
+pub fn sweep_pause(store: &Store, tombstone_count: usize) -> Duration {
+    let is_scarce = store.is_scarce() && !mutant!("a sweep that takes the whole reserve");
+    let each = if is_scarce { SCARCE_TOMBSTONE_PAUSE } else { TOMBSTONE_PAUSE };
+    each * u32::try_from(tombstone_count).unwrap_or(1)
 }
 
 fn sweep_of(id: PagesId, pages: Vec<Vec<u8>>, is_last: bool) -> Sweep {
@@ -201,9 +210,7 @@ impl Sweeper<'_> {
                 } else {
                     failed.insert(sweep.id);
                 }
-                let is_scarce = self.node.store.is_scarce();
-                let each = if is_scarce { SCARCE_TOMBSTONE_PAUSE } else { TOMBSTONE_PAUSE };
-                self.pause(each * u32::try_from(sweep.pages.len() + 1).unwrap_or(1))?;
+                self.pause(sweep_pause(&self.node.store, sweep.pages.len() + 1))?;
             }
         }
         Some(failed)

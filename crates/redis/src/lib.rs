@@ -22,6 +22,7 @@
 //! | `subscriptions`, `exchange`, `envelope` | pub/sub: at this server, among all servers, and after a commit |
 //! | `blocking`, `waiters` | how a blocking command waits; who is woken |
 //! | `commands/script/`, `script_cache` | Lua; the scripts that a server knows |
+//! | `pieces` | the commands with which an import or a restore stores a key |
 //! | `listings` | `KEYS` in scripts |
 //! | `clients`, `stats` | what `CLIENT LIST`, `SLOWLOG` and `INFO commandstats` show |
 //! | `mutants` | defects that the simulator plants |
@@ -47,6 +48,7 @@ mod keyspace;
 mod listings;
 mod overlay;
 mod permissions;
+pub mod pieces;
 mod read_cache;
 mod request;
 mod script_cache;

@@ -118,4 +118,6 @@ mod promises;
 #[cfg(test)]
 mod rehearsal;
 #[cfg(test)]
+mod reserve;
+#[cfg(test)]
 mod ruin;

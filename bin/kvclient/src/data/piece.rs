@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use protocol::Limits;
+pub(crate) use redis::pieces::{Column, Part, Row};
 
 use crate::show;
 
@@ -16,91 +17,6 @@ pub(crate) const ROW_COUNT_MAX: usize = 1000;
 
 /// The most bytes of a piece that has several rows.
 pub(crate) const LEN_GOAL: usize = 1024 * 1024;
-
-/// An element, as words in the form of Redis's protocol. An empty word is a number that is not known.
-pub(crate) type Row = Vec<Vec<u8>>;
-
-/// What the rows of a piece are. The parts of a stream must come in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Part {
-    String,
-    Hash,
-    List,
-    Set,
-    SortedSet,
-    Groups,
-    Consumers,
-    Pending,
-    Stream,
-    LastId,
-}
-
-/// What a word of a row is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Column {
-    Bytes,
-    Score,
-    Id,
-    Number,
-    OptionalNumber,
-}
-
-impl Part {
-    pub(crate) const ALL: [Self; 10] = [
-        Self::String,
-        Self::Hash,
-        Self::List,
-        Self::Set,
-        Self::SortedSet,
-        Self::Groups,
-        Self::Consumers,
-        Self::Pending,
-        Self::Stream,
-        Self::LastId,
-    ];
-
-    /// Returns its name, and the name and kind of each word of a row. An entry of a stream may have
-    /// more fields and values.
-    pub(crate) fn layout(self) -> (&'static str, &'static [(&'static str, Column)]) {
-        use Column::{Bytes, Id, Number, OptionalNumber, Score};
-        match self {
-            Self::String => ("string", &[("value", Bytes)]),
-            Self::Hash => ("hash", &[("field", Bytes), ("value", Bytes)]),
-            Self::List => ("list", &[("element", Bytes)]),
-            Self::Set => ("set", &[("member", Bytes)]),
-            Self::SortedSet => ("zset", &[("member", Bytes), ("score", Score)]),
-            Self::Groups => (
-                "groups",
-                &[("group", Bytes), ("last delivered id", Id), ("entries read", OptionalNumber)],
-            ),
-            Self::Consumers => ("consumers", &[("group", Bytes), ("consumer", Bytes)]),
-            Self::Pending => (
-                "pending",
-                &[
-                    ("group", Bytes),
-                    ("id", Id),
-                    ("consumer", Bytes),
-                    ("time of delivery", Number),
-                    ("deliveries", Number),
-                ],
-            ),
-            Self::Stream => ("stream", &[("id", Id), ("field", Bytes), ("value", Bytes)]),
-            Self::LastId => (
-                "last_id",
-                &[("last id", Id), ("entries added", OptionalNumber), ("largest deleted id", Id)],
-            ),
-        }
-    }
-
-    pub(crate) fn name(self) -> &'static str {
-        self.layout().0
-    }
-
-    /// Returns the type of its key, as `TYPE` does.
-    pub(crate) fn type_name(self) -> &'static str {
-        if self >= Self::Groups { "stream" } else { self.name() }
-    }
-}
 
 /// A piece.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,10 +8,11 @@ use std::collections::HashSet;
 use std::io;
 
 use client::Config;
+use redis::pieces::write_commands;
 use resp::Reply;
 
 use super::entry::Place;
-use super::piece::{LEN_GOAL, Part, Piece, ROW_COUNT_MAX, Row};
+use super::piece::{LEN_GOAL, Piece, ROW_COUNT_MAX};
 use super::redis_connection::{RedisConnection, error_of};
 
 /// What the error of a write with an unknown outcome contains.
@@ -97,7 +98,11 @@ impl PieceWriter {
             self.database = piece.database;
         }
         let mut command_count = 0;
-        write_commands(piece, &mut |words| {
+        // If the time has run out since the first piece, the key is gone after a millisecond.
+        let ttl =
+            piece.end.filter(|_| piece.is_last).map(|end| end.time_left().unwrap_or_default());
+        let (is_first, is_last) = (piece.number == 1, piece.is_last);
+        write_commands((&piece.key, piece.part, &piece.rows), (is_first, ttl), &mut |words| {
             command_count += 1;
             self.len = connection.add(words);
         });
@@ -105,7 +110,6 @@ impl PieceWriter {
         // A server may execute the whole batch before its first reply, which has a time limit.
         self.work_count += command_count.max(piece.rows.len());
         self.keys.insert(piece.key.clone());
-        let (is_first, is_last) = (piece.number == 1, piece.is_last);
         self.waiting.push(Waiting { place, is_first, is_last, command_count });
         Ok(())
     }
@@ -155,66 +159,4 @@ fn read(connection: &mut RedisConnection, command_count: usize) -> io::Result<Wr
         Some(why) if why.contains(UNKNOWN) => Written::Unknown(why),
         Some(why) => Written::Refused(why),
     })
-}
-
-/// Gives the commands that store a piece to `add`.
-fn write_commands(piece: &Piece, add: &mut dyn FnMut(&[&[u8]])) {
-    let key = &*piece.key;
-    // If the time has run out since the first piece, the key is gone after a millisecond.
-    let ttl = piece.end.filter(|_| piece.is_last).map(|end| end.time_left().unwrap_or_default());
-    let ttl = ttl.map(|ttl| ttl.as_millis().max(1).to_string().into_bytes());
-    let with_all = |name: &'static [u8]| {
-        let words = piece.rows.iter().flatten().map(Vec::as_slice);
-        [name, key].into_iter().chain(words).collect::<Vec<_>>()
-    };
-    if piece.part == Part::String {
-        let expiry = ttl.iter().flat_map(|ttl| [&b"PX"[..], ttl]);
-        return add(&with_all(b"SET").into_iter().chain(expiry).collect::<Vec<_>>());
-    }
-    add(&[b"MULTI"]);
-    if piece.number == 1 {
-        add(&[b"DEL", key]);
-    }
-    // No other command makes an empty stream and leaves its last id at 0-0.
-    if piece.number == 1 && piece.part.type_name() == "stream" {
-        add(&[b"XGROUP", b"CREATE", key, b"-", b"0", b"MKSTREAM"]);
-        add(&[b"XGROUP", b"DESTROY", key, b"-"]);
-    }
-    match piece.part {
-        Part::Hash => add(&with_all(b"HSET")),
-        Part::List => add(&with_all(b"RPUSH")),
-        Part::Set => add(&with_all(b"SADD")),
-        Part::SortedSet => {
-            let words = piece.rows.iter().flat_map(|row| row.iter().rev()).map(Vec::as_slice);
-            add(&[&b"ZADD"[..], key].into_iter().chain(words).collect::<Vec<_>>());
-        }
-        part => piece.rows.iter().for_each(|row| write_stream_row(key, part, row, add)),
-    }
-    ttl.iter().for_each(|ttl| add(&[b"PEXPIRE", key, ttl]));
-    add(&[b"EXEC"]);
-}
-
-fn write_stream_row(key: &[u8], part: Part, row: &Row, add: &mut dyn FnMut(&[&[u8]])) {
-    let words: Vec<&[u8]> = row.iter().map(Vec::as_slice).collect();
-    match (part, words.as_slice()) {
-        (Part::Groups, [group, id, []]) => add(&[b"XGROUP", b"CREATE", key, group, id]),
-        (Part::Groups, [group, id, count]) => {
-            add(&[b"XGROUP", b"CREATE", key, group, id, b"ENTRIESREAD", count]);
-        }
-        (Part::Consumers, [group, name]) => add(&[b"XGROUP", b"CREATECONSUMER", key, group, name]),
-        // Only an entry that exists can be claimed, but a pending one may have been deleted. The
-        // stream is still empty, so each gets a stand-in.
-        (Part::Pending, [group, id, name, at_ms, count]) => {
-            add(&[b"XADD", key, id, b"", b""]);
-            let options = [b"TIME", *at_ms, b"RETRYCOUNT", count, b"FORCE", b"JUSTID"];
-            add(&[&[b"XCLAIM", key, group, name, b"0", id][..], &options].concat());
-            add(&[b"XTRIM", key, b"MAXLEN", b"0"]);
-            add(&[b"XSETID", key, b"0-0", b"ENTRIESADDED", b"0"]);
-        }
-        (Part::LastId, [id, [], deleted]) => add(&[b"XSETID", key, id, b"MAXDELETEDID", deleted]),
-        (Part::LastId, [id, count, deleted]) => {
-            add(&[b"XSETID", key, id, b"ENTRIESADDED", count, b"MAXDELETEDID", deleted]);
-        }
-        _ => add(&[&[b"XADD", key][..], &words].concat()),
-    }
 }

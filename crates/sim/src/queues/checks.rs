@@ -9,8 +9,7 @@
 //! | R56 | it gets all that were published after it had subscribed, or it is disconnected |
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use resp::{Reply, read_reply};
 
@@ -18,9 +17,20 @@ use super::store::{LISTS, STREAM};
 use super::{LATE_MAX, State, UPGRADED_AT};
 use crate::queue::{MS, Nanos, SECOND};
 
-/// The messages that a connection has got, and whether its server has closed it.
+/// Unread messages with which a subscriber is too slow.
+const UNREAD_COUNT_MAX: usize = 3;
+
+/// A subscriber's side of its connection.
 #[derive(Clone, Debug, Default)]
-pub struct Inbox(Arc<(Mutex<Vec<String>>, AtomicBool)>);
+pub struct Inbox(Arc<Mutex<Received>>);
+
+#[derive(Debug, Default)]
+struct Received {
+    messages: Vec<String>,
+    /// While the client does not read: how many have come since.
+    unread_count: Option<usize>,
+    is_closed: bool,
+}
 
 /// What a blocked client waits for.
 #[derive(Debug)]
@@ -60,23 +70,35 @@ pub fn texts_in(reply: &[u8]) -> Vec<String> {
 }
 
 impl Inbox {
+    fn lock(&self) -> MutexGuard<'_, Received> {
+        self.0.lock().unwrap()
+    }
+
     pub fn is_closed(&self) -> bool {
-        self.0.1.load(Relaxed)
+        self.lock().is_closed
+    }
+
+    pub fn set_reading(&self, is_reading: bool) {
+        self.lock().unread_count = (!is_reading).then_some(0);
     }
 }
 
 impl redis::Outlet for Inbox {
     fn queue(&self, message: Arc<[u8]>) {
-        if let ([kind, _, payload], false) = (&texts_in(&message)[..], self.is_closed()) {
+        let mut received = self.lock();
+        if received.unread_count == Some(UNREAD_COUNT_MAX) {
+            received.is_closed |= !cluster::is_planted("a slow subscriber skipped");
+        } else if let ([kind, _, payload], false) = (&texts_in(&message)[..], received.is_closed) {
             assert_eq!(kind, "message");
-            self.0.0.lock().unwrap().push(payload.clone());
+            received.messages.push(payload.clone());
+            received.unread_count = received.unread_count.map(|count| count + 1);
         }
     }
 
     fn flush(&self) {}
 
     fn close(&self) {
-        self.0.1.store(true, Relaxed);
+        self.lock().is_closed = true;
     }
 }
 
@@ -151,8 +173,8 @@ impl State {
 
     /// Returns how many messages a subscriber has got.
     fn check_messages(&self, (since, inbox): &(Nanos, Inbox)) -> Result<usize, String> {
-        let (got, mut last) = (inbox.0.0.lock().unwrap(), BTreeMap::new());
-        for message in &*got {
+        let (got, mut last) = (inbox.lock().messages.clone(), BTreeMap::new());
+        for message in &got {
             if !self.log.published.contains_key(message) {
                 return Err(format!("R56: message {message} tells of a write that was lost"));
             }
@@ -161,7 +183,7 @@ impl State {
                 return Err(format!("R56: message {message} is doubled or out of order"));
             }
         }
-        let got = BTreeSet::from_iter(&*got);
+        let got = BTreeSet::from_iter(&got);
         let is_missed = |(message, at): &(&String, &Nanos)| *at > since && !got.contains(message);
         match self.log.published.iter().find(is_missed).filter(|_| !inbox.is_closed()) {
             Some((message, _)) => Err(format!("R56: a subscriber waits for ever for {message}")),

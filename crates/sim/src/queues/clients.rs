@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use fastrand::Rng;
+use redis::pieces::{Part, write_commands};
 
 use super::checks::texts_in;
 use super::connection::Connection;
@@ -18,7 +19,7 @@ const MEMBER_COUNT: usize = 120;
 
 /// Draws how many clients there are of each kind.
 pub fn draw(rng: &mut Rng) -> Vec<Client> {
-    let kinds: [(Client, _); 7] = [
+    let kinds: [(Client, _); 8] = [
         (produce, 1..=2),
         (work, 1..=6),
         (read_stream, 0..=4),
@@ -26,6 +27,7 @@ pub fn draw(rng: &mut Rng) -> Vec<Client> {
         (subscribe, 1..=3),
         (scan, 0..=1),
         (forge, 0..=1),
+        (restore, 0..=1),
     ];
     kinds.into_iter().flat_map(|(client, counts)| vec![client; rng.usize(counts)]).collect()
 }
@@ -135,13 +137,16 @@ fn publish(client: &mut Connection<'_>) {
     }
 }
 
-/// Subscribes, and does so again when it is disconnected.
+/// Subscribes, and does so again when it is disconnected. Now and then it stops reading for a while.
 fn subscribe(client: &mut Connection<'_>) {
     client.host.pause(UPGRADED_AT);
     while client.rest(SECOND) {
         client.ask(&["SUBSCRIBE", "news"]);
         let (at, inbox) = (client.host.time(), client.host.inbox.clone());
         client.host.state().log.subscriptions.push((at, inbox.clone()));
+        inbox.set_reading(client.draw(4) > 0);
+        client.host.pause_unless(client.draw(SECOND), || inbox.is_closed());
+        inbox.set_reading(true);
         client.host.pause_unless(1000 * SECOND, || inbox.is_closed());
         client.reopen();
     }
@@ -192,5 +197,23 @@ fn forge(client: &mut Connection<'_>) {
     }
     if texts_in(&client.insist(&["LRANGE", "victim", "0", "-1"])).len() != 2 {
         client.fail("R51: a client has damaged a collection".into());
+    }
+}
+
+/// Restores a list in pieces. After a failure or an interruption it begins with the first piece again.
+fn restore(client: &mut Connection<'_>) {
+    client.host.pause(UPGRADED_AT);
+    let all: Vec<_> = (0..12).map(|number| format!("{number:020}")).collect();
+    let rows: Vec<_> = all.iter().map(|element| vec![element.clone().into_bytes()]).collect();
+    let mut store = |(index, rows)| {
+        let mut reply = Vec::new();
+        let mut ask = |words: &[&[u8]]| reply = client.ask(words);
+        write_commands((b"restored", Part::List, rows), (index == 0, None), &mut ask);
+        !is_error(&reply) && client.draw(6) > 0
+    };
+    while !rows.chunks(4).enumerate().all(&mut store) {}
+    let found = texts_in(&client.insist(&["LRANGE", "restored", "0", "-1"]));
+    if found != all {
+        client.fail(format!("R51: a restored list has {} elements", found.len()));
     }
 }

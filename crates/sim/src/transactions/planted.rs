@@ -71,10 +71,13 @@ fn assert_found_by_lists(wanted: &str) {
 #[test]
 fn every_defect_of_collections_is_planted_by_some_test() {
     for (name, _) in COLLECTION_MUTANTS {
-        let by_hand = include_str!("../../../cluster/tests/machine/sweeps.rs");
+        let by_hand = [
+            include_str!("../../../cluster/tests/machine/sweeps.rs"),
+            include_str!("../reserve.rs"),
+        ];
         let is_planted = FOUND_BY_LISTS.iter().any(|it| it.0 == *name)
             || crate::queues::tests::FOUND.iter().any(|it| it.0 == *name)
-            || by_hand.contains(name);
+            || by_hand.iter().any(|tests| tests.contains(name));
         assert!(is_planted, "no test plants {name:?}");
     }
 }

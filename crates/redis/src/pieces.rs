@@ -1,0 +1,158 @@
+//! The commands that store a key piece by piece, for imports and restores.
+//!
+//! They go by elements, since pages must stay in their head's slot (R51). The first piece replaces the
+//! key, so work that was interrupted may begin the key again.
+
+use std::time::Duration;
+
+/// An element, as words in the form of Redis's protocol. An empty word is a number that is not known.
+pub type Row = Vec<Vec<u8>>;
+
+/// What the rows of a piece are. The parts of a stream must come in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(missing_docs, reason = "the names say it")]
+pub enum Part {
+    String,
+    Hash,
+    List,
+    Set,
+    SortedSet,
+    Groups,
+    Consumers,
+    Pending,
+    Stream,
+    LastId,
+}
+
+/// What a word of a row is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names say it")]
+pub enum Column {
+    Bytes,
+    Score,
+    Id,
+    Number,
+    OptionalNumber,
+}
+
+impl Part {
+    /// All parts, in their order.
+    pub const ALL: [Self; 10] = [
+        Self::String,
+        Self::Hash,
+        Self::List,
+        Self::Set,
+        Self::SortedSet,
+        Self::Groups,
+        Self::Consumers,
+        Self::Pending,
+        Self::Stream,
+        Self::LastId,
+    ];
+
+    /// Returns its name, and the name and kind of each word of a row. An entry of a stream may have
+    /// more fields and values.
+    pub fn layout(self) -> (&'static str, &'static [(&'static str, Column)]) {
+        use Column::{Bytes, Id, Number, OptionalNumber, Score};
+        match self {
+            Self::String => ("string", &[("value", Bytes)]),
+            Self::Hash => ("hash", &[("field", Bytes), ("value", Bytes)]),
+            Self::List => ("list", &[("element", Bytes)]),
+            Self::Set => ("set", &[("member", Bytes)]),
+            Self::SortedSet => ("zset", &[("member", Bytes), ("score", Score)]),
+            Self::Groups => (
+                "groups",
+                &[("group", Bytes), ("last delivered id", Id), ("entries read", OptionalNumber)],
+            ),
+            Self::Consumers => ("consumers", &[("group", Bytes), ("consumer", Bytes)]),
+            Self::Pending => (
+                "pending",
+                &[
+                    ("group", Bytes),
+                    ("id", Id),
+                    ("consumer", Bytes),
+                    ("time of delivery", Number),
+                    ("deliveries", Number),
+                ],
+            ),
+            Self::Stream => ("stream", &[("id", Id), ("field", Bytes), ("value", Bytes)]),
+            Self::LastId => (
+                "last_id",
+                &[("last id", Id), ("entries added", OptionalNumber), ("largest deleted id", Id)],
+            ),
+        }
+    }
+
+    /// Returns its name in files.
+    pub fn name(self) -> &'static str {
+        self.layout().0
+    }
+
+    /// Returns the type of its key, as `TYPE` does.
+    pub fn type_name(self) -> &'static str {
+        if self >= Self::Groups { "stream" } else { self.name() }
+    }
+}
+
+/// Gives the commands that store a piece of `key` to `add`. Only the last piece has a time to live.
+pub fn write_commands(
+    (key, part, rows): (&[u8], Part, &[Row]),
+    (is_first, ttl): (bool, Option<Duration>),
+    add: &mut dyn FnMut(&[&[u8]]),
+) {
+    let ttl = ttl.map(|ttl| ttl.as_millis().max(1).to_string().into_bytes());
+    let with_all = |name: &'static [u8]| {
+        let words = rows.iter().flatten().map(Vec::as_slice);
+        [name, key].into_iter().chain(words).collect::<Vec<_>>()
+    };
+    if part == Part::String {
+        let expiry = ttl.iter().flat_map(|ttl| [&b"PX"[..], ttl]);
+        return add(&with_all(b"SET").into_iter().chain(expiry).collect::<Vec<_>>());
+    }
+    add(&[b"MULTI"]);
+    if is_first && !mutant!("a resumed restore adds to its key") {
+        add(&[b"DEL", key]);
+    }
+    // No other command makes an empty stream and leaves its last id at 0-0.
+    if is_first && part.type_name() == "stream" {
+        add(&[b"XGROUP", b"CREATE", key, b"-", b"0", b"MKSTREAM"]);
+        add(&[b"XGROUP", b"DESTROY", key, b"-"]);
+    }
+    match part {
+        Part::Hash => add(&with_all(b"HSET")),
+        Part::List => add(&with_all(b"RPUSH")),
+        Part::Set => add(&with_all(b"SADD")),
+        Part::SortedSet => {
+            let words = rows.iter().flat_map(|row| row.iter().rev()).map(Vec::as_slice);
+            add(&[&b"ZADD"[..], key].into_iter().chain(words).collect::<Vec<_>>());
+        }
+        part => rows.iter().for_each(|row| write_stream_row(key, part, row, add)),
+    }
+    ttl.iter().for_each(|ttl| add(&[b"PEXPIRE", key, ttl]));
+    add(&[b"EXEC"]);
+}
+
+fn write_stream_row(key: &[u8], part: Part, row: &Row, add: &mut dyn FnMut(&[&[u8]])) {
+    let words: Vec<&[u8]> = row.iter().map(Vec::as_slice).collect();
+    match (part, words.as_slice()) {
+        (Part::Groups, [group, id, []]) => add(&[b"XGROUP", b"CREATE", key, group, id]),
+        (Part::Groups, [group, id, count]) => {
+            add(&[b"XGROUP", b"CREATE", key, group, id, b"ENTRIESREAD", count]);
+        }
+        (Part::Consumers, [group, name]) => add(&[b"XGROUP", b"CREATECONSUMER", key, group, name]),
+        // Only an entry that exists can be claimed, but a pending one may have been deleted. The
+        // stream is still empty, so each gets a stand-in.
+        (Part::Pending, [group, id, name, at_ms, count]) => {
+            add(&[b"XADD", key, id, b"", b""]);
+            let options = [b"TIME", *at_ms, b"RETRYCOUNT", count, b"FORCE", b"JUSTID"];
+            add(&[&[b"XCLAIM", key, group, name, b"0", id][..], &options].concat());
+            add(&[b"XTRIM", key, b"MAXLEN", b"0"]);
+            add(&[b"XSETID", key, b"0-0", b"ENTRIESADDED", b"0"]);
+        }
+        (Part::LastId, [id, [], deleted]) => add(&[b"XSETID", key, id, b"MAXDELETEDID", deleted]),
+        (Part::LastId, [id, count, deleted]) => {
+            add(&[b"XSETID", key, id, b"ENTRIESADDED", count, b"MAXDELETEDID", deleted]);
+        }
+        _ => add(&[&[b"XADD", key][..], &words].concat()),
+    }
+}
