@@ -66,7 +66,7 @@ fn uncount(engine: &Engine, table: &Table) {
 fn write_hints(engine: &Engine, is_due: fn(&DataFile) -> bool) -> Result<()> {
     for file in engine.files.all().iter().filter(|file| lacks_hint_file(file) && is_due(file)) {
         let _not_merged_away = engine.lock_merging();
-        if engine.files.with(file.id, |_| ()).is_none() {
+        if engine.files.with(file.id, |_| ()).is_none() || !has_room_for_hints(engine, file) {
             continue;
         }
         let Some(footer) = file.read_footer()? else { continue };
@@ -80,6 +80,13 @@ fn write_hints(engine: &Engine, is_due: fn(&DataFile) -> bool) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns whether a file's hints fit beside the reserve, which merges and deletes need (R8). They are
+/// at most about as long as the file.
+fn has_room_for_hints(engine: &Engine, file: &DataFile) -> bool {
+    let needed_len = engine.config.reserve_len.saturating_add(file.data_end());
+    engine.disk.free_len().is_ok_and(|free_len| free_len >= needed_len)
 }
 
 fn lacks_hint_file(file: &DataFile) -> bool {
