@@ -9,8 +9,7 @@
 //! A *kill* of the process leaves all that was appended (the page cache survives); a *power* loss cuts a random
 //! piece off what was not really synced. Records that a newer, durable one of their key replaced may be
 //! merged away at any moment, tombstones below the floor too, so that a wrong floor or a commit point that runs ahead shows.
-//! The last record of a client's request is never merged away. A tombstone that has gone may be back after a crash, in place of a
-//! newer one that has gone too: its record was still in a file.
+//! The last record of a client's request is never merged away. A crash brings back each key's first tombstone that has gone.
 //!
 //! A record may be *damaged*: memory knows of it, and it cannot be read (R4). A value past its end is a tombstone from the next
 //! merge on that comes a while later.

@@ -63,7 +63,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("request table not moved", 2),
     ("tombstone floor ignored", 2),
     ("tombstone floor not moved", 2),
-    ("a learner's floor that a crash takes back", 143),
+    ("a learner's floor that a crash takes back", 247),
     ("heartbeats not counted as signs of life", 60),
     ("a hung disk not accused", 178),
     ("a stuck server not accused", 71),

@@ -40,6 +40,8 @@ fn sweep_on_a_full_disk() -> Result<(u64, u64), Error> {
         // Each file has records that stay, so each merge needs room.
         write(&[number.to_string().into_bytes()], Some(&[0; 2000]))?;
     }
+    // The hint files belong to what fills the disk.
+    store.maintain()?;
     let disk_len = || disk.names().iter().map(|it| disk.contents(it).unwrap().len() as u64).sum();
     let (full_len, mut since_merge) = (disk_len(), Duration::ZERO);
     disk.world().set_capacity(Some(full_len + RESERVE_LEN));
@@ -51,6 +53,7 @@ fn sweep_on_a_full_disk() -> Result<(u64, u64), Error> {
             store.maintain()?;
         }
     }
+    store.set_tombstone_floors(&[(slot, Lsn(lsn))])?;
     store.maintain()?;
     Ok((full_len, disk_len()))
 }
