@@ -28,7 +28,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use std::{fs, iter, thread};
 
-const FLAGS: [&str; 6] = ["--sync", "never", "--redis-port", "0", "--max-script-ms", "500"];
+const FLAGS: [&str; 4] = ["--sync", "never", "--redis-port", "0"];
 
 /// A server under comparison, and the connections of the present case.
 struct Side {
