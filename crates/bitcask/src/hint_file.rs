@@ -181,34 +181,40 @@ pub(crate) fn write(
         folder.remove(&temporary).context("remove", || path.clone())?;
     }
     let file = folder.create(&temporary).context("create", || path.clone())?;
-    file.write_at(&header(MAGIC, store_id, data.id), 0).context("write", || path.clone())?;
     let block = vec![0; BLOCK_HEADER_LEN];
-    let mut writer = Writer { data, file, path: path.clone(), offset: HEADER_LEN, block, count: 0 };
-    let mut scan = Scan::new(data, footer.data_end);
-    let mut paced_at = 0;
+    let writer = Writer { data, file, path: path.clone(), offset: HEADER_LEN, block, count: 0 };
+    if let Err(error) = fill(writer, store_id, footer, pace) {
+        // The disk may be full, and merges need the space.
+        return folder.remove(&temporary).context("remove", || path).and(Err(error));
+    }
+    folder.rename(&temporary, &name).context("rename", || path.clone())?;
+    folder.sync_folder().context("sync", || folder.path().to_owned())?;
+    data.note_hint();
+    Ok(())
+}
+
+/// Writes all hints of the writer's data file.
+fn fill(
+    mut writer: Writer<'_>,
+    store_id: u128,
+    footer: &Footer,
+    pace: &mut dyn FnMut(u64) -> Result<()>,
+) -> Result<()> {
+    let data = writer.data;
+    let header = header(MAGIC, store_id, data.id);
+    writer.file.write_at(&header, 0).context("write", || writer.path.clone())?;
+    let (mut scan, mut paced_at) = (Scan::new(data, footer.data_end), 0);
     while let Some((at, item)) = scan.next()? {
-        match item {
-            Item::Record(head) => {
-                if let Some(info) = RecordInfo::of_head(&head, data.id, at) {
-                    writer.add(&info)?;
-                }
-            }
-            Item::Damage(_) => {
-                drop(writer);
-                let removed = folder.remove(&temporary).context("remove", || path);
-                return removed.and(Err(data.damaged(at, "record header")));
-            }
+        let Item::Record(head) = item else { return Err(data.damaged(at, "record header")) };
+        if let Some(info) = RecordInfo::of_head(&head, data.id, at) {
+            writer.add(&info)?;
         }
         if at - paced_at > BLOCK_LEN as u64 {
             pace(at - paced_at)?;
             paced_at = at;
         }
     }
-    writer.finish(footer)?;
-    folder.rename(&temporary, &name).context("rename", || path.clone())?;
-    folder.sync_folder().context("sync", || folder.path().to_owned())?;
-    data.note_hint();
-    Ok(())
+    writer.finish(footer)
 }
 
 /// Returns a hint file of these payloads, with right checksums and an end that counts `footer`'s records.
