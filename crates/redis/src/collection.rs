@@ -175,8 +175,9 @@ impl<'k> Database<'k> {
 
     fn collection(&self, name: Vec<u8>, head: Head, expires_at_ms: Option<u64>) -> Collection<'_> {
         let Head { kind, id, last_page, page_count, meta, roots } = head;
-        let pages = Pages::new(Stored(self, id), (last_page, page_count), self.cx.leaf_len_max);
-        let pages = Rc::new(pages);
+        // A new score changes three leaves.
+        let leaves = (self.cx.leaf_len_max, kind == Kind::SortedSet);
+        let pages = Rc::new(Pages::new(Stored(self, id), (last_page, page_count), leaves));
         let [main, second] = roots.map(|root| Tree::new(root, &pages));
         Collection { main, second, meta, kind, pages, name, expires_at_ms, id, opened: None }
     }

@@ -97,8 +97,10 @@ impl Tree<'_> {
     }
 
     fn fits_the_head(&self, root: &Node) -> bool {
-        let len_max = self.pages.len_max(root);
-        if root.level == 0 { root.bytes.len() <= len_max } else { !root.is_overfull(len_max) }
+        match root.level {
+            0 => root.bytes.len() <= self.pages.leaf_len_max,
+            _ => !root.is_overfull(self.pages.len_max(root)),
+        }
     }
 
     /// Stores a node in as many pages as it needs, and returns their entries for its parent. It has this

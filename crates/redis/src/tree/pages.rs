@@ -17,11 +17,17 @@ pub(crate) trait Source {
     fn note_damage(&self);
 }
 
+/// A short leaf has half the bytes of another, but room for so many entries. Long entries thus need
+/// no more pages, each of which takes memory.
+const SHORT_LEAF_COUNT_MIN: usize = 10;
+
 /// The pages of a collection's trees.
 pub(crate) struct Pages<'s> {
     source: Box<dyn Source + 's>,
     /// Most bytes of a leaf. An inner node has a quarter of that, because its counts change so often.
-    leaf_len_max: usize,
+    pub(super) leaf_len_max: usize,
+    /// Whether leaves outside the head are short, so that a change writes less.
+    has_short_leaves: bool,
     /// The highest number that a page has had before this command, and until now. None is used twice.
     stored_last: u64,
     pub(crate) last: Cell<u64>,
@@ -42,11 +48,12 @@ impl<'s> Pages<'s> {
     pub(crate) fn new(
         source: impl Source + 's,
         (last, count): (u64, u64),
-        leaf_len_max: usize,
+        (leaf_len_max, has_short_leaves): (usize, bool),
     ) -> Self {
         Self {
             source: Box::new(source),
             leaf_len_max,
+            has_short_leaves,
             stored_last: last,
             last: last.into(),
             count: count.into(),
@@ -58,7 +65,13 @@ impl<'s> Pages<'s> {
     }
 
     pub(super) fn len_max(&self, node: &Node) -> usize {
-        if node.level == 0 { self.leaf_len_max } else { self.leaf_len_max / 4 }
+        let is_short =
+            || self.has_short_leaves && node.entries().nth(SHORT_LEAF_COUNT_MIN).is_some();
+        match node.level {
+            0 if is_short() => self.leaf_len_max / 2,
+            0 => self.leaf_len_max,
+            _ => self.leaf_len_max / 4,
+        }
     }
 
     /// Returns a child of a node on `level`. It stays in memory if it `is_kept`.

@@ -16,6 +16,7 @@ struct Stored {
     root: RefCell<Node>,
     numbers: Cell<(u64, u64)>,
     leaf_len_max: usize,
+    has_short_leaves: bool,
     read_count: Cell<usize>,
     written_len: Cell<usize>,
     damage_count: Cell<usize>,
@@ -38,7 +39,8 @@ impl Stored {
     }
 
     fn with<T>(&self, run: impl FnOnce(&mut Tree<'_>) -> T) -> T {
-        let pages = Rc::new(Pages::new(self, self.numbers.get(), self.leaf_len_max));
+        let leaves = (self.leaf_len_max, self.has_short_leaves);
+        let pages = Rc::new(Pages::new(self, self.numbers.get(), leaves));
         let mut tree = Tree::new(self.root.borrow().clone(), &pages);
         let (damage_count, result) = (self.damage_count.get(), run(&mut tree));
         if self.damage_count.get() == damage_count {
@@ -81,8 +83,8 @@ fn range(rng: &mut Rng, len: usize) -> std::ops::Range<usize> {
 #[test]
 fn a_tree_with_keys_behaves_like_a_btree_map_r52() {
     for seed in 0..12 {
-        let (rng, stored) = (&mut Rng::with_seed(seed), Stored::new(64 << (seed % 3)));
-        let mut model = BTreeMap::new();
+        let stored = Stored { has_short_leaves: seed % 2 == 0, ..Stored::new(64 << (seed % 3)) };
+        let (rng, mut model) = (&mut Rng::with_seed(seed), BTreeMap::new());
         for step in 0..400 {
             stored.with(|tree| {
                 for _ in 0..rng.usize(1..8) {
@@ -178,6 +180,21 @@ fn a_run_asks_for_all_small_pages_that_it_needs_and_for_few_that_may_be_large_or
         });
         assert!(stored.damage_count.get().abs_diff(miss_count) <= 1, "{:?}", stored.damage_count);
     }
+}
+
+#[test]
+fn short_leaves_write_less_for_short_keys_and_need_no_more_pages_for_long_ones() {
+    let costs = |key_len, has_short_leaves| {
+        let stored = Stored { has_short_leaves, ..Stored::new(1024) };
+        let rng = &mut Rng::with_seed(1);
+        for _ in 0..2000 {
+            let key: Vec<_> = (0..key_len).map(|_| rng.u8(..)).collect();
+            stored.with(|tree| tree.put(&key, b""));
+        }
+        (stored.written_len.get(), stored.numbers.get().1)
+    };
+    assert!(costs(20, true).0 < costs(20, false).0 * 4 / 5);
+    assert_eq!(costs(100, true), costs(100, false));
 }
 
 #[test]
