@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Measures the rows `coll*`, `jobs*`, `size*` and `memory-*` of scripts/bench.sh, which runs this with its own options.
+# Measures the rows `coll*`, `jobs*`, `size*`, `memory-*` and `reply*` of scripts/bench.sh, which runs this with its own options.
 #
 #   coll, jobs   Ringcask beside Redis, both syncing every write. On three servers Redis has two replicas and does not wait for them.
 #                The queues are those of tests/clients/applications, with one producer and one worker.
 #   size         microseconds for a command on a collection of a tenth of --elements, and of --elements. One connection, and no
 #                syncs, which would hide the difference.
 #   memory       resident memory of a new server with ten times --elements of 100 bytes in one collection. Ringcask's cache is off.
+#   reply        how far the resident memory of the client's server rises while it returns --elements of 100 bytes. The cache is off.
 set -euo pipefail
 
 # shellcheck source-path=SCRIPTDIR source=bench.sh
@@ -95,6 +96,23 @@ measure_memory() {
     runs=1 print_row "$2"
 }
 
+# measure_reply TYPE TITLE
+measure_reply() {
+    local name padding port pid before_kib
+    printf -v padding %088d 0
+    # The client's server and Redis were started last.
+    for name in ringcask:-2 redis:-1; do
+        port=${addresses[${name%:*}]##*:} pid=${pids[${name#*:}]}
+        fill "$port" "$1" "$elements" "$padding"
+        # This resets the peak.
+        echo 5 >"/proc/$pid/clear_refs"
+        before_kib=$(awk '$1 == "VmRSS:" { print $2 }' "/proc/$pid/status")
+        [ "$(redis-cli -p "$port" lrange "$1:$elements" 0 -1 | wc -l)" -eq "$elements" ] || fail "the reply is not whole"
+        awk -v before="$before_kib" '$1 == "VmHWM:" { print ($2 - before) / 1024 }' "/proc/$pid/status"
+    done | paste -s >"$dir/rounds"
+    runs=1 print_row "$2"
+}
+
 # queue NAME ACTION SERVER: becomes a program of the queue.
 queue() {
     JOB_LOG=$dir/$3.jobs exec "$top/tests/clients/applications/run.sh" "$1" "$2" "${addresses[$3]##*,}" >>"$dir/queue.log" 2>&1
@@ -153,6 +171,7 @@ head_of_table() {
     jobs) printf '\n| jobs a second, synced | ringcask | redis | ÷ redis |\n' ;;
     size) printf '\n| µs, not synced, 1 connection | %s elements | %s | ratio |\n' "$elements" $((elements / 10)) ;;
     memory) printf '\n| MiB for %s elements of 100 bytes | ringcask | redis | ÷ redis |\n' $((10 * elements)) ;;
+    reply) printf '\n| MiB more for a reply of %s elements of 100 bytes | ringcask | redis | ÷ redis |\n' "$elements" ;;
     esac
     echo '|---|---|---|---|'
 }
@@ -165,7 +184,13 @@ start_servers() {
     command | jobs) start_pair_resp_sync ;;
     command3 | jobs3) start_pair_resp_three ;;
     size) start_ringcask memory ;;
+    reply)
+        launch kvserver data --sync never --cache-bytes 0
+        addresses[ringcask]=$address
+        ;;
+    reply3) start_ringcask_cluster never3 --cache-bytes 0 ;;
     esac
+    [[ $1 != reply* ]] || start_redis memory
 }
 
 measure() {

@@ -94,6 +94,9 @@ size-zadd     : coll_size : 1 : 1 : zadd : ZADD, at two sizes
 size-zrank    : coll_size : 1 : 1 : zrank : ZRANK, at two sizes
 memory-list   : coll_memory : 1 : 1 : list : memory of a list
 memory-hash   : coll_memory : 1 : 1 : hash : memory of a hash
+memory-zset   : coll_memory : 1 : 1 : zset : memory of a sorted set
+reply-list    : coll_reply : 1 : 1 : list : LRANGE of a whole list, standalone
+reply3-list   : coll_reply3 : 1 : 1 : list : LRANGE of a whole list, three servers
 empty-get-1   : empty  : 50 :  1 : get : GET, depth 1, a server that does no work and Redis
 empty-get-16  : empty  : 50 : 16 : get : GET, depth 16, a server that does no work and Redis
 tls-set-1     : tls    : 50 :  1 : set : SET, depth 1, with and without TLS
@@ -123,7 +126,7 @@ Options:
   --requests N       in each round of redis-benchmark; five times as many at depth 16 [default: $requests]
   --keys N           keys of 100 B values [default: $keys]
   --keys-large N     keys of 100 KiB values [default: $keys_large]
-  --elements N       in the collections of '*-zadd' and 'size-*'; ten times as many in 'memory-*' [default: $elements]
+  --elements N       in the collections of '*-zadd', 'size-*' and 'reply*'; ten times as many in 'memory-*' [default: $elements]
   --servers A,B,C    which servers [default: $servers]
   --dir FOLDER       where the temporary folder is made; a real disk, for the synced rows [default: target]
   --before FOLDER    in the rows 'resp*', also measure the programs in this folder, such as those of the last release
@@ -285,7 +288,7 @@ start_ringcask() {
     addresses[ringcask]=$address
 }
 
-# ECS and three servers; ready when every slot has its three copies.
+# start_ringcask_cluster GROUP FLAG …: ECS and three servers; ready when every slot has its three copies.
 start_ringcask_cluster() {
     local policy=never ecs members=() i
     case $1 in
@@ -295,7 +298,7 @@ start_ringcask_cluster() {
     launch ecs ecs
     ecs=$address
     for i in 1 2 3; do
-        launch kvserver "$i" --bootstrap "$ecs" --stay --sync "$policy"
+        launch kvserver "$i" --bootstrap "$ecs" --stay --sync "$policy" "${@:2}"
         members+=("$address")
     done
     wait_until "the cluster" $! "$dir/ringcask/ecs.log" has_all_copies "$ecs"
