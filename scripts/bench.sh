@@ -108,6 +108,8 @@ passed-get-1  : passed : 50 :  1 : get : GET, depth 1, an own key and one that i
 
 # Seconds a server may take to listen, and between two looks.
 readonly start_seconds_max=30 look_seconds=0.1
+# Seconds before each run of redis-benchmark in a pair.
+readonly pause_seconds=0.3
 # memcached's memory in MiB: enough that nothing is thrown out.
 readonly memcached_mib=2048
 
@@ -519,28 +521,31 @@ median() {
     awk "{ first = \$1; second = \$2; third = \$3; print $1 }" "$dir/rounds" | sort -g | sed -n "$(((runs + 1) / 2))p"
 }
 
+# measure_round WORK …: prints the rates of `first`, `second` and `third`. A store's merges and write-backs slow down whoever is
+# next. So the sides take their turns in random order, each after a pause: any fixed order favours one of them.
+measure_round() {
+    local one other old=0 side
+    for side in $(printf '%s\n' first second ${third[0]+third} | sort -R); do
+        sleep "$pause_seconds"
+        case $side in
+        first) one=$(rate "${first[@]}" "$@") ;;
+        second) other=$(rate "${second[@]}" "$@") ;;
+        third) old=$(rate "${third[@]}" "$@") || old=0 ;;
+        esac
+    done
+    echo "$one $other $old"
+}
+
 # measure_pair TITLE CONNECTIONS DEPTH COMMAND: fills both sides, measures them in turn, and prints a row.
 measure_pair() {
-    local one other old=0 round order side fill=(-t set -P 64 -n 300000) work=(-c "$2" -P "$3" -n $(($3 > 1 ? 5 * requests : requests)))
+    local work=(-c "$2" -P "$3" -n $(($3 > 1 ? 5 * requests : requests)))
     case $4 in
     script) work+=(eval "return redis.call('incr', KEYS[1])" 1 counter:__rand_int__) ;;
     *) work+=(-t "$4") ;;
     esac
-    rate "${first[@]}" "${fill[@]}" >/dev/null
-    rate "${second[@]}" "${fill[@]}" >/dev/null
-    [ ${#third[@]} -eq 0 ] || rate "${third[@]}" "${fill[@]}" >/dev/null
-    # A store's merges and write-backs slow down whoever is next, so the order is reversed in every other round.
-    for round in $(seq "$runs"); do
-        order=(first second third)
-        ((round % 2)) || order=(third second first)
-        for side in "${order[@]}"; do
-            case $side in
-            first) one=$(rate "${first[@]}" "${work[@]}") ;;
-            second) other=$(rate "${second[@]}" "${work[@]}") ;;
-            third) [ ${#third[@]} -eq 0 ] || old=$(rate "${third[@]}" "${work[@]}") || old=0 ;;
-            esac
-        done
-        echo "$one $other $old"
+    measure_round -t set -P 64 -n 300000 >/dev/null
+    for _ in $(seq "$runs"); do
+        measure_round "${work[@]}"
     done >"$dir/rounds"
     LC_ALL=C printf '| %s | %.0f | %.0f | %.2f × |' "$1" "$(median first)" "$(median second)" "$(median first/second)"
     [ ${#third[@]} -eq 0 ] || LC_ALL=C printf ' before: %.2f ×' "$(median third/second)"
