@@ -222,7 +222,7 @@ fn a_long_script_holds_up_only_the_writes_to_its_keys_and_its_own_pipeline() {
                 (other.words("GET k").as_str(), running.is_finished()),
                 ("$1\r\n1\r\n", false)
             );
-            if std::ptr::eq(server, &standalone) {
+            let refusal = if std::ptr::eq(server, &standalone) {
                 let put_count = || figure(&server.ask("info"), "puts");
                 let before = put_count();
                 other.send_together(&["INCR k".to_owned(), "INCR behind".to_owned()]);
@@ -232,16 +232,20 @@ fn a_long_script_holds_up_only_the_writes_to_its_keys_and_its_own_pipeline() {
                 assert_eq!(third.number("LPUSH list a"), Some(1));
                 assert_eq!(server.ask("put line 1"), "put_success line");
                 assert_eq!(third.number("EXISTS behind"), Some(0));
+                "-ERR the command was not executed:"
             } else {
                 other.send(&["INCR", "k"]);
-            }
+                "-TRYAGAIN"
+            };
             assert!(running.join().unwrap().starts_with("-ERR the script took too long"));
-            let reply = other.reply();
-            assert!(
-                reply == b":2\r\n" || reply.starts_with(b"-TRYAGAIN"),
-                "{}",
-                reply.escape_ascii()
-            );
+            // The limit counts processor time, so on a busy machine the script outlasts the write's wait.
+            let reply = String::from_utf8(other.reply()).unwrap();
+            let expected = match Resp::connect(server.address()).words("GET k").as_str() {
+                "$1\r\n1\r\n" => format!("{refusal} a transaction keeps a key locked\r\n"),
+                "$1\r\n2\r\n" => ":2\r\n".to_owned(),
+                value => panic!("k is {value:?}"),
+            };
+            assert_eq!(reply, expected);
         });
         // Each try is half as long again, so one passes 100 ms and stays within the limit.
         let busy = "for\t_=1,ARGV[1]\tdo\tend\treturn(redis.call('append',KEYS[1],'b'))";
