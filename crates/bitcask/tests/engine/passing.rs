@@ -3,8 +3,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bitcask::{
-    Config, CrashMode, Disk, Error, Fault, FaultKind, Lsn, Operation, Recovery, Result, SimWorld,
-    SlotId, Store, Write,
+    Config, CrashMode, Error, Fault, FaultKind, Lsn, Operation, Recovery, Result, SimWorld, SlotId,
+    Store, Write,
 };
 
 /// Length of a full data file, in bytes: a few records.
@@ -85,8 +85,11 @@ fn what_the_system_lacks_for_a_moment_refuses_a_write_at_most_and_only_a_failed_
             }
             assert_eq!(store.poison_cause(), None, "{note}");
             assert_eq!(unknown, None, "{note}: a write that lacked something was undone");
-            let names = world.folder("/store").list().unwrap();
-            assert!(!names.iter().any(|name| name.ends_with(".hint.new")), "{note}");
+            if hit.operation == Operation::Write && hit.name.ends_with(".hint.new") {
+                // The next try would remove it too, but the merges before that need its space.
+                let next = world.trace().into_iter().find(|it| it.number > hit.number).unwrap();
+                assert_eq!((next.operation, &next.name), (Operation::Remove, &hit.name), "{note}");
+            }
             put(&store, 21).unwrap();
             known.insert("key0".into(), 21);
             assert_eq!(lsns(&store), known, "{note}");
