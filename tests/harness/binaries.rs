@@ -10,9 +10,13 @@
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::env;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
+
+/// The programs that run and operate a cluster.
+const PROGRAMS: [&str; 3] = ["ecs", "kvclient", "kvserver"];
 
 static BUILT: OnceLock<BTreeMap<String, PathBuf>> = OnceLock::new();
 
@@ -25,33 +29,87 @@ pub(crate) fn binary(name: &str) -> &'static Path {
 /// Takes all binaries from `folder`, and builds none.
 #[allow(dead_code, reason = "only the soak test uses it")]
 pub(crate) fn take_from(folder: &Path) {
-    let binaries = ["ecs", "kvclient", "kvserver"].map(|name| (name.to_owned(), folder.join(name)));
+    let binaries = PROGRAMS.map(|name| (name.to_owned(), folder.join(name)));
     BUILT.set(binaries.into()).expect("no binary was used yet");
 }
 
-/// Returns the folder of the binaries of the released commit `commit`, built once from the repository's history. A clone
-/// without that history has none: then `None`.
+/// Returns the folder with the programs of the released `commit`, or `None` if the repository lacks
+/// that commit. They are built once and kept in the user's cache, for all checkouts.
 pub(crate) fn released(commit: &str) -> Option<PathBuf> {
-    let folder = scratch().join("released").join(commit);
-    let binaries = folder.join("target/debug");
-    if binaries.join("kvserver").is_file() && binaries.join("ecs").is_file() {
-        return Some(binaries);
+    let cache = user_cache().join("ringcask-released");
+    let folder = cache.join(commit);
+    let is_cached = || PROGRAMS.iter().all(|name| folder.join(name).is_file());
+    if is_cached() {
+        return Some(folder);
     }
-    let sources = folder.join("sources");
-    std::fs::create_dir_all(&sources).expect("a folder can be made below the target folder");
-    let archive = folder.join("sources.tar");
-    let mut git = Command::new("git");
-    git.args(["archive", "--format=tar", "-o"]).arg(&archive).arg(commit).current_dir(top());
-    if !git.status().is_ok_and(|status| status.success()) {
+    fs::create_dir_all(&folder).expect("the cache can be written: XDG_CACHE_HOME chooses it");
+    let lock = File::create(cache.join("lock")).expect("the cache can be written");
+    lock.lock().expect("the cache can be locked");
+    // Another test may have built them while this one waited.
+    if is_cached() {
+        return Some(folder);
+    }
+    if !obtain_commit(top(), commit) {
         return None;
     }
-    let tar = Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(&sources).status();
-    assert!(tar.is_ok_and(|status| status.success()), "git writes an archive that tar reads");
-    let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build", "--quiet", "--locked", "-p", "kvserver", "-p", "ecs", "--target-dir"]);
-    let built = cargo.arg(folder.join("target")).current_dir(&sources).status();
-    assert!(built.is_ok_and(|status| status.success()), "the released version builds");
-    Some(binaries)
+    let built = build_released(commit);
+    for name in PROGRAMS {
+        // A program gets its name only when it is complete. Another process writes it: a child
+        // that a test forks meanwhile would inherit the open file, and then it could not be run.
+        let partial = folder.join("partial");
+        assert!(succeeds(Command::new("cp").arg(built.join(name)).arg(&partial)), "copying {name}");
+        fs::rename(partial, folder.join(name)).expect("the cache can be written");
+    }
+    Some(folder)
+}
+
+/// Returns whether `repository` has `commit`. A shallow clone without it first fetches its history.
+pub(crate) fn obtain_commit(repository: &Path, commit: &str) -> bool {
+    let git = |words: &[&str]| {
+        let mut git = Command::new("git");
+        git.args(words).current_dir(repository).env("GIT_TERMINAL_PROMPT", "0");
+        succeeds(git.stdout(Stdio::null()))
+    };
+    let has_commit = || git(&["rev-parse", "--quiet", "--verify", &format!("{commit}^{{commit}}")]);
+    has_commit() || (git(&["fetch", "--quiet", "--unshallow"]) && has_commit())
+}
+
+/// Builds the programs of `commit`, and returns their folder. All releases share it, so that the
+/// libraries that they have in common are built once. The caller holds the cache's lock.
+fn build_released(commit: &str) -> PathBuf {
+    let sources = tempfile::tempdir_in(scratch()).expect("the target folder can be written");
+    let archive = sources.path().join("sources.tar");
+    let mut git = Command::new("git");
+    git.args(["archive", "--format=tar", "-o"]).arg(&archive).arg(commit).current_dir(top());
+    assert!(succeeds(&mut git), "git writes the sources of {commit}");
+    // With the files' old times, cargo would take another release's crates for up to date.
+    let mut tar = Command::new("tar");
+    tar.args(["--touch", "-xf"]).arg(&archive).current_dir(&sources);
+    assert!(succeeds(&mut tar), "tar reads the sources of {commit}");
+
+    let target = scratch().join("released");
+    let mut cargo = cargo();
+    cargo.args(["build", "--quiet", "--locked", "--target-dir"]).arg(&target);
+    cargo.args(PROGRAMS.map(|name| format!("--package={name}"))).current_dir(&sources);
+    cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
+    assert!(succeeds(&mut cargo), "{commit} builds");
+    target.join("debug")
+}
+
+/// Returns `$XDG_CACHE_HOME`, or else `~/.cache`.
+fn user_cache() -> PathBuf {
+    match env::var_os("XDG_CACHE_HOME").map(PathBuf::from) {
+        Some(cache) if cache.is_absolute() => cache,
+        _ => env::home_dir().expect("the user has a home folder").join(".cache"),
+    }
+}
+
+fn succeeds(command: &mut Command) -> bool {
+    command.status().is_ok_and(|status| status.success())
+}
+
+fn cargo() -> Command {
+    Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
 
 /// Returns the top folder of the workspace.
@@ -66,7 +124,7 @@ pub(crate) fn scratch() -> &'static Path {
 
 fn build() -> BTreeMap<String, PathBuf> {
     let target = scratch().parent().expect("cargo's scratch folder lies in the target folder");
-    let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    let mut cargo = cargo();
     if cfg!(debug_assertions) {
         cargo.args(["test", "--no-run", "--test", "cli", "--test", "process", "--test", "service"]);
     } else {
