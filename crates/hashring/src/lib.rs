@@ -21,10 +21,14 @@ mod error;
 pub mod placement;
 mod ring;
 mod server;
+mod spread;
 mod token;
+mod zones;
 
 pub use arc::Arc;
 pub use error::Error;
 pub use ring::{Ring, arcs_by};
 pub use server::ServerId;
 pub use token::{SLOT_COUNT, SlotId, Token};
+#[doc(hidden)]
+pub use zones::Zones;

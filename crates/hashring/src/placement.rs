@@ -20,6 +20,12 @@
 //! terms: shares, copies held, arcs, and the evenness of arcs. A move is evaluated locally (`change.rs`), so a join
 //! among 1,000 servers takes 2 ms.
 //!
+//! # Zones
+//!
+//! Where a ring's zones have an effect, copies count where the zones put them, and each function
+//! ends by levelling the servers of each zone (`equalize.rs`). That may move slots between any
+//! servers, and give a joiner more arcs. All other rings are placed as if they had no zones.
+//!
 //! # Invariants
 //!
 //! | after any step | because |
@@ -59,8 +65,7 @@
 //! A ring has room for as many servers as slots. Only whole slots move, so a slot that exceeds a fair share stays as
 //! it is. Where a slot is a large part of a share (few slots a server, or loads by Zipf's law), shares are as level
 //! as whole slots allow. A leaver's heavy slot may go to a server that keeps it until the next rebalance. Loads are
-//! bytes, except in [`rebalance_at`], which accepts others. All servers have the same weight. Racks and zones are not
-//! considered.
+//! bytes, except in [`rebalance_at`], which accepts others. All servers have the same weight.
 //!
 //! Sources: bounded loads by moving few keys, Mirrokni, Thorup and Zadimoghaddam, *Consistent Hashing with Bounded Loads*,
 //! SODA 2018; equal pieces owned in many arcs, DeCandia et al., *Dynamo*, SOSP 2007, section 6.2, strategy 3.
@@ -68,7 +73,7 @@
 mod change;
 mod cut;
 mod draft;
-mod holders;
+mod equalize;
 mod join;
 mod leave;
 mod rebalance;
@@ -76,7 +81,7 @@ mod score;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Ring, ServerId, SlotId};
+use crate::{Ring, ServerId, SlotId, Zones};
 use draft::{Draft, Span};
 
 /// Settings for placement.
@@ -102,16 +107,33 @@ impl Default for Settings {
 /// If there is not one load for each slot of the ring.
 #[must_use]
 pub fn join(ring: &Ring, server: ServerId, loads: &[u64], settings: Settings) -> Ring {
+    join_in_zone(ring, server, "", loads, settings)
+}
+
+/// Like [`join()`], for a server in `zone`. A ring without zones ignores that.
+#[doc(hidden)]
+#[must_use]
+pub fn join_in_zone(
+    ring: &Ring,
+    server: ServerId,
+    zone: &str,
+    loads: &[u64],
+    settings: Settings,
+) -> Ring {
     let mut servers = ring.servers();
     if !servers.insert(server) {
         return ring.clone();
     }
-    let mut draft = draft(ring, &servers, loads);
+    let mut zones = ring.zones().cloned();
+    if let Some(zones) = &mut zones {
+        zones.names.insert(server, zone.to_owned());
+    }
+    let mut draft = draft(ring, &servers, zones.as_ref(), loads);
     if servers.len() > 1 {
         let joiner = servers.iter().take_while(|other| **other != server).count();
         join::join(&mut draft, joiner, settings.tokens);
     }
-    draft.ring(ring)
+    finish(draft, ring, settings).with_zones(zones)
 }
 
 /// Returns the ring after `server` has left it. `loads` are the stored bytes of each slot.
@@ -127,16 +149,16 @@ pub fn leave(ring: &Ring, server: ServerId, loads: &[u64], settings: Settings) -
         return ring.clone();
     }
     let mut servers = ring.servers();
-    let before = draft(ring, &servers, loads);
+    let before = draft(ring, &servers, None, loads);
     let leaver = servers.iter().take_while(|other| **other != server).count();
     let arcs: Vec<Span> = before.runs().iter().filter(|run| run.owner == leaver).copied().collect();
     servers.remove(&server);
     if servers.is_empty() {
-        return Ring::new(ring.slot_count());
+        return Ring::new(ring.slot_count()).with_zones(ring.zones().cloned());
     }
-    let mut draft = draft(ring, &servers, loads);
+    let mut draft = draft(ring, &servers, ring.zones(), loads);
     leave::leave(&mut draft, &arcs, settings.tokens);
-    draft.ring(ring)
+    finish(draft, ring, settings).with_zones(ring.zones().cloned())
 }
 
 /// Returns the ring with levelled shares. `loads` are the stored bytes of each slot.
@@ -164,9 +186,9 @@ pub fn rebalance_at(ring: &Ring, loads: &[u64], costs: &[u64], settings: Setting
     if servers.len() < 2 {
         return ring.clone();
     }
-    let mut draft = draft(ring, &servers, loads);
+    let mut draft = draft(ring, &servers, ring.zones(), loads);
     rebalance::rebalance(&mut draft, &rebalance::Costs::new(costs), settings.tokens);
-    draft.ring(ring)
+    finish(draft, ring, settings).with_zones(ring.zones().cloned())
 }
 
 /// Returns the load that each server on the ring owns: the bytes of its slots, and a little for each slot, so that
@@ -181,17 +203,25 @@ pub fn shares(ring: &Ring, loads: &[u64]) -> BTreeMap<ServerId, u64> {
     if servers.is_empty() {
         return BTreeMap::new();
     }
-    let draft = draft(ring, &servers, loads);
+    let draft = draft(ring, &servers, None, loads);
     let own = |server| u64::try_from(draft.holding(server).own).unwrap_or_default();
     servers.iter().copied().zip(draft.servers().map(own)).collect()
 }
 
+/// Returns the arcs of `draft`, after the servers of each zone have got equal shares.
+fn finish(mut draft: Draft, like: &Ring, settings: Settings) -> Ring {
+    if draft.spread().has_effect() {
+        equalize::equalize(&mut draft, settings.tokens);
+    }
+    draft.ring(like)
+}
+
 /// Returns the draft for `servers`. Slots of other servers go to their successors.
-fn draft(ring: &Ring, servers: &BTreeSet<ServerId>, loads: &[u64]) -> Draft {
+fn draft(ring: &Ring, servers: &BTreeSet<ServerId>, zones: Option<&Zones>, loads: &[u64]) -> Draft {
     let seated: Vec<ServerId> = servers.iter().copied().collect();
     let heir = |slot: SlotId| {
-        let next = ring.ideal(slot, 2).into_iter().find_map(|id| seated.binary_search(&id).ok());
+        let next = ring.clockwise(slot).find_map(|id| seated.binary_search(&id).ok());
         next.unwrap_or(0)
     };
-    Draft::new(ring, seated.clone(), loads, heir)
+    Draft::new(ring, seated.clone(), zones, loads, heir)
 }

@@ -11,9 +11,11 @@
 //!
 //! The *ideal* members of a slot are its owner and the next **distinct** servers clockwise. So when a server leaves,
 //! its successor becomes the owner, and has the data already.
+//! A ring with zones passes over servers whose zone has enough copies (`spread.rs`).
 //!
 //! Neighbouring arcs of one owner are merged, and a ring of one server has its only token at the last slot. So two
-//! rings are equal exactly if each slot has the same owner in both. The ring does not know a slot's *actual* members:
+//! rings are equal exactly if each slot has the same owner in both, and their zones are equal.
+//! The ring does not know a slot's *actual* members:
 //! they are in the map, and the coordinator makes them follow the ring.
 //!
 //! Source: Karger et al., *Consistent Hashing and Random Trees*, STOC 1997; for successors as replicas, DeCandia
@@ -21,7 +23,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Arc, Error, SLOT_COUNT, ServerId, SlotId, Token};
+use crate::spread::Spread;
+use crate::{Arc, Error, SLOT_COUNT, ServerId, SlotId, Token, Zones};
 
 /// Bits of a token.
 const TOKEN_BIT_COUNT: u32 = 128;
@@ -33,6 +36,16 @@ pub struct Ring {
     slot_count: u16,
     /// In ascending order. Neighbours have different owners, and so have the last and the first if there are several.
     tokens: Vec<(SlotId, ServerId)>,
+    zoning: Option<Box<Zoning>>,
+}
+
+/// The zones of a ring's servers, and the rule that follows from them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Zoning {
+    zones: Zones,
+    /// The servers on the ring in ascending order, as `spread` numbers them.
+    servers: Vec<ServerId>,
+    spread: Spread,
 }
 
 impl Ring {
@@ -44,7 +57,7 @@ impl Ring {
     #[must_use]
     pub fn new(slot_count: u16) -> Self {
         assert!(is_slot_count(slot_count), "bad number of slots: {slot_count}");
-        Self { slot_count, tokens: Vec::new() }
+        Self { slot_count, tokens: Vec::new(), zoning: None }
     }
 
     /// Returns the ring with these tokens, in any order: the last slot of each arc, and its owner.
@@ -69,7 +82,38 @@ impl Ring {
                 return Err(Error::TokenTwice { slot });
             }
         }
-        Ok(Self { slot_count, tokens: without_repeats(slot_count, by_slot.into_iter().collect()) })
+        let tokens = without_repeats(slot_count, by_slot.into_iter().collect());
+        Ok(Self { slot_count, tokens, zoning: None })
+    }
+
+    /// Returns the same arcs, with copies placed by `zones`. Servers off the ring are dropped from
+    /// these.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_zones(self, zones: Option<Zones>) -> Self {
+        let zoning = zones.map(|mut zones| {
+            let servers = self.servers();
+            zones.names.retain(|server, _| servers.contains(server));
+            let spread = zones.spread_of(servers.iter().copied());
+            Box::new(Zoning { zones, servers: servers.into_iter().collect(), spread })
+        });
+        Self { zoning, ..self }
+    }
+
+    /// Returns the zones by which copies are placed, if they are.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn zones(&self) -> Option<&Zones> {
+        self.zoning.as_ref().map(|zoning| &zoning.zones)
+    }
+
+    /// Returns the ring in which the arcs of all but `servers` have gone to their successors.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn restricted_to(&self, servers: &[ServerId]) -> Self {
+        let kept = self.tokens().filter(|(_, owner)| servers.contains(owner));
+        let tokens = without_repeats(self.slot_count, kept.collect());
+        Self { slot_count: self.slot_count, tokens, zoning: None }.with_zones(self.zones().cloned())
     }
 
     /// Returns the tokens in ring order: the last slot of each arc, and its owner.
@@ -105,13 +149,19 @@ impl Ring {
     }
 
     /// Returns the owner of `slot` and the next distinct servers clockwise: `replicas` in total, or fewer if the ring
-    /// has fewer.
+    /// has fewer. If the ring has zones, they are the next ones that spread evenly over these.
     ///
     /// # Panics
     ///
     /// If the ring has no such slot.
     #[must_use]
     pub fn ideal(&self, slot: SlotId, replicas: usize) -> Vec<ServerId> {
+        if let Some(Zoning { servers, spread, .. }) = self.zoning.as_deref() {
+            let clockwise = self.clockwise(slot).filter_map(|id| servers.binary_search(&id).ok());
+            let mut holders = spread.holders_of(replicas);
+            let chosen = holders.among(clockwise).iter();
+            return chosen.filter_map(|index| servers.get(*index).copied()).collect();
+        }
         let mut members = Vec::with_capacity(replicas.min(self.tokens.len()));
         for server in self.clockwise(slot) {
             if members.len() == replicas {
@@ -147,7 +197,7 @@ impl Ring {
     }
 
     /// Returns the owners in clockwise order, from the owner of `slot` once around the ring.
-    fn clockwise(&self, slot: SlotId) -> impl Iterator<Item = ServerId> {
+    pub(crate) fn clockwise(&self, slot: SlotId) -> impl Iterator<Item = ServerId> {
         assert!(slot.index() < self.slot_count, "no slot {} here", slot.index());
         let begin = self.tokens.partition_point(|(last, _)| *last < slot);
         let (before, after) = self.tokens.split_at(begin);

@@ -1,7 +1,7 @@
 //! Computes what a move would change, without making it.
 //!
 //! A move changes the shares of two servers and the arcs at the span's two ends. It also changes which servers *hold*
-//! the slots of the span and of the runs before it, as far back as three distinct servers lie between:
+//! the slots of the span and of the runs before it, as far back as all their holders lie between:
 //!
 //! ```text
 //!     unaffected |      affected       | span | this decides who holds the affected slots
@@ -12,8 +12,10 @@
 //! So the cost is some dozens of steps for any length of ring. With few servers the search may go once around the
 //! ring. The same code handles this, because pieces are counted clockwise from the span, modulo their number.
 
+use std::iter::once;
+
 use super::draft::{Draft, Holding, Span};
-use super::holders::{REPLICA_COUNT, ServerIndex, holders};
+use crate::spread::ServerIndex;
 
 /// The effects of a move.
 #[derive(Debug)]
@@ -34,12 +36,43 @@ impl Change {
         change.add(to, Holding { own: load, arcs: 1 - ends_at(to), held: 0 });
         let around = Around::new(draft, span);
         change.squares = around.squares(to);
-        for index in around.affected().chain([0]) {
-            let load = around.piece(index).1;
-            change.add_held(&around.holders(index, span.owner), -load);
-            change.add_held(&around.holders(index, to), load);
+        if draft.spread().has_effect() {
+            change.count_backwards(&around, to);
+        } else {
+            change.count_forwards(&around, to);
         }
         change
+    }
+
+    /// Counts the copies that move, by a walk from each affected piece to its last holder.
+    fn count_forwards(&mut self, around: &Around<'_>, to: ServerIndex) {
+        let mut holders = around.draft.spread().holders();
+        for index in around.affected().chain([0]) {
+            let load = around.piece(index).1;
+            self.add_held(holders.among(around.owners(index, around.span.owner)), -load);
+            self.add_held(holders.among(around.owners(index, to)), load);
+        }
+    }
+
+    /// Counts the same with one walk, because the next server of a small zone may be far away. A
+    /// piece's holders are among its owner and the holders of the piece behind it.
+    fn count_backwards(&mut self, around: &Around<'_>, to: ServerIndex) {
+        let mut holders = around.draft.spread().holders();
+        let mut before = holders.among((1..around.count).map(|at| around.piece(at).0)).to_vec();
+        let mut after = before.clone();
+        let mut step_back = |chosen: &mut Vec<ServerIndex>, owner| {
+            holders.among(once(owner).chain(chosen.iter().copied())).clone_into(chosen);
+        };
+        for index in once(0).chain((1..around.count).rev()) {
+            let (owner, load) = around.piece(index);
+            step_back(&mut before, owner);
+            step_back(&mut after, if index == 0 { to } else { owner });
+            if before == after {
+                break;
+            }
+            self.add_held(&before, -load);
+            self.add_held(&after, load);
+        }
     }
 
     /// Returns each server whose holding changes, with the change.
@@ -54,8 +87,8 @@ impl Change {
         }
     }
 
-    fn add_held(&mut self, (holders, count): &([ServerIndex; REPLICA_COUNT], usize), held: i64) {
-        for server in holders.iter().take(*count) {
+    fn add_held(&mut self, holders: &[ServerIndex], held: i64) {
+        for server in holders {
             self.add(*server, Holding { held, ..Holding::default() });
         }
     }
@@ -116,28 +149,18 @@ impl<'a> Around<'a> {
 
     /// Returns the pieces before the span whose holders may change.
     fn affected(&self) -> std::ops::Range<usize> {
-        let (mut begin, mut seen) = (self.count, [ServerIndex::MAX; REPLICA_COUNT]);
-        let mut seen_count = 0;
-        while begin > 1 {
-            let owner = self.piece(begin - 1).0;
-            if !seen.contains(&owner) {
-                if let Some(place) = seen.get_mut(seen_count) {
-                    *place = owner;
-                }
-                seen_count += 1;
-            }
-            if seen_count == REPLICA_COUNT {
-                break;
-            }
+        let mut holders = self.draft.spread().holders();
+        let mut begin = self.count;
+        while begin > 1 && !holders.offer(self.piece(begin - 1).0) {
             begin -= 1;
         }
         begin..self.count
     }
 
-    /// Returns which servers hold piece `index` while `owner` owns the span.
-    fn holders(&self, index: usize, owner: ServerIndex) -> ([ServerIndex; REPLICA_COUNT], usize) {
-        let owner_of = |at: usize| if at == 0 { owner } else { self.piece(at).0 };
-        holders((index..self.count).chain(0..index).map(owner_of))
+    /// Returns the owners clockwise from piece `index`, while `owner` owns the span.
+    fn owners(&self, index: usize, owner: ServerIndex) -> impl Iterator<Item = ServerIndex> {
+        let owner_of = move |at: usize| if at == 0 { owner } else { self.piece(at).0 };
+        (index..self.count).chain(0..index).map(owner_of)
     }
 
     /// Returns the change in the sum of the squared loads of all runs when `to` gets the span.

@@ -17,13 +17,16 @@
     reason = "the draft itself gives out the numbers of servers, slots and runs; one beyond its vectors is a bug"
 )]
 
-use super::holders::{ServerIndex, holders};
-use crate::{Ring, ServerId, SlotId};
+use crate::spread::{ServerIndex, Spread};
+use crate::{Ring, ServerId, SlotId, Zones};
 
 /// Bytes added to each slot's load, so that empty slots count. While there is little data, slots are shared by number.
 pub(super) const SLOT_LOAD_MIN: u64 = 64 * 1024;
 /// Largest load of a slot, 256 TiB, so that sums over all slots and their copies fit into 63 bits.
 pub(super) const SLOT_LOAD_MAX: u64 = 1 << 48;
+
+/// How many copies of each slot count where zones have no effect.
+const COPY_COUNT: usize = 3;
 
 /// A run of slots of one owner; it may wrap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +65,7 @@ impl Holding {
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
     servers: Vec<ServerId>,
+    spread: Spread,
     /// By slot.
     owners: Vec<ServerIndex>,
     /// Load of all slots before each slot, and the total at the end.
@@ -80,6 +84,7 @@ impl Draft {
     pub(super) fn new(
         ring: &Ring,
         servers: Vec<ServerId>,
+        zones: Option<&Zones>,
         loads: &[u64],
         heir: impl Fn(SlotId) -> ServerIndex,
     ) -> Self {
@@ -94,7 +99,12 @@ impl Draft {
         }));
         let holdings = vec![Holding::default(); servers.len()];
         let run_of = vec![0; owners.len()];
-        let mut draft = Self { servers, owners, before, holdings, runs: Vec::new(), run_of };
+        let spread = match zones.map(|zones| zones.spread_of(servers.iter().copied())) {
+            Some(spread) if spread.has_effect() => spread,
+            Some(_) | None => Spread::new(servers.iter().map(|_| ()), COPY_COUNT),
+        };
+        let mut draft =
+            Self { servers, spread, owners, before, holdings, runs: Vec::new(), run_of };
         draft.find_runs();
         draft.count_holdings();
         draft
@@ -113,6 +123,11 @@ impl Draft {
         0..self.servers.len()
     }
 
+    /// Returns the rule that chooses a slot's holders.
+    pub(super) fn spread(&self) -> &Spread {
+        &self.spread
+    }
+
     /// Returns what `server` holds.
     pub(super) fn holding(&self, server: ServerIndex) -> Holding {
         self.holdings[server]
@@ -121,6 +136,12 @@ impl Draft {
     /// Returns the runs clockwise.
     pub(super) fn runs(&self) -> &[Span] {
         &self.runs
+    }
+
+    /// Returns the owners of all runs, clockwise from the run at `index`.
+    pub(super) fn owners_from(&self, index: usize) -> impl Iterator<Item = ServerIndex> {
+        let (before, after) = self.runs.split_at(index);
+        after.iter().chain(before).map(|run| run.owner)
     }
 
     /// Returns the run of `slot`.
@@ -218,14 +239,15 @@ impl Draft {
 
     /// Computes each server's holding from the runs.
     fn count_holdings(&mut self) {
+        let mut holders = self.spread.holders();
         for (index, run) in self.runs.iter().enumerate() {
             let load = self.load_of(*run);
             let holding = &mut self.holdings[run.owner];
             holding.own += load;
             holding.arcs += i64::from(self.runs.len() > 1);
-            let (before, after) = self.runs.split_at(index);
-            let (servers, count) = holders(after.iter().chain(before).map(|run| run.owner));
-            servers.iter().take(count).for_each(|server| self.holdings[*server].held += load);
+            for server in holders.among(self.owners_from(index)) {
+                self.holdings[*server].held += load;
+            }
         }
     }
 }
@@ -235,13 +257,15 @@ mod tests {
     use super::*;
 
     /// Returns a draft with one slot for each character, which names its owner, and a load of one unit for each slot.
-    pub(in crate::placement) fn draft(owners: &str) -> Draft {
+    fn draft(owners: &str, zone_count: u128) -> Draft {
         let slot_count = u16::try_from(owners.len()).unwrap();
         let ids = owners.bytes().map(|name| ServerId(u128::from(name)));
         let ring =
             Ring::from_tokens(slot_count, SlotId::all().take(owners.len()).zip(ids)).unwrap();
         let servers = ring.servers().into_iter().collect();
-        Draft::new(&ring, servers, &vec![0; owners.len()], |_| 0)
+        let names = ring.servers().into_iter().map(|id| (id, (id.0 % zone_count).to_string()));
+        let zones = Zones { copy_count: 3, names: names.collect() };
+        Draft::new(&ring, servers, Some(&zones), &vec![0; owners.len()], |_| 0)
     }
 
     #[test]
@@ -251,8 +275,9 @@ mod tests {
             random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             usize::try_from(random >> 33).unwrap() % below
         };
-        for owners in ["ab", "abcdabcd", "aaaabbbb", "abcabdaaefgabcde", &"abcdefgh".repeat(8)] {
-            let mut draft = draft(owners);
+        let rings = ["ab", "abcdabcd", "aaaabbbb", "abcabdaaefgabcde", &"abcdefgh".repeat(8)];
+        for (owners, zone_count) in (1..=4).flat_map(|count| rings.map(|ring| (ring, count))) {
+            let mut draft = draft(owners, zone_count);
             for _ in 0..400 {
                 let run = draft.runs()[draw(draft.runs().len())];
                 // Never move the whole ring: it includes somebody's last slot.
@@ -269,7 +294,7 @@ mod tests {
 
     #[test]
     fn loads_wrap_and_every_slot_counts_something() {
-        let draft = draft("aabbaaaa");
+        let draft = draft("aabbaaaa", 1);
         let unit = i64::try_from(SLOT_LOAD_MIN).unwrap();
         assert_eq!(draft.runs().len(), 2, "the run that wraps is one");
         assert_eq!((draft.load(6, 4), draft.total()), (4 * unit, 8 * unit));
@@ -279,7 +304,7 @@ mod tests {
     #[test]
     fn a_load_beyond_all_bounds_does_not_overflow() {
         let ring = Ring::from_tokens(4096, [(SlotId::FIRST, ServerId(1))]).unwrap();
-        let draft = Draft::new(&ring, vec![ServerId(1)], &[u64::MAX; 4096], |_| 0);
+        let draft = Draft::new(&ring, vec![ServerId(1)], None, &[u64::MAX; 4096], |_| 0);
         assert!(draft.total() > 0 && draft.total().checked_mul(3).is_some());
     }
 }

@@ -17,8 +17,8 @@
 use super::change::Change;
 use super::cut;
 use super::draft::{Draft, Span};
-use super::holders::ServerIndex;
 use super::score::{Best, GAIN_MIN, Score};
+use crate::spread::ServerIndex;
 
 /// Servers considered for each piece: more than the arcs to take, so that there is a choice.
 const DONOR_COUNT: usize = 12;
@@ -34,6 +34,11 @@ pub(super) fn join(draft: &mut Draft, joiner: ServerIndex, tokens: usize) {
     let score = Score::new(draft, tokens);
     let givers = (0..draft.slot_count()).map(|slot| draft.owner(slot)).collect();
     let join = Join { joiner, score, givers };
+    if draft.spread().has_effect() {
+        // `equalize` corrects the rest, in far fewer steps.
+        join.take(draft, tokens.max(1));
+        return;
+    }
     join.take(draft, usize::MAX);
     join.trim(draft);
     for _ in 0..RETRY_COUNT {

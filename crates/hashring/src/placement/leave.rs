@@ -15,8 +15,8 @@
 
 use super::cut;
 use super::draft::{Draft, Span};
-use super::holders::ServerIndex;
 use super::score::{Best, GAIN_MIN, Score};
+use crate::spread::ServerIndex;
 
 /// Least loaded servers that are considered for one piece.
 const TAKER_COUNT: usize = 8;

@@ -16,8 +16,8 @@
 
 use super::cut;
 use super::draft::{Draft, SLOT_LOAD_MAX, SLOT_LOAD_MIN, Span};
-use super::holders::ServerIndex;
 use super::score::{Best, Score};
+use crate::spread::ServerIndex;
 
 /// Allowed deviation from the fair share: one part in this many.
 const DEAD_BAND_PART: i64 = 20;

@@ -20,8 +20,7 @@
 
 use super::change::Change;
 use super::draft::{Draft, Holding, Span};
-use super::holders::REPLICA_COUNT;
-use super::holders::ServerIndex;
+use crate::spread::ServerIndex;
 
 /// Share, relative to the mean, above which the cost rises steeply: below the promised 1.10, because later steps need
 /// the rest.
@@ -30,6 +29,8 @@ const SHARE_SOFT_MAX: f64 = 1.04;
 const SHARE_STEEP: f64 = 200.0;
 /// Weight of what a server holds, relative to what it owns.
 const HELD_COST: f64 = 0.5;
+/// That weight where zones have an effect: what stays uneven there is levelled by further copying.
+const ZONED_HELD_COST: f64 = 4.0;
 /// Held load, relative to the mean, above which the cost rises steeply.
 const HELD_SOFT_MAX: f64 = 1.15;
 /// Factor for the squared excess above that load.
@@ -42,12 +43,14 @@ const RUN_COST: f64 = 3.0;
 pub(super) const GAIN_MIN: f64 = 1e-6;
 
 /// Computes the costs of the servers in a draft.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Score {
     /// The fair share of each server, in bytes.
     pub(super) fair: i64,
     /// The fair load that each server holds.
-    fair_held: i64,
+    fair_held: Vec<f64>,
+    /// Weight of what a server holds.
+    held_cost: f64,
     /// Number of arcs that a server should have.
     pub(super) tokens: i64,
 }
@@ -57,10 +60,18 @@ impl Score {
     pub(super) fn new(draft: &Draft, tokens: usize) -> Self {
         let server_count = draft.servers().count();
         let part = |of: usize| i64::try_from(of).unwrap_or(i64::MAX);
-        let copies = draft.total() * part(REPLICA_COUNT.min(server_count));
+        let spread = draft.spread();
+        let (fair_held, held_cost) = if spread.has_effect() {
+            let parts = spread.fair_parts().into_iter();
+            (parts.map(|part| part * draft.total() as f64).collect(), ZONED_HELD_COST)
+        } else {
+            let copies = draft.total() * part(spread.copy_count());
+            (vec![(copies / part(server_count)).max(1) as f64; server_count], HELD_COST)
+        };
         Self {
             fair: (draft.total() / part(server_count)).max(1),
-            fair_held: (copies / part(server_count)).max(1),
+            fair_held,
+            held_cost,
             tokens: part(tokens.max(1)),
         }
     }
@@ -84,14 +95,14 @@ impl Score {
             if is_last_slot || (delta.arcs > 0 && after.arcs > 2 * self.tokens) {
                 return None;
             }
-            gain += self.cost(before) - self.cost(after);
+            gain += self.cost(server, before) - self.cost(server, after);
         }
         Some(gain)
     }
 
-    fn cost(&self, holding: Holding) -> f64 {
+    fn cost(&self, server: ServerIndex, holding: Holding) -> f64 {
         let own = holding.own as f64 / self.fair as f64;
-        let held = holding.held as f64 / self.fair_held as f64;
+        let held = holding.held as f64 / self.fair_held.get(server).unwrap_or(&1.0);
         let arcs = (holding.arcs - self.tokens).max(0) as f64;
         let above = |value: f64, soft_max: f64| {
             let over = (value - soft_max).max(0.0);
@@ -99,7 +110,7 @@ impl Score {
         };
         own * own
             + SHARE_STEEP * above(own, SHARE_SOFT_MAX)
-            + HELD_COST * held * held
+            + self.held_cost * held * held
             + HELD_STEEP * above(held, HELD_SOFT_MAX)
             + ARC_COST * arcs * arcs
     }

@@ -5,6 +5,7 @@
 //! | `history` | rings that live through many changes, and what is measured on them |
 //! | `steps` | what one join, leave or rebalance may and may not do |
 //! | `level` | how level shares and copies are after any history |
+//! | `zones` | how copies spread over zones, and how level each zone is |
 //!
 //! Histories are drawn from seeds, so that a failure names the seed and comes again.
 
@@ -13,3 +14,4 @@
 mod history;
 mod level;
 mod steps;
+mod zones;
