@@ -71,6 +71,28 @@ groups:
             Reads and writes go on, but no failed server is replaced. More than half of the voters must run and reach each other.
             `kvclient cluster nodes` names them: start the missing ones again on their folders.
 
+      - alert: RingcaskSlotsInOneZone
+        expr: max without (instance) (ringcask_cluster_zone_slots_at_risk) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "losing zone {{ $labels.zone }} would lose {{ $value }} slots"
+          description: >-
+            They have no copy in another zone. Start the servers that are missing, or run `kvclient cluster spread` if
+            `kvclient cluster status` asks for it.
+
+      - alert: RingcaskEcsInOneZone
+        expr: max without (instance) (ringcask_cluster_zone_ecs_at_risk) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "losing zone {{ $labels.zone }} would lose the majority of the ECS"
+          description: >-
+            No failed server would then be replaced. Run nodes in three zones: add them with --join, and remove others with
+            `kvclient cluster remove-node`.
+
       - alert: RingcaskEcsNodeMissing
         expr: max without (instance, role) (ringcask_cluster_ecs_node_seen) == 0
         for: 5m

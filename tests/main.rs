@@ -64,3 +64,4 @@ mod sweeps;
 mod three_machines;
 mod users;
 mod without_the_ecs;
+mod zones;

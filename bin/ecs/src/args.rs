@@ -74,6 +74,10 @@ pub struct Serve {
     #[arg(long, value_name = "HOST:PORT", value_parser = parse_node)]
     pub advertise: Option<String>,
 
+    /// This node's zone, for the warning that one zone has the majority [default: that of the servers on its host, or the host]
+    #[arg(long, value_name = "NAME")]
+    pub zone: Option<cluster::Zone>,
+
     /// Use a node's folder that was moved or copied: it is the newest and only copy
     #[arg(long)]
     pub moved: bool,
@@ -441,6 +445,7 @@ mod tests {
             ("--join a:1,[::1]:2", "--join a:1,b"),
             ("--advertise a:1", "--advertise 0.0.0.0:1"),
             ("--advertise a:65535", "--advertise a:0"),
+            ("--zone rack-1", "--zone a,b"),
             ("-ll OFF", "-ll LOUD"),
             ("-p 65535", "-p 65536"),
             ("rebuild --from a:1,b:2 --dir x", "rebuild --dir x"),

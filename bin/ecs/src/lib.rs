@@ -49,6 +49,7 @@ mod server_queries;
 mod server_survey;
 mod service;
 mod spawn;
+mod spread;
 mod status;
 #[cfg(test)]
 mod testing;

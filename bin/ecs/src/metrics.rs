@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use access::Security;
 use cluster::Standing;
-use cluster::coordinator::{GroupStatus, NodeRole, NodeStatus, ServerStatus, Status};
+use cluster::coordinator::{GroupStatus, NodeRole, NodeStatus, ServerStatus, Status, ZoneStatus};
 use net::MetricsText;
 
 /// A figure of a server.
@@ -66,10 +66,32 @@ const NODES: [OfNode; 2] = [
     ),
 ];
 
+/// A figure of a zone.
+type OfZone = (&'static str, fn(&ZoneStatus) -> usize, &'static str);
+
+const ZONES: [OfZone; 3] = [
+    ("ringcask_cluster_zone_servers", |zone| zone.server_count, "Servers in the zone."),
+    (
+        "ringcask_cluster_zone_slots_at_risk",
+        |zone| zone.slots_at_risk,
+        "Slots that would be lost with the zone, if it is one of several.",
+    ),
+    (
+        "ringcask_cluster_zone_ecs_at_risk",
+        |zone| zone.is_ecs_at_risk.into(),
+        "1 if the ECS would lose its majority with the zone, if it is one of several.",
+    ),
+];
+
 /// A number of slots.
 type OfSlots = (&'static str, fn(&Status) -> usize, &'static str);
 
-const SLOTS: [OfSlots; 5] = [
+const SLOTS: [OfSlots; 6] = [
+    (
+        "ringcask_cluster_slots_to_spread",
+        |status| status.slots_to_spread,
+        "Slots whose copies kvclient cluster spread would move to other zones.",
+    ),
     (
         "ringcask_cluster_slots_unserved",
         |status| {
@@ -236,6 +258,12 @@ fn add_cluster(text: &mut MetricsText, status: &Status) {
         let name = format!("{standing:?}").to_lowercase();
         let count = status.servers.iter().filter(|server| server.standing == standing).count();
         text.sample(&[("state", &name)], count);
+    }
+    for (name, value, help) in ZONES {
+        for (label, zone) in &status.zones {
+            text.metric(name, help);
+            text.sample(&[("zone", label)], value(zone));
+        }
     }
     for (name, value, help) in SERVERS {
         for server in &status.servers {

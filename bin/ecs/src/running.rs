@@ -202,6 +202,7 @@ fn node_settings(args: &Serve, address: SocketAddr) -> Result<consensus::Setting
     Ok(consensus::Settings {
         coordinator,
         address: args.advertise.clone().unwrap_or_else(|| address.to_string()),
+        zone: args.zone.clone(),
         join: args.join.clone(),
         flags: args.deciding_flags(),
         program: process::VERSION.to_owned(),

@@ -16,7 +16,7 @@ use cluster::ServerId;
 use cluster::coordinator::{self, ConnectionId};
 use cluster::lines::{
     Fault, GroupOpening, LineError, Opening, Secret, TO_ECS_LEN_MAX, read_level, read_opening,
-    read_to_ecs, write_refusal,
+    read_to_ecs, read_zone, write_refusal,
 };
 use consensus::{Event, MESSAGE_LEN_MAX, Message};
 use net::{Next, Peer, Refusal, Replies, refuse_http};
@@ -190,6 +190,10 @@ impl Session {
     ) -> Next {
         if let Some(level) = read_level(line) {
             self.host.handle(Event::Coordinator(coordinator::Event::Level(connection, level)));
+            return Next::Continue;
+        }
+        if let Some(zone) = read_zone(line) {
+            self.host.handle(Event::Coordinator(coordinator::Event::Zone(connection, zone)));
             return Next::Continue;
         }
         let message = match read_to_ecs(line) {

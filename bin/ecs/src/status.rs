@@ -17,8 +17,7 @@ pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswer
     status.spawned = host.spawned();
     host.refusing_servers().tell(&mut status);
     status.program = Some(process::VERSION.to_owned());
-    status.hints.extend_from_slice(&group.hints);
-    status.group = Some(group);
+    status.add_group(group);
     let facts = host.server_facts();
     for server in &mut status.servers {
         let Some(facts) = facts.get(&server.id) else { continue };

@@ -44,7 +44,15 @@ pub(crate) fn node(now: Time, stored: Stored) -> Node {
     let (address, (join, flags, program, seed)) = ("127.0.0.1:1".into(), Default::default());
     Node::new(
         now,
-        consensus::Settings { coordinator: small(), address, join, flags, program, seed },
+        consensus::Settings {
+            coordinator: small(),
+            address,
+            zone: None,
+            join,
+            flags,
+            program,
+            seed,
+        },
         stored,
     )
 }

@@ -17,6 +17,7 @@ use serde::Serialize;
 use crate::host::{Host, Unanswered};
 use crate::recover;
 use crate::reply::{Reply, WAIT_MAX, find_server, json_reply, printable};
+use crate::spread;
 use crate::status::status;
 
 /// Answers one line that arrived at the address `at`.
@@ -56,6 +57,7 @@ fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
             json_reply(verb, &map?)
         }
         ("nodes", []) => json_reply(verb, &host.peek(consensus::Node::status)),
+        ("plan", ["spread"]) => spread::plan(host)?,
         ("plan", wish) => plan(host, wish)?,
         ("keyrange" | "keyrange_read", []) => ranges(host, verb)?,
         ("join", [server]) => command(host, verb, server, Command::Join)?,
@@ -64,6 +66,7 @@ fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
             command(host, verb, server, Command::ForceComplete)?
         }
         ("remove_node", [node]) => remove_node(host, node)?,
+        ("spread", []) => spread::answer(host)?,
         ("recover", words) => recover::answer(host, words)?,
         ("rebalance", by) => match parse_level_by(by) {
             Some(by) => outcome(verb, "", decide(host, Command::Rebalance(by))?),
@@ -132,17 +135,17 @@ fn usage_error(verb: &str) -> String {
             return "error this is the ECS: ask a server, which `keyrange` names".to_owned();
         }
         "join" | "leave" => "<server>",
-        "plan" => "[join <server> | leave <server> | rebalance [bytes | ops]]",
+        "plan" => "[join <server> | leave <server> | rebalance [bytes | ops] | spread]",
         "remove_node" => "<node>",
         "rebalance" => "[bytes | ops]",
         "recover" => "[lose_data <number>] [<server> ...]",
         "force_complete" => "<server> lose_data (acknowledged writes may be lost)",
         "status" | "ring" | "map" | "keyrange" | "keyrange_read" | "ecs" | "nodes" | "ping"
-        | "quit" => "",
+        | "spread" | "quit" => "",
         _ => {
             return format!(
                 "error unknown verb {}: status, ring, plan, map, join, leave, rebalance, recover, force_complete, keyrange, \
-                 keyrange_read, nodes, remove_node, ecs, ping, quit",
+                 keyrange_read, nodes, remove_node, spread, ecs, ping, quit",
                 printable(verb)
             );
         }

@@ -50,6 +50,7 @@ const CLUSTER_VERBS: &[&str] = &[
     "join",
     "leave",
     "rebalance",
+    "spread",
     "nodes",
     "remove-node",
     "watch",

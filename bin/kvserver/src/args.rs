@@ -68,6 +68,10 @@ pub struct Args {
     #[arg(short, long, value_name = "IP:PORT[,…]")]
     pub bootstrap: Option<EcsAddress>,
 
+    /// Machine, rack or site of this server: a slot's copies go to different zones [default: the host of its advertised address]
+    #[arg(long, value_name = "NAME")]
+    pub zone: Option<cluster::Zone>,
+
     /// Start as a standby: join the ring only when an operator asks for it (`kvclient cluster join`)
     #[arg(long, requires = "bootstrap")]
     pub standby: bool,

@@ -228,6 +228,7 @@ fn start_node(
         ecs_address: args.bootstrap.clone(),
         secret,
         tls: common.security.connector(),
+        zone: args.zone.clone(),
         is_standby: args.standby,
         has_strict_pipelines: args.ordered_pipelines,
         long_run_max: Duration::from_millis(args.max_script_ms),

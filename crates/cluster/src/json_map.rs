@@ -41,11 +41,11 @@ pub(crate) mod slots {
     }
 }
 
-/// The ring: the version that last changed it, the number of slots, and its tokens.
+/// The ring: the version that last changed it, the number of slots, its tokens and its zones.
 pub(crate) mod ring {
     use super::*;
     use crate::types::Version;
-    use hashring::Ring;
+    use hashring::{Ring, Zones};
 
     type Changed = Option<(Version, Ring)>;
 
@@ -54,6 +54,14 @@ pub(crate) mod ring {
         changed: Version,
         slots: u16,
         tokens: Vec<(u16, Id)>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        zones: Option<Names>,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    struct Names {
+        copies: usize,
+        names: BTreeMap<Id, String>,
     }
 
     pub(crate) fn serialize<S: Serializer>(ring: &Changed, s: S) -> Result<S::Ok, S::Error> {
@@ -61,6 +69,10 @@ pub(crate) mod ring {
             changed: *changed,
             slots: ring.slot_count(),
             tokens: ring.tokens().map(|(token, server)| (token.index(), Id(server))).collect(),
+            zones: ring.zones().map(|zones| Names {
+                copies: zones.copy_count,
+                names: zones.names.iter().map(|(id, name)| (Id(*id), name.clone())).collect(),
+            }),
         };
         ring.as_ref().map(tokens).serialize(s)
     }
@@ -70,7 +82,11 @@ pub(crate) mod ring {
         let token = |(index, id): (u16, Id)| Ok((slot(index)?, id.0));
         let tokens = read.tokens.into_iter().map(token).collect::<Result<Vec<_>, D::Error>>()?;
         let ring = Ring::from_tokens(read.slots, tokens).map_err(D::Error::custom)?;
-        Ok(Some((read.changed, ring)))
+        let zones = read.zones.map(|zones| Zones {
+            copy_count: zones.copies,
+            names: zones.names.into_iter().map(|(id, name)| (id.0, name)).collect(),
+        });
+        Ok(Some((read.changed, ring.with_zones(zones))))
     }
 }
 
@@ -88,6 +104,7 @@ mod tests {
     fn delta() -> Delta {
         let server = Server {
             address: "127.0.0.1:7".to_owned(),
+            zone: None,
             incarnation: Incarnation(3),
             life: u64::MAX,
             standing: Standing::Away,

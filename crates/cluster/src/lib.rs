@@ -76,6 +76,7 @@ mod types;
 mod update;
 mod window;
 mod write;
+mod zone;
 
 pub use backup_label::BackupLabel;
 pub use capabilities::Capabilities;
@@ -110,3 +111,4 @@ pub use types::{
 };
 pub use update::{Compute, Current, NewState, Records, Update, Updated};
 pub use write::Write;
+pub use zone::{Zone, ZoneError};

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::json_ids;
 use crate::types::{Epoch, Incarnation, ServerId, Version};
+use crate::zone::{Zone, host_of};
 
 /// The state of a server in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +25,9 @@ pub enum Standing {
 pub struct Server {
     /// Where it listens: `ip:port`.
     pub address: String,
+    /// Its `--zone`, from format level 3 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<Zone>,
     /// Its newest incarnation.
     pub incarnation: Incarnation,
     /// The random number that its process drew at its start. It shows that a repeated registration comes from the same process.
@@ -32,6 +36,14 @@ pub struct Server {
     pub standing: Standing,
     /// The version of the map that last changed the server.
     pub changed: Version,
+}
+
+impl Server {
+    /// Returns its zone: the one that it names, or else the host of its address.
+    #[must_use]
+    pub fn zone_name(&self) -> &str {
+        self.zone.as_ref().map_or_else(|| host_of(&self.address), Zone::as_str)
+    }
 }
 
 /// The servers that hold a slot.

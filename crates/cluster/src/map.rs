@@ -3,8 +3,8 @@
 //! ```text
 //! Map { version 41 }
 //!  ├─ level     which messages and records the servers may use (R48)
-//!  ├─ servers   id → address, incarnation, standing
-//!  ├─ ring      token → id: which members each slot *should* have
+//!  ├─ servers   id → address, zone, incarnation, standing
+//!  ├─ ring      token → id, and the zones that count (R59): which members each slot *should* have
 //!  └─ slots     epoch, term, primary, backups, learner: which members it *has*
 //! ```
 //!
@@ -348,6 +348,7 @@ mod tests {
         let standing = Standing::Serving;
         Server {
             address: "a:1".to_owned(),
+            zone: None,
             incarnation: Incarnation(1),
             life: 9,
             standing,

@@ -106,6 +106,8 @@ mod planted {
         ("a run that overlaps the one before it", "R30"),
         ("an overtaken command tried again", "R30"),
         ("a pipeline called repeatable after a write", "R31"),
+        ("a joiner's zone ignored", "R59"),
+        ("data moved for zones without a command", "R59"),
         ("request table not moved", "R24"),
         ("tombstone floor ignored", "R5"),
         ("tombstone floor not moved", "R5"),

@@ -17,6 +17,8 @@ pub struct Settings {
     pub coordinator: coordinator::Settings,
     /// Where others reach it.
     pub address: String,
+    /// Its zone, if an operator has named one.
+    pub zone: Option<cluster::Zone>,
     /// Nodes to ask until it is a member.
     pub join: Vec<String>,
     /// The flags that decide something, by name. Nodes compare them.

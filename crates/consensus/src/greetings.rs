@@ -49,7 +49,8 @@ impl Node {
         }
         self.greeted_at = Some(self.now);
         let (program, flags) = (self.settings.program.clone(), self.settings.flags.clone());
-        let hello = Body::Hello(Hello { program, flags, level: Level::OWN });
+        let zone = self.settings.zone.clone();
+        let hello = Body::Hello(Hello { program, flags, level: Level::OWN, zone });
         if let Some(members) = self.members() {
             let others: Vec<_> =
                 members.addresses.keys().copied().filter(|id| *id != self.id).collect();

@@ -149,6 +149,7 @@ impl Node {
         let storable_level = self.levels().map(|(_, level)| level).min().unwrap_or_default();
         let Some(leader) = &mut self.leader else {
             if let coordinator::Event::Command(ticket, _)
+            | coordinator::Event::Spread(ticket, _)
             | coordinator::Event::Recover(ticket, ..) = event
             {
                 self.actions.push(Action::Answer(ticket, Outcome::NotLeader));

@@ -59,6 +59,8 @@ pub(crate) struct Hello {
     /// The highest format level that the node can store (R48).
     #[serde(default)]
     pub(crate) level: Level,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) zone: Option<cluster::Zone>,
 }
 
 /// The messages of `raft` that nodes exchange. Proposals and reads are never forwarded (R33).

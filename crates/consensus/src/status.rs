@@ -85,9 +85,12 @@ impl Node {
         let (is_self, is_seen) = (id == self.id, self.is_seen(now, id));
         let silence = peer.map(|peer| number(now.since(peer.heard_at).as_millis()));
         let program = peer.and_then(|peer| Some(&peer.hello.as_ref()?.program));
+        let stated_zone = peer.and_then(|peer| peer.hello.as_ref()?.zone.as_ref());
+        let zone = if is_self { self.settings.zone.as_ref() } else { stated_zone };
         NodeStatus {
             id: id.to_string(),
             address: members.addresses.get(&id).cloned().unwrap_or_default(),
+            zone: zone.map(|zone| zone.as_str().to_owned()),
             role: match () {
                 () if raft.leader_id == id.raw() && is_seen => NodeRole::Leader,
                 () if members.has_vote(id) => NodeRole::Follower,

@@ -16,9 +16,9 @@ use std::time::Duration;
 
 use cluster::leader_search::{Action, Event as SearchEvent, KnownGroup, LeaderSearch, LinkId};
 use cluster::lines::{
-    Announcement, Fault, read_from_ecs, read_welcome, write_level, write_refusal,
+    Announcement, Fault, read_from_ecs, read_welcome, write_level, write_refusal, write_zone,
 };
-use cluster::{Event, Level, Version};
+use cluster::{Event, Level, Version, Zone};
 use net::{Next, Peer, Refusal, Replies};
 
 use crate::clock;
@@ -51,6 +51,8 @@ impl EcsConnector {
 pub(crate) struct EcsLinks {
     search: LeaderSearch,
     open: BTreeMap<LinkId, OpenLink>,
+    /// The zone that this server states to each leader.
+    zone: Option<Zone>,
 }
 
 #[derive(Debug)]
@@ -71,9 +73,9 @@ enum Chore {
 }
 
 impl EcsLinks {
-    pub(crate) fn new(address: &EcsAddress, known: KnownGroup) -> Self {
+    pub(crate) fn new(address: &EcsAddress, known: KnownGroup, zone: Option<Zone>) -> Self {
         let given = address.nodes().map(str::to_owned).collect();
-        Self { search: LeaderSearch::new(given, known), open: BTreeMap::new() }
+        Self { search: LeaderSearch::new(given, known), open: BTreeMap::new(), zone }
     }
 
     /// Returns the generation below which groups are ignored.
@@ -126,9 +128,14 @@ impl Core {
                 Action::Store => chores.push(Chore::Store),
                 Action::Follow(id) => {
                     let link = links.open.get(&id).inspect(|link| address.note(link.remote));
-                    // An older ECS would refuse this line.
+                    // An older ECS would refuse these lines.
                     if let Some(link) = link.filter(|link| link.level > Some(Level::BASE)) {
                         link.sender.queue(|line| write_level(line, Level::OWN));
+                    }
+                    if let Some(link) = link.filter(|link| link.level >= Some(Level::ZONES))
+                        && let Some(zone) = &links.zone
+                    {
+                        link.sender.queue(|line| write_zone(line, zone));
                     }
                     self.ecs = link.map(|link| link.sender.clone());
                     self.step(Event::EcsConnected);

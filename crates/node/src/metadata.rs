@@ -396,6 +396,7 @@ mod tests {
     fn delta(to: u64) -> Delta {
         let server = ServerInfo {
             address: format!("127.0.0.1:{to}"),
+            zone: None,
             incarnation: Incarnation(1),
             life: to,
             standing: Standing::Standby,

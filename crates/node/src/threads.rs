@@ -83,6 +83,8 @@ pub struct Start {
     pub secret: Option<Secret>,
     /// Encrypts connections to other servers and the ECS.
     pub tls: Option<tls::Connector>,
+    /// Its zone, if an operator has named one.
+    pub zone: Option<cluster::Zone>,
     /// Whether it joins the ring only when an operator asks.
     pub is_standby: bool,
     /// The counters that show whether the accept loop works.
@@ -163,7 +165,7 @@ impl Start {
         let ((inbox, calls), is_strict) = (Inbox::new(), self.has_strict_pipelines);
         let (unsynced, shared) = (unsynced_replies.clone(), Arc::clone(&heartbeats));
         let mut core = Core::new(machine, storage, sync, keeper, is_standalone, unsynced, shared);
-        core.ecs_links = self.ecs_address.as_ref().map(|address| EcsLinks::new(address, known));
+        core.ecs_links = self.ecs_address.as_ref().map(|ecs| EcsLinks::new(ecs, known, self.zone));
         let node = Arc::new(Node {
             inbox,
             has_sole_copies: AtomicBool::new(false),

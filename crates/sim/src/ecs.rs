@@ -115,11 +115,16 @@ impl World {
     /// Gives the coordinator an operator's command.
     pub fn command(&mut self, command: Command) {
         tell!(self, "operator → ecs  {command:?}");
+        self.order(|ticket| Event::Command(ticket, command));
+    }
+
+    /// Gives the coordinator an event that it answers.
+    pub fn order(&mut self, event: impl FnOnce(Ticket) -> Event) {
         self.ecs.ticket += 1;
         let ticket = Ticket(self.ecs.ticket);
         match self.group {
-            Some(_) => self.command_group(Event::Command(ticket, command)),
-            None => self.step_ecs(Event::Command(ticket, command)),
+            Some(_) => self.command_group(event(ticket)),
+            None => self.step_ecs(event(ticket)),
         }
     }
 
@@ -224,6 +229,9 @@ impl World {
         self.ambush(&entry);
         self.check_decision(&entry);
         self.ecs.map.apply(&entry.delta).expect("the log has a gap");
+        if entry.delta.ring.is_some() {
+            self.check_zones();
+        }
         self.ecs.log.push(entry);
     }
 }

@@ -106,6 +106,8 @@ pub mod watch;
 pub mod words;
 #[cfg(feature = "simulator")]
 pub mod world;
+#[cfg(feature = "simulator")]
+pub mod zones;
 
 #[cfg(test)]
 mod copies;

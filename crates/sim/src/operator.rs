@@ -48,8 +48,10 @@ impl World {
         }
     }
 
-    /// A server leaves, by command or by signal, or comes back onto the ring.
+    /// A server leaves, by command or by signal, or comes back onto the ring. The operator heeds
+    /// the warning about zones first.
     pub fn change_ring(&mut self, node: usize) {
+        self.spread();
         let id: ServerId = self.servers[node].id;
         let map = &self.ecs.map;
         if !map.ring().contains(id) {

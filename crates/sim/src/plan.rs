@@ -10,6 +10,7 @@ use fastrand::Rng;
 use crate::group::GroupPlan;
 use crate::queue::{MS, Nanos, SECOND};
 use crate::strain::Strain;
+use crate::zones::ZonePlan;
 
 /// When appended records are told durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,6 +113,8 @@ pub struct Plan {
     pub servers: usize,
     /// Servers that begin in standby.
     pub standbys: usize,
+    /// The servers' zones. `None`: each has a host of its own.
+    pub zones: Option<ZonePlan>,
     /// Slots of the ring.
     pub slots: u16,
     /// When records are told durable.
@@ -204,6 +207,7 @@ impl Plan {
             seed,
             servers,
             standbys,
+            zones: None,
             slots,
             policy,
             storage: Under::Model,
@@ -248,7 +252,7 @@ impl Plan {
                 has_pipelines: seed.is_multiple_of(3),
                 has_transactions: matches!(seed % 5, 1 | 2 | 4),
                 has_lists: seed % 5 == 1,
-                ..Self::new(seed)
+                ..Self::new(seed).with_zones()
             },
         }
     }
@@ -257,7 +261,7 @@ impl Plan {
     /// every tenth plan all do.
     pub fn with_group(seed: u64) -> Self {
         let is_only_victim = seed.is_multiple_of(10);
-        let plan = if is_only_victim { Self::calm(seed) } else { Self::new(seed) };
+        let plan = if is_only_victim { Self::calm(seed) } else { Self::new(seed).with_zones() };
         let mut rng = plan.rng(31);
         let group = GroupPlan {
             size: [1, 3, 3, 3, 3, 5, 5][rng.usize(0..7)],
@@ -326,6 +330,14 @@ impl Plan {
             settings: Settings { elastic, ..plan.settings },
             ..plan
         }
+        .with_zones()
+    }
+
+    /// Gives zones to half of the plans.
+    fn with_zones(self) -> Self {
+        let mut rng = self.rng(59);
+        let zones = rng.bool().then(|| ZonePlan::draw(&mut rng, self.servers + self.standbys));
+        Self { zones, ..self }
     }
 
     /// Returns how much a slot is said to store: nothing at ebb, at flood more than all servers may hold.

@@ -85,6 +85,8 @@ const FOUND_BY_HAND: &[&str] = &[
     "an accuser believed whom everybody doubts",
     "who hears nobody accuses at once",
     "a deaf backup kept",
+    "a joiner's zone ignored",
+    "data moved for zones without a command",
     "acknowledged on fewer copies than a write must be on",
     "a group appended record by record",
     "a group sent record by record",
@@ -129,8 +131,11 @@ const SEED_COUNT: u64 = 100;
 fn complaint(name: &'static str, rule: &str) -> Option<String> {
     let seed = FOUND_BY.iter().find(|(found, _)| *found == name).map(|(_, seed)| *seed);
     let Some(seed) = seed else { return Some(format!("no seed finds {name:?}")) };
-    let fails =
-        |seed| run::run(&Plan { has_transactions: false, ..Plan::any(seed) }).violation.is_some();
+    let fails = |seed| {
+        run::run(&Plan { has_transactions: false, zones: None, ..Plan::any(seed) })
+            .violation
+            .is_some()
+    };
     let planted = Planted::new(name);
     let found = (seed..seed + SEED_COUNT).find(|seed| fails(*seed));
     drop(planted);

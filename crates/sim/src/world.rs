@@ -18,6 +18,7 @@
 //! | `clearings` | who clears slots |
 //! | `transactions` | connections that use keys of several slots at once, or lists; the sweep |
 //! | `network` `faults` `ambush` `hang` | what goes wrong |
+//! | `zones` | where the servers stand, and that copies are spread |
 //! | `operator` | who puts it right |
 //! | `invariants` `history` `check` | what must not |
 //!
@@ -382,6 +383,9 @@ impl World {
                 self.net.conns[conn].is_met = true;
                 self.step_ecs(EcsEvent::Connected(id));
                 self.step_ecs(EcsEvent::Level(id, cluster::Level::OWN));
+                if let Some(zone) = self.stated_zone(conn) {
+                    self.step_ecs(zone);
+                }
             }
             Parcel::ToEcs(message) => {
                 let from = self.net.conns[conn].nodes[0] + 1;

@@ -73,6 +73,11 @@ function verdict({ slots, servers, slot_count: all, replica_count: copies, ...st
   if (troubled.length > 0) return ['warn', `All data is served, ${count(troubled.length, 'server')} in trouble`, served];
   const silent = status.group?.nodes.filter((node) => !node.is_seen) ?? [];
   if (silent.length > 0) return ['warn', `All data is served, ${count(silent.length, 'node')} of the ECS silent`, served];
+  for (const [name, zone] of Object.entries(status.zones ?? {}).sort(([, one], [, other]) => other.slots_at_risk - one.slots_at_risk)) {
+    const loss = zone.slots_at_risk > 0 ? slotsAre(zone.slots_at_risk) : zone.is_ecs_at_risk && "the ECS's majority";
+    if (loss) return ['warn', 'All data is served, but it depends on one zone', `Losing zone ${name} would lose ${loss}.`];
+  }
+  if (status.slots_to_spread > 0) return ['warn', 'All data is served, copies are not spread over the zones', served];
   return ['good', 'All is well', served];
 }
 
@@ -122,13 +127,19 @@ function rowOf(heads, cells, attributes) {
   return make('tr', { role: 'row', ...attributes }, ...made);
 }
 
+// Returns the name of a server or a node, with its zone below unless that is its host.
+function withZone(name, { address, zone }) {
+  const host = address.replace(/:\d+$|[[\]]/g, '');
+  return zone && zone !== host ? make('span', {}, name, make('small', {}, `zone ${zone}`)) : name;
+}
+
 function row(server, all, free) {
   const [kind, advice] = STATES[server.state];
   const silence = silenceOf(server);
   const state = make('span', {}, make('span', { class: `state ${kind}` }, server.state + (server.state === 'silent' ? silence : '')));
   if (advice) state.append(make('small', {}, advice));
   const cells = [
-    `${server.label}. ${server.name}`, state, percent(server.owned, all), bytes(server.bytes),
+    withZone(`${server.label}. ${server.name}`, server), state, percent(server.owned, all), bytes(server.bytes),
     free === undefined ? 'unknown' : bytes(free), number(server.rate), number(server.primary + server.backup),
   ];
   return rowOf(HEADS, cells, { 'data-state': server.state });
@@ -137,7 +148,7 @@ function row(server, all, free) {
 function nodeRow(node, group) {
   const state = make('span', { class: `state ${node.is_seen ? 'good' : 'bad'}` }, node.is_seen ? 'answers' : `silent${silenceOf(node)}`);
   const name = node.id === group.node ? `${node.address} (this node)` : node.address;
-  const cells = [name, state, node.role, node.lag === null ? 'unknown' : number(node.lag), node.program ?? 'unknown'];
+  const cells = [withZone(name, node), state, node.role, node.lag === null ? 'unknown' : number(node.lag), node.program ?? 'unknown'];
   return rowOf(NODE_HEADS, cells, { 'data-role': node.role });
 }
 

@@ -85,8 +85,8 @@ pub(crate) enum Verb {
         /// As one line of JSON.
         #[arg(long)]
         json: bool,
-        /// The command to plan: join, leave or rebalance. Without it, the plan shows what happens automatically.
-        #[arg(value_name = "COMMAND", value_parser = ["join", "leave", "rebalance"])]
+        /// The command to plan: join, leave, rebalance or spread. Without it, the plan shows what happens automatically.
+        #[arg(value_name = "COMMAND", value_parser = ["join", "leave", "rebalance", "spread"])]
         wish: Option<String>,
         /// The server that would join or leave.
         #[arg(required_if_eq_any = [("wish", "join"), ("wish", "leave")])]
@@ -111,6 +111,8 @@ pub(crate) enum Verb {
         #[arg(long, value_name = "WHAT", value_parser = ["bytes", "ops"])]
         by: Option<String>,
     },
+    /// Spread each slot's copies over the servers' zones, if all servers have the space.
+    Spread,
     /// Recover slots whose servers have all lost their disks: shows what would be lost, and asks before it acts.
     Recover {
         /// Do not ask.
@@ -187,6 +189,10 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
         Verb::Leave { server } => {
             let done = "leaves the ring; it stops when it has handed over all its slots";
             order(&mut find(args, session)?, &format!("leave {server}"), done)
+        }
+        Verb::Spread => {
+            let done = "copies are placed by zones; `cluster watch` shows what is still moving";
+            order(&mut find(args, session)?, "spread", done)
         }
         Verb::Recover { yes, lost } => recover::run(&mut find(args, session)?, lost, *yes),
         Verb::Rebalance { by } => {
@@ -268,7 +274,7 @@ fn read_reply(
     reply: Result<String, Error>,
 ) -> Result<String, Answer> {
     let verb = line.split(' ').next().unwrap_or_default();
-    let is_order = matches!(verb, "join" | "leave" | "rebalance" | "remove_node")
+    let is_order = matches!(verb, "join" | "leave" | "rebalance" | "spread" | "remove_node")
         || line.starts_with("recover lose_data");
     let unknown = |error: &Error| Answer::unknown(error, "`cluster status` shows whether it did");
     let reply = reply.map_err(|error| match error {

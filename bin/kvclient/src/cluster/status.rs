@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use cluster::Standing;
 use cluster::coordinator::{Move, ServerStatus, Status};
+use cluster::{Level, Standing};
 
 use super::plan::{copies, decided_line, next_lines, spawned_lines};
 use super::table::{Names, add_part, bar, bytes, percent, seen, table};
@@ -25,6 +25,7 @@ pub(super) fn lines(status: &Status) -> Vec<String> {
     if let Some(group) = status.group.as_ref().filter(|group| group.nodes.len() > 1) {
         add_part(&mut lines, nodes::node_table(group).into_iter().chain([nodes::verdict(group)]));
     }
+    add_part(&mut lines, zones(status, &names));
     add_part(&mut lines, versions(status));
     add_part(&mut lines, level_obstacles(status));
     add_part(&mut lines, status.moves.iter().map(|moved| progress(moved, &names)));
@@ -62,6 +63,19 @@ fn servers(status: &Status, names: &Names) -> Vec<String> {
     table(&heads, rows)
 }
 
+/// Returns a table of the zones, if there are several.
+fn zones(status: &Status, names: &Names) -> Vec<String> {
+    if status.zones.len() < 2 {
+        return Vec::new();
+    }
+    let rows = status.zones.iter().map(|(name, zone)| {
+        let servers = status.servers.iter().filter(|it| it.zone == *name && !has_left(it));
+        let servers: Vec<String> = servers.map(|server| names.of(server.id)).collect();
+        vec![printable(name), number(zone.voter_count), servers.join(" ")]
+    });
+    table(&["<zone", ">ECS voters", "<servers"], rows)
+}
+
 /// Returns a line for each version with those who run it, if there are several.
 fn versions(status: &Status) -> Vec<String> {
     let servers = status.servers.iter().map(|server| (&server.program, server.address.as_str()));
@@ -77,7 +91,12 @@ fn versions(status: &Status) -> Vec<String> {
 
 /// Returns what keeps the format level from rising, if anything does.
 fn level_obstacles(status: &Status) -> Vec<String> {
-    let head = "transactions over several slots wait for a higher format level:".to_owned();
+    let waiting = match status.level {
+        Some(Level::COLLECTIONS) => "zones",
+        Some(Level::TRANSACTIONS) => "collections and databases",
+        _ => "transactions over several slots",
+    };
+    let head = format!("{waiting} wait for a higher format level:");
     let obstacles = status.level_obstacles.iter().map(|it| format!("  {}", printable(it)));
     std::iter::once(head).chain(obstacles).filter(|_| !status.level_obstacles.is_empty()).collect()
 }
@@ -163,6 +182,11 @@ pub(super) fn verdict(status: &Status) -> String {
     }
     if slots.refusing_writes > 0 {
         line += &format!("; writes to {} are refused", count(slots.refusing_writes, "slot"));
+    }
+    let riskiest = status.zones.iter().max_by_key(|(_, zone)| zone.slots_at_risk);
+    if let Some((name, zone)) = riskiest.filter(|(_, zone)| zone.slots_at_risk > 0) {
+        let lost = count(zone.slots_at_risk, "slot");
+        line += &format!("; losing zone {} would lose {lost}", printable(name));
     }
     line
 }

@@ -72,11 +72,14 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
         _ if args.has_transactions || args.has_lists => Plan::new(seed),
         _ => Plan::any(seed),
     };
-    // Other defects are planted without transactions, so that their seeds outlast changes of those.
+    // Other defects are planted without transactions and zones, so that their seeds outlast changes of those.
     let is_planting = args.mutant.is_some() || args.command.is_some();
     let has_transactions =
         args.has_transactions || args.has_lists || plan.has_transactions && !is_planting;
-    let plan = Plan { has_transactions, has_lists: args.has_lists || plan.has_lists, ..plan };
+    let needs_zones = args.mutant.as_ref().is_some_and(|name| name.contains("zone"));
+    let zones = if is_planting && !needs_zones { None } else { plan.zones };
+    let plan =
+        Plan { has_transactions, zones, has_lists: args.has_lists || plan.has_lists, ..plan };
     Plan { storage, has_pairs: args.has_pairs && !plan.strain.is_load_alone, ..plan }
 }
 

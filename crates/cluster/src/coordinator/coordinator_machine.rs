@@ -32,6 +32,8 @@ pub struct Coordinator {
     pub(super) learner_backoff: BTreeMap<SlotId, LearnerBackoff>,
     /// The newest version of the map in which no slot needed a learner.
     pub(super) complete_at: Option<Version>,
+    /// The newest version of the map whose ring was compared with the servers' zones.
+    pub(super) zones_compared_at: Option<Version>,
     pub(super) recovered_at: BTreeMap<SlotId, Time>,
     pub(super) push_state: PushState,
     pub(super) scaling: Scaling,
@@ -146,6 +148,7 @@ impl Coordinator {
             named_at: BTreeMap::new(),
             learner_backoff: BTreeMap::new(),
             complete_at: None,
+            zones_compared_at: None,
             recovered_at: BTreeMap::new(),
             push_state,
             scaling: Scaling::default(),
@@ -187,6 +190,10 @@ impl Coordinator {
                 self.peers.state_level(connection, level);
                 None
             }
+            Event::Zone(connection, zone) => {
+                self.peers.state_zone(connection, zone);
+                None
+            }
             Event::Closed(connection) => {
                 self.peers.close(connection);
                 None
@@ -194,6 +201,9 @@ impl Coordinator {
             Event::Received(connection, message) => self.receive(now, connection, message, actions),
             Event::Command(ticket, command) => {
                 Some(PendingReply::Command(ticket, self.command(now, command, actions)))
+            }
+            Event::Spread(ticket, room) => {
+                Some(PendingReply::Command(ticket, self.spread(now, &room, actions)))
             }
             Event::Room(room) => {
                 self.handle_full_disks(now, &room, actions);

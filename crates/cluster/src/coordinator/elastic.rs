@@ -29,9 +29,12 @@
 //!
 //! **Disks.** A server with a full disk counts as the fullest, whatever it stores. One more server joins, and none is drained.
 //!
+//! **Zones.** A standby server joins only if its zone lets it relieve a server that is too full. No
+//! server is drained if slots would then have copies in fewer zones.
+//!
 //! Not supported: growing by operations, forecasts, and servers of different sizes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -55,6 +58,9 @@ const LEVEL_ENOUGH_PERCENT: u64 = 90;
 
 /// The lower limit is at most this part of the upper one, in hundredths. The rest is the dead band.
 const DOWN_PERCENT_MAX: u64 = 80;
+
+/// A join relieves a server if it leaves it less than this part of its copies. The rest is rounding.
+const RELIEVED_BELOW: f64 = 0.9999;
 
 /// The weight of one operation a minute. One operation a second weighs as much as the constant that placement adds for each slot.
 /// So on an almost idle ring the shares are level by slots, and a few operations do not matter.
@@ -167,6 +173,8 @@ pub struct RingFacts<'a> {
     pub seated: Vec<RingServer>,
     /// The servers on standby, by id.
     pub standbys: Vec<ServerId>,
+    /// Their zones.
+    pub standby_zones: BTreeMap<ServerId, &'a str>,
     /// Whether at least half of the servers are seen.
     pub is_half_seen: bool,
     /// How many slots still need changes.
@@ -185,7 +193,7 @@ pub enum Step {
         /// What it stores.
         bytes: u64,
     },
-    /// A server should join, but none is on standby.
+    /// A server should join, but none that would help is on standby.
     Lack {
         /// The fullest server.
         fullest: ServerId,
@@ -280,11 +288,11 @@ pub fn next_step(limits: Option<Limits>, known: &RingFacts<'_>) -> Result<Step, 
         {
             return Ok(step);
         }
-        let fullest = fullest.id;
-        return Ok(match known.standbys.first() {
-            Some(server) => Step::Add { server: *server, fullest, bytes },
-            None => Step::Lack { fullest, bytes },
-        });
+        let is_too_full = |server: &&RingServer| weigh(server) > (false, limits.up_bytes);
+        let mut too_full: Vec<_> = known.seated.iter().filter(is_too_full).collect();
+        too_full.sort_by_key(weigh);
+        let too_full: Vec<_> = too_full.iter().rev().map(|it| (it.id, bytes_of(it))).collect();
+        return Ok(known.added(&too_full).unwrap_or(Step::Lack { fullest: fullest.id, bytes }));
     }
     // Data that is levelled just before a server is drained would move twice.
     let drained = limits.and_then(|limits| known.drained(limits, &stored));
@@ -333,9 +341,13 @@ impl RingFacts<'_> {
     #[must_use]
     pub fn ring_after(&self, step: &Step) -> Ring {
         match step {
-            Step::Add { server, .. } => {
-                placement::join(self.ring, *server, self.loads, self.settings())
-            }
+            Step::Add { server, .. } => placement::join_in_zone(
+                self.ring,
+                *server,
+                self.standby_zone(*server),
+                self.loads,
+                self.settings(),
+            ),
             Step::Lack { .. } => self.ring.clone(),
             Step::Level { by, .. } => {
                 levelled(self.ring, *by, (self.loads, self.rates), self.settings())
@@ -344,6 +356,49 @@ impl RingFacts<'_> {
                 placement::leave(self.ring, *server, self.loads, self.settings())
             }
         }
+    }
+
+    fn standby_zone(&self, server: ServerId) -> &str {
+        self.standby_zones.get(&server).copied().unwrap_or_default()
+    }
+
+    /// Returns the step by which a standby server relieves the first of `too_full` that one can.
+    fn added(&self, too_full: &[(ServerId, u64)]) -> Option<Step> {
+        let steps = self.standbys.iter().filter_map(|server| {
+            let relieved = self.relieved_by(*server);
+            let index = too_full.iter().position(|(id, _)| relieved.contains(id))?;
+            let (fullest, bytes) = *too_full.get(index)?;
+            Some((index, Step::Add { server: *server, fullest, bytes }))
+        });
+        steps.min_by_key(|(index, _)| *index).map(|(_, step)| step)
+    }
+
+    /// Returns the servers that hold more now than both they and `standby` would after its join.
+    fn relieved_by(&self, standby: ServerId) -> BTreeSet<ServerId> {
+        let all = || self.seated.iter().map(|server| server.id).collect();
+        let Some(before) = self.ring.zones() else { return all() };
+        let mut after = before.clone();
+        after.names.insert(standby, self.standby_zone(standby).to_owned());
+        if !after.has_effect() || self.seated.len() < self.replica_count {
+            return all();
+        }
+        let parts = after.fair_parts();
+        let then = |server| parts.get(&server).copied().unwrap_or_default();
+        let is_relieved =
+            |(id, now): &(ServerId, f64)| then(*id).max(then(standby)) < now * RELIEVED_BELOW;
+        before.fair_parts().into_iter().filter(is_relieved).map(|(id, _)| id).collect()
+    }
+
+    /// Returns the servers without which slots would have copies in fewer zones.
+    fn needed_for_zones(&self) -> BTreeSet<ServerId> {
+        let mut by_zone: BTreeMap<&str, Vec<ServerId>> = BTreeMap::new();
+        for (server, name) in self.ring.zones().into_iter().flat_map(|zones| &zones.names) {
+            by_zone.entry(name).or_default().push(*server);
+        }
+        if by_zone.len() > self.replica_count {
+            return BTreeSet::new();
+        }
+        by_zone.into_values().filter(|servers| servers.len() == 1).flatten().collect()
     }
 
     fn settings(&self) -> placement::Settings {
@@ -399,15 +454,17 @@ impl RingFacts<'_> {
             return None;
         }
         let bytes_of = |server: &RingServer| stored.get(&server.id).copied().unwrap_or_default();
+        let needed = self.needed_for_zones();
         // Among equals the last one is drained, because the first ones are usually the oldest.
-        let emptiest = self.seated.iter().rev().min_by_key(|server| bytes_of(server))?;
+        let spare = self.seated.iter().rev().filter(|server| !needed.contains(&server.id));
+        let emptiest = spare.clone().min_by_key(|server| bytes_of(server))?;
         let is_any_full = self.seated.iter().any(|server| server.is_full);
         let all: u64 = stored.values().fold(0, |sum, bytes| sum.saturating_add(*bytes));
         let others = u64::try_from(self.seated.len() - 1).unwrap_or(u64::MAX);
         if is_any_full || all.checked_div(others)? > limits.down_bytes {
             return None;
         }
-        let spawned = self.seated.iter().rev().filter(|server| server.is_spawned);
+        let spawned = spare.filter(|server| server.is_spawned);
         let spawned = spawned.min_by_key(|server| bytes_of(server));
         let without = |server: &RingServer| {
             let left = placement::leave(self.ring, server.id, self.loads, self.settings());

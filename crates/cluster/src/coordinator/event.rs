@@ -15,6 +15,7 @@ use crate::map::Delta;
 use crate::message::{FromEcs, ToEcs};
 use crate::slot_copies::SlotCopy;
 use crate::types::ServerId;
+use crate::zone::Zone;
 
 /// Settings of the ECS.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,6 +119,8 @@ pub enum Event {
     Connected(ConnectionId),
     /// The server on a connection has stated the highest format level that it knows.
     Level(ConnectionId, Level),
+    /// The server on a connection has stated its zone.
+    Zone(ConnectionId, Zone),
     /// A connection ended.
     Closed(ConnectionId),
     /// A message of a server arrived.
@@ -127,6 +130,9 @@ pub enum Event {
     Room(BTreeMap<ServerId, u64>),
     /// An operator's command arrived.
     Command(Ticket, Command),
+    /// An operator wants copies to be placed by the servers' present zones. With the free bytes on
+    /// each server's disk.
+    Spread(Ticket, BTreeMap<ServerId, u64>),
     /// An operator wants to recover slots whose members are all lost, from the copies that are left: **may lose data**. The text is
     /// the number of the [`Recovery`](super::Recovery) that the operator was shown.
     Recover(Ticket, SurvivingCopies, String),

@@ -9,6 +9,8 @@
 //! Only slots that never had an epoch begin like this. Servers that are not seen are left out. The time runs from when the first
 //! server is seen, and starts again if the ECS restarts.
 
+use hashring::Ring;
+
 use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
 use super::event::Action;
@@ -41,8 +43,9 @@ impl Coordinator {
         if self.is_founded() || founders.len() < self.map.replica_count() && !is_over {
             return;
         }
+        let ring = draft.ring().restricted_to(&founders);
         for (id, slot) in self.map.slots() {
-            draft.set_slot(id, "begun", self.begun((id, slot), &founders, draft));
+            draft.set_slot(id, "begun", self.begun((id, slot), &ring, draft));
         }
     }
 
@@ -57,17 +60,16 @@ impl Coordinator {
         draft.ring().servers().into_iter().filter(is_there).collect()
     }
 
-    /// Returns a new slot with its owner and the next servers clockwise as members.
+    /// Returns a new slot with the members that the ring of the `founders` asks for.
     fn begun(
         &self,
         (id, slot): (SlotId, &Slot),
-        founders: &[ServerId],
+        founders: &Ring,
         draft: &Draft<'_>,
     ) -> Option<Slot> {
-        let order = draft.ring().ideal(id, usize::MAX).into_iter();
-        let mut members = order.filter(|server| founders.contains(server));
+        let mut members = founders.ideal(id, self.map.replica_count()).into_iter();
         let first = members.next()?;
         let next = slot_changes::begin(slot, (first, draft.server(first)?.incarnation), Epoch(0))?;
-        Some(Slot { backups: members.take(self.map.replica_count() - 1).collect(), ..next })
+        Some(Slot { backups: members.collect(), ..next })
     }
 }

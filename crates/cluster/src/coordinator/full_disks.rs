@@ -12,6 +12,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hashring::Ring;
+
 use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
 use super::event::{Action, Entry};
@@ -89,17 +91,28 @@ impl Coordinator {
 
     /// Returns whether every server of the draft's ring has room for the copies that it lacks.
     fn fits(&self, draft: &Draft<'_>, room: &BTreeMap<ServerId, u64>) -> bool {
+        self.shortage(draft.ring(), room).is_none()
+    }
+
+    /// Returns a server without room for the copies that `ring` adds, and the free bytes it needs.
+    pub(super) fn shortage(
+        &self,
+        ring: &Ring,
+        room: &BTreeMap<ServerId, u64>,
+    ) -> Option<(ServerId, u64)> {
         let mut lacking: BTreeMap<ServerId, u64> = BTreeMap::new();
         for ((id, slot), load) in self.map.slots().zip(self.ring_planner.loads()) {
-            let ideal = draft.ring().ideal(id, self.map.replica_count());
+            let ideal = ring.ideal(id, self.map.replica_count());
             for server in ideal.into_iter().filter(|server| !slot.is_member(*server)) {
                 let bytes = lacking.entry(server).or_default();
                 *bytes = bytes.saturating_add(*load);
             }
         }
-        lacking.iter().all(|(server, bytes)| {
+        let mut needed =
+            lacking.into_iter().map(|(id, bytes)| (id, bytes.saturating_mul(ROOM_FACTOR)));
+        needed.find(|(server, bytes)| {
             let room = room.get(server).copied().unwrap_or_default();
-            room / ROOM_FACTOR >= *bytes && !self.is_full(*server)
+            room < *bytes || self.is_full(*server)
         })
     }
 

@@ -36,6 +36,9 @@ pub struct NodeStatus {
     pub id: String,
     /// Where it is reached.
     pub address: String,
+    /// Its `--zone`, if it was heard. The cluster's status has the default where there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
     /// Its part in the group.
     pub role: NodeRole,
     /// Whether it was heard lately.

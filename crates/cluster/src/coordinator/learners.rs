@@ -59,6 +59,7 @@ impl Coordinator {
     /// Makes the decisions that are due: takes absent servers off the ring, gives up learners and names new ones.
     pub(super) fn follow_up(&mut self, now: Time, actions: &mut Vec<Action>) {
         self.raise_level(now, actions);
+        self.follow_zones(now, actions);
         self.begin_cluster(now, actions);
         if !self.is_half_seen(now) {
             return;

@@ -24,9 +24,10 @@
 //! | `elastic` | decides whether the ring should grow, shrink or be levelled: a pure function |
 //! | `scale` | carries these steps out, or suggests them |
 //! | `full_disks` | servers whose disks stay full |
+//! | `zones` | the zones by which copies are placed |
 //! | `spawn` | server processes that the host starts and stops |
 //! | `draft`, `check`, `journal` | a decision that is being prepared, the rules it must keep, and its line in the log |
-//! | `status`, `group_status` | what operators see |
+//! | `status`, `group_status`, `zone_status` | what operators see |
 //! | `memory` | what is durable besides the map |
 //! | `outgoing` | sends replies and new maps at the end of a step |
 //! | `peers`, `ring_planner` | connections and loads, which a restart forgets |
@@ -62,6 +63,8 @@ mod scale;
 mod slot_changes;
 pub mod spawn;
 mod status;
+mod zone_status;
+mod zones;
 
 pub use coordinator_machine::Coordinator;
 pub use error::Error;
@@ -78,3 +81,4 @@ pub use scale::{Decided, Next};
 pub use status::{
     Move, Plan, PlannedCommand, ServerStatus, Share, SlotsStatus, Source, Status, WholeMap,
 };
+pub use zone_status::ZoneStatus;

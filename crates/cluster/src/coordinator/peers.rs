@@ -14,6 +14,7 @@ use super::event::ConnectionId;
 use crate::level::Level;
 use crate::rules::old_messages;
 use crate::types::{Incarnation, Number, ServerId, Time, Version};
+use crate::zone::Zone;
 
 /// The state of one server's connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,6 +38,8 @@ pub(super) struct Peer {
     pub(super) strikes: u32,
     /// The format level that it stated on its newest connection.
     pub(super) level: Level,
+    /// The zone that it stated there.
+    pub(super) zone: Option<Zone>,
 }
 
 /// All servers' connections.
@@ -46,6 +49,8 @@ pub(super) struct Peers {
     connections: BTreeMap<ConnectionId, Option<ServerId>>,
     /// The format levels that were stated on open connections.
     levels: BTreeMap<ConnectionId, Level>,
+    /// The zones that were stated on open connections.
+    zones: BTreeMap<ConnectionId, Zone>,
     /// Since when one of a new cluster's first servers is seen.
     pub(super) gathering_since: Option<Time>,
 }
@@ -73,6 +78,12 @@ impl Peers {
         self.levels.extend(self.is_open(connection).then_some((connection, level)));
     }
 
+    pub(super) fn state_zone(&mut self, connection: ConnectionId, zone: Zone) {
+        if self.is_open(connection) {
+            self.zones.insert(connection, zone);
+        }
+    }
+
     pub(super) fn level_of(&self, connection: ConnectionId) -> Level {
         self.levels.get(&connection).copied().unwrap_or_default()
     }
@@ -80,6 +91,7 @@ impl Peers {
     /// Forgets a connection. Later messages on it are ignored.
     pub(super) fn close(&mut self, connection: ConnectionId) {
         self.levels.remove(&connection);
+        self.zones.remove(&connection);
         let Some(Some(server)) = self.connections.remove(&connection) else { return };
         if let Some(peer) = self.servers.get_mut(&server)
             && peer.connection == Some(connection)
@@ -118,6 +130,7 @@ impl Peers {
             return None;
         }
         peer.sent = version;
+        peer.zone = self.zones.get(&connection).cloned();
         peer.unanimous_suspects.clear();
         peer.newest = Some(connection);
         peer.connection.replace(connection)

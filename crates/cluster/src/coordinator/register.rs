@@ -146,6 +146,7 @@ impl Coordinator {
         let mut draft = Draft::new(&self.map);
         let server = Server {
             address: said.address.clone(),
+            zone: known.and_then(|known| known.zone.clone()),
             incarnation: if is_same { before } else { before.next() },
             life: said.life,
             standing: standing.unwrap_or(Standing::Standby),
@@ -153,6 +154,10 @@ impl Coordinator {
         };
         let life = (said.server, server.incarnation);
         draft.set_server(said.server, server);
+        // Zones need the level, and a join needs the zones.
+        self.draft_level(Some(said.server), &mut draft);
+        self.draft_stated_zone(said.server, &mut draft);
+        self.draft_first_zones(&mut draft);
         if !is_same {
             self.replace_life(now, life, said.is_complete, &mut draft);
         }
@@ -171,7 +176,6 @@ impl Coordinator {
                 }
             }
         }
-        self.draft_level(Some(said.server), &mut draft);
         let completeness = if said.is_complete { "complete" } else { "incomplete" };
         draft.finish(&format!("{} registered, {completeness}, as life {}", life.0, life.1))
     }
@@ -204,7 +208,9 @@ impl Coordinator {
 
     /// Puts a server on the ring.
     pub(super) fn join(&self, server: ServerId, draft: &mut Draft<'_>) {
-        let ring = self.ring_planner.join(draft.ring(), server);
+        let entry = draft.server(server).filter(|_| !mutant!("a joiner's zone ignored"));
+        let ring =
+            self.ring_planner.join(draft.ring(), server, entry.map_or("", Server::zone_name));
         draft.set_ring(ring);
         set_standing(server, Standing::Serving, draft);
     }

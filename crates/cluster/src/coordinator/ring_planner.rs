@@ -62,11 +62,11 @@ impl RingPlanner {
         self.token_count
     }
 
-    pub(super) fn join(&self, ring: &Ring, server: ServerId) -> Ring {
+    pub(super) fn join(&self, ring: &Ring, server: ServerId, zone: &str) -> Ring {
         if ring.contains(server) {
             return ring.clone();
         }
-        placement::join(ring, server, &self.loads, self.settings())
+        placement::join_in_zone(ring, server, zone, &self.loads, self.settings())
     }
 
     /// Returns the ring without `server`, or `None` if no server would be left on it.

@@ -86,8 +86,19 @@ impl Coordinator {
         } else if self.scaling.said != Some((step.word(), step.server())) {
             self.scaling.said = Some((step.word(), step.server()));
             let verb = if mode == Mode::On { "wanted" } else { "suggested" };
-            actions.push(Action::Note(format!("elastic, {verb}: {step}")));
+            actions.push(Action::Note(format!("elastic, {verb}: {}", self.explain(&step))));
         }
+    }
+
+    /// Returns a step as text. If a server is lacking in one of several zones, it names that zone.
+    fn explain(&self, step: &Step) -> String {
+        if let Step::Lack { fullest, .. } = step
+            && self.map.ring().zones().is_some()
+            && self.map.servers().keys().any(|id| self.zone_of(*id) != self.zone_of(*fullest))
+        {
+            return format!("{step} that would help zone {}", self.zone_of(*fullest));
+        }
+        step.to_string()
     }
 
     fn is_time_to_check(&mut self, now: Time) -> bool {
@@ -155,6 +166,7 @@ impl Coordinator {
             replica_count: self.map.replica_count(),
             token_count: self.ring_planner.token_count(),
             seated: seated.collect(),
+            standby_zones: standbys.clone().map(|(id, it)| (*id, it.zone_name())).collect(),
             standbys: standbys.map(|(id, _)| *id).collect(),
             is_half_seen: self.is_half_seen(now),
             move_count: self.moves().count(),
@@ -200,7 +212,7 @@ impl Coordinator {
             mode: elastic.mode,
             step: step.word().to_owned(),
             server: step.server().map(|id| id.to_string()),
-            why: step.to_string(),
+            why: self.explain(&step),
             in_ms: Some(millis(wait)),
             slots: moves.iter().map(|copies| copies.to_do).sum(),
             bytes: moves.iter().map(|copies| copies.bytes_to_do).sum(),

@@ -23,6 +23,7 @@ use super::elastic::By;
 use super::group_status::GroupStatus;
 use super::scale::{Decided, Next};
 use super::spawn::Spawned;
+use super::zone_status::{self, ZoneStatus};
 use crate::json_ids;
 use crate::level::Level;
 use crate::listed::{Server, Standing};
@@ -77,6 +78,12 @@ pub struct Status {
     /// A sentence about each server and node that keeps the level from rising.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub level_obstacles: Vec<String>,
+    /// The zones, by name. An ECS before version 0.1.7 names none.
+    #[serde(default)]
+    pub zones: BTreeMap<String, ZoneStatus>,
+    /// How many slots get other members when an operator has the copies spread over the zones.
+    #[serde(default)]
+    pub slots_to_spread: usize,
 }
 
 impl Status {
@@ -101,6 +108,9 @@ pub struct ServerStatus {
     pub id: ServerId,
     /// Where it listens.
     pub address: String,
+    /// Its zone. Empty from an ECS before version 0.1.7.
+    #[serde(default)]
+    pub zone: String,
     /// Its state in the cluster.
     pub standing: Standing,
     /// Whether it is connected and was heard lately.
@@ -195,6 +205,8 @@ pub enum PlannedCommand {
     Leave(ServerId),
     /// The command `rebalance`.
     Rebalance(By),
+    /// The command `spread`. The host adds the [refusal](Coordinator::spread_refusal).
+    Spread,
 }
 
 /// The effect of a command.
@@ -274,6 +286,9 @@ impl Coordinator {
         let (slots, is_stopped) = (self.slots_status(), !self.is_half_seen(now));
         let (moves, mut hints) = (self.copies(self.map.ring()), self.hints(now, &servers, &slots));
         hints.extend(self.hints_of_unreached(&servers, &moves));
+        let zones = self.zones_status(&servers);
+        let slots_to_spread = self.misplaced_count();
+        hints.extend(zone_status::hints(&zones, slots_to_spread));
         Status {
             cluster: format!("{cluster:032x}"),
             version: self.map.version(),
@@ -293,6 +308,8 @@ impl Coordinator {
             group: None,
             level: Some(self.map.level()),
             level_obstacles: self.level_obstacles(now),
+            zones,
+            slots_to_spread,
         }
     }
 
@@ -329,13 +346,14 @@ impl Coordinator {
         let is_known = |id| self.map.servers().contains_key(&id);
         match wish {
             PlannedCommand::Nothing => (self.without_unseen(now), None),
+            PlannedCommand::Spread => (self.spread_ring(), None),
             PlannedCommand::Rebalance(by) => (self.ring_planner.rebalance(ring, by), None),
             PlannedCommand::Join(id) | PlannedCommand::Leave(id) if !is_known(id) => {
                 (ring.clone(), Some("no such server"))
             }
             PlannedCommand::Join(id) => {
                 let refusal = (!self.is_seen(now, id)).then_some("it is not seen");
-                (self.ring_planner.join(ring, id), refusal)
+                (self.ring_planner.join(ring, id, self.zone_of(id)), refusal)
             }
             PlannedCommand::Leave(id) => match self.ring_planner.leave(ring, id) {
                 Some(ring) => (ring, None),
@@ -369,6 +387,7 @@ impl Coordinator {
             ServerStatus {
                 id: *id,
                 address: known.address.clone(),
+                zone: self.zone_of(*id).to_owned(),
                 standing: known.standing,
                 is_seen: self.is_seen(now, *id),
                 silent_ms: heard_at.map(|heard_at| millis(now.since(heard_at))),

@@ -5,11 +5,13 @@
 //! ```
 //!
 //! A server answers a leader that names a level with its own, before any message: `level 1` (R48).
+//! If the leader knows zones, a server with `--zone` adds `zone <name>` (R59).
 
 use serde::{Deserialize, Serialize};
 
 use super::limits::ADDRESS_LEN_MAX;
 use crate::level::Level;
+use crate::zone::Zone;
 
 /// The most nodes of an ECS: five voters, and two learners that are to replace some.
 pub const NODE_COUNT_MAX: usize = 7;
@@ -72,6 +74,17 @@ pub fn write_level(out: &mut Vec<u8>, level: Level) {
 #[must_use]
 pub fn read_level(line: &[u8]) -> Option<Level> {
     serde_json::from_slice(line.strip_prefix(b"level ")?).ok()
+}
+
+/// Appends the line by which a server states its zone.
+pub fn write_zone(out: &mut Vec<u8>, zone: &Zone) {
+    out.extend_from_slice(format!("zone {}\n", zone.as_str()).as_bytes());
+}
+
+/// Parses such a line without its end. Returns `None` if it is none.
+#[must_use]
+pub fn read_zone(line: &[u8]) -> Option<Zone> {
+    str::from_utf8(line.strip_prefix(b"zone ")?).ok()?.parse().ok()
 }
 
 /// Returns whether a text can stand for a node's address in a list and in a line of a log.

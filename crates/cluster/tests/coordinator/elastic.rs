@@ -66,6 +66,7 @@ impl Facts {
 
     fn judge_by(&self, limits: Option<Limits>) -> Result<Step, NoStep> {
         let known = RingFacts {
+            standby_zones: Default::default(),
             ring: &self.ring,
             loads: &self.loads,
             rates: &self.rates,

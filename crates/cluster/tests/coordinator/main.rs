@@ -19,3 +19,4 @@ mod requests;
 mod scaling;
 mod spawning;
 mod status;
+mod zones;

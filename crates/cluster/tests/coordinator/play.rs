@@ -33,6 +33,10 @@ pub struct Actor {
 pub struct Play {
     /// Servers that state this version's format level when they connect.
     pub upgraded: Vec<ServerId>,
+    /// The zones that servers state.
+    pub zones: BTreeMap<ServerId, cluster::Zone>,
+    /// The hosts of servers that are not at 127.0.0.1.
+    pub hosts: BTreeMap<ServerId, String>,
     pub machine: Coordinator,
     pub settings: Settings,
     pub now: Time,
@@ -110,6 +114,8 @@ impl Play {
             next_life: 0,
             seed: None,
             upgraded: Vec::new(),
+            zones: BTreeMap::new(),
+            hosts: BTreeMap::new(),
         }
     }
 
@@ -326,6 +332,9 @@ impl Play {
         if self.upgraded.contains(&server) {
             self.step(Event::Level(connection, cluster::Level::OWN));
         }
+        if let Some(zone) = self.zones.get(&server) {
+            self.step(Event::Zone(connection, zone.clone()));
+        }
         connection
     }
 
@@ -333,7 +342,11 @@ impl Play {
         let actor = self.actor(server);
         ToEcs::Register {
             server,
-            address: format!("127.0.0.1:{}", server.0),
+            address: format!(
+                "{}:{}",
+                self.hosts.get(&server).map_or("127.0.0.1", |it| it),
+                server.0
+            ),
             life: actor.life,
             is_complete: actor.is_complete,
             is_standby: actor.is_standby,

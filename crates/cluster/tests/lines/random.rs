@@ -151,6 +151,7 @@ impl Maker {
         let standings = [Standing::Standby, Standing::Serving, Standing::Leaving, Standing::Away];
         ServerInfo {
             address: String::from_utf8_lossy(&self.bytes(1, 20)).into_owned(),
+            zone: None,
             incarnation: self.incarnation(),
             life: self.number(),
             standing: standings[self.0.usize(..4)],

@@ -48,6 +48,7 @@ fn prepare(commit: Option<Lsn>, record: Record) -> Message {
 pub(crate) fn delta() -> (Delta, &'static str) {
     let info = ServerInfo {
         address: "127.0.0.1:5153".to_owned(),
+        zone: None,
         incarnation: Incarnation(4),
         life: 77,
         standing: Standing::Serving,

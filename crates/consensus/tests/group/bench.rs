@@ -86,6 +86,7 @@ impl Bench {
         let settings = Settings {
             coordinator: coordinator::Settings::default(),
             address: format!("n{at}"),
+            zone: None,
             join: vec![format!("n{}", usize::from(at == 0))],
             flags: machine.flags.clone(),
             program: "test".into(),

@@ -169,6 +169,9 @@ impl World {
             Some(Parcel::ToEcs(message)) if !is_closed => {
                 let level = cluster::coordinator::Event::Level(connection, cluster::Level::OWN);
                 self.step_node(machine, consensus::Event::Coordinator(level));
+                if let Some(zone) = self.stated_zone(conn) {
+                    self.step_node(machine, consensus::Event::Coordinator(zone));
+                }
                 consensus::Event::Received(connection, message)
             }
             Some(_) => return,

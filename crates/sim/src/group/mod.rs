@@ -245,8 +245,15 @@ impl World {
         self.check_folder(machine, &stored);
         let (now, coordinator) = (self.now, self.plan.settings.clone());
         let (flags, program) = Default::default();
-        let settings =
-            Settings { coordinator, address: address(machine), join, flags, program, seed };
+        let settings = Settings {
+            coordinator,
+            address: address(machine),
+            zone: None,
+            join,
+            flags,
+            program,
+            seed,
+        };
         let host = &mut self.group().machines[machine];
         if seed % 2 == 0 {
             host.keep(&Write::Compact(stored.snapshot()));

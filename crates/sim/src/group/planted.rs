@@ -34,7 +34,9 @@ const FOUND_BY_HAND: &[&str] = &[
 ];
 
 fn violation(seed: u64) -> Option<String> {
-    run::run(&Plan::with_group(seed)).violation.map(|violation| violation.what)
+    run::run(&Plan { zones: None, ..Plan::with_group(seed) })
+        .violation
+        .map(|violation| violation.what)
 }
 
 #[test]

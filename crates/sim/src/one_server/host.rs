@@ -368,6 +368,7 @@ impl Host {
 pub fn info(id: ServerId, standing: Standing, incarnation: u64) -> ServerInfo {
     ServerInfo {
         address: format!("a:{}", id.0),
+        zone: None,
         incarnation: Incarnation(incarnation),
         life: if id == ME { 9 } else { incarnation },
         standing,

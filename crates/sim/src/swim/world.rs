@@ -140,6 +140,7 @@ pub fn nanos(time: Duration) -> u64 {
 fn info(index: usize, incarnation: u64, standing: Standing, changed: Version) -> ServerInfo {
     ServerInfo {
         address: format!("10.0.{}.{}:5153", index / 250, index % 250 + 1),
+        zone: None,
         incarnation: Incarnation(incarnation),
         life: incarnation,
         standing,
