@@ -55,6 +55,7 @@ mod redis_scripts;
 mod redis_transactions;
 mod released;
 mod replication;
+mod restarts;
 mod settings;
 #[path = "soak/checks.rs"]
 mod soak;

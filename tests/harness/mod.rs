@@ -21,6 +21,7 @@
 //! | [`shim`], [`throttle`] | a slow disk, a wrong clock and a slow network for one server |
 //! | [`tool`] | a command that is run to its end: [`run`] |
 //! | [`wait`] | [`eventually`], deadlines, and [`skip`] |
+//! | [`workers`] | a job queue that must lose nothing while servers are restarted |
 //!
 //! Nothing here knows the protocol beyond lines: what a reply must be is for the tests to say.
 
@@ -47,6 +48,7 @@ pub(crate) mod shim;
 pub(crate) mod throttle;
 pub(crate) mod tool;
 pub(crate) mod wait;
+pub(crate) mod workers;
 
 pub(crate) use cluster::{Cluster, Setup};
 pub(crate) use crowd::{Crowd, assert_serves_while};

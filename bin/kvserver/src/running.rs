@@ -2,7 +2,7 @@
 //!
 //! Start: it binds the address first, so that a busy port is found before any file is read. Connections wait in the
 //! kernel. Then it opens the store. A server in a cluster waits for the ECS if its folder has no map yet. Then it
-//! accepts connections. Stop: it waits for connections to end, ends its threads, and seals the store.
+//! accepts connections. Stop: it drains its clients, leaves its peers, ends its threads, and seals the store.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -32,8 +32,11 @@ use crate::timed_service::TimedService;
 use node::latencies::Latencies;
 use node::request_counts::Counts;
 
-/// Time that connections have to finish when the server stops.
+/// Time that clients have to finish when the server stops.
 const DRAIN: Duration = Duration::from_secs(10);
+
+/// Time that the connections of other servers have after that. Those servers repeat what is lost.
+const PEER_DRAIN: Duration = Duration::from_secs(1);
 
 /// Carriage returns that may surround a line. The limits do not count them.
 const LINE_END_LEN: usize = 2;
@@ -175,12 +178,11 @@ impl Running {
     /// # Errors
     /// If the store could not be sealed. The next start then repairs it as after a crash.
     pub fn stop(self) -> Result<(), Error> {
+        self.drain_clients();
         let Self { server, redis_server, metrics_server, common, disk_watch, threads, .. } = self;
         drop(metrics_server);
-        common.redis.end_waits();
-        let left = server.stop(DRAIN) + redis_server.map_or(0, |server| server.stop(DRAIN));
-        if left > 0 {
-            log::warn!("closed {left} connections that did not end within {} s", DRAIN.as_secs());
+        for server in redis_server.into_iter().chain([server]) {
+            warn_of_closed(server.stop(PEER_DRAIN), PEER_DRAIN);
         }
         disk_watch.stop();
         let dir = common.facts.dir.clone();
@@ -190,6 +192,22 @@ impl Running {
         closed?;
         log::info!("stopped after {} s", common.facts.started_at.elapsed().as_secs());
         Ok(())
+    }
+
+    /// Answers what clients have sent, and disconnects them. Other servers are served meanwhile,
+    /// because no write commits without them.
+    fn drain_clients(&self) {
+        let servers = || self.redis_server.iter().chain([&self.server]);
+        servers().for_each(Server::begin_drain);
+        self.common.redis.end_waits();
+        let deadline = Instant::now() + DRAIN;
+        warn_of_closed(servers().map(|server| server.finish_drain(deadline)).sum(), DRAIN);
+    }
+}
+
+fn warn_of_closed(count: usize, limit: Duration) {
+    if count > 0 {
+        log::warn!("closed {count} connections that did not end within {} s", limit.as_secs());
     }
 }
 

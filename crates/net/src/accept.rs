@@ -34,8 +34,9 @@ use rustix::io::Errno;
 use rustix::net::{RecvFlags, recv};
 use tls::{Accepted, Socket};
 
-use crate::connection::{Connection, Loop, linger};
+use crate::connection::{Connection, Loop};
 use crate::counters::{Counters, count};
+use crate::ending::linger;
 use crate::input::START_LEN;
 use crate::refusal::Refusal;
 use crate::registry::{RegisteredConnection, Shared};
@@ -158,7 +159,7 @@ fn admit<S: Service>(
         peer: Peer { remote, local, is_encrypted: false },
         config: shared.config,
         counters: Arc::clone(&shared.counters),
-        is_stopping: Arc::clone(&shared.is_stopping),
+        ending: Arc::clone(&registered.ending),
         input_budget: Some(Arc::clone(&shared.input_budget)),
         reply_budget: Arc::clone(&shared.reply_budget),
     };
@@ -258,6 +259,10 @@ fn pass_probation<S: Service>(
         && place.end_probation()
     {
         return true;
+    }
+    if place.shared.is_draining() {
+        // Client libraries reconnect after a closed connection, but pass an error to their callers.
+        return false;
     }
     let refusal = match thread_kind {
         ThreadKind::Own => Refusal::TooManyConnections { limit: config.connection_count_max },

@@ -13,24 +13,21 @@
 //! Bytes that were read ahead (module `read_ahead`) come before those in the socket.
 //!
 //! To close, it sends all outstanding replies, shuts the write side, and discards for a moment what the peer still
-//! sends: if a socket is closed with unread bytes, the kernel resets it, and the peer may lose the last reply. When
-//! the server stops, it shuts the read side from outside. The thread then answers what has arrived, in at most
-//! [`LAST_READ_COUNT_MAX`] reads, and ends.
+//! sends (module `ending`). When the server stops, the thread answers what has arrived, in at most
+//! [`LAST_READ_COUNT_MAX`] reads, and closes.
 
 use std::io::ErrorKind;
-use std::net::{Shutdown, TcpStream};
+use std::net::Shutdown;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use rustix::buffer::spare_capacity;
-use rustix::io::Errno;
-use rustix::net::{RecvFlags, recv};
+use rustix::net::RecvFlags;
 use tls::Socket;
 
 use crate::config::Config;
 use crate::counters::{Counters, count};
-use crate::input::{Input, START_LEN};
+use crate::ending::{Ending, linger, wait_until_sent};
+use crate::input::Input;
 use crate::input_budget::{Grant, InputBudget, InputClaim};
 use crate::outbox::Outbox;
 use crate::read_ahead::ReadAhead;
@@ -46,11 +43,8 @@ const QUIET_AFTER: Duration = Duration::from_secs(1);
 /// Reads that a stopping server still makes from a peer that keeps sending.
 const LAST_READ_COUNT_MAX: u32 = 64;
 
-/// How long a refused peer may go on sending before its socket is closed.
-const LINGER_MAX: Duration = Duration::from_secs(1);
-
-/// Bytes such a peer may still send: some programs read why they are refused only when all is sent.
-const LINGER_LEN_MAX: usize = 128 * 1024 * 1024;
+/// How long it begins such reads. On a slow disk they would outlast the stop's deadline.
+const LAST_READS_MAX: Duration = Duration::from_secs(1);
 
 /// One accepted connection, before and while it is served.
 #[derive(Debug)]
@@ -59,7 +53,7 @@ pub(crate) struct Connection {
     pub(crate) peer: Peer,
     pub(crate) config: Config,
     pub(crate) counters: Arc<Counters>,
-    pub(crate) is_stopping: Arc<AtomicBool>,
+    pub(crate) ending: Arc<Ending>,
     /// The common limit for large lines; `None` exempts the connection from it.
     pub(crate) input_budget: Option<Arc<InputBudget>>,
     pub(crate) reply_budget: Arc<ReplyBudget>,
@@ -96,6 +90,8 @@ pub(crate) struct Loop<'a> {
     /// When the begun line must be complete.
     request_due_at: Option<Instant>,
     last_read_count: u32,
+    /// When it made the first of these reads.
+    stopping_since: Option<Instant>,
     /// Whether it holds memory that a quiet connection does not need.
     is_large: bool,
 }
@@ -110,10 +106,11 @@ impl<'a> Loop<'a> {
             connection,
             input: Input::new(config.line_len_max),
             claim: InputClaim::new(connection.input_budget.clone()),
-            replies: Replies::new(outbox, sender, ahead, config),
+            replies: Replies::new(outbox, sender, ahead, Arc::clone(&connection.ending), config),
             receive_timeout: None,
             request_due_at: None,
             last_read_count: 0,
+            stopping_since: None,
             is_large: false,
         }
     }
@@ -256,7 +253,8 @@ impl Loop<'_> {
         let is_stopping = self.is_stopping();
         if is_stopping {
             self.last_read_count += 1;
-            if self.last_read_count > LAST_READ_COUNT_MAX {
+            let since = self.stopping_since.get_or_insert_with(Instant::now);
+            if self.last_read_count > LAST_READ_COUNT_MAX || since.elapsed() > LAST_READS_MAX {
                 return Ok(Read::End);
             }
         }
@@ -297,7 +295,10 @@ impl Loop<'_> {
             socket.tcp().set_read_timeout(receive_timeout)?;
             self.receive_timeout = receive_timeout;
         }
-        match read_outcome(self.input.read(socket, RecvFlags::empty()))? {
+        self.connection.ending.set_busy(false);
+        let outcome = self.input.read(socket, RecvFlags::empty());
+        self.connection.ending.set_busy(true);
+        match read_outcome(outcome)? {
             Read::Quiet if self.request_due_at.is_some() => Ok(Read::TooLate),
             read => Ok(read),
         }
@@ -312,13 +313,16 @@ impl Loop<'_> {
     /// Sends all outstanding replies, then closes in a way that lets the peer read them.
     fn close(&mut self) {
         self.replies.finish();
-        if self.connection.socket.shutdown(Shutdown::Write).is_ok() && !self.is_stopping() {
+        if self.is_stopping() && !self.connection.ending.is_privileged() {
+            wait_until_sent(&self.connection.socket);
+        }
+        if self.connection.socket.shutdown(Shutdown::Write).is_ok() {
             linger(self.connection.socket.tcp());
         }
     }
 
     fn is_stopping(&self) -> bool {
-        self.connection.is_stopping.load(Ordering::Relaxed)
+        self.connection.ending.is_due()
     }
 }
 
@@ -330,24 +334,5 @@ fn read_outcome(outcome: std::io::Result<usize>) -> std::io::Result<Read> {
         Err(error) if error.kind() == ErrorKind::Interrupted => Ok(Read::Bytes),
         Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(Read::Quiet),
         Err(error) => Err(error),
-    }
-}
-
-/// Reads and discards what the peer still sends, for a limited time.
-pub(crate) fn linger(socket: &TcpStream) {
-    let until = Instant::now() + LINGER_MAX;
-    let mut left_len = LINGER_LEN_MAX;
-    let mut scrap = Vec::with_capacity(START_LEN);
-    loop {
-        let left = until.saturating_duration_since(Instant::now());
-        if left.is_zero() || socket.set_read_timeout(Some(left)).is_err() {
-            return;
-        }
-        scrap.clear();
-        match recv(socket, spare_capacity(&mut scrap), RecvFlags::empty()) {
-            Ok((_, len @ 1..)) if len <= left_len => left_len -= len,
-            Err(Errno::INTR) => {}
-            Ok(_) | Err(_) => return,
-        }
     }
 }

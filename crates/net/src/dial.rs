@@ -48,7 +48,7 @@ pub fn dial<S: Service>(
                 socket: Arc::new(socket),
                 peer,
                 config,
-                is_stopping: Arc::default(),
+                ending: Arc::default(),
                 // The process makes few connections itself, so they need no common limit.
                 input_budget: None,
                 reply_budget: ReplyBudget::new(usize::MAX, Arc::clone(&counters)),

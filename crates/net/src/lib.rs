@@ -43,6 +43,7 @@ mod config;
 mod connection;
 mod counters;
 mod dial;
+mod ending;
 mod error;
 mod http;
 mod input;

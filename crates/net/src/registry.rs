@@ -14,6 +14,7 @@ use tls::{Acceptor, Socket};
 
 use crate::config::Config;
 use crate::counters::Counters;
+use crate::ending::Ending;
 use crate::input_budget::InputBudget;
 use crate::reply_budget::ReplyBudget;
 use crate::threads;
@@ -30,7 +31,7 @@ const ENDING_COUNT_MAX: usize = 64;
 pub(crate) struct Shared {
     pub(crate) config: Config,
     pub(crate) counters: Arc<Counters>,
-    pub(crate) is_stopping: Arc<AtomicBool>,
+    pub(crate) is_stopping: AtomicBool,
     pub(crate) input_budget: Arc<InputBudget>,
     pub(crate) reply_budget: Arc<ReplyBudget>,
     pub(crate) tls: Option<Acceptor>,
@@ -43,12 +44,20 @@ pub(crate) struct Shared {
 
 #[derive(Debug, Default)]
 struct Connections {
-    sockets: HashMap<u64, Arc<Socket>>,
+    sockets: HashMap<u64, Registered>,
     /// Numbers of the connections on probation, oldest first.
     on_probation: BTreeSet<u64>,
     /// See [`ENDING_COUNT_MAX`].
     ending_count: usize,
     next_number: u64,
+    /// Whether only privileged connections are admitted.
+    is_draining: bool,
+}
+
+#[derive(Debug)]
+struct Registered {
+    socket: Arc<Socket>,
+    ending: Arc<Ending>,
 }
 
 /// A connection's place in the register. Dropping it frees the place.
@@ -57,6 +66,7 @@ pub(crate) struct RegisteredConnection {
     pub(crate) shared: Arc<Shared>,
     number: u64,
     pub(crate) is_reserved: bool,
+    pub(crate) ending: Arc<Ending>,
 }
 
 impl Shared {
@@ -67,7 +77,7 @@ impl Shared {
             input_budget: InputBudget::new(config.input_budget_len, Arc::clone(&counters)),
             reply_budget: ReplyBudget::new(config.reply_budget_len, Arc::clone(&counters)),
             counters,
-            is_stopping: Arc::default(),
+            is_stopping: AtomicBool::new(false),
             tls,
             tls_warned_at: Mutex::default(),
             connected: Mutex::default(),
@@ -83,7 +93,8 @@ impl Shared {
     /// Registers `socket`; `None` if no place is free.
     pub(crate) fn register(self: &Arc<Self>, socket: &Arc<Socket>) -> Option<RegisteredConnection> {
         let mut connected = self.lock();
-        let is_reserved = connected.open_count() >= self.config.connection_count_max;
+        let is_reserved =
+            connected.is_draining || connected.open_count() >= self.config.connection_count_max;
         if is_reserved {
             let places = self.config.connection_count_max + self.config.reserved_count;
             if connected.sockets.len() >= places && !connected.cut_off_probationer() {
@@ -92,12 +103,14 @@ impl Shared {
         }
         let number = connected.next_number;
         connected.next_number += 1;
-        connected.sockets.insert(number, Arc::clone(socket));
+        let ending = Arc::<Ending>::default();
+        let registered = Registered { socket: Arc::clone(socket), ending: Arc::clone(&ending) };
+        connected.sockets.insert(number, registered);
         if is_reserved {
             connected.on_probation.insert(number);
         }
         self.counters.open.store(connected.open_count() as u64, Ordering::Relaxed);
-        Some(RegisteredConnection { shared: Arc::clone(self), number, is_reserved })
+        Some(RegisteredConnection { shared: Arc::clone(self), number, is_reserved, ending })
     }
 
     /// Called when a connection got a thread: the system has threads, so the reserve is refilled.
@@ -130,27 +143,47 @@ impl Shared {
         self.lock().cut_off_probationer();
     }
 
-    /// Shuts one or both sides of every connection and returns how many there are.
-    pub(crate) fn shut_all(&self, side: Shutdown) -> usize {
-        let connected = self.lock();
-        for socket in connected.sockets.values() {
-            // The socket may be closed already.
-            socket.shutdown(side).unwrap_or_default();
-        }
-        connected.sockets.len()
+    pub(crate) fn is_draining(&self) -> bool {
+        self.lock().is_draining
     }
 
-    pub(crate) fn wait_emptied(&self, wait: Duration) {
-        let until = Instant::now() + wait;
+    /// Tells all but the privileged connections to end, and puts later ones on probation.
+    pub(crate) fn begin_drain(&self) {
         let mut connected = self.lock();
-        while !connected.sockets.is_empty() {
-            let left = until.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                return;
+        connected.is_draining = true;
+        for Registered { ending, .. } in connected.sockets.values() {
+            if !ending.is_privileged() {
+                ending.set_due();
             }
-            let outcome = self.emptied.wait_timeout(connected, left);
-            connected = outcome.unwrap_or_else(PoisonError::into_inner).0;
         }
+    }
+
+    /// Tells all connections to end.
+    pub(crate) fn end_all(&self) {
+        for Registered { ending, .. } in self.lock().sockets.values() {
+            ending.set_due();
+        }
+    }
+
+    /// Shuts one or both sides of some connections, and returns how many they are.
+    pub(crate) fn shut(&self, side: Shutdown, is_chosen: impl Fn(&Ending) -> bool) -> usize {
+        let mut count = 0;
+        for Registered { socket, ending } in self.lock().sockets.values() {
+            if is_chosen(ending) {
+                // The socket may be closed already.
+                socket.shutdown(side).unwrap_or_default();
+                count += 1;
+            }
+        }
+        count
+    }
+
+    /// Waits for the connections that were told to end. Returns whether they have.
+    pub(crate) fn wait_ended(&self, wait: Duration) -> bool {
+        let is_any_left =
+            |connected: &mut Connections| connected.sockets.values().any(|it| it.ending.is_due());
+        let outcome = self.emptied.wait_timeout_while(self.lock(), wait, is_any_left);
+        !outcome.unwrap_or_else(PoisonError::into_inner).1.timed_out()
     }
 
     fn lock(&self) -> MutexGuard<'_, Connections> {
@@ -168,7 +201,8 @@ impl Connections {
         if self.ending_count >= ENDING_COUNT_MAX {
             return false;
         }
-        let Some(socket) = self.on_probation.pop_first().and_then(|one| self.sockets.remove(&one))
+        let Some(Registered { socket, .. }) =
+            self.on_probation.pop_first().and_then(|one| self.sockets.remove(&one))
         else {
             return false;
         };

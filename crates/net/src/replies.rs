@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::Config;
+use crate::ending::Ending;
 use crate::input::START_LEN;
 use crate::outbox::{Outbox, Pusher, Ticket};
 use crate::read_ahead::ReadAhead;
@@ -31,6 +32,7 @@ pub struct Replies {
     sender: Sender,
     /// Requests that arrived while replies waited.
     pub(crate) ahead: ReadAhead,
+    ending: Arc<Ending>,
     /// Whether [`mark_client`](Self::mark_client) was called.
     is_client: bool,
     /// Whether [`sender`](Self::sender) was called, so that only the sender writes to the socket.
@@ -59,12 +61,14 @@ impl Replies {
         outbox: Arc<Outbox>,
         sender: Sender,
         ahead: ReadAhead,
+        ending: Arc<Ending>,
         config: &Config,
     ) -> Self {
         Self {
             outbox,
             sender,
             ahead,
+            ending,
             is_client: false,
             is_sent_to: false,
             has_pusher: false,
@@ -132,6 +136,12 @@ impl Replies {
     pub fn mark_client(&mut self) {
         self.is_client = true;
         self.limit_stranger(self.is_stranger);
+    }
+
+    /// Says that the peer is another server. Its connection stays while clients are
+    /// [drained](crate::Server::begin_drain), because their requests need it.
+    pub fn mark_privileged(&mut self) {
+        self.ending.set_privileged();
     }
 
     /// Says whether the peer has yet to log in. Until then it gets no memory for large requests or

@@ -2,14 +2,18 @@
 //!
 //! To stop, the server (1) accepts no more connections; (2) shuts the read side of every connection, so that its
 //! thread answers what has arrived and ends; (3) waits for a limited time; (4) closes the remaining connections.
+//!
+//! A server in a cluster first *drains* its clients. Their requests need the other servers, so
+//! privileged connections go on meanwhile, and new ones are accepted.
 
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::accept::accept_loop;
+use crate::ending::Ending;
 use crate::error::{Error, Result};
 use crate::listener::Listener;
 use crate::registry::Shared;
@@ -18,6 +22,10 @@ use crate::threads;
 
 /// How long closed connections have to end.
 const CUT_OFF_WAIT: Duration = Duration::from_secs(1);
+
+/// How long a draining client may be silent before its connection is woken to close. By then it has
+/// had time to read its last reply.
+const SILENT_MAX: Duration = Duration::from_millis(100);
 
 /// A running listener. It goes on if it is dropped without [`Server::stop`].
 #[derive(Debug)]
@@ -35,6 +43,25 @@ impl Server {
         self.address
     }
 
+    /// Tells the connections of clients to answer what has arrived and to close. New clients are
+    /// disconnected before anything of theirs is executed.
+    pub fn begin_drain(&self) {
+        self.shared.begin_drain();
+    }
+
+    /// Waits for the clients after [`begin_drain`](Self::begin_drain). Returns how many connections
+    /// had to be closed at the deadline.
+    #[must_use = "who was cut off may be worth a line in the log"]
+    pub fn finish_drain(&self, deadline: Instant) -> usize {
+        while !self.shared.wait_ended(SILENT_MAX) {
+            if Instant::now() >= deadline {
+                return self.shared.shut(Shutdown::Both, Ending::is_due);
+            }
+            self.shared.shut(Shutdown::Read, Ending::must_be_woken);
+        }
+        0
+    }
+
     /// Stops as the module describes. Returns how many connections had to be closed after `drain`.
     #[must_use = "who was cut off may be worth a line in the log"]
     pub fn stop(self, drain: Duration) -> usize {
@@ -47,10 +74,11 @@ impl Server {
         }
         self.shared.input_budget.close();
         self.shared.reply_budget.close();
-        self.shared.shut_all(Shutdown::Read);
-        self.shared.wait_emptied(drain);
-        let left = self.shared.shut_all(Shutdown::Both);
-        self.shared.wait_emptied(CUT_OFF_WAIT);
+        self.shared.end_all();
+        self.shared.shut(Shutdown::Read, Ending::is_due);
+        self.shared.wait_ended(drain);
+        let left = self.shared.shut(Shutdown::Both, Ending::is_due);
+        self.shared.wait_ended(CUT_OFF_WAIT);
         left
     }
 }

@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod accepting;
+mod draining;
 mod pauses;
 mod peers;
 mod readers;
@@ -19,7 +20,7 @@ use net::{
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Answers `echo WORDS`, `later` (a ticket that the test completes), `wait` (for the tickets), `big LEN`, `large LEN` (which claims room), `panic`, `close`,
-/// `soon LEN` (a ticket that is completed at once), and `client` and `stranger`, which say who the peer is.
+/// `soon LEN` (a ticket that is completed at once), and `client`, `server` and `stranger`, which say who the peer is.
 #[derive(Default)]
 struct Verbs {
     tickets: Mutex<Vec<Ticket>>,
@@ -33,6 +34,10 @@ impl Service for Echoes {
 
     fn open(&self, _: &Peer, _: &mut Replies) -> Lines {
         Lines(Arc::clone(&self.0))
+    }
+
+    fn is_privileged(&self, line: &[u8]) -> bool {
+        line == b"server"
     }
 
     fn refusal(&self, refusal: Refusal) -> Vec<u8> {
@@ -63,6 +68,7 @@ impl Session for Lines {
                     replies.reserve().complete(reply.into_bytes());
                 }
                 ("client", _) => replies.mark_client(),
+                ("server", _) => replies.mark_privileged(),
                 ("stranger", _) => replies.limit_stranger(true),
                 ("wait", _) => replies.wait_completed(),
                 ("large", len) => {

@@ -68,6 +68,7 @@ impl Node {
             }
         };
         replies.limit_stranger(false);
+        replies.mark_privileged();
         Accepted::Peer(Box::new(PeerConnection(match handshake {
             Opening::Peer { .. } => {
                 Kind::Records(PeerSession::new(Arc::clone(self), from, None, replies))
