@@ -377,3 +377,21 @@ fn garbage_on_the_port_of_every_node_harms_nothing() {
         assert!(cluster.nodes().all(|node| !node.log().contains("panic")));
     });
 }
+
+#[test]
+fn health_exits_with_1_from_the_death_of_a_node_until_it_is_back() {
+    let mut cluster = three_and_three().start();
+    let nodes = cluster.node_addresses();
+    let health = |seconds| {
+        let words = ["--timeout", "30", "cluster", "--ecs", &nodes, "health", "--wait", seconds];
+        run(Command::new(binary("kvclient")).args(words))
+    };
+    health("50").succeeded();
+    let index = cluster.follower();
+    let expected = format!("the ECS's node at {} is away", cluster.node(index).address());
+    cluster.node_mut(index).kill();
+    let told = health("0");
+    assert!(told.code() == 1 && told.stderr.contains(&expected), "{told:?}");
+    cluster.node_mut(index).start_again();
+    health("50").succeeded();
+}

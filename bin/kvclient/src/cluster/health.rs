@@ -2,8 +2,8 @@
 //!
 //! | exit code | means |
 //! |---|---|
-//! | 0 | every slot is served and has all its copies |
-//! | 1 | every slot is served, but copies are missing: another failure may do more harm. With `--settled` also: slots are moving |
+//! | 0 | every slot is served and has all its copies, and every voter of the ECS is there |
+//! | 1 | every slot is served, but copies or voters of the ECS are missing: another failure may do more harm. With `--settled` also: slots are moving |
 //! | 2 | some slots cannot be read or written, or the state is unknown because the ECS cannot be reached |
 //!
 //! A standalone server has all its copies while it takes writes.
@@ -12,9 +12,10 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use client::{Error, Interrupt};
+use cluster::coordinator::{NodeRole, NodeStatus, ServerStatus};
 use cluster::{Standing, coordinator};
 
-use super::{ClusterArgs, find, request_json, status};
+use super::{ClusterArgs, find, printable, request_json, status};
 use crate::answer::Answer;
 use crate::exit_status::Status;
 use crate::server_info::figure;
@@ -26,6 +27,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// How long servers may take to connect to an ECS that has just started.
 const START_MAX: Duration = Duration::from_secs(5);
 
+/// How long the ECS may take to miss a node that has died, also with slow disks.
+const NOTICE_MAX: Duration = Duration::from_secs(6);
+
 /// Reports the cluster's health, after waiting for up to `wait` for it to be healthy. Its servers may be about to start.
 pub(super) fn answer(
     args: &ClusterArgs,
@@ -35,8 +39,13 @@ pub(super) fn answer(
 ) -> Answer {
     let (start, interrupt) = (Instant::now(), session.config().interrupt.clone());
     loop {
+        let waited = start.elapsed();
         let found = find(args, session)
             .and_then(|mut ecs| request_json::<coordinator::Status>(&mut ecs, "status"));
+        // A node that died just before this command still counts as seen. So all is well only when
+        // each voter has been heard since.
+        let is_confirmed = waited >= NOTICE_MAX
+            || found.iter().flat_map(voters).all(|node| was_heard_within(node, waited));
         let (answer, patience) = match found {
             Ok(status) if status.is_starting => {
                 (judged(&status, must_be_settled), wait.max(START_MAX))
@@ -48,7 +57,11 @@ pub(super) fn answer(
             }
         };
         let is_interrupted = interrupt.as_ref().is_some_and(Interrupt::is_raised);
-        if answer.status == Status::Done || start.elapsed() >= patience || is_interrupted {
+        let is_final = match answer.status {
+            Status::Done => is_confirmed,
+            _ => start.elapsed() >= patience,
+        };
+        if is_final || is_interrupted {
             return answer;
         }
         sleep(LOOK_EVERY);
@@ -58,7 +71,31 @@ pub(super) fn answer(
 fn judged(found: &coordinator::Status, must_be_settled: bool) -> Answer {
     let unsettled =
         if must_be_settled && !is_settled(found) { Status::Refused } else { Status::Done };
-    Answer { status: of(found).max(unsettled), ..Answer::done(status::verdict(found)) }
+    Answer { status: of(found).max(unsettled), ..Answer::done(verdict(found)) }
+}
+
+/// Returns the status's summary of the slots, and what else is wrong.
+fn verdict(found: &coordinator::Status) -> String {
+    let mut line = status::verdict(found);
+    for server in &found.servers {
+        if server.has_failed && server.primary + server.backup > 0 {
+            line += &format!("; but the disk of {} has failed", printable(&server.address));
+        }
+    }
+    for node in voters(found).filter(|node| !node.is_seen) {
+        line += &format!("; but the ECS's node at {} is away", printable(&node.address));
+    }
+    line
+}
+
+/// Returns the nodes of the ECS that count for its majority.
+fn voters(found: &coordinator::Status) -> impl Iterator<Item = &NodeStatus> {
+    let nodes = found.group.iter().flat_map(|group| &group.nodes);
+    nodes.filter(|node| node.role != NodeRole::Learner)
+}
+
+fn was_heard_within(node: &NodeStatus, time: Duration) -> bool {
+    node.silent_ms.map_or(node.is_seen, |silent_ms| Duration::from_millis(silent_ms) <= time)
 }
 
 /// Returns whether every slot is where it belongs, and no server waits for its share.
@@ -91,16 +128,18 @@ fn of_standalone(session: &mut Session) -> Option<Answer> {
 fn of(found: &coordinator::Status) -> Status {
     let slots = &found.slots;
     let mut servers = found.servers.iter();
+    let is_down = |server: &ServerStatus| !server.is_seen || server.has_failed;
     let is_unserved = status::is_disowned(found)
         || slots.without_primary > 0
         || slots.refusing_writes > 0
-        || servers.clone().any(|server| !server.is_seen && server.primary > 0)
+        || servers.clone().any(|server| is_down(server) && server.primary > 0)
         || servers.clone().any(|server| server.is_full && server.primary + server.backup > 0);
     if is_unserved {
         Status::Unserved
     } else if slots.short_of_copies > 0
         || found.ring_server_count() < found.replica_count
-        || servers.any(|server| !server.is_seen && server.backup > 0)
+        || servers.any(|server| is_down(server) && server.backup > 0)
+        || voters(found).any(|node| !node.is_seen)
     {
         Status::Refused
     } else {

@@ -106,6 +106,7 @@ fn health_is_the_worst_that_the_status_tells() {
         (&[(r#""backup":0"#, r#""backup":1"#)], 1, "all 4,096 slots"),
         (&[(r#""primary":0"#, r#""primary":37"#)], 2, "37 of 4,096 slots wait for servers"),
         (&[(r#""is_full":false"#, r#""is_full":true"#)], 2, "all 4,096 slots"),
+        (&[(r#""has_failed":false"#, r#""has_failed":true"#)], 2, "10.0.0.1:5153 has failed"),
         (&[(r#""refusing_writes":0"#, r#""refusing_writes":1"#)], 2, "all 4,096 slots"),
         (
             &[(r#""without_primary":0"#, r#""without_primary":5"#)],

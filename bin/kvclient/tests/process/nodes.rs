@@ -52,6 +52,20 @@ h:1 leads 3 voters; one more loss stops decisions
 }
 
 #[test]
+fn health_misses_a_voter_of_the_ecs_and_no_learner() {
+    let ecs = FakeEcs::start(&[]);
+    let voter_away = group("\"h:1\"", 3);
+    let learner_away =
+        voter_away.replace(r#"follower","is_seen":false"#, r#"learner","is_seen":false"#);
+    for (group, code) in [(group("\"h:1\"", 1), 0), (learner_away, 0), (voter_away, 1)] {
+        ecs.set("status", &status_with(&group).replace("replica_count\":3", "replica_count\":1"));
+        let ran = run(&["cluster", "--ecs", &ecs.address, "health"]);
+        assert_eq!(ran.code, code, "{ran:?}");
+        assert_eq!(ran.stderr.contains("node at h:3 is away"), code == 1, "{ran:?}");
+    }
+}
+
+#[test]
 fn without_a_leader_the_nodes_are_still_shown() {
     let (dead, group) = (nobody(), group("null", 3));
     let no_leader = format!("error no leader; the nodes are {}", dead.address);
