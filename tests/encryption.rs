@@ -110,6 +110,32 @@ fn an_encrypted_cluster_outlives_a_crash_a_join_and_the_loss_of_its_ecs() {
 }
 
 #[test]
+fn a_rebuild_that_is_not_let_in_names_the_missing_flags_and_advises_no_loss() {
+    let secrets = Secrets::new(&[]);
+    let foreign = Secrets::new(&[]);
+    fs::write(secrets.path("wrong"), "theirs\n").unwrap();
+    let cluster = locked(&secrets, 1).start();
+    let encrypted = &cluster.servers[0];
+    let mut with_foreign_certificate = foreign.flags("TLS SECRET");
+    with_foreign_certificate[0] = format!("--tls-ca={}", secrets.path("certs/ca.pem"));
+    let plain = &secrets.server("");
+    for (server, flags, advice) in [
+        (encrypted, secrets.flags("SECRET"), "--tls-ca"),
+        (encrypted, foreign.flags("TLS SECRET"), "--tls-ca"),
+        (encrypted, with_foreign_certificate, "--tls-cert"),
+        (encrypted, secrets.flags("TLS SECRET --tls-name other.test"), "--tls-name"),
+        (encrypted, secrets.flags("TLS"), "--secret-file"),
+        (encrypted, secrets.flags("TLS --secret-file wrong"), "--secret-file"),
+        (plain, secrets.flags("TLS"), "--tls-ca"),
+    ] {
+        let rebuild = format!("ecs rebuild --dir new --from {}", server.address());
+        let refused = run(secrets.command(&rebuild).args(&flags));
+        assert!(refused.code() == 1 && refused.stderr.contains(advice), "{flags:?}: {refused:?}");
+        assert!(!refused.stderr.contains("--accept-loss"), "{flags:?}: {refused:?}");
+    }
+}
+
+#[test]
 fn a_client_that_is_not_let_in_hears_why_and_that_nothing_was_done() {
     let (secrets, others) = (Secrets::new(&["bob"]), Secrets::new(&[]));
     fs::rename(others.path("certs"), secrets.path("other")).unwrap();

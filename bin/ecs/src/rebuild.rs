@@ -4,7 +4,7 @@
 //! it has not stored it yet. A map contains durable decisions in order, so the newest map includes all older ones. A
 //! decision that no server received had no effect and may be lost. But if only a server that was not asked knows a
 //! decision, it would be made again in another way. So all servers of the newest map must answer, except those that
-//! the operator declares gone for good (`--accept-loss`).
+//! the operator declares gone for good (`--accept-loss`). A server that refuses the request is not gone.
 //!
 //! The old ECS's last messages may be unread in a server's socket. A server reads a connection to its end before it
 //! reports it as closed. So a server that is still connected to an ECS is asked again until it is not, or until
@@ -25,7 +25,7 @@ use process::read_secret;
 use crate::args::Rebuild;
 use crate::error::Error;
 use crate::folder::Folder;
-use crate::server_queries::ServerQueries;
+use crate::server_queries::{Cause, QueryError, ServerQueries};
 
 /// Time that a server may need to notice that its ECS is gone. It sends something every second, and gives a
 /// connection up after 10 s without an acknowledgement.
@@ -60,12 +60,12 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
                 say(out, &format!("{address}: map {}", map.delta.to));
                 maps.push((address.as_str(), map));
             }
-            Err(why) if args.accept_loss => say(out, &format!("{address}: {why}; skipped")),
+            Err(why) if args.accept_loss && may_be_gone(why.cause) => {
+                say(out, &format!("{address}: {why}; skipped"));
+            }
             Err(why) => {
                 return Err(Error::Rebuild {
-                    why: format!(
-                        "{address}: {why}; start that server, or add --accept-loss if it is gone for good"
-                    ),
+                    why: format!("{address}: {why}; {}", advice(why.cause)),
                 });
             }
         }
@@ -97,6 +97,27 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
         ),
     );
     Ok(())
+}
+
+/// Returns whether a server that is gone can fail in this way. Another program may have its address.
+fn may_be_gone(cause: Cause) -> bool {
+    matches!(cause, Cause::Unreachable | Cause::Answer)
+}
+
+/// Returns what the operator should do about a server that did not send its map.
+fn advice(cause: Cause) -> &'static str {
+    match cause {
+        Cause::Address => "give --from each server as HOST:PORT",
+        Cause::Unreachable => "start that server, or add --accept-loss if it is gone for good",
+        Cause::Tls => {
+            "that server runs: use the same --tls-ca, --tls-cert, --tls-key and --tls-name as the ECS, or none if it had none"
+        }
+        Cause::Login => "that server runs: use the same --secret-file as the ECS",
+        Cause::Busy => "that server runs: close some of its clients, and try again",
+        Cause::Answer => {
+            "something listens there: check the address, the flags --tls-ca, --tls-cert and --tls-key, and that server's log"
+        }
+    }
 }
 
 /// Has every server that can promise to ignore the old group, and replaces its map by the one that it
@@ -139,7 +160,7 @@ fn query_when_disconnected(
     queries: &ServerQueries,
     address: &str,
     out: &mut dyn Write,
-) -> Result<WholeMap, String> {
+) -> Result<WholeMap, QueryError> {
     let (until, mut is_told) = (Instant::now() + END_WAIT_MAX, false);
     loop {
         match queries.json::<WholeMap>(address, "map") {
@@ -199,7 +220,7 @@ fn check_asked(map: &Map, maps: &[(&str, WholeMap)], is_loss_accepted: bool) -> 
     }
     Err(Error::Rebuild {
         why: format!(
-            "these servers of the cluster were not asked: {}; name all with --from, or add --accept-loss if they are gone for good",
+            "these servers of the cluster were not asked: {}; name all with --from, by exactly these addresses. Add --accept-loss only if they are gone for good",
             left_out.join(", ")
         ),
     })

@@ -1,12 +1,13 @@
 //! Sends a request to a server, as a client would, and returns the answer.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use access::CLUSTER_USER;
 use client::{Config, Coordinator, Credentials, Tls};
 use cluster::lines::{DELTA_LEN_MAX, Secret};
-use protocol::AUTH_REQUIRED;
+use protocol::{AUTH_REQUIRED, TLS_REQUIRED, TOO_MANY_CONNECTIONS};
 use serde::de::DeserializeOwned;
 
 /// How long a server may take to accept a connection, and for all of a request.
@@ -15,6 +16,65 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Longest answer in bytes: a map, with its verb and the cluster's number.
 const ANSWER_LEN_MAX: usize = DELTA_LEN_MAX + 1024;
+
+/// Why a server did not give the answer.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
+pub(crate) struct QueryError {
+    pub(crate) cause: Cause,
+    text: String,
+}
+
+/// What a failed request shows about the server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// The address is not of the form `host:port`.
+    Address,
+    /// Nothing answers at the address.
+    Unreachable,
+    /// It runs, and its TLS settings do not fit ours.
+    Tls,
+    /// It runs, and refuses us with or without the secret.
+    Login,
+    /// It runs, and has no free connection.
+    Busy,
+    /// Something accepts connections, but does not answer as a server of a cluster.
+    Answer,
+}
+
+impl Cause {
+    /// Returns the cause that a server names in `answer`, if that is a known refusal.
+    fn of_refusal(answer: &str) -> Option<Self> {
+        let known = [
+            (TLS_REQUIRED, Self::Tls),
+            (AUTH_REQUIRED, Self::Login),
+            (TOO_MANY_CONNECTIONS, Self::Busy),
+        ];
+        known.into_iter().find(|(text, _)| answer.contains(text)).map(|(_, cause)| cause)
+    }
+}
+
+impl From<client::Error> for QueryError {
+    fn from(error: client::Error) -> Self {
+        let cause = match &error {
+            // The client also reports a failed handshake in this way.
+            client::Error::Unreachable { source, .. } => match source.kind() {
+                ErrorKind::InvalidInput => Cause::Address,
+                ErrorKind::InvalidData => Cause::Tls,
+                ErrorKind::BrokenPipe
+                | ErrorKind::ConnectionAborted
+                | ErrorKind::ConnectionReset
+                | ErrorKind::UnexpectedEof => Cause::Answer,
+                _ => Cause::Unreachable,
+            },
+            client::Error::Complaint { what, .. } => {
+                Cause::of_refusal(what).unwrap_or(Cause::Login)
+            }
+            _ => Cause::Answer,
+        };
+        Self { cause, text: error.to_string() }
+    }
+}
 
 /// What the ECS needs to get in at servers.
 #[derive(Clone, Debug, Default)]
@@ -25,9 +85,16 @@ pub(crate) struct ServerQueries {
 
 impl ServerQueries {
     /// Sends `verb` to the server at `address`, and returns the JSON of its answer or the reason for the failure.
-    pub(crate) fn json<T: DeserializeOwned>(&self, address: &str, verb: &str) -> Result<T, String> {
+    pub(crate) fn json<T: DeserializeOwned>(
+        &self,
+        address: &str,
+        verb: &str,
+    ) -> Result<T, QueryError> {
         let json = self.text(address, verb)?;
-        serde_json::from_str(&json).map_err(|error| format!("invalid answer to `{verb}`: {error}"))
+        serde_json::from_str(&json).map_err(|error| QueryError {
+            cause: Cause::Answer,
+            text: format!("invalid answer to `{verb}`: {error}"),
+        })
     }
 
     /// Returns the `info` of the server at `address` by name, if it answers.
@@ -39,11 +106,11 @@ impl ServerQueries {
 
     /// Has the server at `address` promise to ignore the ECS's groups below a generation. Returns whether
     /// it has stored that.
-    pub(crate) fn promise(&self, address: &str, generation: u64) -> Result<bool, String> {
+    pub(crate) fn promise(&self, address: &str, generation: u64) -> Result<bool, QueryError> {
         self.text(address, &format!("promise {generation}")).map(|how| how == "stored")
     }
 
-    fn text(&self, address: &str, verb: &str) -> Result<String, String> {
+    fn text(&self, address: &str, verb: &str) -> Result<String, QueryError> {
         let success = |answer: &str| {
             let (word, text) = answer.split_once(' ')?;
             let verb = verb.split(' ').next()?;
@@ -57,7 +124,8 @@ impl ServerQueries {
         }
         success(&answer).ok_or_else(|| {
             let told: String = answer.chars().filter(|c| !c.is_control()).take(100).collect();
-            format!("unexpected answer to `{verb}`: {told}")
+            let cause = Cause::of_refusal(&answer).unwrap_or(Cause::Answer);
+            QueryError { cause, text: format!("unexpected answer to `{verb}`: {told}") }
         })
     }
 
@@ -66,7 +134,7 @@ impl ServerQueries {
         address: &str,
         verb: &str,
         credentials: Option<Credentials>,
-    ) -> Result<String, String> {
+    ) -> Result<String, QueryError> {
         let config = Config {
             timeout: ANSWER_TIMEOUT,
             connect_timeout: CONNECT_TIMEOUT,
@@ -75,6 +143,6 @@ impl ServerQueries {
             credentials,
             ..Config::default()
         };
-        Coordinator::new(address.to_owned(), config).ask(verb).map_err(|error| error.to_string())
+        Coordinator::new(address.to_owned(), config).ask(verb).map_err(QueryError::from)
     }
 }

@@ -158,6 +158,32 @@ fn servers_that_cannot_or_were_not_asked_are_left_out_only_by_order() {
 }
 
 #[test]
+fn a_server_that_refuses_or_is_misspelled_is_never_taken_for_lost() {
+    let mut lost = lose();
+    answer(lost.listeners.remove(0), told(&lost.newest));
+    let refusing = |reason| {
+        let (listener, address) = listen();
+        answer(listener, format!("error {reason}"));
+        address
+    };
+    let parent = tempfile::tempdir().unwrap();
+    let dir = parent.path().join("refused");
+    for (address, advice) in [
+        (refusing(protocol::TLS_REQUIRED), "--tls-ca"),
+        (refusing(protocol::AUTH_REQUIRED), "--secret-file"),
+        (refusing(protocol::TOO_MANY_CONNECTIONS), "try again"),
+        ("127.0.0.1".to_owned(), "HOST:PORT"),
+    ] {
+        for flags in [&[][..], &["--accept-loss"]] {
+            let (code, said) = rebuild(&[&lost.addresses[0], &address], &dir, flags);
+            assert_eq!(code, Some(1), "{said}");
+            assert!(said.contains(advice) && !said.contains("--accept-loss"), "{said}");
+            assert!(!dir.exists());
+        }
+    }
+}
+
+#[test]
 fn maps_of_two_clusters_and_answers_that_are_none_are_refused() {
     let lost = lose();
     let other = WholeMap { cluster: format!("{:032x}", 5), ..lost.newest.clone() };
