@@ -29,7 +29,7 @@ pub enum Error {
     },
     /// A file in the folder was changed or damaged.
     #[error(
-        "{path} is damaged in line {line}: {what}; keep the folder, and make a new one from what the servers know with `ecs rebuild`"
+        "{path} is damaged in line {line}: {what}; keep the folder. If most nodes of the ECS still have theirs, start this one on an empty folder with --join; otherwise make a new one from what the servers know with `ecs rebuild`"
     )]
     Damaged {
         /// The file.

@@ -16,10 +16,11 @@ use std::io::{self, Read as _, Write as _};
 use std::num::NonZeroU64;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
+use std::time::Duration;
 
 use cluster::Map;
 use consensus::{NodeId, State, Stored};
+use rustix::fs::{AtFlags, StatxFlags, statx};
 
 use crate::error::Error;
 
@@ -100,9 +101,11 @@ impl Folder {
     pub(crate) fn claim(&self, stored: &mut Stored, is_moved: bool) -> Result<(), Error> {
         let (path, mut written) = (self.path("identity"), String::new());
         let read = File::open(&path)
-            .and_then(|mut file| file.read_to_string(&mut written).and(identity(&file)));
+            .and_then(|mut file| file.read_to_string(&mut written).and(Identity::of(&file)));
         match read {
-            Ok(identity) if identity == written => return Ok(()),
+            Ok(identity) if identity.line() == written => return Ok(()),
+            // Static programs before version 0.1.7 recorded no birth time. It is added now.
+            Ok(identity) if identity.without_birth_time().line() == written => {}
             Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
                 return Err(failed(&path, "read")(cause));
             }
@@ -116,11 +119,15 @@ impl Folder {
         self.write_identity()
     }
 
+    /// Replaces the file atomically, so that a crash does not make the folder look like a copy.
     fn write_identity(&self) -> Result<(), Error> {
         let path = self.path("identity");
-        let written = File::create(&path).and_then(|mut file| {
-            file.write_all(identity(&file)?.as_bytes())?;
-            file.sync_all()
+        let unfinished = self.path("identity.new");
+        let written = File::create(&unfinished).and_then(|mut file| {
+            file.write_all(Identity::of(&file)?.line().as_bytes())?;
+            file.sync_all()?;
+            fs::rename(&unfinished, &path)?;
+            File::open(&self.dir)?.sync_all()
         });
         written.map_err(failed(&path, "write"))
     }
@@ -142,11 +149,35 @@ impl Folder {
     }
 }
 
-/// Returns what tells a file from its copies. A new file may get a deleted one's inode number.
-fn identity(file: &File) -> io::Result<String> {
-    let facts = file.metadata()?;
-    let age = facts.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-    Ok(format!("{} {}\n", facts.ino(), age.unwrap_or_default().as_nanos()))
+/// What tells a file from its copies. A new file may get a deleted one's inode number.
+#[derive(Clone, Copy, Debug)]
+struct Identity {
+    inode: u64,
+    /// Since 1970. Zero if the kernel or the file system has none.
+    birth_time: Duration,
+}
+
+impl Identity {
+    fn of(file: &File) -> io::Result<Self> {
+        Ok(Self { inode: file.metadata()?.ino(), birth_time: birth_time(file).unwrap_or_default() })
+    }
+
+    fn without_birth_time(self) -> Self {
+        Self { birth_time: Duration::ZERO, ..self }
+    }
+
+    fn line(self) -> String {
+        format!("{} {}\n", self.inode, self.birth_time.as_nanos())
+    }
+}
+
+/// Asks the kernel when a file was created. With musl, the standard library does not.
+fn birth_time(file: &File) -> Option<Duration> {
+    let facts = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME).ok()?;
+    if facts.stx_mask & StatxFlags::BTIME.bits() == 0 {
+        return None;
+    }
+    Some(Duration::new(facts.stx_btime.tv_sec.try_into().ok()?, facts.stx_btime.tv_nsec))
 }
 
 /// Draws a random number.

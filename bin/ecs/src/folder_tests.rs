@@ -183,6 +183,44 @@ fn a_copy_of_a_folder_gets_a_new_id_or_is_refused_r37() {
     }
 }
 
+/// Returns a file's inode number and its birth time in nanoseconds, as released programs read them.
+#[cfg(target_env = "gnu")]
+#[allow(clippy::disallowed_methods, reason = "it works with glibc")]
+fn inode_and_birth_time(path: &Path) -> (u64, u128) {
+    let facts = fs::metadata(path).unwrap();
+    let birth_time = facts.created().map(|at| at.duration_since(std::time::UNIX_EPOCH).unwrap());
+    (facts.ino(), birth_time.unwrap_or_default().as_nanos())
+}
+
+#[cfg(target_env = "gnu")]
+#[test]
+fn a_folder_without_a_birth_time_starts_and_gets_one_and_a_wrong_one_is_refused_r37() {
+    let dir = tempfile::tempdir().unwrap();
+    let folder = Folder::take(dir.path()).unwrap();
+    folder.found(None).unwrap();
+    let path = folder.path("identity");
+    let claim_with = |inode: u64, birth_time: u128| {
+        fs::write(&path, format!("{inode} {birth_time}\n")).unwrap();
+        folder.claim(&mut folder.read().unwrap().0, false)
+    };
+    let (inode, birth_time) = inode_and_birth_time(&path);
+    claim_with(inode, birth_time).unwrap();
+    assert!(matches!(claim_with(inode, birth_time + 1), Err(Error::Copied { .. })));
+    assert!(matches!(claim_with(inode + 1, 0), Err(Error::Copied { .. })));
+
+    claim_with(inode, 0).unwrap();
+    let (inode, birth_time) = inode_and_birth_time(&path);
+    assert_eq!(fs::read_to_string(&path).unwrap(), format!("{inode} {birth_time}\n"));
+}
+
+#[test]
+fn a_damaged_node_is_advised_to_join_again_before_the_whole_ecs_is_rebuilt() {
+    let (dir, _, _) = written();
+    fs::write(dir.path().join("snapshot"), "nonsense\n").unwrap();
+    let advice = read(&dir).unwrap_err().to_string();
+    assert!(advice.find("--join").unwrap() < advice.find("ecs rebuild").unwrap(), "{advice}");
+}
+
 /// Returns a folder in the format before RCECS2, whose snapshot includes this many of its log's decisions.
 fn old_folder(included_count: usize) -> (TempDir, Map) {
     let (dir, (machine, entries)) = (tempfile::tempdir().unwrap(), decided(3));
