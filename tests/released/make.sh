@@ -3,35 +3,46 @@
 #
 #   tests/released/make.sh BINARIES FOLDER
 #
-# BINARIES is the folder of that version's `kvserver`, `ecs` and `kvclient` (check it out and `cargo build --release`); FOLDER is new, and is
-# named after the commit. Each has a server alone (`alone`) and a cluster of three with its ECS (`cluster`), stopped in good order and
-# killed, and beside each a file `replies`: what the old servers answered to `read` for every key just before. `backup` is a backup of the cluster.
+# BINARIES is the folder of `kvserver`, `ecs` and `kvclient` of that version, 0.1.6 or later. FOLDER is new, and is named after the commit. It gets:
+#
+#   {stopped,killed}/alone     a standalone server
+#   {stopped,killed}/cluster   three servers and their ECS
+#   killed/group               three servers and an ECS of three nodes, whose addresses are in `nodes`
+#   */*/replies                what the servers answered to `read` for every key
+#   */*/redis-replies          what they answered to the requests in `redis-reads`
+#   backup, export.jsonl       a backup and an export of stopped/cluster
 set -euo pipefail
-[ $# = 2 ] && [ ! -e "$2" ] || { sed -n '2,8s/^# \{0,1\}//p' "$0" >&2; exit 2; }
+if [ $# != 2 ] || [ -e "$2" ]; then
+    sed -n '2,13s/^# \{0,1\}//p' "$0" >&2
+    exit 2
+fi
 binaries=$(cd "$1" && pwd)
 mkdir -p "$2"
 cd "$2"
 work=$(mktemp -d)
 trap 'kill -9 $(jobs -p) 2>/dev/null || true; rm -rf "$work"' EXIT
 
-# start NAME PROGRAM FLAG...: starts it and sets `at` to its address and `pid`.
+# start NAME PROGRAM FLAG...: starts it, sets `at` to its address, and adds it to `pids`.
 start() {
     local name=$1 program=$2
     shift 2
     : >"$work/$name"
     "$binaries/$program" --port 0 "$@" >"$work/$name" 2>"$work/$name.log" &
-    pid=$!
-    until at=$(sed -n 's/^listening //p' "$work/$name") && [ -n "$at" ]; do sleep 0.05; done
+    pids+=("$!")
+    until at=$(sed -n 's/^listening //p' "$work/$name") && [ -n "$at" ]; do
+        kill -0 "$!" || { cat "$work/$name.log" >&2 && exit 1; }
+        sleep 0.05
+    done
 }
 
 ask() { nc -N "${at%:*}" "${at#*:}" | tr -d '\r'; }
 
-# Keys of every kind: text, bytes, empty, overwritten, deleted, and enough of them for several files.
+# puts LENGTH: strings of every kind (text, bytes, empty, overwritten, deleted), and 70 of that length.
 puts() {
     printf 'put city Reykjav\xc3\xadk\nput empty \nput a\\skey two lines:\\nof text\nput bytes \\0\\xff\\r\\\\\n'
     printf 'put twice first\nput twice second\nput gone soon\ndelete gone\nput back old\ndelete back\nput back new\n'
     local n
-    for n in $(seq 1 120); do printf 'put key%d %0999d\n' $((n % 50)) "$n"; done
+    for n in $(seq 1 70); do printf 'put key%d %0*d\n' $((n % 50)) "$1" "$n"; done
 }
 keys='city empty a\skey bytes twice gone back session ended once pair1 pair2'
 reads() {
@@ -39,35 +50,166 @@ reads() {
     for key in $keys $(seq -f 'key%.0f' 0 49); do printf 'read %s\n' "$key"; done
 }
 
-for end in TERM KILL; do
-    name=$([ $end = TERM ] && echo stopped || echo killed)
-    mkdir -p "$name/alone" "$name/cluster"
-    start alone kvserver --dir "$name/alone/server" --file-bytes 64KiB
-    puts | ask >/dev/null
-    # Several keys at once: an atomic batch.
-    printf '%s\r\n' '*5' "\$4" MSET "\$5" pair1 "\$1" a "\$5" pair2 "\$1" b | ask >/dev/null
-    reads | ask >"$name/alone/replies"
-    kill -$end $pid
-    wait $pid || true
+# Sends each line of words as a Redis request, and prints the replies. Fails if one is an error.
+ask_redis() {
+    local LC_ALL=C words word
+    while read -ra words; do
+        printf '*%d\r\n' "${#words[@]}"
+        for word in "${words[@]}"; do printf '$%d\r\n%s\r\n' "${#word}" "$word"; done
+    done | nc -N "${at%:*}" "${at#*:}" | tee "$work/replies"
+    ! grep -a '^-[A-Z]' "$work/replies" >&2
+}
 
-    start ecs ecs --dir "$name/cluster/ecs" --slots 16
-    ecs=$at pids=($pid)
-    for n in 1 2 3; do
-        start "server$n" kvserver --dir "$name/cluster/server$n" --file-bytes 64KiB --bootstrap "$ecs" --stay
-        pids+=($pid)
+# Each type twice: within its head, and with several pages of 1 KiB. Expiries are in the year 2128.
+redis_writes() {
+    local n members=(member-of-a-collection-{1..100}) fields=() scores=()
+    for n in {1..100}; do
+        fields+=("field$n" "${members[n - 1]}")
+        scores+=("$n.5" "${members[n - 1]}")
     done
-    until printf 'status\n' | at=$ecs ask | grep -q '"complete":16'; do sleep 0.1; done
+    echo MULTI
+    for n in {1..100}; do echo "XADD paged:stream $n-1 job number-$n"; done
+    cat <<END
+EXEC
+MSET pair1 a pair2 b
+INCRBY counter 41
+SETBIT bits 100 1
+SET expiring text PXAT 5000000000000
+RPUSH small:list a Reykjavík $(printf '\xff\x01') a
+HSET small:hash name Ada born 1815
+SADD small:set 1 2 three
+ZADD small:zset -inf low 0.1 middle inf high
+XADD small:stream 1-1 a b c d
+XGROUP CREATE small:stream workers 0
+XGROUP CREATE empty:stream workers 0 MKSTREAM
+RPUSH paged:list ${members[*]}
+LPOP paged:list
+LSET paged:list 50 $(printf '%02000d' 7)
+HSET paged:hash ${fields[*]}
+HDEL paged:hash field7
+SADD renamed ${members[*]}
+RENAME renamed paged:set
+ZADD paged:zset ${scores[*]}
+XGROUP CREATE paged:stream workers 0
+XGROUP CREATE paged:stream late 90-1
+XREADGROUP GROUP workers ada COUNT 3 STREAMS paged:stream >
+XREADGROUP GROUP workers bob COUNT 2 STREAMS paged:stream >
+XACK paged:stream workers 2-1
+XDEL paged:stream 100-1
+PEXPIREAT small:set 5000000000001
+PEXPIREAT paged:hash 5000000000002
+RPUSH expired ${members[*]}
+PEXPIRE expired 1
+SELECT 1
+SET counter other PXAT 5000000000003
+RPUSH paged:list ${members[*]}
+SELECT 2
+SET flushed soon
+FLUSHDB
+SELECT 15
+HSET small:hash database last
+RPUSH deleted ${members[*]}
+DEL deleted
+END
+}
+
+redis_reads() {
+    local size
+    for size in small paged; do
+        printf 'PEXPIRETIME %s\n' "$size":{list,hash,set,zset,stream}
+        cat <<END
+LRANGE $size:list 0 -1
+HGETALL $size:hash
+SMEMBERS $size:set
+ZRANGE $size:zset 0 -1 WITHSCORES
+XRANGE $size:stream - +
+XINFO GROUPS $size:stream
+XPENDING $size:stream workers
+END
+    done
+    cat <<END
+HGET paged:hash field77
+SISMEMBER paged:set member-of-a-collection-77
+ZRANK paged:zset member-of-a-collection-77
+XINFO GROUPS empty:stream
+MGET pair1 pair2 counter bits expiring city bytes empty
+PEXPIRETIME expiring
+EXISTS expired renamed
+SELECT 1
+GET counter
+PEXPIRETIME counter
+LRANGE paged:list 0 -1
+SELECT 2
+KEYS *
+SELECT 15
+KEYS *
+HGETALL small:hash
+END
+}
+
+# record FOLDER SERVER...: writes Redis's types, and keeps what the servers then answer.
+record() {
+    local at=$2
+    redis_writes | ask_redis >/dev/null
+    ask_redis <redis-reads >"$1/redis-replies"
+    for at in "${@:2}"; do reads | ask; done >"$work/lines"
+    grep -av ^server_ "$work/lines" | sort -u >"$1/replies"
+}
+
+# fill_cluster FOLDER ECS: starts three servers, and writes all keys.
+fill_cluster() {
+    local n servers=()
+    for n in 1 2 3; do
+        start "server$n" kvserver --dir "$1/server$n" --file-bytes 64KiB --bootstrap "$2" --stay
+        servers+=("$at")
+    done
+    "$binaries/kvclient" -s "$at" cluster health --settled --wait 60 >/dev/null
     # Each server takes the writes of its own slots and refuses the others.
-    servers=$(sed -n 's/^listening //p' "$work"/server?)
-    for at in $servers; do
-        puts | ask >/dev/null
+    for at in "${servers[@]}"; do
+        puts 9 | ask >/dev/null
         printf 'with ttl=3000000000000 put session for a hundred years\nwith ttl=1 put ended at once\nwith id=77:1 if=absent put once only\n' |
             ask >/dev/null
     done
-    for at in $servers; do reads | ask; done | grep -av ^server_ | sort -u >"$name/cluster/replies"
-    [ $end = KILL ] || { "$binaries/kvclient" -s "$at" backup --cluster "$work/backup" >/dev/null && cp -r "$work/backup" .; }
-    kill -$end "${pids[@]}"
-    wait "${pids[@]}" || true
+    record "$1" "${servers[@]}"
+}
+
+# end SIGNAL: ends all processes.
+end() {
+    kill "-$1" "${pids[@]}"
+    wait "${pids[@]}" 2>/dev/null || true
+    pids=()
+}
+
+redis_reads >redis-reads
+for signal in TERM KILL; do
+    name=$([ $signal = TERM ] && echo stopped || echo killed)
+    mkdir -p "$name/alone" "$name/cluster"
+    start alone kvserver --dir "$name/alone/server" --file-bytes 64KiB
+    # Enough for several data files.
+    puts 999 | ask >/dev/null
+    record "$name/alone" "$at"
+    end $signal
+
+    start ecs ecs --dir "$name/cluster/ecs" --slots 16
+    fill_cluster "$name/cluster" "$at"
+    if [ $signal = TERM ]; then
+        "$binaries/kvclient" -s "$at" backup --cluster "$work/backup" >/dev/null
+        cp -r "$work/backup" .
+        "$binaries/kvclient" -s "$at" export --format jsonl --with-ttl export.jsonl
+    fi
+    end $signal
 done
+
+# The test must start the nodes at the same addresses, so these are ones that nothing else uses.
+nodes=
+for n in 1 2 3; do
+    start "ecs$n" ecs --dir "killed/group/ecs$n" --slots 16 --address "127.51.52.$n" --port 9752 ${nodes:+--join "$nodes"}
+    nodes+=${nodes:+,}$at
+done
+echo "$nodes" >killed/group/nodes
+until echo nodes | ask | grep -q '"spare_count":1'; do sleep 0.1; done
+fill_cluster killed/group "$nodes"
+end KILL
+
 # These hold no data, and each start makes them anew.
 find . \( -name LOCK -o -name RESERVE \) -delete
