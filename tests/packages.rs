@@ -11,7 +11,7 @@
 
 use crate::harness::binaries::{binary, scratch, top};
 use crate::harness::tool::Group;
-use crate::harness::{eventually_some, has_command, is_root, run, skip, wait::pass_over};
+use crate::harness::{eventually_some, has_command, is_root, run, skip};
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
@@ -111,7 +111,7 @@ fn is_possible() -> bool {
     probe.args(["--mount", "sh", "-c", overlay, "sh"]).arg(home.path());
     let can_mount = run(&mut probe).code() == 0;
     if !can_mount {
-        pass_over("this system cannot lay a changed root folder over its own");
+        skip("this system cannot lay a changed root folder over its own");
     }
     can_mount
 }

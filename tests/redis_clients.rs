@@ -2,7 +2,8 @@
 //! registries (`clients/`).
 
 use crate::harness::resp::Resp;
-use crate::harness::{Cluster, Server, Setup, eventually, has_command, skip, wait::pass_over};
+use crate::harness::wait::assert_skips_only_outside_ci;
+use crate::harness::{Cluster, Server, Setup, eventually, has_command, skip};
 use crate::redis_replies::redis_address;
 use hashring::SlotId;
 use resp::{Reply, read_reply};
@@ -341,17 +342,31 @@ fn succeed(mut command: Command) {
     assert!(output.status.success(), "{said}\n{}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Installs the clients and applications. Returns `false` if a registry cannot be reached: someone
-/// else's outage says nothing of Ringcask.
+/// Installs the clients and applications. Returns `false` if a registry cannot be reached. In
+/// continuous integration that is a failure.
 pub(crate) fn install_clients() -> bool {
     let install = clients_command().arg("--install").output().unwrap();
     let said = String::from_utf8_lossy(&install.stderr);
     match install.status.code() {
         Some(0) => {}
-        Some(3) => pass_over(&format!("no clients can be installed: {said}")),
+        Some(3) => skip(&format!("no clients can be installed: {said}")),
         _ => panic!("{said}"),
     }
     install.status.success()
+}
+
+#[test]
+fn clients_and_applications_that_cannot_be_installed_fail_in_ci() {
+    let folder = tempfile::tempdir().unwrap();
+    // The script probes the registries with `timeout`, so they seem to be down.
+    for name in ["npm", "python3", "redis-cli", "sidekiq", "timeout"] {
+        std::os::unix::fs::symlink("/bin/false", folder.path().join(name)).unwrap();
+    }
+    let path = format!("{}:{}", folder.path().display(), std::env::var("PATH").unwrap());
+    let variables = [("PATH", path.as_ref()), ("CLIENTS_DIR", folder.path())];
+    for name in ["redis_clients::real_clients", "redis_applications::"] {
+        assert_skips_only_outside_ci(name, &variables, "no clients can be installed");
+    }
 }
 
 #[test]

@@ -4,13 +4,16 @@
 //! of a cluster with its ECS, stopped in good order and killed. Beside each stands what the old servers answered to `read`
 //! of every key: value and version. Today's must answer the same.
 
+mod history;
+mod types;
+
 use crate::data_in_and_out::{folder, kvclient};
 use crate::harness::binaries::{binary, released, scratch, top};
 use crate::harness::cluster::SLOT_COUNT;
 use crate::harness::copies::assert_equal;
 use crate::harness::oracle::End;
 use crate::harness::resp::Resp;
-use crate::harness::wait::{DEADLINE, pass_over};
+use crate::harness::wait::{DEADLINE, skip};
 use crate::harness::{Cluster, Launch, Line, Server, Setup, assert_serves_while, eventually, run};
 use bitcask::{Config, Lsn, SlotId, Store};
 use cluster::Level;
@@ -27,7 +30,7 @@ use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 
 /// The commits that were released.
-const RELEASED: [&str; 2] = ["e85dd80", "23c9d8a"];
+const RELEASED: [&str; 3] = ["e85dd80", "23c9d8a", "bac2199"];
 /// Numbers of keys that only a value tells of.
 const PLANTED: std::ops::Range<u32> = 0..32;
 /// Milliseconds of eighty years: `session` was put to live for some fifteen more.
@@ -323,7 +326,7 @@ fn upgrade(cluster: &mut Cluster, ecs_turn: usize, after_each: impl Fn(&Cluster,
 fn released_cluster(commit: &str) -> Option<Cluster> {
     let binaries = released(commit);
     if binaries.is_none() {
-        pass_over("this clone has no history to build the released version from");
+        skip("this clone has no history to build the released version from, and cannot fetch it");
     }
     Some(Setup::of(3).of_version(&binaries?).start())
 }

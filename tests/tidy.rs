@@ -9,12 +9,15 @@
 //! | folders of a package that import each other in a circle | `tidy/circles.rs` |
 //! | links between documents | `tidy/links.rs` |
 //! | whether what servers log is explained | `tidy/logs.rs` |
+//! | checks that would pass without running; stale lock files | `tidy/checks.rs` |
 //!
 //! Each check is a function from text to complaints, and is itself tested on planted text: one that cannot fail is worth
 //! nothing. What rustfmt, clippy and the compiler can say is left to them.
 
 #![cfg(test)]
 
+#[path = "tidy/checks.rs"]
+mod checks;
 #[path = "tidy/circles.rs"]
 mod circles;
 #[path = "tidy/floors.rs"]

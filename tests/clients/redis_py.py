@@ -140,7 +140,7 @@ def in_threads(count, work):
     def guarded():
         try:
             work()
-        except BaseException as error:
+        except BaseException as error:  # noqa: BLE001 - the main thread raises it
             errors.append(error)
 
     threads = [threading.Thread(target=guarded) for _ in range(count)]

@@ -47,7 +47,7 @@ install_clients() {
             exit 3
         fi
     done
-    exit "$code"
+    exit 1
 }
 
 # Installs again only when the pinned versions changed. The lock is for tests that start at the same time.

@@ -45,7 +45,9 @@ print("writing", flush=True)
 end = time.monotonic() + seconds
 with ThreadPoolExecutor() as threads:
     written, counted, errors, pauses = zip(*threads.map(write, range(4)))
-keys, counts, errors = sum(written, []), sum(counted, []), sum(errors)
+keys = [key for part in written for key in part]
+counts = [count for part in counted for count in part]
+errors = sum(errors)
 print(f"acknowledged: {len(keys)} SET, {len(counts)} INCR; failed: {errors} INCR; longest pause: {max(pauses):.1f} s", flush=True)
 
 expect.assertGreater(len(counts), 0)

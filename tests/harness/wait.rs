@@ -2,6 +2,8 @@
 
 use std::env;
 use std::io::{Write as _, stderr};
+use std::path::Path;
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -39,13 +41,21 @@ pub(crate) fn eventually_some<T>(what: &str, mut look: impl FnMut() -> Option<T>
 /// In continuous integration (`CI=true`), where everything a test needs is to be installed.
 pub(crate) fn skip(reason: &str) {
     assert!(env::var_os("CI").is_none_or(|ci| ci != "true"), "may not be skipped in CI: {reason}");
-    pass_over(reason);
-}
-
-/// Says loudly that a test cannot be made of this checkout, whatever is installed: in continuous integration too. The caller returns.
-pub(crate) fn pass_over(reason: &str) {
     let name = thread::current().name().unwrap_or("a test").to_owned();
     stderr().write_all(format!("SKIPPED: {name}: {reason}\n").as_bytes()).expect("stderr is open");
+}
+
+/// Asserts that with these `variables` the heavy test `name` is skipped for `reason`, and that it
+/// fails for that reason in continuous integration.
+pub(crate) fn assert_skips_only_outside_ci(name: &str, variables: &[(&str, &Path)], reason: &str) {
+    for is_ci in [false, true] {
+        let mut test = Command::new(env::current_exe().expect("a program knows itself"));
+        test.args(["--ignored", "--nocapture", name]).envs(variables.iter().copied());
+        let output = test.env("CI", is_ci.to_string()).output().expect("the tests can be run");
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(said.contains(reason), "{name}: {said}");
+        assert_eq!(output.status.success(), !is_ci, "{name} with CI={is_ci}: {said}");
+    }
 }
 
 /// Returns whether `name` is a command that can be run here.
