@@ -76,7 +76,7 @@ pub struct Args {
     #[arg(long, requires = "bootstrap")]
     pub standby: bool,
 
-    /// On SIGTERM, stop at once and remain a member, for a restart [default: hand all slots over and leave the ring]
+    /// On SIGTERM, let the other copies take over and keep the place on the ring, for a restart [default: hand all slots over and leave the ring]
     #[arg(long)]
     pub stay: bool,
 

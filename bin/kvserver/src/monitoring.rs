@@ -215,6 +215,9 @@ impl Site for Monitoring {
                 HttpReply::new(METRICS_TYPE, metrics(common, &info::pairs(common, node.metrics())))
             }),
             "/readyz" => server.map_or_else(is_starting, |(common, node)| {
+                if node.is_stopping() {
+                    return HttpReply::unavailable("the server is stopping");
+                }
                 match why_not_ready(common.store.poison_cause().is_some(), &node.metrics()) {
                     None => HttpReply::text("ok"),
                     Some(why) => HttpReply::unavailable(&why),

@@ -173,12 +173,19 @@ impl Running {
         self.node.leave()
     }
 
+    /// Turns unready, and has other servers take over. Clients are still served.
+    pub(crate) fn begin_stop(&self) {
+        self.node.begin_stop();
+    }
+
     /// Stops the server: answers the requests that have arrived, and seals the store.
     ///
     /// # Errors
     /// If the store could not be sealed. The next start then repairs it as after a crash.
     pub fn stop(self) -> Result<(), Error> {
+        self.begin_stop();
         self.drain_clients();
+        self.node.finish_stop();
         let Self { server, redis_server, metrics_server, common, disk_watch, threads, .. } = self;
         drop(metrics_server);
         for server in redis_server.into_iter().chain([server]) {

@@ -1,11 +1,13 @@
 //! How a server stops: after a signal, or because the cluster no longer needs it.
 //!
 //! ```text
-//!  signal ─┬─ standalone, --stay, its terminal was closed, or no server can take over ──▶ it stops and remains a member
-//!          └─ else it hands its slots over ─┬─ it holds nothing any more ──▶ it has left the ring
-//!                                           ├─ no server can take over for OBSTACLE_MAX, or --leave-timeout-s ──▶ it remains a member
-//!                                           └─ a second signal ──▶ it stops at once and remains a member
+//!  signal ─┬─ --stay, or its terminal was closed ─────────────────────────┬─▶ it gives up its roles, and stays on the ring
+//!          └─ else it leaves ─┬─ nobody takes over, or --leave-timeout-s ─┘
+//!                             └─ it holds nothing any more ─▶ it has left the ring
 //! ```
+//!
+//! A standalone server waits for none of this, and a second signal ends the wait. Then
+//! [`Running::stop`] drains the clients.
 
 use std::time::{Duration, Instant};
 
@@ -39,17 +41,34 @@ pub(crate) fn wait(
             if let Ok(signal) = signal {
                 log::info!("ending on signal {signal}");
             }
-            if args.stay || args.bootstrap.is_none() || signal == Ok(Signal::TerminalClosed) {
+            if args.bootstrap.is_none() {
                 return Ok(());
+            }
+            if args.stay || signal == Ok(Signal::TerminalClosed) {
+                return stay(args, running, signals, ends);
             }
         }
         recv(ends) -> end => return ended(args, end.ok()),
     }
-    hand_over(args, running, signals, ends)
+    leave(args, running, signals, ends)
+}
+
+/// Waits until the state machine has given up its roles, or has found that it cannot (R58).
+fn stay(
+    args: &Args,
+    running: &Running,
+    signals: &Signals,
+    ends: &Receiver<End>,
+) -> Result<(), Error> {
+    running.begin_stop();
+    select! {
+        recv(signals.requests()) -> _ => Ok(()),
+        recv(ends) -> end => ended(args, end.ok()),
+    }
 }
 
 /// Hands all slots over to other servers, as long as any can take them.
-fn hand_over(
+fn leave(
     args: &Args,
     running: &Running,
     signals: &Signals,
@@ -57,7 +76,7 @@ fn hand_over(
 ) -> Result<(), Error> {
     if let Err(why) = running.leave() {
         log::warn!("stopping without leaving the ring: {why}");
-        return Ok(());
+        return stay(args, running, signals, ends);
     }
     log::info!("handing over all slots to other servers; another signal stops this one at once");
     let too_late = after(args.leave_timeout_s);
@@ -74,12 +93,12 @@ fn hand_over(
                 // Repeating the request does no harm.
                 if let Some(why) = obstacle.look(running.leave(), Instant::now()) {
                     log::warn!("stopping without leaving the ring: {why}");
-                    return Ok(());
+                    return stay(args, running, signals, ends);
                 }
             }
             recv(too_late) -> _ => {
                 log::warn!("stopping without leaving the ring: --leave-timeout-s is over");
-                return Ok(());
+                return stay(args, running, signals, ends);
             }
         }
     }
@@ -92,6 +111,7 @@ fn ended(args: &Args, end: Option<End>) -> Result<(), Error> {
             log::info!("left the ring; stopping");
             Ok(())
         }
+        Some(End::StateMachine(StopReason::Asked)) => Ok(()),
         Some(End::StateMachine(StopReason::Superseded)) => Err(Error::Superseded),
         Some(End::StateMachine(StopReason::Failed)) | None => Err(Error::Failed),
         Some(End::OtherCluster) => {

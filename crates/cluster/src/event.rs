@@ -357,6 +357,10 @@ pub enum Event {
     },
     /// An operator or a signal asks this server to leave the ring.
     Leave,
+    /// A signal asks this server to stop. It gives up its roles, and then sends [`Action::Stop`].
+    Stop,
+    /// The host has answered and disconnected its clients, after [`Action::Stop`].
+    Drained,
 }
 
 /// An action for the host to carry out.
@@ -417,7 +421,8 @@ pub enum Action {
     ReadPage(PageTicket),
     /// A new map has been applied, with this version.
     MapChanged(Version),
-    /// Stop: another process of the same server has registered, or the server has left the ring.
+    /// Drain the clients, send [`Event::Drained`], and serve the peers until the server
+    /// [has stopped](crate::Server::has_stopped).
     Stop(StopReason),
 }
 
@@ -430,6 +435,8 @@ pub enum StopReason {
     Left,
     /// Its disk failed.
     Failed,
+    /// [`Event::Stop`] has asked for it. It keeps its place on the ring.
+    Asked,
 }
 
 /// The outcome of a request, which is stored with its record as one byte.

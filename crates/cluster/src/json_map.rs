@@ -108,6 +108,7 @@ mod tests {
             incarnation: Incarnation(3),
             life: u64::MAX,
             standing: Standing::Away,
+            is_stopping: false,
             changed: Version(5),
         };
         let slot_nine = Slot {

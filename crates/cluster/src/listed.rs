@@ -34,6 +34,9 @@ pub struct Server {
     pub life: u64,
     /// Its state in the cluster.
     pub standing: Standing,
+    /// Whether this incarnation is stopping or has stopped, so that it takes no roles (R58).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stopping: bool,
     /// The version of the map that last changed the server.
     pub changed: Version,
 }

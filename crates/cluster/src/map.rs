@@ -167,6 +167,17 @@ impl Map {
         self.level >= Level::COLLECTIONS
     }
 
+    /// Returns whether all servers know the mark of one that is stopping (R48).
+    pub(crate) fn has_stop_marks(&self) -> bool {
+        self.level >= Level::ZONES
+    }
+
+    /// Returns whether a server is marked as stopping.
+    #[must_use]
+    pub fn is_stopping(&self, server: ServerId) -> bool {
+        self.servers.get(&server).is_some_and(|server| server.is_stopping)
+    }
+
     /// Returns how many members each slot should have.
     #[must_use]
     pub fn replica_count(&self) -> usize {
@@ -352,6 +363,7 @@ mod tests {
             incarnation: Incarnation(1),
             life: 9,
             standing,
+            is_stopping: false,
             changed,
         }
     }

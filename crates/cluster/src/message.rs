@@ -411,6 +411,8 @@ pub enum Change {
     Fail,
     /// The sender wants to leave the ring. It stops when it holds no more slots.
     Leave,
+    /// The sender is stopping. Mark it in the map, until it registers again (R58).
+    Stop,
 }
 
 /// A message from the ECS to a server.

@@ -32,6 +32,10 @@ mod planted {
 
     /// Every defect that can be planted, by name, with the rule that it breaks.
     pub const MUTANTS: &[(&str, &str)] = &[
+        ("a stop without a hand-over", "R58"),
+        ("a stop that waits for the ECS", "R58"),
+        ("a stop below --min-copies", "R58"),
+        ("a stopping server accuses", "R58"),
         ("reads without a lease", "R13"),
         ("lease counted from receipt", "R13"),
         ("a read by a permit not confirmed", "R13"),

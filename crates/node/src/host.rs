@@ -44,6 +44,9 @@ const BEGIN_CHECK_EVERY: Duration = Duration::from_millis(1);
 /// How long a standalone server may take to start serving.
 const BEGIN_MAX: Duration = Duration::from_secs(5);
 
+/// Pause between two checks whether the state machine has stopped: one of its ticks.
+const STOP_CHECK_EVERY: Duration = Duration::from_millis(10);
+
 /// Why a server in a cluster stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
@@ -340,6 +343,24 @@ impl Node {
             }
         });
         outcome
+    }
+
+    /// Begins the stop. An [`End`] follows when other servers have taken over, as far as they can.
+    pub fn begin_stop(self: &Arc<Self>) {
+        self.handle(Event::Stop);
+    }
+
+    /// Returns whether the stop has begun.
+    pub fn is_stopping(&self) -> bool {
+        self.inspect(|core| core.machine.is_stopping())
+    }
+
+    /// Says that all clients are gone, and waits until the peers no longer need this server.
+    pub fn finish_stop(self: &Arc<Self>) {
+        self.handle(Event::Drained);
+        while !self.inspect(|core| core.machine.has_stopped()) {
+            std::thread::sleep(STOP_CHECK_EVERY);
+        }
     }
 
     /// Closes the connections with peers and the ECS.

@@ -400,6 +400,7 @@ mod tests {
             incarnation: Incarnation(1),
             life: to,
             standing: Standing::Standby,
+            is_stopping: false,
             changed: Version(to),
         };
         let servers = vec![(ServerId(u128::from(to)), server)];

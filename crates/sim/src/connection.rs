@@ -39,6 +39,17 @@ impl Connection {
         Self { node, boot: host.boot, router, ids: 0..0, next: 0, well_at: Time(0) }
     }
 
+    /// Returns whether its server still runs, and has not closed it for a stop.
+    pub fn is_open(&self, hosts: &[Host]) -> bool {
+        let host = &hosts[self.node];
+        host.boot == self.boot && (host.takes_requests() || !self.router.is_idle())
+    }
+
+    /// Returns whether it waits for replies of this server.
+    pub fn is_busy_at(&self, node: usize) -> bool {
+        self.node == node && !self.router.is_idle()
+    }
+
     /// Returns the events that submit a pipeline, whose commands have the numbers from `first` on.
     pub fn submit(&mut self, first: usize, commands: Vec<Command>) -> Vec<Event> {
         (self.ids, self.next) = (first..first + commands.len(), first);

@@ -572,6 +572,9 @@ impl World {
         if let Some(client) = self.clients.iter().position(waits) {
             return Some(format!("client {client} is not done"));
         }
+        if self.is_restarting() {
+            return Some("a restart is under way".to_owned());
+        }
         if !self.pipelines.are_idle() || !self.transactions.are_idle() {
             return Some("a pipeline is not answered".to_owned());
         }

@@ -91,6 +91,8 @@ pub mod reads;
 #[cfg(feature = "simulator")]
 pub mod report;
 #[cfg(feature = "simulator")]
+pub mod restarts;
+#[cfg(feature = "simulator")]
 pub mod run;
 #[cfg(feature = "simulator")]
 pub mod strain;

@@ -143,7 +143,7 @@ impl World {
     pub fn check_accusation(&mut self, node: usize, peer: ServerId, cause: Cause) {
         let what = format!("s{} accuses {}: {cause}", node + 1, words::name(peer));
         tell!(self, "{what}");
-        if self.plan.strain.is_load_alone {
+        if self.plan.strain.is_load_alone || self.is_blame_for_stop(node, peer) {
             self.fail(format!("no fault, no removal: {what}"));
         }
     }

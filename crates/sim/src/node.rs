@@ -83,6 +83,8 @@ pub struct Host {
     writes_back: bool,
     /// How the process dies in its next step.
     pub dying: Option<(Crash, Option<Nanos>)>,
+    /// Its stop, once it has had SIGTERM.
+    pub stop: Option<crate::restarts::Stop>,
     /// Whether the next sync fails.
     pub fails_sync: bool,
     /// Phases of slowness of the disk.
@@ -139,6 +141,7 @@ impl Host {
             sync_begun: 0,
             writes_back: false,
             dying: None,
+            stop: None,
             fails_sync: false,
             slow_disk: 0,
             hung: 0,
@@ -154,7 +157,7 @@ impl Host {
 
     /// Returns whether nothing is wrong with it, and nothing about to be.
     pub fn is_well(&self) -> bool {
-        let is_dying = self.dying.is_some() || self.fails_sync;
+        let is_dying = self.dying.is_some() || self.stop.is_some() || self.fails_sync;
         self.machine.is_some() && !is_dying && !self.disk.is_failed()
     }
 
@@ -267,6 +270,7 @@ impl World {
         host.pages.clear();
         (host.is_syncing, host.sync_begun, host.writes_back) = (false, 0, false);
         (host.dying, host.fails_sync) = (None, false);
+        host.stop = None;
         host.held.clear();
         host.gathered.clear();
         host.talk = Talk::default();
@@ -410,6 +414,7 @@ impl World {
             StopReason::Superseded => self.crash(node, Crash::Kill, Some(again)),
             // An operator looks at it; after a failed sync the page cache is worth nothing.
             StopReason::Failed => self.crash(node, Crash::Power, Some(again)),
+            StopReason::Asked => self.begin_drain(node),
             StopReason::Left => {
                 self.end_gossip(node);
                 self.crash(node, Crash::Kill, None);

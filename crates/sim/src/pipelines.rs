@@ -119,6 +119,11 @@ impl Pipelines {
         self.connections.iter().flatten().all(|connection| connection.router.is_idle())
     }
 
+    /// Returns whether a server owes replies to them.
+    pub fn are_busy_at(&self, node: usize) -> bool {
+        self.connections.iter().flatten().any(|connection| connection.is_busy_at(node))
+    }
+
     /// Draws a pipeline, and returns its commands.
     fn draw(&mut self, client: u64, now: Nanos, slot_count: u16) -> Vec<Command> {
         let (first, mut kind, mut key, mut commands) =
@@ -218,7 +223,7 @@ impl World {
         }
         self.pipelines.wake_at[index] = Nanos::MAX;
         let connection = self.pipelines.connections[index].take();
-        let connection = connection.filter(|it| self.is_alive(it.node, it.boot));
+        let connection = connection.filter(|it| it.is_open(&self.servers));
         let is_busy = connection.as_ref().is_some_and(|it| !it.router.is_idle());
         self.pipelines.connections[index] = connection;
         if is_busy {
@@ -242,7 +247,7 @@ impl World {
         let Pipelines { connections, tries, client_count, rng, .. } = &mut self.pipelines;
         if connections[index].is_none() {
             let node = rng.usize(..self.servers.len());
-            let host = Some(&self.servers[node]).filter(|host| host.machine.is_some())?;
+            let host = Some(&self.servers[node]).filter(|host| host.takes_requests())?;
             *client_count += 1;
             let (client, is_strict) = (CLIENT_FIRST + *client_count, rng.u8(..4) == 0);
             connections[index] = Some(Connection::new((node, host), client, is_strict));
@@ -293,7 +298,11 @@ impl World {
         let is_early = connection.next < *after;
         let node = match tried.place {
             Place::Replica => from,
-            Place::Coordinator => unreachable!("each command has one key"),
+            // A try has met its own fence. Its one key needs no transaction, only the new number.
+            Place::Coordinator => {
+                let primary = self.ecs.map.slot(slot_of(key, self.plan.slots)).primary_id();
+                self.servers.iter().position(|host| Some(host.id) == primary).unwrap_or(from)
+            }
             Place::Primary(id) => self.servers.iter().position(|host| host.id == id).unwrap(),
         };
         let update =
@@ -318,6 +327,7 @@ impl World {
     fn note_answer(&mut self, (index, id): (usize, usize), reply: Reply, may_repeat: bool) {
         let ids = self.pipelines.connections[index].as_ref().unwrap().ids.clone();
         tell!(self, "command {id} is answered: {}", crate::words::reply(&reply));
+        self.check_reply_in_restart(&reply);
         if may_repeat {
             self.pipelines.sent[ids].iter_mut().for_each(|sent| sent.may_repeat = true);
         }

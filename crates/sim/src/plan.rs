@@ -9,6 +9,7 @@ use fastrand::Rng;
 
 use crate::group::GroupPlan;
 use crate::queue::{MS, Nanos, SECOND};
+use crate::restarts::Restarts;
 use crate::strain::Strain;
 use crate::zones::ZonePlan;
 
@@ -145,6 +146,8 @@ pub struct Plan {
     pub group: Option<GroupPlan>,
     /// How long a tide of loads takes from ebb to ebb, where the coordinator grows and shrinks by itself.
     pub tide: Option<Nanos>,
+    /// How servers are stopped in good order, if they are.
+    pub restarts: Option<Restarts>,
     /// Whether pairs of keys are changed together.
     pub has_pairs: bool,
     /// Whether connections send pipelines through the routers of servers.
@@ -232,6 +235,7 @@ impl Plan {
             },
             group: None,
             tide: None,
+            restarts: None,
             has_pairs: false,
             has_pipelines: false,
             has_clearings: false,

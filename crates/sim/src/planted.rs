@@ -78,6 +78,10 @@ const FOUND_BY: &[(&str, u64)] = &[
 
 /// Those that `tests/machine` finds, or other tests here.
 const FOUND_BY_HAND: &[&str] = &[
+    "a stop without a hand-over",
+    "a stop that waits for the ECS",
+    "a stop below --min-copies",
+    "a stopping server accuses",
     "a read by a permit not confirmed",
     "a read checked only before its value is read",
     "grants of the primary before forgotten",

@@ -19,7 +19,7 @@ const PAIR_SEED_COUNT: u64 = 30;
 const ENGINE_SEED_COUNT: u64 = 5;
 
 /// Fails with the seed, its faults and the end of its story.
-fn assert_whole(report: &Report) {
+pub(crate) fn assert_whole(report: &Report) {
     let Some(violation) = &report.violation else { return };
     panic!(
         "seed {}: {violation}\n  {}\n{}\n",

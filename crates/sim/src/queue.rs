@@ -102,6 +102,12 @@ pub enum What {
     Probe { slot: u16 },
     /// The measured fault.
     Strike,
+    /// The next restart may begin.
+    Restart,
+    /// A server gets SIGTERM.
+    Terminate { node: usize },
+    /// The host of a stopping server looks how far it is.
+    Stopping { node: usize, boot: u32 },
 }
 
 /// The queue.

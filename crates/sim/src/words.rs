@@ -148,7 +148,7 @@ fn change(change: &cluster::Change) -> String {
             format!("hand over to {} slot {} e{epoch}", name(*to), slot.index())
         }
         Change::Resign { slot, epoch } => format!("resign slot {} e{epoch}", slot.index()),
-        Change::Fail | Change::Leave => format!("{change:?}"),
+        Change::Fail | Change::Leave | Change::Stop => format!("{change:?}"),
     }
 }
 

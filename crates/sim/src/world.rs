@@ -19,6 +19,7 @@
 //! | `transactions` | connections that use keys of several slots at once, or lists; the sweep |
 //! | `network` `faults` `ambush` `hang` | what goes wrong |
 //! | `zones` | where the servers stand, and that copies are spread |
+//! | `restarts` | servers that stop in good order |
 //! | `operator` | who puts it right |
 //! | `invariants` `history` `check` | what must not |
 //!
@@ -51,6 +52,7 @@ use crate::pipelines::Pipelines;
 use crate::plan::{FAULTS_FROM, Plan, Under};
 use crate::queue::{MS, Nanos, Queue, SECOND, What};
 use crate::report::{Report, Violation};
+use crate::restarts::Restarter;
 use crate::trace::Trace;
 use crate::transactions::Transactions;
 
@@ -112,6 +114,8 @@ pub struct World {
     pub transactions: Transactions,
     /// The writers of the load.
     pub crowd: Crowd,
+    /// The restarts.
+    pub restarter: Restarter,
     /// What is measured.
     pub probes: Probes,
     /// The first violation.
@@ -185,6 +189,7 @@ impl World {
             clearings: vec![Clearings::default(); usize::from(plan.slots)],
             transactions: Transactions::new(plan),
             crowd: Crowd::default(),
+            restarter: Restarter::new(plan.rng(41)),
             probes: Probes::default(),
             violation: None,
             tally: Report { seed: plan.seed, ..Report::default() },
@@ -226,6 +231,7 @@ impl World {
             None => self.queue.push(0, What::EcsStart { boot: 0 }),
         }
         self.begin_load();
+        self.begin_restarts();
         self.begin_pipelines();
         self.begin_transactions();
         for node in 0..self.servers.len() {
@@ -254,6 +260,8 @@ impl World {
         match *what {
             What::Tick { node, .. }
             | What::Beat { node, .. }
+            | What::Terminate { node }
+            | What::Stopping { node, .. }
             | What::Hear { node, .. }
             | What::Turn { node, .. }
             | What::GossipTick { node, .. }
@@ -356,6 +364,9 @@ impl World {
             What::Pipeline { index } => self.tick_pipeline(index),
             What::Clear { slot } => self.clear(slot),
             What::Transactions(_, happening) => self.happen_to_transactions(happening),
+            What::Restart => self.next_restart(),
+            What::Terminate { node } => self.terminate(node),
+            What::Stopping { node, boot } => self.continue_stop(node, boot),
             What::Strike => self.strike(),
             What::Pair { slot } => self.count_pair(slot),
         }

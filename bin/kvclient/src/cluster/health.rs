@@ -138,6 +138,7 @@ fn of(found: &coordinator::Status) -> Status {
         Status::Unserved
     } else if slots.short_of_copies > 0
         || found.ring_server_count() < found.replica_count
+        || servers.clone().any(|server| server.is_stopping && server.primary + server.backup > 0)
         || servers.any(|server| is_down(server) && server.backup > 0)
         || voters(found).any(|node| !node.is_seen)
     {

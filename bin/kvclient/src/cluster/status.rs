@@ -176,6 +176,8 @@ pub(super) fn verdict(status: &Status) -> String {
         let address = printable(&server.address);
         if !server.is_seen {
             line += &format!("; but {address}, which has copies, is not seen");
+        } else if server.is_stopping {
+            line += &format!("; but {address}, which has copies, is stopping");
         } else if server.is_full {
             line += &format!("; but puts are refused, because the disk of {address} is full");
         }

@@ -52,6 +52,10 @@ pub struct Args {
     #[arg(long = "ecs", global = true, conflicts_with = "is_elastic")]
     pub has_group: bool,
 
+    /// Have restarts and no faults in every seed
+    #[arg(long = "restarts", global = true, conflicts_with_all = ["is_elastic", "has_group"])]
+    pub has_restarts: bool,
+
     /// Have pairs of keys change together
     #[arg(long = "pairs", global = true)]
     pub has_pairs: bool,

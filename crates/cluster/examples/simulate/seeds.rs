@@ -66,14 +66,18 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
         Storage::Model => Under::Model,
         Storage::Bitcask => Under::Engine,
     };
+    // Other defects are planted without transactions, zones and restarts, so that their seeds
+    // outlast changes of those.
+    let is_planting = args.mutant.is_some() || args.command.is_some();
     let plan = match (args.is_elastic, args.has_group) {
         (true, _) => Plan::elastic(seed),
         (_, true) => Plan::with_group(seed),
+        _ if args.has_restarts => Plan::restarted(seed),
         _ if args.has_transactions || args.has_lists => Plan::new(seed),
+        _ if seed % 20 == 10 && !is_planting => Plan::restarted(seed),
         _ => Plan::any(seed),
     };
-    // Other defects are planted without transactions and zones, so that their seeds outlast changes of those.
-    let is_planting = args.mutant.is_some() || args.command.is_some();
+    let plan = if seed % 4 == 3 && !is_planting { plan.with_restarts() } else { plan };
     let has_transactions =
         args.has_transactions || args.has_lists || plan.has_transactions && !is_planting;
     let needs_zones = args.mutant.as_ref().is_some_and(|name| name.contains("zone"));
@@ -152,10 +156,11 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let clearings = if args.has_clearings { " --clearings" } else { "" };
     let transactions = if args.has_transactions { " --transactions" } else { "" };
     let lists = if args.has_lists { " --lists" } else { "" };
+    let restarts = if args.has_restarts { " --restarts" } else { "" };
     let ecs = if args.has_group { " --ecs" } else { "" };
     let elastic = if args.is_elastic { " --elastic" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{ecs}{elastic}{clearings} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{restarts}{ecs}{elastic}{clearings} --trace\n"
     ));
 }
 

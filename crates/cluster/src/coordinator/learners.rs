@@ -47,7 +47,7 @@ const TIME_DOUBLING_COUNT_MAX: u32 = 7;
 /// Why a learner is given up.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
-    /// The ring no longer asks for it.
+    /// The ring no longer asks for it, or it is stopping.
     NotIdeal,
     /// It is absent, or its disk has failed.
     Lost,
@@ -165,7 +165,7 @@ impl Coordinator {
     }
 
     fn reason_to_give_up(&self, now: Time, slot: SlotId, learner: ServerId) -> Option<End> {
-        if !self.map.ideal(slot).contains(&learner) {
+        if !self.map.ideal(slot).contains(&learner) || self.map.is_stopping(learner) {
             return Some(End::NotIdeal);
         }
         if self.has_failed(learner) || self.is_unheard(now, learner, self.settings.unseen_after) {
@@ -278,6 +278,7 @@ impl Coordinator {
             !slot.is_member(*server)
                 && self.is_seen(now, *server)
                 && !self.has_failed(*server)
+                && !self.map.is_stopping(*server)
                 && copy_quota.has_room_for(primary, *server, place_count)
         };
         let learner = others.iter().chain([owner]).copied().find(is_fit)?;

@@ -150,6 +150,7 @@ impl Coordinator {
             incarnation: if is_same { before } else { before.next() },
             life: said.life,
             standing: standing.unwrap_or(Standing::Standby),
+            is_stopping: is_same && self.map.is_stopping(said.server),
             changed: known.map_or(Version(0), |known| known.changed),
         };
         let life = (said.server, server.incarnation);
@@ -201,7 +202,9 @@ impl Coordinator {
     pub(super) fn heir(&self, now: Time, id: SlotId, slot: &Slot) -> Option<Life> {
         let ideal = self.map.ideal(id);
         let place = |server| ideal.iter().position(|i| *i == server).unwrap_or(ideal.len());
-        let order = |server: &ServerId| (!self.is_seen(now, *server), place(*server));
+        let order = |server: &ServerId| {
+            (!self.is_seen(now, *server), self.map.is_stopping(*server), place(*server))
+        };
         let heir = slot.backups.iter().copied().min_by_key(order)?;
         self.life(heir)
     }

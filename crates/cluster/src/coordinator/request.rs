@@ -13,6 +13,7 @@
 //! | resign | a member | it is no longer a member, if another member is seen |
 //! | fail | any server, for itself | it is removed from every slot that has another member which is seen |
 //! | leave | any server, for itself | it leaves the ring, if another server is on it |
+//! | stop | any server, for itself | it is marked as stopping: it gets no new role, and removes nobody |
 //!
 //! A change is made only if the slot still has the epoch that the request names. The reply contains everything that changed since
 //! the server's version, and the server sees from the epochs which changes were made. If two members accuse each other, the first
@@ -25,7 +26,7 @@ use super::coordinator_machine::{Coordinator, PendingReply, Request};
 use super::draft::Draft;
 use super::event::{Action, ConnectionId, Entry};
 use super::slot_changes::{self, Life};
-use crate::listed::{Slot, Standing};
+use crate::listed::{Server, Slot, Standing};
 use crate::message::{Change, FromEcs};
 use crate::rules::accusations;
 use crate::types::{Epoch, ServerId, SlotId, Time};
@@ -103,7 +104,8 @@ impl Coordinator {
         for change in &request.changes {
             self.apply_change(now, asker, *change, &mut draft);
         }
-        draft.finish(&format!("{} asked", asker.0))
+        let what = if request.changes.contains(&Change::Stop) { "is stopping" } else { "asked" };
+        draft.finish(&format!("{} {what}", asker.0))
     }
 
     fn apply_change(&self, now: Time, asker: Life, change: Change, draft: &mut Draft<'_>) {
@@ -111,13 +113,19 @@ impl Coordinator {
             // Right after a recovery, a silent member may have unique records.
             Change::Depose { slot, .. } | Change::Remove { slot, .. }
                 if self.is_merging(now, slot) => {}
+            // These were requested before the mark was known. They would leave the slot to a
+            // server that is about to end (R58).
+            Change::Depose { .. } | Change::Remove { .. } if is_stopping(draft, asker.0) => {}
+            Change::HandOver { to, .. } if is_stopping(draft, to) => {}
             Change::Depose { slot, epoch } => self.depose(now, asker, (slot, epoch), draft),
             Change::Remove { slot, epoch, member } => {
                 let Some(at) = at_epoch(draft, slot, epoch) else { return };
                 let next = slot_changes::remove(at, asker, member);
                 let is_right =
                     self.is_surplus(slot, at, member) || self.believes(now, asker.0, member);
-                if is_right && draft.set_slot(slot, "removed", next) {
+                if is_stopping(draft, member) {
+                    draft.set_slot(slot, "stopped", next);
+                } else if is_right && draft.set_slot(slot, "removed", next) {
                     draft.accuse(member);
                 }
             }
@@ -134,6 +142,13 @@ impl Coordinator {
             Change::Resign { slot, epoch } => self.resign(now, asker.0, (slot, epoch), draft),
             // `requested` has handled this before the other changes.
             Change::Fail => {}
+            Change::Stop => {
+                if self.map.has_stop_marks()
+                    && let Some(server) = draft.server(asker.0).cloned()
+                {
+                    draft.set_server(asker.0, Server { is_stopping: true, ..server });
+                }
+            }
             Change::Leave => {
                 // The last server on the ring stays, because no other could take its slots.
                 let _is_left = self.leave(asker.0, Standing::Leaving, draft);
@@ -216,6 +231,10 @@ impl Coordinator {
         let heir = self.heir(now, id, slot);
         has_others.then(|| slot_changes::take_out(slot, server, heir)).flatten()
     }
+}
+
+fn is_stopping(draft: &Draft<'_>, server: ServerId) -> bool {
+    draft.server(server).is_some_and(|server| server.is_stopping)
 }
 
 /// Returns a slot if it still has the epoch that the request names, and this request has not changed it yet.

@@ -115,6 +115,9 @@ pub struct ServerStatus {
     pub standing: Standing,
     /// Whether it is connected and was heard lately.
     pub is_seen: bool,
+    /// Whether it is stopping, or has stopped in good order.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stopping: bool,
     /// The milliseconds since it was last heard. `None`: not since the start of the ECS.
     pub silent_ms: Option<u64>,
     /// Whether this incarnation reported a failed disk.
@@ -390,6 +393,7 @@ impl Coordinator {
                 zone: self.zone_of(*id).to_owned(),
                 standing: known.standing,
                 is_seen: self.is_seen(now, *id),
+                is_stopping: known.is_stopping,
                 silent_ms: heard_at.map(|heard_at| millis(now.since(heard_at))),
                 has_failed: self.has_failed(*id),
                 is_full: self.is_full(*id),
@@ -563,6 +567,9 @@ impl Coordinator {
             ));
         }
         match server.standing {
+            Standing::Serving if server.is_seen && server.is_stopping => {
+                Some(format!("{id} ({address}) is stopping"))
+            }
             Standing::Serving if !server.is_seen && is_stopped => Some(format!(
                 "{id} ({address}) is not seen: start it, or run `kvclient cluster leave {address}` if it will never come back"
             )),

@@ -63,6 +63,7 @@ fn write_change(out: &mut Vec<u8>, change: Change) {
         Change::Resign { slot, epoch } => (b"resign:", slot, epoch, None),
         Change::Fail => return out.extend_from_slice(b"fail"),
         Change::Leave => return out.extend_from_slice(b"leave"),
+        Change::Stop => return out.extend_from_slice(b"stop"),
     };
     out.extend_from_slice(name);
     text::digits(out, u64::from(slot.index()));
@@ -169,6 +170,7 @@ fn read_change(words: &mut Words<'_>) -> Result<Change, LineError> {
         b"resign" => place(words).map(|(slot, epoch)| Change::Resign { slot, epoch }),
         b"fail" => Ok(Change::Fail),
         b"leave" => Ok(Change::Leave),
+        b"stop" => Ok(Change::Stop),
         b"" => Err(before.error(Fault::Missing, "change")),
         _ => Err(before.error(Fault::Unknown, "change")),
     }

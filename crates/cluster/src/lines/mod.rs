@@ -61,7 +61,7 @@
 //! | `doubts <server> <incarnation> <servers>`, sorted | | `UnanimousSuspects` |
 //!
 //! A change is `depose:<slot>:<epoch>`, `remove:<slot>:<epoch>:<server>`, `promote:<slot>:<epoch>:<server>:<incarnation>`,
-//! `hand_over:<slot>:<epoch>:<server>`, `resign:<slot>:<epoch>`, `fail` or `leave`; a load is `<slot>:<bytes>:<operations>`.
+//! `hand_over:<slot>:<epoch>:<server>`, `resign:<slot>:<epoch>`, `fail`, `leave` or `stop`; a load is `<slot>:<bytes>:<operations>`.
 //!
 //! | from the coordinator | [`FromEcs`](crate::FromEcs) |
 //! |---|---|

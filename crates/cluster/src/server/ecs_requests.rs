@@ -37,6 +37,10 @@ impl Server {
             None => self.register(cx),
             // The answer also settles all requests of earlier connections (R9).
             Some(_) => {
+                if self.is_stopping() {
+                    // The last leader may have lost the request, and the stop waits only briefly.
+                    self.own_asked = None;
+                }
                 self.request(Vec::new(), cx);
                 self.report_unanimous_suspects(cx);
             }
@@ -156,7 +160,10 @@ impl Server {
                 }
             }
             FromEcs::Push(delta) => self.take_delta(delta, cx),
-            FromEcs::Superseded => self.stop(StopReason::Superseded, cx),
+            FromEcs::Superseded => {
+                self.halt(cx);
+                cx.actions.push(Action::Stop(StopReason::Superseded));
+            }
         }
     }
 
@@ -194,7 +201,7 @@ impl Server {
             self.map.slots().any(|(_, slot)| slot.is_holder(me) || slot.former.contains(&me));
         if !holds {
             self.drop_surplus_now(cx);
-            self.stop(StopReason::Left, cx);
+            self.begin_drain(StopReason::Left, cx);
         }
     }
 
@@ -208,6 +215,9 @@ impl Server {
         }
         if self.wants_to_leave && matches!(standing, Some(Standing::Serving)) {
             changes.push(Change::Leave);
+        }
+        if self.lacks_stop_mark() {
+            changes.push(Change::Stop);
         }
         let me = self.me();
         if self.has_failed && self.map.slots().any(|(_, slot)| slot.is_holder(me)) {

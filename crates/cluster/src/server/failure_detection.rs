@@ -40,7 +40,9 @@ impl Server {
         if !self.ecs.is_ready() || !self.can_work(cx.now) || self.is_disk_hung() {
             return;
         }
-        if let Some(patience) = self.patience(cx.now) {
+        // A stopping server would take the only complete copy with it (R58).
+        let may_accuse = !self.is_stopping() || mutant!("a stopping server accuses");
+        if may_accuse && let Some(patience) = self.patience(cx.now) {
             let mut accused = self.accuse_primaries(&slots, patience, cx.now);
             accused.append(&mut self.accuse_backups(&slots, patience, cx.now));
             accused.into_iter().for_each(|(id, cause)| self.note_accusation(id, cause, cx));
@@ -79,9 +81,12 @@ impl Server {
         let is_at_rest = |primary: &Primary| {
             let mut followers = primary.followers.values();
             primary.phase == Phase::Serving
+                && primary.leaving_backup.is_none()
                 && followers.all(|follower| !matches!(follower.stage, Stage::Away))
         };
-        self.primary(slot).is_none_or(|primary| is_at_rest(primary) && self.map.is_ideal(slot))
+        let Some(primary) = self.primary(slot) else { return true };
+        let is_any_stopping = self.map.slot(slot).members().any(|id| self.map.is_stopping(id));
+        is_at_rest(primary) && self.map.is_ideal(slot) && !is_any_stopping
     }
 
     /// Returns the slots to check: all while a peer is not well, otherwise those with missing answers.

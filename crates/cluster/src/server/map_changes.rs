@@ -71,7 +71,7 @@ impl Server {
         for (slot, _) in &delta.slots {
             self.take_role(*slot, cx);
         }
-        if delta.ring.is_some() {
+        if delta.ring.is_some() || delta.servers.iter().any(|(_, server)| server.is_stopping) {
             self.touched.extend(self.all_slots());
             self.unsettled.extend(self.all_slots());
         }

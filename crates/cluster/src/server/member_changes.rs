@@ -39,10 +39,15 @@ impl Server {
 
     /// Takes the next step towards the members that the ring asks for.
     pub(super) fn take_next_move(&mut self, slot: SlotId, cx: &mut Context<'_>) {
-        let Some(primary) = self.primary(slot) else { return };
-        if !self.is_moving || primary.requested_change.is_some() || cx.now < primary.quiet_until {
+        let now = cx.now;
+        let is_free = |it: &Primary| it.requested_change.is_none() && now >= it.quiet_until;
+        if !self.is_moving || !self.primary(slot).is_some_and(is_free) {
             return;
         }
+        if self.relieve_stopping_member(slot, cx) {
+            return;
+        }
+        let Some(primary) = self.primary(slot) else { return };
         let learner = primary.followers.iter().find(|(_, follower)| follower.is_learner);
         if let Some((id, follower)) = learner {
             if membership::may_join(follower.knows_complete, follower.is_complete) {
@@ -81,8 +86,8 @@ impl Server {
         }
     }
 
-    /// Stops serving a slot, to hand it over to the member that the ring names as its primary (R23).
-    fn hand_over(&mut self, slot: SlotId, to: ServerId, cx: &mut Context<'_>) {
+    /// Stops serving a slot, to hand it over to another member (R23).
+    pub(super) fn hand_over(&mut self, slot: SlotId, to: ServerId, cx: &mut Context<'_>) {
         // Without the answer of the ECS, the slot would only be closed for longer.
         if self.ecs.is_owed() {
             return;
@@ -147,6 +152,17 @@ impl Server {
             return;
         }
         let surplus = listed.backups.iter().find(|id| !ideal.contains(id)).copied();
+        self.remove_replica(slot, surplus, cx);
+    }
+
+    /// Has a healthy replica stop reading, and then requests its removal (R21). `None` ends the
+    /// attempt to remove one.
+    pub(super) fn remove_replica(
+        &mut self,
+        slot: SlotId,
+        surplus: Option<ServerId>,
+        cx: &mut Context<'_>,
+    ) {
         let Some(replica) = self.replica_mut(slot) else { return };
         let at = (slot, replica.epoch);
         let Some(primary) = replica.primary_mut() else { return };

@@ -24,6 +24,7 @@
 //! | `failure_detection` | accuses servers that are silent or stalled |
 //! | `map_changes` | new maps: stored first, then applied |
 //! | `ecs_requests` | registration and requests to the ECS |
+//! | `stopping` | gives up its roles before the process ends |
 //! | `loads`, `load_report` | reports each slot's stored bytes and operations to the ECS |
 //! | `floors` | tombstones and request ids that may be forgotten |
 //! | `damage` | copies that cannot be read as a whole |
@@ -56,6 +57,7 @@ mod sessions;
 mod slot_status;
 mod stalls;
 mod standstill;
+mod stopping;
 mod transfer;
 mod unreplicated;
 mod votes;

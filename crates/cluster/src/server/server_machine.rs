@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::clocks::Clocks;
 use crate::config::Config;
-use crate::event::{Action, Event, Refusal, Reply, StopReason};
+use crate::event::{Action, Event, Refusal, Reply};
 use crate::lock_table::LockTable;
 use crate::map::{Delta, Map};
 use crate::message::{Change, SyncTimes};
@@ -19,6 +19,7 @@ use crate::server::credit_queue::CreditQueue;
 use crate::server::load_report::Loads;
 use crate::server::locks::{Awaited, TransactionCounts};
 use crate::server::standstill::Standstill;
+use crate::server::stopping::Stopping;
 use crate::server::wait_queue::{Operation, UnservedSlots, WaitQueue};
 use crate::slot_set::SlotSet;
 use crate::storage::Storage;
@@ -165,6 +166,7 @@ pub struct Server {
     /// Whether the host accepts connections (R16).
     pub(super) is_accepting: bool,
     pub(super) wants_to_leave: bool,
+    pub(super) stopping: Stopping,
     pub(super) has_stopped: bool,
     /// The last number given to a session, to a follower's life or to a transfer.
     pub(super) counter: u64,
@@ -325,6 +327,7 @@ impl Server {
             has_failed: false,
             is_accepting: true,
             wants_to_leave: false,
+            stopping: Stopping::default(),
             has_stopped: false,
             counter: 0,
         }
@@ -386,7 +389,10 @@ impl Server {
 
     pub(super) fn handle_event(&mut self, event: Event, cx: &mut Context<'_>) {
         match event {
-            Event::Tick => self.tick(cx),
+            Event::Tick => {
+                self.tick(cx);
+                self.continue_stop(cx);
+            }
             Event::Connected(link) => self.handle_connected(link, cx),
             Event::Closed(link) => self.handle_closed(link, cx.now),
             Event::Refused(link) => self.handle_refused_connection(link, cx.now),
@@ -414,6 +420,8 @@ impl Server {
             Event::PageDone(ticket, page) => self.handle_page(ticket, page, cx),
             Event::Forget { slot, client } => self.forget_client(slot, client, cx),
             Event::Leave => self.wants_to_leave = true,
+            Event::Stop => self.begin_stop(cx.now),
+            Event::Drained => self.handle_drained(cx),
         }
     }
 
@@ -510,7 +518,8 @@ impl Server {
         }
     }
 
-    pub(super) fn stop(&mut self, reason: StopReason, cx: &mut Context<'_>) {
+    /// Answers all operations that wait, and takes no more events.
+    pub(super) fn halt(&mut self, cx: &mut Context<'_>) {
         for index in 0..self.replicas.len() {
             self.drop_waiters(index, cx);
         }
@@ -520,7 +529,6 @@ impl Server {
         }
         self.permits.withdraw_all();
         self.has_stopped = true;
-        cx.actions.push(Action::Stop(reason));
     }
 
     pub(super) fn replica(&self, slot: SlotId) -> Option<&Replica> {

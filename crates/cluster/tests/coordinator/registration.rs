@@ -195,6 +195,7 @@ fn a_server_that_was_forgotten_comes_back_in_a_life_that_it_never_had() {
             incarnation: Incarnation(1),
             life: 1,
             standing: Standing::Away,
+            is_stopping: false,
             changed: Version(1),
         };
         (id(name), server)

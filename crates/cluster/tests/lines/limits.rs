@@ -218,6 +218,7 @@ fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
         incarnation: Incarnation(u64::MAX),
         life: u64::MAX,
         standing: Standing::Leaving,
+        is_stopping: true,
         changed: Version(u64::MAX),
     };
     let members = Slot {

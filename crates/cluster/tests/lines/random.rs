@@ -155,6 +155,7 @@ impl Maker {
             incarnation: self.incarnation(),
             life: self.number(),
             standing: standings[self.0.usize(..4)],
+            is_stopping: self.0.bool(),
             changed: self.version(),
         }
     }
@@ -203,6 +204,7 @@ impl Maker {
             3 => Change::HandOver { slot, epoch, to: self.server() },
             4 => Change::Fail,
             5 => Change::Resign { slot, epoch },
+            _ if self.0.bool() => Change::Stop,
             _ => Change::Leave,
         }
     }

@@ -52,6 +52,7 @@ pub(crate) fn delta() -> (Delta, &'static str) {
         incarnation: Incarnation(4),
         life: 77,
         standing: Standing::Serving,
+        is_stopping: false,
         changed: Version(9),
     };
     let members = Slot {

@@ -372,6 +372,7 @@ pub fn info(id: ServerId, standing: Standing, incarnation: u64) -> ServerInfo {
         incarnation: Incarnation(incarnation),
         life: if id == ME { 9 } else { incarnation },
         standing,
+        is_stopping: false,
         changed: Version(0),
     }
 }

@@ -144,6 +144,7 @@ fn info(index: usize, incarnation: u64, standing: Standing, changed: Version) ->
         incarnation: Incarnation(incarnation),
         life: incarnation,
         standing,
+        is_stopping: false,
         changed,
     }
 }

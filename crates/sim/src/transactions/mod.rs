@@ -168,6 +168,11 @@ impl Transactions {
         self.connections.iter().flatten().all(|connection| connection.router.is_idle())
     }
 
+    /// Returns whether a server owes replies to them.
+    pub fn are_busy_at(&self, node: usize) -> bool {
+        self.connections.iter().flatten().any(|connection| connection.is_busy_at(node))
+    }
+
     fn next_number(&mut self) -> usize {
         self.counter += 1;
         self.counter
@@ -304,7 +309,7 @@ impl World {
         }
         self.transactions.wake_at[index] = Nanos::MAX;
         let connection = self.transactions.connections[index].take();
-        let connection = connection.filter(|it| self.is_alive(it.node, it.boot));
+        let connection = connection.filter(|it| it.is_open(&self.servers));
         let is_busy = connection.as_ref().is_some_and(|it| !it.router.is_idle());
         self.transactions.connections[index] = connection.or_else(|| self.open_connection());
         if is_busy {
@@ -321,7 +326,9 @@ impl World {
     fn open_connection(&mut self) -> Option<Connection> {
         let node = self.transactions.rng.usize(..self.servers.len());
         let host = &self.servers[node];
-        host.machine.as_ref().filter(|machine| machine.map().has_transactions())?;
+        if !host.takes_requests() || !host.machine.as_ref()?.map().has_transactions() {
+            return None;
+        }
         let is_strict = self.transactions.rng.u8(..4) == 0;
         let client = CLIENT_FIRST + self.transactions.next_number() as u64;
         Some(Connection::new((node, host), client, is_strict))
