@@ -237,6 +237,11 @@ impl Server {
             {
                 let reply = Reply::Updated { reply: kept[..].into(), has_written: true };
                 known = (replica.pending.last(), reply);
+            } else if self.is_fenced_off(slot, &asked, cx.storage) {
+                // No try with this number has done anything, or ever will. This refusal tells the
+                // router so, and it sends the request with a new number (R46).
+                known = (replica.pending.last(), Reply::Refused(Refusal::NeedsLocks));
+                self.divert(&asked, cx.now);
             }
             return Ok(self.reply_after(slot, known.0, Waiter { op, reply: known.1 }));
         }
@@ -373,6 +378,17 @@ impl Server {
         storage: &dyn Storage,
     ) -> Option<(Option<Lsn>, Reply)> {
         known_request(self.replica(slot)?, self.newest_request(slot, client, storage)?, number)
+    }
+
+    /// Returns whether an update meets the fence of its own earlier try, whose reply was lost (R24).
+    fn is_fenced_off(&self, slot: SlotId, asked: &Operation, storage: &dyn Storage) -> bool {
+        let Ask::Update { update, request: Some((client, number)) } = &asked.ask else {
+            return false;
+        };
+        let fence = Outcome::Void.request((*client, number.saturating_add(1)));
+        update.0.is_retry()
+            && self.map.has_transactions()
+            && self.newest_request(slot, *client, storage).is_some_and(|last| last.request == fence)
     }
 
     /// Returns the reply to an update that was executed before, from its request entry or its record (R47).

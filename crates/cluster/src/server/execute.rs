@@ -351,6 +351,10 @@ impl Server {
         if has_written || pending.is_some() && self.has_failed || fence.is_some() {
             writable?;
         }
+        // A report needs the leases (R13). Its fence would bar the next try, so it waits for them first.
+        if fence.is_some() && reply.is_reading() && self.may_read(slot, cx.now).is_err() {
+            return self.report_state_or_wait(slot, asked, None, reply, cx.now);
+        }
         let proposals = match fence {
             _ if has_written => Self::proposals(&asked, slot, changes, records)?,
             Some((client, number)) => {

@@ -111,6 +111,34 @@ fn a_first_try_that_comes_after_its_retry_has_changed_nothing_changes_nothing_r2
     });
 }
 
+fn retried_lock() -> Ask {
+    Ask::Update { update: Update(Arc::new(Lock(true))), request: Some((1, 1)) }
+}
+
+#[test]
+fn a_third_try_learns_that_the_second_has_changed_nothing_r24() {
+    let mut host = primary();
+    host.raise_level();
+    for ask in [put(b"7"), retried_lock(), retried_lock()] {
+        assert_eq!(host.ask("n", ask), None, "a failover may undo the fence");
+    }
+    host.ack(host.out(B));
+    assert_eq!(host.last_reply(), Some(Reply::Refused(cluster::Refusal::NeedsLocks)));
+}
+
+#[test]
+fn a_retry_that_changes_nothing_waits_for_the_leases_of_a_new_primary_r24() {
+    let (mut host, link) = crate::reads::unleased();
+    for ask in [put(b"7"), retried_lock()] {
+        host.ask("n", ask);
+        host.ack(host.out(B));
+    }
+    assert_eq!(host.last_reply(), None);
+    host.echo(link);
+    host.ack(host.out(B));
+    assert_eq!(host.last_reply(), updated("", false));
+}
+
 #[test]
 fn a_write_does_not_overtake_a_report_that_is_refused_for_lack_of_leases_r30() {
     let (mut host, link) = crate::reads::unleased();
