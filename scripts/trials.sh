@@ -21,7 +21,7 @@ ecs_count=1
 # shellcheck source-path=SCRIPTDIR source=trials-etcd.sh
 . "$top/scripts/trials-etcd.sh"
 
-readonly trials_all='kill stop stalled machine ecs roll join grow'
+readonly trials_all='term kill stop stalled machine ecs roll join grow'
 # Seconds a cluster may take until every slot has its copies, and between two looks.
 readonly whole_seconds_max=300 look_seconds=0.5
 
@@ -32,6 +32,7 @@ Usage: scripts/trials.sh [OPTIONS] [TRIAL...]
 Builds (release), and for each trial starts a cluster of three and puts load on it while something happens.
 
 Trials [default: all]:
+  term     a server with --stay gets SIGTERM, 50 writers
   kill     a server is killed (kill -9), 50 writers
   stop     a server is stopped (SIGSTOP), 46 writers, 4 readers
   stalled  a server stands still for half a second, then another is killed
@@ -43,7 +44,7 @@ Trials [default: all]:
   grow     3 -> 6 -> 3 servers, 10 writers, 40 readers
 
 Options:
-  --rounds N     how often kill, stop, stalled and machine are repeated [default: $rounds]
+  --rounds N     how often term, kill, stop, stalled and machine are repeated [default: $rounds]
   --sync POLICY  of the servers [default: $sync]
   --move-rate B  bytes a second that each server sends to one that joins, in the trial join [default: $move_rate]
   --rate N       writes a second in the trial join; 0: as fast as they are answered, as in all others [default: $rate]
@@ -177,11 +178,12 @@ repeated() {
         case $kind in
         stop) load 4 --writers 46 --readers 4 ;;
         # An outage cannot be longer than what is left of the load.
-        machine) load 8 --writers 50 ;;
+        machine | term) load 8 --writers 50 ;;
         *) load 4 --writers 50 ;;
         esac
         sleep 1.5
         case $kind in
+        term) kill "$(<"$dir/cluster/$victim/pid")" ;;
         kill) cluster kill "$victim" ;;
         stop) cluster pause "$victim" ;;
         machine)
@@ -206,8 +208,9 @@ repeated() {
     done
     down
     printf '%s\n' "${reports[@]}" | jq -rs --arg title "$title" '
-        def sum(f): map(f) | add; (map(.outage_ms) | sort) as $ms |
+        def sum(f): map(f) | add; (map(.outage_ms) | sort) as $ms | (map(.latency_ms.max) | sort) as $slowest |
         "| \($title), \(length) times | outage median \($ms[length / 2 | floor] | round) ms, \($ms[0] | round) to \($ms[-1] | round) ms; "
+        + "slowest write median \($slowest[length / 2 | floor] | round) ms, at most \($slowest[-1] | round) ms; "
         + "\(sum(.acknowledged)) writes acknowledged, \(sum(.lost)) lost, \(sum(.refused)) refused, \(sum(.unknown)) unknown, "
         + "\(sum(.reads_stale)) stale reads |"'
 }
@@ -221,6 +224,7 @@ row() {
         + "\($now.unknown) unknown, \($now.reads_stale) stale reads |"'
 }
 
+trial_term() { repeated 'SIGTERM to a server' term; }
 trial_kill() { repeated 'kill -9 of a server' kill; }
 trial_stop() { repeated 'SIGSTOP of a server' stop; }
 trial_stalled() { repeated 'a server stands still for 0.5 s, then another is killed' stalled; }

@@ -28,7 +28,7 @@ pub(crate) struct Args {
     /// Operations a second that the clients ask for together at most
     #[arg(long, default_value_t = 6000, value_parser = clap::value_parser!(u32).range(100..))]
     pub(crate) rate: u32,
-    /// Only these faults, by name
+    /// Only these faults, by name, and no everyday events
     #[arg(long, value_delimiter = ',')]
     pub(crate) only: Vec<Kind>,
     /// No joins, leaves and rebalances
@@ -46,6 +46,9 @@ pub(crate) struct Args {
     /// Set by the program itself, inside its namespaces: the folder with the binaries
     #[arg(long, hide = true)]
     pub(crate) inside: Option<PathBuf>,
+    /// Set by the program itself: the folder with the binaries of the release that is upgraded
+    #[arg(long, hide = true)]
+    pub(crate) released: Option<PathBuf>,
     /// As cargo's test programs have it: run what takes minutes
     #[arg(long)]
     ignored: bool,

@@ -19,6 +19,8 @@ pub(crate) const SLOTS: &str = "64";
 pub(crate) const RESERVE_LEN: u64 = 16 << 20;
 /// Length of a data file: small, so that files are sealed and merged during a run.
 const FILE_LEN: &str = "4MiB";
+/// The disk of the process that uses this path. A backup is hard links, so it must lie there.
+pub(crate) const OWN_DISK: &str = "/proc/self/cwd";
 /// How long the ECS may take to answer.
 const ECS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Servers that stay on the ring.
@@ -44,6 +46,8 @@ pub(crate) struct Cluster {
     pub(crate) undecided: BTreeSet<u8>,
     /// Whether the ECS decides who is on the ring; then all count as asked for.
     pub(crate) is_elastic: bool,
+    /// The servers' file of users.
+    pub(crate) users: PathBuf,
 }
 
 /// What changes who holds what, while faults come.
@@ -81,13 +85,18 @@ impl Cluster {
         };
         let ecs: Vec<Node> = (1..=node_count).map(node).collect();
         let bootstrap = listed(&ecs);
+        let users = top.join("users");
+        fs::write(&users, "default nopass read write admin\n").expect("a file can be written");
         let reserve = RESERVE_LEN.to_string();
         let flags = [
             "--bootstrap",
             &bootstrap,
             "--secret-file",
             &secret,
-            "--stay",
+            "--backup-dir",
+            OWN_DISK,
+            "--users",
+            &users.to_string_lossy(),
             "--reserve-bytes",
             &reserve,
             "--file-bytes",
@@ -95,6 +104,7 @@ impl Cluster {
         ];
         let node = |number| {
             let mut node = Node::new(top, Place::Server(number), binaries.join("kvserver"), &flags);
+            node.more_flags.push("--stay".to_owned());
             node.start();
             node
         };
@@ -103,7 +113,7 @@ impl Cluster {
             server.wait_until_it_listens();
         }
         let (on_ring, undecided) = ((1..=count).collect(), BTreeSet::new());
-        Self { network, ecs, servers, on_ring, undecided, is_elastic: false }
+        Self { network, ecs, servers, on_ring, undecided, is_elastic: false, users }
     }
 
     /// Returns the process at `place`.

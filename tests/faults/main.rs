@@ -7,6 +7,7 @@
 //! … -- --seed 7 --servers 5                                                    the faults of one seed again
 //! … -- --only kill-two,cut-servers --minutes 5                                 only these
 //! … -- --ecs 1 --minutes 5                                                     with a single ECS instead of three nodes
+//! … -- --minutes 0                                                             only the everyday events
 //! … -- --help
 //! ```
 //!
@@ -26,6 +27,7 @@
 //! | [`counters`], [`tallies`] | Redis clients that count up and want locks, and whether what they were told is right |
 //! | [`bank`], [`ledger`] | clients that move money in transactions, and whether it adds up |
 //! | [`queue`], [`jobs`] | Redis clients that push, move and pop jobs, and whether each is popped once |
+//! | [`everyday`] | the first round: an upgrade, restarts, a reload and a backup, which must harm nobody |
 //! | [`fault`] | the faults: how each is made, proven and undone |
 //! | [`halfway`] | kills in the middle of a join or a leave |
 //! | [`elastic`] | rounds in which the ring grows and shrinks by itself |
@@ -67,6 +69,7 @@ mod connection;
 mod copies;
 mod counters;
 mod elastic;
+mod everyday;
 mod fault;
 mod figures;
 mod halfway;
@@ -84,7 +87,10 @@ mod shelter;
 mod tallies;
 #[path = "../harness/wait.rs"]
 mod wait;
+#[path = "../harness/workers.rs"]
+mod workers;
 
+use connection::Resp;
 use sim::{check, history, wishes};
 use std::process::ExitCode;
 

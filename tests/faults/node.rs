@@ -23,7 +23,8 @@ const FILL_LEN: usize = 256 << 10;
 pub(crate) struct Node {
     /// Its machine.
     pub(crate) place: Place,
-    binary: PathBuf,
+    /// Its program, from its next start on.
+    pub(crate) binary: PathBuf,
     flags: Vec<String>,
     /// Flags besides, from its next start on.
     pub(crate) more_flags: Vec<String>,
@@ -70,7 +71,7 @@ impl Node {
         command.arg("--address").arg(self.place.ip());
         command.arg("--port").arg(crate::network::PORT.to_string());
         command.arg("--dir").arg(self.data()).args(&self.flags).args(&self.more_flags);
-        command.stdin(Stdio::null());
+        command.stdin(Stdio::null()).current_dir(self.beside("disk"));
         command.stdout(File::create(self.beside("stdout")).expect("a file can be made"));
         self.child = Some(command.stderr(log).spawn().expect("nsenter can be run"));
     }

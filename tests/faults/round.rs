@@ -27,6 +27,7 @@ use crate::cluster::{Cluster, Movement, RING_COUNT_MIN};
 use crate::copies;
 use crate::counters::Counters;
 use crate::elastic::Tide;
+use crate::everyday;
 use crate::fault::{Fault, Kind};
 use crate::figures::Figures;
 use crate::history::{History, Status};
@@ -55,6 +56,14 @@ const START: Duration = Duration::from_secs(2);
 /// Where the run has its disks: a file system of its own is mounted there.
 const TOP: &str = "/run";
 
+/// What happens in a round.
+#[derive(Clone, Copy)]
+enum Events {
+    Everyday,
+    /// Faults, for so long.
+    Faults(Duration),
+}
+
 /// A run.
 struct Run {
     args: Args,
@@ -79,12 +88,12 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     println!("faults: seed {seed}, an ECS of {ecs}, {servers} servers, {clients} clients");
     let mount = Command::new("mount").args(["-t", "tmpfs", "tmpfs", TOP]).status();
     assert!(mount.expect("mount can be run").success(), "nothing can be mounted at {TOP}");
-    let binaries = args.inside.clone().expect("it is inside");
+    let binaries = args.released.as_ref().or(args.inside.as_ref()).expect("it is inside");
     let mut run = Run {
         args: args.clone(),
         seed,
         rng: Rng::with_seed(seed),
-        cluster: Cluster::start(Path::new(TOP), &binaries, args.servers, args.ecs),
+        cluster: Cluster::start(Path::new(TOP), binaries, args.servers, args.ecs),
         began_at: Instant::now(),
         kinds: kinds(args),
         deck: Vec::new(),
@@ -115,25 +124,38 @@ impl Run {
 
     fn rounds(&mut self) -> Result<(), String> {
         self.cluster.wait_until_whole()?;
+        if self.args.only.is_empty() {
+            self.round(Events::Everyday)?;
+        }
         let mut left = self.length();
         while !left.is_zero() {
             let length = left.min(ROUND);
-            self.round(length)?;
+            self.round(Events::Faults(length))?;
             left -= length;
         }
         Ok(())
     }
 
-    fn round(&mut self, length: Duration) -> Result<(), String> {
+    fn round(&mut self, events: Events) -> Result<(), String> {
         let plan = self.plan();
         let load = plan.start();
         let counters = Counters::start(plan.round, &plan.addresses);
         let bank = Bank::open(plan.round, &plan.addresses)?;
         let queue = Queue::open(plan.round, &plan.addresses)?;
         let began_at = Instant::now();
-        let movement = self.begin_movement();
+        let movement = match events {
+            Events::Everyday => Movement::Still,
+            Events::Faults(_) => self.begin_movement(),
+        };
         let tide = (movement == Movement::Elastic).then(|| Tide::begin(&mut self.cluster));
-        let down = self.faults(length, &load)?;
+        let mut down = Duration::ZERO;
+        match events {
+            Events::Everyday => {
+                let binaries = self.args.inside.as_ref().expect("it is inside");
+                everyday::run(&mut self.cluster, binaries, self.rng.u8(1..=self.args.servers))?;
+            }
+            Events::Faults(length) => down = self.faults(length, &load)?,
+        }
         let healing_at = Instant::now();
         bank.check_locks()?;
         self.cluster.wait_until_whole()?;
@@ -196,7 +218,7 @@ impl Run {
 
     fn begin_movement(&mut self) -> Movement {
         let is_many = usize::from(self.args.servers) > RING_COUNT_MIN;
-        let is_turn = self.figures.round_count % ELASTIC_EVERY == 1 && !self.args.still;
+        let is_turn = self.figures.round_count % ELASTIC_EVERY == 2 && !self.args.still;
         let movement = match self.args.still {
             _ if is_many && (is_turn || self.args.elastic) => Movement::Elastic,
             true => Movement::Still,

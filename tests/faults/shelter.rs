@@ -16,7 +16,7 @@ use std::process::{Command, ExitCode, Stdio};
 use std::thread;
 
 use crate::args::Args;
-use crate::binaries::binary;
+use crate::binaries::{binary, released};
 use crate::wait::{has_command, is_root, skip};
 
 /// Commands that the run stands on.
@@ -47,6 +47,12 @@ pub(crate) fn enter(args: &Args) -> ExitCode {
     let mut inside = unshared();
     inside.arg(env::current_exe().expect("a program knows itself"));
     inside.args(env::args().skip(1)).arg("--inside").arg(folder);
+    if args.only.is_empty() {
+        match released(crate::everyday::RELEASE) {
+            Some(folder) => _ = inside.arg("--released").arg(folder),
+            None => skip("faults: this clone has no history to build the released version from"),
+        }
+    }
     if args.seed.is_none() {
         inside.args(["--seed", &fastrand::u32(..).to_string()]);
     }

@@ -54,6 +54,7 @@ pub(crate) use cluster::{Cluster, Setup};
 pub(crate) use crowd::{Crowd, assert_serves_while};
 pub(crate) use info::figure;
 pub(crate) use line::Line;
+use resp::Resp;
 pub(crate) use server::{Launch, Server};
 pub(crate) use tool::{Ended, run, run_fed};
 pub(crate) use wait::{eventually, eventually_some, has_command, is_root, skip};

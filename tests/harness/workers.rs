@@ -4,13 +4,16 @@
 //! answers all that it executes. So a request whose connection ends was not executed, and the jobs
 //! that are popped are exactly those whose push was acknowledged.
 
-use super::resp::Resp;
+use super::Resp;
 use super::wait::{DEADLINE, eventually};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
+
+/// What a server logs when it accuses another.
+pub(crate) const ACCUSATION: &str = "asking the ECS to replace";
 
 const PRODUCER_COUNT: usize = 6;
 const WORKER_COUNT: usize = 30;

@@ -1,0 +1,151 @@
+//! Everyday events: what operators do to a healthy cluster, while clients work at the server concerned.
+//!
+//! They are the first round of a run. Besides that round's usual clients, thirty [workers](Workers)
+//! share a queue. They must get no error and lose no job, and no server may be accused.
+
+use std::fs;
+use std::io::Write as _;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+
+use rustix::process::{Signal, kill_process};
+
+use crate::cluster::{Cluster, Movement, OWN_DISK, RING_COUNT_MIN};
+use crate::network::Place;
+use crate::node::Node;
+use crate::wait::{eventually, eventually_some};
+use crate::workers::{ACCUSATION, Workers};
+
+/// The release with which the cluster begins.
+pub(crate) const RELEASE: &str = "bac2199";
+
+/// Jobs that are done before and after each event.
+const JOB_COUNT: usize = 30;
+
+/// Upgrades the cluster to the programs in `binaries`, and lets each other event happen to server
+/// `number`.
+///
+/// # Errors
+/// What an event has done wrong.
+pub(crate) fn run(cluster: &mut Cluster, binaries: &Path, number: u8) -> Result<(), String> {
+    upgrade(cluster, binaries)?;
+    let place = Place::Server(number);
+    let without_stay = |cluster: &mut Cluster| {
+        let server = cluster.node(place);
+        terminate(server);
+        server.more_flags.clear();
+        server.start();
+    };
+    event(cluster, "SIGTERM with --stay, and a start", without_stay)?;
+    event(cluster, "SIGTERM without --stay, and a join", |cluster| {
+        let server = cluster.node(place);
+        terminate(server);
+        assert!(server.log().contains("left the ring"), "{place} has not left");
+        server.more_flags.push("--stay".to_owned());
+        server.start();
+    })?;
+    if cluster.on_ring.len() > RING_COUNT_MIN {
+        event(cluster, "a leave", |cluster| cluster.begin(Movement::Leave(number)))?;
+        event(cluster, "a join", |cluster| cluster.begin(Movement::Join(number)))?;
+    }
+    event(cluster, "a reload", |cluster| reload(cluster, place))?;
+    event(cluster, "a backup", |cluster| back_up(cluster, binaries, place))
+}
+
+/// Lets one event happen under workers at all servers.
+fn event(
+    cluster: &mut Cluster,
+    name: &str,
+    happen: impl FnOnce(&mut Cluster),
+) -> Result<(), String> {
+    event_with_victim(cluster, name, None, happen)
+}
+
+/// Lets an event happen that may kill a `victim`. No worker uses that, and only that may be accused.
+fn event_with_victim(
+    cluster: &mut Cluster,
+    name: &str,
+    victim: Option<Place>,
+    happen: impl FnOnce(&mut Cluster),
+) -> Result<(), String> {
+    println!("          {name}");
+    let log_lens: Vec<_> = cluster.servers.iter().map(|server| server.log().len()).collect();
+    let used = cluster.servers.iter().filter(|server| Some(server.place) != victim);
+    let workers = Workers::start(used.map(socket_of).collect());
+    workers.wait_for(JOB_COUNT);
+    happen(cluster);
+    cluster.wait_until_whole()?;
+    workers.wait_for(JOB_COUNT);
+    let running = cluster.servers.iter().find(|server| server.is_running());
+    workers.assert_nothing_lost(socket_of(running.expect("the cluster is whole")));
+    let is_wrong = |line: &&str| {
+        line.contains(ACCUSATION) && victim.is_none_or(|it| !line.contains(&it.address()))
+    };
+    for (server, old_len) in cluster.servers.iter().zip(log_lens) {
+        if let Some(line) = server.log()[old_len..].lines().find(is_wrong) {
+            return Err(format!("{name}: {}: {line}", server.place));
+        }
+    }
+    Ok(())
+}
+
+/// Upgrades as the changelog says: workers go to other servers, and the old process is killed. The
+/// round's other Redis and line clients write at that server until then.
+fn upgrade(cluster: &mut Cluster, binaries: &Path) -> Result<(), String> {
+    for place in cluster.on_ring.clone().into_iter().map(Place::Server) {
+        event_with_victim(cluster, &format!("an upgrade of {place}"), Some(place), |cluster| {
+            let server = cluster.node(place);
+            server.kill();
+            server.binary = binaries.join("kvserver");
+            server.start();
+            server.wait_until_it_listens();
+        })?;
+    }
+    event(cluster, "an upgrade of the ECS", |cluster| {
+        for place in cluster.ecs_places() {
+            let node = cluster.node(place);
+            terminate(node);
+            node.binary = binaries.join("ecs");
+            node.start();
+            node.wait_until_it_listens();
+            cluster.wait_until_whole().expect("the node comes back");
+        }
+        eventually("the format level is raised", || {
+            cluster.status().is_some_and(|status| status.level == Some(::cluster::Level::OWN))
+        });
+    })
+}
+
+fn terminate(node: &mut Node) {
+    kill_process(node.pid(), Signal::TERM).expect("it runs");
+    let status = eventually_some("it ends", || node.ended());
+    assert!(status.success(), "{} ended with {status}", node.place);
+    node.forget();
+}
+
+/// Changes the file of users, and sends the signal of logrotate.
+fn reload(cluster: &mut Cluster, place: Place) {
+    let users = fs::File::options().append(true).open(&cluster.users);
+    users.and_then(|mut it| it.write_all(b"# changed\n")).expect("a file can be written");
+    let server = cluster.node(place);
+    kill_process(server.pid(), Signal::HUP).expect("it runs");
+    eventually("it reloads", || {
+        ["reloaded the", "SIGHUP"].iter().all(|it| server.log().contains(it))
+    });
+}
+
+fn back_up(cluster: &Cluster, binaries: &Path, place: Place) {
+    let mut kvclient = Command::new(binaries.join("kvclient"));
+    kvclient.args(["-s", &place.address(), "backup", "--cluster", &format!("{OWN_DISK}/backup")]);
+    kvclient.current_dir(cluster.servers[0].beside("disk"));
+    let output = kvclient.output().expect("kvclient can be run");
+    assert!(output.status.success(), "{output:?}");
+    for server in &cluster.servers {
+        fs::remove_dir_all(server.beside("disk/backup")).expect("each server has made a copy");
+    }
+}
+
+fn socket_of(server: &Node) -> SocketAddr {
+    server.place.address().parse().expect("an address")
+}
