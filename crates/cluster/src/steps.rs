@@ -47,7 +47,8 @@ pub struct Found {
     pub version: Lsn,
     /// Whether it has a value that has not expired.
     pub is_live: bool,
-    /// That value, if it was wanted.
+    /// That value, if it was wanted. From format level 3 on, also one that has expired after
+    /// [`Read::now_ms`].
     pub value: Option<Bytes>,
     /// When that expires, in milliseconds since 1970-01-01 UTC.
     pub expires_at_ms: Option<u64>,

@@ -114,6 +114,10 @@ pub trait Storage {
     fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
         self.read(slot, key).map_or(0, |record| record.byte_len())
     }
+    /// Returns when a key's newest published value expires or has expired, if it does.
+    fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
+        self.read(slot, key)?.current()?.expires_at_ms
+    }
     /// Returns the newest published record of a key, even if it is a tombstone; `None` if there is none or it cannot be read.
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record>;
     /// Gives `look` the newest published value of a key that has not expired. Returns `false` if there is one that cannot be read.

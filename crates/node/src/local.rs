@@ -77,6 +77,11 @@ pub trait Routable {
     /// Tells it the time, because it has waited.
     fn set_time(&mut self, now_ms: u64);
 
+    /// Fixes the time for its runs in a transaction, in microseconds since 1970-01-01 UTC.
+    fn fix_time(&mut self, now_us: u64) {
+        self.set_time(now_us / 1000);
+    }
+
     /// Returns its keys and what it does with them, if it must run as a transaction.
     fn plan(&self) -> Plan {
         Plan::default()

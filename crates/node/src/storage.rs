@@ -623,6 +623,11 @@ impl Storage for NodeStorage {
         Some(Entry { lsn: entry.lsn, is_live: !entry.is_tombstone && !has_expired })
     }
 
+    fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
+        self.flush_commits_of(engine_slot(slot));
+        self.store.expires_at_ms(engine_slot(slot), key)
+    }
+
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {
         self.flush_commits_of(engine_slot(slot));
         match self.store.record(engine_slot(slot), key) {

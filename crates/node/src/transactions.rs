@@ -91,7 +91,10 @@ impl Node {
         let seed = fastrand::u64(..);
         let (mut round, mut wake_at, mut unsynced) = ((Vec::new(), batch_of(0)), Time(0), None);
         loop {
-            let (map, now, now_ms) = (self.map(), clock::now(), wall_clock::now_ms());
+            let map = self.map();
+            let now = clock::now();
+            let now_us = wall_clock::now_us();
+            let now_ms = now_us / 1000;
             let view = View { map: &map, well_at: self.well_at(), now_ms, names: &self.names };
             events.drain(..).for_each(|event| transaction.step(now, event, view, &mut actions));
             let (mut sends, mut tells) = (Vec::new(), Vec::new());
@@ -101,8 +104,10 @@ impl Node {
                     Action::Tell(slot, step) => tells.push((slot, step)),
                     Action::Settle(settlement) => self.settle(settlement),
                     Action::WakeAt(at) => wake_at = at,
-                    Action::Run { now_ms, is_long } => {
-                        request.set_time(now_ms);
+                    Action::Run { is_long, .. } => {
+                        if transaction.has_new_time() {
+                            request.fix_time(now_us);
+                        }
                         let Task::Run { program, .. } = request.task(attempt) else {
                             unreachable!("a put has one key")
                         };
@@ -211,7 +216,9 @@ impl Node {
                 return without_value(newest.is_some() && self.store.contains(id, key).ok()?);
             }
             let Some(found) = self.store.get(id, key, &mut buf).ok()? else {
-                return without_value(false);
+                // The primary returns a value that was still live at the time of the run.
+                let was_live = self.store.expires_at_ms(id, key) > Some(read.now_ms);
+                return if was_live { None } else { without_value(false) };
             };
             let (value, expires_at_ms) = (Some(found.value.into()), found.expires_at_ms);
             Some(Found { version: found.lsn, is_live: true, value, expires_at_ms })

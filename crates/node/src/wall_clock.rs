@@ -3,6 +3,7 @@
 //! It is this machine's own clock, unless the other servers show that this is wrong (R29: expiry goes
 //! by the median clock). The state machine decides, and [`set`] makes its decision known to all threads.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -15,6 +16,11 @@ const UNKNOWN: i64 = i64::MIN;
 
 static MEDIAN_MS: AtomicI64 = AtomicI64::new(UNKNOWN);
 static TRUSTED_MS: AtomicI64 = AtomicI64::new(UNKNOWN);
+
+thread_local! {
+    /// The time at which [`now_ms`] stands still for this thread.
+    static HELD_MS: Cell<Option<u64>> = const { Cell::new(None) };
+}
 
 /// Sets the clocks to go by.
 pub fn set(agreed: AgreedTime) {
@@ -35,10 +41,43 @@ pub fn own_ms() -> u64 {
 
 /// Returns the present time in milliseconds since 1970-01-01 UTC.
 pub fn now_ms() -> u64 {
+    if let Some(held_ms) = HELD_MS.get() {
+        return held_ms;
+    }
     match agreed() {
         AgreedTime { median_ms: None, .. } => own_ms(),
         agreed => agreed.now_ms(clock::now(), own_ms()),
     }
+}
+
+/// Returns the present time in microseconds since 1970-01-01 UTC.
+pub fn now_us() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let own_us = u64::try_from(since.as_micros()).unwrap_or(u64::MAX);
+    let agreed = agreed();
+    if agreed.median_ms.is_none() {
+        return own_us;
+    }
+    let now = clock::now();
+    match agreed.now_ms(now, own_us / 1000) {
+        now_ms if now_ms == own_us / 1000 => own_us,
+        // The median is the monotonic clock with an offset of whole milliseconds.
+        now_ms => now_ms.saturating_mul(1000).saturating_add(now.0 / 1000 % 1000),
+    }
+}
+
+/// Calls `read`, while [`now_ms`] stands at `at_ms` for this thread. That is the store's clock, so
+/// values expire by `at_ms`. Merges remove them only a minute after their end.
+pub fn as_of<T>(at_ms: u64, read: impl FnOnce() -> T) -> T {
+    /// Lets the clock go on, also after a panic.
+    struct Release(Option<u64>);
+    impl Drop for Release {
+        fn drop(&mut self) {
+            HELD_MS.set(self.0);
+        }
+    }
+    let _release = Release(HELD_MS.replace(Some(at_ms)));
+    read()
 }
 
 /// Returns the time up to which merges may remove expired values.

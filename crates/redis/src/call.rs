@@ -10,6 +10,7 @@ use crate::change::{Change, Current};
 use crate::collection::LEAF_LEN_MAX;
 use crate::command::{Command, Run, Wait, flag};
 use crate::listings::{self, Listings};
+use crate::run_time::RunTime;
 use crate::table;
 
 /// The version of Redis whose replies are given. Clients choose their commands by it.
@@ -60,8 +61,10 @@ impl From<String> for Failure {
 /// What a command needs to know besides its arguments.
 #[derive(Clone, Copy, Debug)]
 pub struct CallContext {
-    /// The time at which the command arrived, in milliseconds since 1970-01-01 UTC.
+    /// The time of the command's arrival, or of its run, in milliseconds since 1970-01-01 UTC.
     pub now_ms: u64,
+    /// What `TIME` shows during its run, in microseconds.
+    pub(crate) shown_us: u64,
     /// The protocol of its reply.
     pub protocol: Protocol,
     /// Whether a script that passes the short time limit runs again with a longer one.
@@ -89,6 +92,7 @@ impl CallContext {
         let (protocol, find) = (Protocol::Resp2, table::find);
         Self {
             now_ms: 0,
+            shown_us: 0,
             protocol,
             may_run_long: false,
             database: 0,
@@ -334,6 +338,16 @@ impl<'a> Call<'a> {
     pub(crate) fn to_owned(&self) -> Call<'static> {
         let args = self.args.iter().map(|arg| Cow::Owned(arg.to_vec())).collect();
         Call { command: self.command, args, cx: self.cx, script: self.script.clone() }
+    }
+
+    /// Returns the call with the time of a run. Most run in the millisecond of their arrival.
+    pub(crate) fn at(&self, RunTime { now_ms, shown_us }: RunTime) -> Cow<'_, Call<'_>> {
+        if now_ms == self.cx.now_ms && !self.command.is(flag::SCRIPT | flag::SHOWS_TIME) {
+            return Cow::Borrowed(self);
+        }
+        let args = self.args.iter().map(|arg| Cow::Borrowed(&**arg)).collect();
+        let cx = CallContext { now_ms, shown_us, ..self.cx };
+        Cow::Owned(Call { command: self.command, args, cx, script: self.script.clone() })
     }
 
     /// Runs a command for one key: appends the reply to `out`, and returns the key's change.

@@ -66,6 +66,8 @@ pub(crate) mod flag {
     pub(crate) const DELETES: u32 = 1 << 17;
     /// Only the primary of its key may answer it.
     pub(crate) const AT_PRIMARY: u32 = 1 << 18;
+    /// It is `TIME`.
+    pub(crate) const SHOWS_TIME: u32 = 1 << 19;
     /// It clears the slot at the position in argument 2.
     pub(crate) const CLEARS: u32 = 1 << 20;
     /// Its function for one key also takes the head of a collection.

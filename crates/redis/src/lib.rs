@@ -15,7 +15,7 @@
 //! | `call` | a command with its arguments |
 //! | `session`, `permissions` | a connection: checks commands, and queues those of a transaction |
 //! | `server` | what commands need from the server |
-//! | `request` | a command, a transaction or a script as a function of records |
+//! | `request`, `run_time` | a command, a transaction or a script as a function of records and a time |
 //! | `keyspace`, `overlay`, `change`, `read_cache` | what it reads, and its changes until they are written |
 //! | `collection`, `tree/` | lists, hashes, sets, sorted sets and streams as records; the tree in their pages |
 //! | `forwarded` | a request as servers send it to each other |
@@ -51,6 +51,7 @@ mod permissions;
 pub mod pieces;
 mod read_cache;
 mod request;
+mod run_time;
 mod script_cache;
 mod server;
 mod session;
@@ -79,6 +80,7 @@ pub use keyspace::{REPLY_LEN_MAX, Records, Version};
 pub use mutants::IS_PLANTED;
 pub use permissions::NO_LOGIN;
 pub use request::Request;
+pub use run_time::RunTime;
 pub use server::{CURSOR_END, Facts, KeyPage, Member, Server, Shared};
 pub use session::{Accepted, Session};
 pub use stats::Meter;

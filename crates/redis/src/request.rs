@@ -21,6 +21,7 @@ use crate::listings::Listings;
 use crate::overlay::Overlay;
 use crate::permissions::check_key;
 use crate::read_cache::ReadCache;
+use crate::run_time::{RunTime, write_time};
 
 /// Most keys of a request in a cluster.
 pub(crate) const KEY_COUNT_MAX: usize = 1024;
@@ -65,6 +66,8 @@ pub(crate) struct Transaction<'a> {
 pub(crate) enum Step<'a> {
     Call(Call<'a>),
     Answered(Vec<u8>),
+    /// `TIME`, which shows the time of the run.
+    Time,
 }
 
 impl Version {
@@ -132,9 +135,13 @@ impl<'a> Request<'a> {
         self.call.args
     }
 
+    fn steps(&self) -> impl Iterator<Item = &Step<'a>> {
+        self.transaction.iter().flat_map(|transaction| &transaction.steps)
+    }
+
     /// Returns the commands that it executes.
     pub(crate) fn calls(&self) -> impl Iterator<Item = &Call<'a>> {
-        let steps = self.transaction.iter().flat_map(|transaction| &transaction.steps);
+        let steps = self.steps();
         let queued =
             steps.filter_map(|step| if let Step::Call(call) = step { Some(call) } else { None });
         self.transaction.is_none().then_some(&self.call).into_iter().chain(queued)
@@ -157,7 +164,7 @@ impl<'a> Request<'a> {
     /// names, so the user must have permission for that.
     #[must_use]
     pub fn may_be_forwarded(&self) -> bool {
-        if self.call.listings().is_some() {
+        if self.call.listings().is_some() || self.steps().any(|step| matches!(step, Step::Time)) {
             return false;
         }
         let Scope::Any(Some(login)) = &self.scope else { return true };
@@ -295,12 +302,20 @@ impl<'a> Request<'a> {
         }
     }
 
+    /// Returns how many successive microseconds a run may show: one for each script and `TIME`.
+    #[must_use]
+    pub fn shown_time_count(&self) -> usize {
+        let script_count = self.calls().filter(|call| call.is_script()).count();
+        script_count + self.steps().filter(|step| matches!(step, Step::Time)).count()
+    }
+
     /// Returns it with its own copy of the arguments.
     #[must_use]
     pub fn to_owned(&self) -> Request<'static> {
         let own = |step: &Step<'_>| match step {
             Step::Call(call) => Step::Call(call.to_owned()),
             Step::Answered(reply) => Step::Answered(reply.clone()),
+            Step::Time => Step::Time,
         };
         let transaction = self.transaction.as_deref().map(|Transaction { watched, steps }| {
             Box::new(Transaction {
@@ -324,16 +339,22 @@ impl<'a> Request<'a> {
         self.call.change(current, out);
     }
 
-    /// Runs it: gives its changes to `records`, and appends the reply. Returns what others must hear of.
+    /// [Runs](Self::run_at) it at the time of its arrival.
     pub fn run(&self, records: &mut dyn Records, out: &mut Vec<u8>) -> Notices {
+        self.run_at(RunTime::at_ms(self.now_ms()), records, out)
+    }
+
+    /// Runs it: gives its changes to `records`, and appends the reply. Returns what others must hear of.
+    /// `records` must have all values that are live at `time`.
+    pub fn run_at(&self, time: RunTime, records: &mut dyn Records, out: &mut Vec<u8>) -> Notices {
         let mut notices = Notices::default();
         let (begin, CallContext { protocol, .. }) = (out.len(), self.call.cx);
         let ran = match self.call.command.run {
-            Run::One(_) if !self.is_blind() => self.run_simple(records, out),
+            Run::One(_) if !self.is_blind() => self.run_simple(time, records, out),
             _ if self.calls().any(Call::is_script) => {
-                share_time(|| self.run_steps(records, out, &mut notices))
+                share_time(|| self.run_steps(time, records, out, &mut notices))
             }
-            _ => self.run_steps(records, out, &mut notices),
+            _ => self.run_steps(time, records, out, &mut notices),
         };
         if let Err(Failure(text)) = ran {
             out.truncate(begin);
@@ -350,18 +371,23 @@ impl<'a> Request<'a> {
     }
 
     /// Runs a command for one key, which needs no overlay.
-    fn run_simple(&self, records: &mut dyn Records, out: &mut Vec<u8>) -> Outcome<()> {
+    fn run_simple(
+        &self,
+        time: RunTime,
+        records: &mut dyn Records,
+        out: &mut Vec<u8>,
+    ) -> Outcome<()> {
         let (key, mut written) = (self.key(), None);
         records.read(key, &mut |current| {
-            written = self.call.change(current, out).into_written(current)
+            written = self.call.at(time).change(current, out).into_written(current)
         })?;
         written.into_iter().for_each(|written| records.write(key, written));
         Ok(())
     }
 
     /// Returns the version of its key, for `WATCH`.
-    fn version_in(&self, records: &mut dyn Records) -> Outcome<Version> {
-        let mut version = records.version(self.key(), self.now_ms())?;
+    fn version_in(&self, records: &mut dyn Records, now_ms: u64) -> Outcome<Version> {
+        let mut version = records.version(self.key(), now_ms)?;
         if !version.is_live {
             version.number = version.number.max(records.mark(self.key()));
         }
@@ -370,18 +396,20 @@ impl<'a> Request<'a> {
 
     fn run_steps(
         &self,
+        time: RunTime,
         records: &mut dyn Records,
         out: &mut Vec<u8>,
         notices: &mut Notices,
     ) -> Outcome<()> {
-        let CallContext { now_ms, protocol, .. } = self.call.cx;
+        let now_ms = time.now_ms;
+        let protocol = self.call.protocol();
         if self.call.command.is(flag::CLEARS) {
             records.write(self.call.key(), None);
             Writer::new(out, protocol).simple("OK");
             return Ok(());
         }
         if self.call.command.is(flag::AT_PRIMARY) {
-            Writer::new(out, protocol).bulk(self.version_in(records)?.to_text());
+            Writer::new(out, protocol).bulk(self.version_in(records, now_ms)?.to_text());
             return Ok(());
         }
         for (key, version) in self.transaction.iter().flat_map(|transaction| &transaction.watched) {
@@ -397,6 +425,18 @@ impl<'a> Request<'a> {
         {
             return Ok(());
         }
+        self.run_on_overlay(time, records, out, notices)
+    }
+
+    /// Executes its commands, and gives their changes to `records` if the run counts.
+    fn run_on_overlay(
+        &self,
+        mut time: RunTime,
+        records: &mut dyn Records,
+        out: &mut Vec<u8>,
+        notices: &mut Notices,
+    ) -> Outcome<()> {
+        let protocol = self.call.protocol();
         let is_declared = matches!(self.scope, Scope::Declared);
         let has_script = self.calls().any(Call::is_script);
         let may_stray = self.calls().any(|call| call.command.is(flag::ANY_KEYS));
@@ -422,11 +462,13 @@ impl<'a> Request<'a> {
         };
         self.call.listings().inspect(|listings| listings.begin_run());
         match &self.transaction {
-            None => run(&self.call, out),
+            None => run(&self.call.at(time), out),
             Some(transaction) => {
                 Writer::new(out, protocol).array(transaction.steps.len());
                 transaction.steps.iter().for_each(|step| match step {
-                    Step::Call(call) => run(call, out),
+                    Step::Call(call) if call.is_script() => run(&call.at(time.take()), out),
+                    Step::Call(call) => run(&call.at(time), out),
+                    Step::Time => write_time(time.take().shown_us, &mut Writer::new(out, protocol)),
                     Step::Answered(reply) => out.extend_from_slice(reply),
                 });
             }

@@ -9,6 +9,7 @@ use crate::call::Outcome;
 use crate::clients::Clients;
 use crate::exchange::Exchange;
 use crate::request::Request;
+use crate::run_time::RunTime;
 use crate::script_cache::ScriptCache;
 use crate::stats::Stats;
 use crate::subscriptions::{Outlet, Registry};
@@ -132,6 +133,11 @@ pub trait Server {
     /// [Waits](Self::wait) until the alarm rings, at most for `limit`.
     fn await_alarm(&mut self, alarm: &Alarm, limit: Duration) -> u64 {
         self.wait(&mut || _ = alarm.wait(limit))
+    }
+
+    /// Returns the present time for a `TIME` that is no part of a request.
+    fn take_time(&mut self) -> RunTime {
+        RunTime::at_ms(self.wait(&mut || {}))
     }
 
     /// Returns the time by which blocked clients go.

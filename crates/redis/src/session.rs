@@ -227,6 +227,11 @@ impl Session {
         let begin = out.len();
         let writer = &mut Writer::new(out, self.cx.protocol);
         let answered = match call.command.run {
+            Run::Plain(run) if call.command.is(flag::SHOWS_TIME) => {
+                // The scripts before it in its pipeline must get earlier times.
+                server.settle();
+                run(&call.at(server.take_time()), writer)
+            }
             Run::Plain(run) => run(call, writer),
             _ if call.command.is(flag::CLUSTER) && !server.facts().is_cluster => {
                 Err("ERR This instance has cluster support disabled".into())

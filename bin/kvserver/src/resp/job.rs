@@ -6,13 +6,14 @@ use std::time::Duration;
 use bitcask::Found;
 use cluster::router::{self, Access};
 use cluster::txn::Plan;
-use cluster::{Compute, NewState, Records, Refusal, SlotId, Update};
+use cluster::{Compute, Records, SlotId, Update};
 use names::token_of;
-use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, Task};
-use redis::{Current, Failure, Notices, Request, Version, Written};
+use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, Task, wall_clock};
+use redis::{Current, Notices, Request, RunTime};
 
 use super::forwarded::{read_outcome, write_request};
-use super::replies::refusal_text;
+use super::run_time;
+use super::stored::Stored;
 
 /// Length of most replies to writes, such as numbers. A [`cluster::Reply`] has room for so many.
 const SHORT_REPLY_LEN: usize = 16;
@@ -26,6 +27,8 @@ pub(super) struct Job<'a> {
     pub(super) request: Request<'a>,
     pub(super) command: router::Command,
     is_retry: bool,
+    /// The time that its transaction has fixed. At a primary each run takes its own.
+    fixed_time: Option<RunTime>,
     /// Where the replies end, in its window's `texts`, that come before its own.
     pub(super) text_end: usize,
     /// Whether the client wants no reply.
@@ -50,7 +53,7 @@ impl<'a> Job<'a> {
             is_spanning: !request.is_simple()
                 && node.is_spanning(request.keys(), request.may_be_forwarded()),
         };
-        Self { request, command, is_retry: false, text_end: 0, is_silent: false }
+        Self { request, command, is_retry: false, fixed_time: None, text_end: 0, is_silent: false }
     }
 
     /// Returns whether it needs a transaction, and could also be executed key by key.
@@ -124,6 +127,10 @@ impl Routable for Job<'_> {
         self.request.set_time(now_ms);
     }
 
+    fn fix_time(&mut self, now_us: u64) {
+        self.fixed_time = Some(run_time::take(now_us, self.request.shown_time_count()));
+    }
+
     fn plan(&self) -> Plan {
         let keys = self.request.valid_keys().map(Into::into).collect();
         let (is_blind, is_write) = (self.request.is_blind(), self.request.is_write());
@@ -142,6 +149,7 @@ impl Program for Job<'_> {
             request: self.request.to_owned(),
             command,
             is_retry,
+            fixed_time: None,
             text_end,
             is_silent,
         }))
@@ -155,7 +163,11 @@ impl Compute for Job<'_> {
 
     fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
         let mut reply = Vec::with_capacity(SHORT_REPLY_LEN);
-        self.request.run(&mut Stored(records), &mut reply).around(reply)
+        let present = || run_time::take(wall_clock::now_us(), self.request.shown_time_count());
+        let time = self.fixed_time.unwrap_or_else(present);
+        let must_check_expiry = self.fixed_time.is_none() && !self.request.is_simple();
+        let mut stored = Stored { records, now_ms: time.now_ms, must_check_expiry };
+        self.request.run_at(time, &mut stored, &mut reply).around(reply)
     }
 
     fn is_script(&self) -> bool {
@@ -178,44 +190,5 @@ impl Compute for Job<'_> {
 
     fn reply_of(&self, code: i64) -> Vec<u8> {
         format!(":{code}\r\n").into_bytes()
-    }
-}
-
-/// The state machine's records, as commands see them.
-struct Stored<'a>(&'a mut dyn Records);
-
-fn failure(refusal: Refusal) -> Failure {
-    refusal_text(refusal).into()
-}
-
-impl redis::Records for Stored<'_> {
-    fn read(
-        &mut self,
-        key: &[u8],
-        look: &mut dyn FnMut(Option<Current<'_>>),
-    ) -> redis::Outcome<()> {
-        let mut convert = |current: Option<cluster::Current<'_>>| {
-            look(current.map(|it| Current { value: it.value, expires_at_ms: it.expires_at_ms }));
-        };
-        self.0.read(self.0.slot_of(key), key, &mut convert).map_err(failure)
-    }
-
-    fn version(&mut self, key: &[u8], now_ms: u64) -> redis::Outcome<Version> {
-        let newest = self.0.newest(self.0.slot_of(key), key, now_ms).map_err(failure)?;
-        Ok(newest
-            .map_or_else(Version::default, |it| Version { number: it.lsn.0, is_live: it.is_live }))
-    }
-
-    fn write(&mut self, key: &[u8], written: Written) {
-        let value = |(value, expires_at_ms)| NewState::Value { value, expires_at_ms };
-        self.0.write(self.0.slot_of(key), key, written.map_or(NewState::Absent, value));
-    }
-
-    fn mark(&self, key: &[u8]) -> u64 {
-        self.0.commit_point(self.0.slot_of(key)).0
-    }
-
-    fn leave(&mut self) -> bool {
-        self.0.leave()
     }
 }

@@ -5,6 +5,7 @@
 //! | `session` | a connection: finds commands, and has the crate `redis` accept them |
 //! | `window` | collects its requests, executes them together, and sends the replies in order |
 //! | `job` | a request as the node sees it |
+//! | `run_time`, `stored` | the time of its run, and the records at that time |
 //! | `server` | what commands such as `SCAN` and `INFO` need from this server and the others |
 //! | `forwarded` | requests between servers, and the connections on which they arrive |
 //! | `messages` | how messages and hints reach subscribers and other servers |
@@ -16,10 +17,12 @@ mod forwarded;
 mod job;
 mod messages;
 mod replies;
+mod run_time;
 mod scheduling;
 mod server;
 mod service;
 mod session;
+mod stored;
 mod window;
 
 pub(crate) use forwarded::ForwardedSession;

@@ -15,12 +15,13 @@ use cluster::router::{self, Access};
 use cluster::{Refusal, Reply, SlotId};
 use names::token_of;
 use node::{Attempt, Client, Node, Outcome, Pipeline, Routable, Task};
-use redis::{Exchange, Facts, Failure, KeyPage, Member, Request};
+use redis::{Exchange, Facts, Failure, KeyPage, Member, Request, RunTime};
 use resp::{Arg, Protocol, Writer, parse_integer, read_reply};
 
 use super::forwarded::{AGAIN, read_outcome, write_request};
 use super::messages::Outlet;
 use super::replies::refusal_text;
+use super::run_time;
 use super::window::Window;
 use crate::context::ServerContext;
 use crate::info::resident_len;
@@ -286,6 +287,10 @@ impl redis::Server for Window<'_, '_> {
         self.connection.meter.start();
         self.connection.pipeline.resume();
         node::wall_clock::now_ms()
+    }
+
+    fn take_time(&mut self) -> RunTime {
+        run_time::take(node::wall_clock::now_us(), 1)
     }
 
     fn has_client_ended(&self) -> bool {

@@ -151,6 +151,15 @@ impl Store {
         Ok(until_ms.is_some_and(|ms| ms == u64::MAX || ms > self.engine.config.clock.now_ms()))
     }
 
+    /// Returns when the value of `key` expires or has expired, if it does. It reads no file.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
+        let hash = self.engine.keydir.hash(key);
+        let until_ms = self.engine.keydir.lock(slot).table.lives_until_ms(hash, key);
+        until_ms.filter(|until_ms| *until_ms != u64::MAX)
+    }
+
     /// Returns the slot's unreserved keys whose values have not expired, in no order. It reads no file.
     #[must_use]
     pub fn keys(&self, slot: SlotId) -> Vec<Vec<u8>> {

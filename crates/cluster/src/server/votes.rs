@@ -12,6 +12,7 @@
 use crate::codec::Wire as _;
 use crate::event::{Ask, OpId, Outcome, Refusal, Reply};
 use crate::ledger::{self, PLACE_COUNT_MAX, Vote, commit_key, vote_key};
+use crate::level::Level;
 use crate::lock_table::{Committed, LockTable, OpenVote, fill, free_place};
 use crate::replica::Waiter;
 use crate::rules::pages;
@@ -148,9 +149,34 @@ impl Server {
         if let Some(len) = read.len_max.and_then(|max| Some(lens.sum()).filter(|len| *len > max)) {
             return Ok(Answer::Large(len));
         }
-        let find =
-            |key: &Bytes| self.find(slot, key, (read.len_max.is_some(), read.now_ms), storage);
+        let find = |key: &Bytes| self.find_for(read, slot, key, storage);
         Ok(Answer::Found(read.keys.iter().map(find).collect::<Result<_, _>>()?, self.age_max))
+    }
+
+    /// Returns the newest state of a key, with what a coordinator needs to let it expire by the
+    /// time of its run (R40).
+    fn find_for(
+        &self,
+        read: &Read,
+        slot: SlotId,
+        key: &[u8],
+        storage: &mut dyn Storage,
+    ) -> Result<Found, Refusal> {
+        let wants_value = read.len_max.is_some();
+        let mut found = self.find(slot, key, (wants_value, read.now_ms), storage)?;
+        let is_pending = || self.replica(slot).is_none_or(|it| it.pending.newest(key).is_some());
+        // An older coordinator would write an expired value back.
+        if found.value.is_some() || self.map.level() < Level::ZONES || is_pending() {
+            return Ok(found);
+        }
+        let expires_at_ms = storage.expires_at_ms(slot, key);
+        if found.is_live {
+            found.expires_at_ms = expires_at_ms;
+        } else if wants_value && expires_at_ms.is_some_and(|at_ms| at_ms > read.now_ms) {
+            found.value = storage.read(slot, key).ok_or(Refusal::Broken)?.value;
+            found.expires_at_ms = expires_at_ms;
+        }
+        Ok(found)
     }
 
     /// Returns the newest state of a key. A pending value expires by `now_ms`.

@@ -100,7 +100,7 @@ pub enum Action {
     Tell(SlotId, Step),
     /// Give the update to [`Transaction::run`](super::Transaction::run), and report [`Event::Ran`].
     Run {
-        /// The time of day for the update. It is the same for all runs of an attempt.
+        /// The time of day for the update. It stays the same once the attempt has read a key.
         now_ms: u64,
         /// Whether it gets the long time limit.
         is_long: bool,

@@ -60,6 +60,8 @@ pub struct Transaction {
     is_long: bool,
     /// How often it names one key at most. Its reply may have that key's value as often.
     use_count_max: usize,
+    /// Undeclared keys whose expiry has ended an attempt. Later ones read them at their start.
+    early_keys: BTreeSet<Bytes>,
     attempt: Attempt,
     /// The steps of the present round that are not answered: where each went, and the keys that it reads.
     open: BTreeMap<SlotId, (ServerId, Vec<Bytes>)>,
@@ -82,7 +84,11 @@ struct Attempt {
     wanted: Vec<Bytes>,
     page_count: usize,
     pages_len: usize,
+    /// The time of its runs, from when it has read its first keys.
     now_ms: Option<u64>,
+    has_new_time: bool,
+    /// The keys whose values were live at that time, and had expired when they were read.
+    expired: BTreeSet<Bytes>,
     /// The run that counts.
     ran: Option<Ran>,
     commit: Option<(SlotId, Commit)>,
@@ -136,6 +142,7 @@ impl Transaction {
             attempt_count: 0,
             first_age: 0,
             is_long: false,
+            early_keys: BTreeSet::new(),
             attempt: Attempt::default(),
             open: BTreeMap::new(),
             round: 0,
@@ -149,6 +156,12 @@ impl Transaction {
         let first = self.plan.keys.first().map_or(&[][..], |key| key);
         let limits = (self.key_count_max(), self.is_long);
         fetched::run(compute, (&self.attempt.fetched, map.ring()), first, limits)
+    }
+
+    /// Returns whether the last [`Action::Run`] has the present time, and not an earlier run's.
+    #[must_use]
+    pub fn has_new_time(&self) -> bool {
+        self.attempt.has_new_time
     }
 
     /// Returns the steps that renew its locks. During a long run the host sends them by itself.
@@ -199,10 +212,11 @@ impl Transaction {
         let locks = needs_locks.then_some((name, age));
         self.attempt = Attempt { locks, renewed_at: cx.now, ..Attempt::default() };
         self.attempt_count += 1;
-        let keys: BTreeSet<_> = self.plan.keys.iter().cloned().collect();
+        let mut keys: BTreeSet<_> = self.plan.keys.iter().cloned().collect();
         if keys.len() > self.key_count_max() {
             return self.refuse(Refusal::TooManyKeys, cx);
         }
+        keys.extend(self.early_keys.iter().cloned());
         self.fetch(keys, !self.plan.is_blind, cx);
     }
 
@@ -218,8 +232,9 @@ impl Transaction {
         let share = |len: usize| (len / self.use_count_max / keys.len().max(1)).max(SLOT_LEN_MIN);
         let len_max = self.plan.small_len_max.map_or(self.read_len_max(), share);
         let lifetime_ms = millis(LOCK_LIFETIME);
+        let now_ms = self.attempt.now_ms.unwrap_or(cx.view.now_ms);
         let step = |(slot, keys)| {
-            let (len_max, now_ms) = (wants_values.then_some(len_max as u64), cx.view.now_ms);
+            let len_max = wants_values.then_some(len_max as u64);
             let read = Read { keys, len_max, now_ms };
             let Some((name, age)) = self.attempt.locks else { return (slot, Step::Look(read)) };
             let is_first = self.attempt.slots.insert(slot);
@@ -288,9 +303,9 @@ impl Transaction {
                 let pages = keys.iter().zip(&found).filter(|(key, _)| !stands_for_itself(key));
                 let values = pages.filter_map(|(_, found)| found.value.as_ref());
                 self.attempt.pages_len += values.map(|value| value.len()).sum::<usize>();
-                self.attempt
-                    .fetched
-                    .extend(keys.into_iter().zip(found.into_iter().map(|it| (slot, it))));
+                for (key, found) in keys.into_iter().zip(found) {
+                    self.attempt.keep(slot, key, found);
+                }
             }
             (Answer::Found(found, _), Phase::Checking) if found.len() == keys.len() => {
                 if !keys.iter().zip(&found).all(|(key, found)| self.attempt.is_same(key, found)) {
@@ -358,7 +373,7 @@ impl Transaction {
             Phase::Reading if self.attempt.ran.is_some() => self.conclude(cx),
             Phase::Reading => {
                 self.phase = Phase::Running;
-                let now_ms = *self.attempt.now_ms.get_or_insert(cx.view.now_ms);
+                let now_ms = self.attempt.time_of_run(cx.view.now_ms);
                 let is_long = self.is_long || page_count > ROUND_PAGE_COUNT;
                 cx.actions.push(Action::Run { now_ms, is_long });
             }
@@ -403,6 +418,10 @@ impl Transaction {
         let is_batch = ran.used.len() > 1 || self.plan.reply_until_ms.is_some();
         if ran.wants_time {
             self.is_long = true;
+            self.begin_attempt(cx);
+        } else if ran.edits.iter().any(|(_, edit)| self.attempt.expired.contains(&edit.key)) {
+            // Readers may have seen that value go, so it must not come back (R40).
+            self.early_keys.append(&mut self.attempt.expired);
             self.begin_attempt(cx);
         } else if ran.is_over {
             self.refuse(Refusal::TooManyKeys, cx);
@@ -522,6 +541,27 @@ impl Transaction {
 }
 
 impl Attempt {
+    /// Returns the time for a run. It is fixed after the first locks, so that requests for one key
+    /// get their times in the order of their commits.
+    fn time_of_run(&mut self, now_ms: u64) -> u64 {
+        self.has_new_time = self.now_ms.is_none();
+        if self.fetched.is_empty() { now_ms } else { *self.now_ms.get_or_insert(now_ms) }
+    }
+
+    /// Keeps the state of a key as it was at the time of the runs.
+    fn keep(&mut self, slot: SlotId, key: Bytes, mut found: Found) {
+        if !found.is_live && found.value.is_some() {
+            if self.now_ms.is_some() {
+                found.is_live = true;
+                self.expired.insert(key.clone());
+            } else {
+                // That time is still to come.
+                found.value = None;
+            }
+        }
+        self.fetched.insert(key, (slot, found));
+    }
+
     /// Returns whether a key is as it was when it was first read.
     fn is_same(&self, key: &Bytes, found: &Found) -> bool {
         let state = |found: &Found| (found.version, found.is_live);

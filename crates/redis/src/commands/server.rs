@@ -4,8 +4,9 @@ use resp::{Writer, parse_integer};
 
 use crate::call::{Call, Failure, Outcome, REDIS_VERSION, count};
 use crate::command::Run::{Plain, Session};
-use crate::command::{Command, command};
+use crate::command::{Command, command, flag};
 use crate::glob;
+use crate::run_time::write_time;
 use crate::session::Context;
 use crate::stats::{SLOW, SLOW_COUNT_MAX};
 use crate::subscriptions::Kind;
@@ -18,7 +19,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("slowlog|get", -2, "admin loading stale", (0, 0, 0), Session(slowlog_get), "server 2.2.12", "Returns the latest slow commands"),
     command("slowlog|len", 2, "admin loading stale", (0, 0, 0), Session(slowlog_len), "server 2.2.12", "Counts the entries of the slow log"),
     command("slowlog|reset", 2, "admin loading stale", (0, 0, 0), Session(slowlog_reset), "server 2.2.12", "Empties the slow log"),
-    command("time", 1, "loading stale fast", (0, 0, 0), Plain(time), "server 2.6.0", "Returns the time"),
+    command("time", 1, "loading stale fast", (0, 0, 0), Plain(time), "server 2.6.0", "Returns the time").with(flag::SHOWS_TIME),
     command("wait", 3, "noscript", (0, 0, 0), Session(wait), "generic 3.0.0", "Returns how many other servers have all writes"),
 ];
 
@@ -157,9 +158,7 @@ fn config(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
 }
 
 fn time(call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    out.array(2);
-    out.bulk((call.cx.now_ms / 1000).to_string());
-    out.bulk((call.cx.now_ms % 1000 * 1000).to_string());
+    write_time(call.cx.shown_us, out);
     Ok(())
 }
 

@@ -152,6 +152,10 @@ fn exec(call: &Call<'_>, cx: &mut Context<'_>, _: &mut Writer<'_>) -> Outcome<()
 /// script counts against `free_len`, since a short request can name a long script.
 fn step_of(mut call: Call<'static>, cx: &mut Context<'_>, free_len: &mut usize) -> Step<'static> {
     let mut reply = Vec::new();
+    // Such a step needs a transaction, which a cluster of a lower format level may not have.
+    if call.command.is(flag::SHOWS_TIME) && call.cx.has_collections {
+        return Step::Time;
+    }
     if !call.command.needs_keys() {
         cx.session.answer(&call, cx.server, &mut reply);
         return Step::Answered(reply);

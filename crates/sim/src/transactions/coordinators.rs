@@ -52,11 +52,15 @@ pub struct Look {
     read: Read,
 }
 
-/// Returns the published state of a key; `None` if it cannot be read.
-fn find(disk: &dyn Disk, slot: SlotId, key: &[u8], wants_value: bool) -> Option<Found> {
+/// Returns the published state of a key; `None` if the primary must be asked.
+fn find(disk: &dyn Disk, slot: SlotId, key: &[u8], read: &Read) -> Option<Found> {
+    let wants_value = read.len_max.is_some();
     let newest = disk.newest(slot, key);
     let version = cluster::Entry::version(newest, || disk.horizon(slot));
     let found = Found { version, is_live: newest.is_some_and(|it| it.is_live), ..Found::default() };
+    if !found.is_live && wants_value && disk.expires_at_ms(slot, key) > Some(read.now_ms) {
+        return None;
+    }
     if !found.is_live || !wants_value {
         return Some(found);
     }
@@ -226,7 +230,7 @@ impl World {
         let Some(machine) = host.machine.as_ref() else { return };
         host.disk.set_clock(self.now / MS);
         let permit = machine.permits().snapshot(id.slot, host.local(self.now));
-        let find = |key: &Bytes| find(&*host.disk, id.slot, key, read.len_max.is_some());
+        let find = |key: &Bytes| find(&*host.disk, id.slot, key, &read);
         match permit.and_then(|_| read.keys.iter().map(find).collect()) {
             Some(found) => {
                 tell!(self, "s{} looks by its permit: {found:?}", node + 1);

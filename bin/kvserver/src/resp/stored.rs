@@ -1,0 +1,78 @@
+//! The state machine's records, as the commands of one run see them: all expire by its time (R40).
+
+use cluster::{Entry, NewState, Records, Refusal, SlotId};
+use node::wall_clock;
+use redis::{Current, Failure, Version, Written};
+
+use super::replies::refusal_text;
+
+/// The records of one run.
+pub(super) struct Stored<'a> {
+    pub(super) records: &'a mut dyn Records,
+    /// The time of the run.
+    pub(super) now_ms: u64,
+    /// Whether it may take long, and no vote will check for values that have expired meanwhile.
+    pub(super) must_check_expiry: bool,
+}
+
+fn failure(refusal: Refusal) -> Failure {
+    refusal_text(refusal).into()
+}
+
+impl Stored<'_> {
+    fn newest(&mut self, slot: SlotId, key: &[u8], at_ms: u64) -> Result<Option<Entry>, Refusal> {
+        wall_clock::as_of(at_ms, || self.records.newest(slot, key, at_ms))
+    }
+
+    /// Returns whether a write gives a live value to a key that has expired during the run.
+    fn revives(&mut self, slot: SlotId, key: &[u8], written: &Written) -> bool {
+        let Some((_, expires_at_ms)) = written else { return false };
+        let begun_ms = self.now_ms;
+        let ended_ms = wall_clock::now_ms();
+        if ended_ms <= begun_ms || expires_at_ms.is_some_and(|at_ms| at_ms <= ended_ms) {
+            return false;
+        }
+        let mut is_live_at =
+            |at_ms| matches!(self.newest(slot, key, at_ms), Ok(Some(entry)) if entry.is_live);
+        !is_live_at(ended_ms) && is_live_at(begun_ms)
+    }
+}
+
+impl redis::Records for Stored<'_> {
+    fn read(
+        &mut self,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> redis::Outcome<()> {
+        let mut convert = |current: Option<cluster::Current<'_>>| {
+            look(current.map(|it| Current { value: it.value, expires_at_ms: it.expires_at_ms }));
+        };
+        let slot = self.records.slot_of(key);
+        let read = || self.records.read(slot, key, &mut convert);
+        wall_clock::as_of(self.now_ms, read).map_err(failure)
+    }
+
+    fn version(&mut self, key: &[u8], now_ms: u64) -> redis::Outcome<Version> {
+        let newest = self.newest(self.records.slot_of(key), key, now_ms).map_err(failure)?;
+        Ok(newest
+            .map_or_else(Version::default, |it| Version { number: it.lsn.0, is_live: it.is_live }))
+    }
+
+    fn write(&mut self, key: &[u8], written: Written) {
+        let slot = self.records.slot_of(key);
+        if self.must_check_expiry && !names::is_page(key) && self.revives(slot, key, &written) {
+            // Readers may have seen the value go, so the request runs again at a later time.
+            self.records.leave();
+        }
+        let value = |(value, expires_at_ms)| NewState::Value { value, expires_at_ms };
+        self.records.write(slot, key, written.map_or(NewState::Absent, value));
+    }
+
+    fn mark(&self, key: &[u8]) -> u64 {
+        self.records.commit_point(self.records.slot_of(key)).0
+    }
+
+    fn leave(&mut self) -> bool {
+        self.records.leave()
+    }
+}
