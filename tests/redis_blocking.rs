@@ -147,3 +147,26 @@ fn a_wait_is_neither_idle_nor_slow_and_ends_on_request_or_with_the_server() {
     assert!(server.terminate().success() && !server.log().contains("did not end"));
     assert!({ last.0 }.try_reply().is_err());
 }
+
+#[test]
+fn a_reader_of_new_entries_waits_through_an_outage_and_a_failed_watch_aborts_its_transaction() {
+    let mut cluster = Setup::of(2).with_ecs(&["--replicas", "1"]).start();
+    let primary = cluster.primary("s");
+    let own = 1 - primary;
+    let [mut reader, mut hasty, mut watcher, mut repeater] =
+        [(); 4].map(|()| Resp::connect(cluster.servers[own].address()));
+    assert_eq!(reader.last_of("XADD s * f old,XLEN s"), ":1");
+    cluster.servers[primary].kill();
+    reader.send_together(&["XREAD BLOCK 0 STREAMS s $".into()]);
+    hasty.send_together(&["XREAD BLOCK 10 STREAMS s $".into()]);
+    repeater.send(&["WATCH", "s"]);
+    assert!(watcher.last_of("WATCH s").starts_with('-') && repeater.gist().starts_with('-'));
+    assert_eq!(hasty.gist(), "*-1");
+    await_blocked(&cluster.servers[own], 1);
+    cluster.servers[primary].start_again();
+    eventually("the slot is back", || !hasty.last_of("XADD s * f new").starts_with('-'));
+    let entries = reader.gist();
+    assert!(entries.ends_with("f new") && !entries.contains("old"), "{entries}");
+    assert_eq!(watcher.last_of("MULTI,DEL s,EXEC"), "*-1");
+    assert_eq!(repeater.last_of("WATCH s,MULTI,DEL s,EXEC"), ":1");
+}

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
 use crate::harness::resp::Resp;
+use crate::harness::shim::Shim;
 use crate::harness::{Cluster, Server, Setup, eventually, figure};
 use crate::redis_scripts::tick_count;
 
@@ -313,4 +314,15 @@ fn every_reply_survives_the_death_of_another_server_r47() {
         }
         is_over.store(true, Ordering::Relaxed);
     });
+}
+
+#[test]
+fn commands_at_a_new_server_wait_for_its_first_map_r48() {
+    let mut cluster = Setup::of(1).with_ecs(&["--replicas", "1"]).start();
+    // A server stores a map before it uses it.
+    let shim = Shim::new();
+    shim.delay_syncs(100);
+    let new = cluster.start_server(shim.launch().with_flags(["--standby".to_owned()]));
+    let mut client = Resp::connect(cluster.servers[new].address());
+    assert_eq!(client.last_of("MULTI,SET a 1,RPUSH q x,EXEC"), "+OK :1");
 }

@@ -126,6 +126,29 @@ impl<'b> Place<'b> {
         Self { blocked, client, alarm }
     }
 
+    /// Replaces the arguments that stand for the present state, and waits for their slots if it
+    /// must. Returns why the wait has ended before that, if it has.
+    fn pin(&self, call: &mut Call<'_>, server: &mut dyn Server) -> Outcome<Option<End>> {
+        let pins = call.command.pins.filter(|_| !mutant!("a stream's end taken anew by each try"));
+        let Some(pins) = pins else { return Ok(None) };
+        let arrived_at_ms = call.cx.now_ms;
+        // Each try waits for seconds itself. A sleep between two would only miss new entries.
+        while let Err(failure) = pins(call, arrived_at_ms, server) {
+            if !is_transient(failure.0.as_bytes()) {
+                return Err(failure);
+            }
+            call.cx.now_ms = server.wait(&mut || {});
+            if server.has_client_ended() {
+                return Ok(Some(End::Closed));
+            }
+            let mut steps = std::iter::repeat_with(|| self.step(server.now()));
+            if let Some(Step::End(end)) = steps.find(|step| !matches!(step, Step::Try(_))) {
+                return Ok(Some(end));
+            }
+        }
+        Ok(None)
+    }
+
     /// Returns the next step. Whatever happens after it rings the alarm.
     fn step(&self, now: Instant) -> Step {
         let mut state = self.blocked.lock();
@@ -199,16 +222,18 @@ impl Session {
     ) -> Outcome<()> {
         server.settle();
         // A client that does not read its earlier replies must not hold up a queue.
-        server.wait(&mut || {});
-        let (mut call, shared) = (call.clone(), Arc::clone(&self.shared));
-        let pins = call.command.pins.filter(|_| !mutant!("a stream's end taken anew by each try"));
-        pins.map_or(Ok(()), |pins| pins(&mut call, server))?;
+        self.cx.now_ms = server.wait(&mut || {});
+        let mut call = Call { cx: self.cx, ..call.clone() };
+        let shared = Arc::clone(&self.shared);
         let early = mutant!("a first try before its client queues")
             .then(|| self.try_keys(&call, None, server));
         let now = server.now();
         let ends_at = if let Wait::For(limit) = wait { now.checked_add(limit) } else { None };
         // It joins before its first try, so that no hint falls between the two.
         let place = Place::take(&shared.blocked, self.registration.info.id, &call, (now, ends_at));
+        if let Some(end) = place.pin(&mut call, server)? {
+            return self.end_wait(end, out);
+        }
         let mut tried = early.unwrap_or_else(|| self.try_keys(&call, None, server));
         let end = loop {
             match tried {
@@ -239,8 +264,13 @@ impl Session {
                 }
             };
         };
+        self.end_wait(end, out)
+    }
+
+    /// Ends a wait that has no result.
+    fn end_wait(&mut self, end: End, out: &mut Vec<u8>) -> Outcome<()> {
         match end {
-            End::TimedOut => Writer::new(out, call.cx.protocol).null_array(),
+            End::TimedOut => Writer::new(out, self.cx.protocol).null_array(),
             End::Unblocked => return Err("UNBLOCKED client unblocked via CLIENT UNBLOCK".into()),
             End::Closed => self.is_closing = true,
         }
@@ -280,7 +310,7 @@ impl Session {
         let reply = server.execute(vec![self.request_of(call, None)]).concat();
         match &reply[..] {
             b"*-1\r\n" | b"$-1\r\n" | b"_\r\n" => Tried::Nothing,
-            _ if is_error(&reply, "TRYAGAIN ") || is_error(&reply, NOT_EXECUTED) => {
+            [b'-', error @ ..] if is_transient(error) => {
                 // Nothing was done, and the client is willing to wait. Its other keys may be served.
                 server.wait(&mut || {});
                 Tried::Nothing
@@ -288,6 +318,11 @@ impl Session {
             _ => Tried::Reply(reply),
         }
     }
+}
+
+/// Returns whether an error says that nothing was done, and that a later try may succeed.
+fn is_transient(error: &[u8]) -> bool {
+    error.starts_with(b"TRYAGAIN ") || error.starts_with(NOT_EXECUTED.as_bytes())
 }
 
 fn is_error(reply: &[u8], beginning: &str) -> bool {

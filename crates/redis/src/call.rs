@@ -44,6 +44,16 @@ impl Failure {
         Self(Cow::Borrowed("ERR this value begins with bytes that are reserved for the servers"));
     /// Clients repeat a command after some other errors by themselves, but not after a plain `ERR`.
     pub(crate) const NOT_ONE_SLOT: Self = Self(Cow::Borrowed(CROSS_SLOT));
+    const NO_COLLECTIONS: Self = Self(Cow::Borrowed(
+        "ERR collections and databases need Ringcask 0.1.6 or later on all servers",
+    ));
+    pub(crate) const NO_MESSAGES: Self =
+        Self(Cow::Borrowed("ERR pub/sub needs Ringcask 0.1.6 or later on all servers"));
+
+    /// Returns whether the cluster's format level is too low (R48). That refuses a whole request.
+    pub(crate) fn is_missing_level(&self) -> bool {
+        *self == Self::NO_COLLECTIONS || *self == Self::NO_MESSAGES
+    }
 }
 
 impl From<&'static str> for Failure {
@@ -125,11 +135,10 @@ impl CallContext {
 
     /// Checks that no server is too old for collections and databases.
     pub(crate) fn check_level(&self) -> Outcome<()> {
-        let text = "ERR collections and databases need Ringcask 0.1.6 or later on all servers";
         if self.has_collections || mutant!("collections below their format level") {
             Ok(())
         } else {
-            Err(text.into())
+            Err(Failure::NO_COLLECTIONS)
         }
     }
 

@@ -76,6 +76,12 @@ pub(crate) mod flag {
     pub(crate) const ANY_KEYS: u32 = 1 << 22;
     /// It chooses the database.
     pub(crate) const SELECTS: u32 = 1 << 23;
+    /// It guards the next transaction.
+    pub(crate) const WATCHES: u32 = 1 << 24;
+    /// It gives the server the script in argument 1.
+    pub(crate) const LOADS_SCRIPT: u32 = 1 << 25;
+    /// It makes the server forget all scripts.
+    pub(crate) const FLUSHES_SCRIPTS: u32 = 1 << 26;
     /// A connection that has subscriptions in RESP2 may give it.
     pub(crate) const FOR_SUBSCRIBERS: u32 = 1 << 30;
     /// It cannot be part of a transaction.
@@ -130,7 +136,8 @@ pub enum Wait {
 pub(crate) type Blocks = fn(&Call<'_>) -> Outcome<Option<Wait>>;
 
 /// Replaces the arguments of a blocking call that stand for the present state, before its first try.
-pub(crate) type Pins = fn(&mut Call<'_>, &mut dyn Server) -> Outcome<()>;
+/// The number is the time of the call's arrival, in milliseconds since 1970-01-01 UTC.
+pub(crate) type Pins = fn(&mut Call<'_>, u64, &mut dyn Server) -> Outcome<()>;
 
 /// A command.
 #[derive(Debug)]

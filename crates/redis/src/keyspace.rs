@@ -73,6 +73,9 @@ pub(crate) trait Keyspace {
     /// Adds the notice of a message. The reply has its number of receivers at `count_offset`.
     fn publish(&mut self, message: Message<'_>, count_offset: Option<usize>) -> Outcome<()>;
 
+    /// Takes a command's error. Some refuse the whole request, even if a script catches them.
+    fn note_failure(&mut self, failure: &Failure);
+
     /// Marks the present state, so that the changes that follow can be undone. Marks do not nest.
     fn set_savepoint(&mut self);
 
@@ -122,6 +125,10 @@ impl<C: Fn(&[u8]) -> Outcome<()>> Keyspace for Guarded<'_, C> {
         self.keyspace.publish(message, None)
     }
 
+    fn note_failure(&mut self, failure: &Failure) {
+        self.keyspace.note_failure(failure);
+    }
+
     fn set_savepoint(&mut self) {
         self.keyspace.set_savepoint();
     }
@@ -147,7 +154,7 @@ pub(crate) fn execute(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Ve
             Err(format!("ERR {} is not supported in scripts", call.command.name).into())
         }
     });
-    if let Err(Failure(text)) = done {
+    if let Err(Failure(text)) = done.inspect_err(|failure| keyspace.note_failure(failure)) {
         out.truncate(begin);
         Writer::new(out, call.cx.protocol).error(text.as_bytes());
     }

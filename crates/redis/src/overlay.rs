@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::call::Outcome;
+use crate::call::{Failure, Outcome};
 use crate::change::{Change, Current, Edit, Written};
 use crate::envelope::Notice;
 use crate::keyspace::{Keyspace, Look};
@@ -25,6 +25,8 @@ pub(crate) struct Overlay<'a> {
     len_max: usize,
     notices: Vec<Notice>,
     savepoint: Option<Savepoint>,
+    /// Why none of the changes may be written.
+    pub(crate) refusal: Option<Failure>,
 }
 
 /// The way back to an earlier state of the changes.
@@ -66,6 +68,7 @@ impl<'a> Overlay<'a> {
             len_max,
             notices: Vec::new(),
             savepoint: None,
+            refusal: None,
         }
     }
 
@@ -189,6 +192,12 @@ impl Keyspace for Overlay<'_> {
         let (channel, payload) = (channel.to_vec(), payload.to_vec());
         self.emit(Notice::Message { kind, channel, payload, count_offset });
         Ok(())
+    }
+
+    fn note_failure(&mut self, failure: &Failure) {
+        if failure.is_missing_level() {
+            self.refusal = Some(failure.clone());
+        }
     }
 
     fn set_savepoint(&mut self) {

@@ -476,13 +476,22 @@ impl<'a> Request<'a> {
         if self.call.listings().is_some_and(Listings::is_missing_one) {
             return Ok(());
         }
-        notices.0 = overlay.take_notices();
+        if let Some(refusal) = overlay.refusal.take() {
+            return Err(refusal);
+        }
+        let emitted = overlay.take_notices();
         let changes = overlay.into_changes();
         let is_cut_short =
             has_strayed.get() || has_script && self.call.cx.may_run_long && is_time_over();
-        if !(is_cut_short && records.leave()) {
-            changes.into_iter().for_each(|(key, written)| records.write(&key, written));
+        if is_cut_short && records.leave() {
+            return Ok(());
         }
+        if has_strayed.get() {
+            // The cluster's format level has no transactions.
+            return Err(Failure::NOT_ONE_SLOT);
+        }
+        notices.0 = emitted;
+        changes.into_iter().for_each(|(key, written)| records.write(&key, written));
         Ok(())
     }
 

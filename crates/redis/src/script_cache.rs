@@ -27,6 +27,9 @@ const EVALUATED_LEN_MAX: usize = 16 << 20;
 /// What a script takes besides its source: its hash, and its place in a table.
 const ENTRY_LEN: usize = 200;
 
+/// The error for a hash whose script is not known.
+pub(crate) const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
+
 /// Known scripts, by their hashes.
 #[derive(Debug, Default)]
 pub(crate) struct ScriptCache(Mutex<Known>);
@@ -94,7 +97,7 @@ impl ScriptCache {
 
     /// Gives a call its script, if it runs one.
     pub(crate) fn attach(&self, call: &mut Call<'_>) -> Outcome<()> {
-        let unknown = || Failure::from("NOSCRIPT No matching script. Please use EVAL.");
+        let unknown = || Failure::from(NO_SCRIPT);
         if call.command.is(flag::HASHED) {
             call.script = Some(self.get(call.arg(1)).ok_or_else(unknown)?);
         } else if call.is_script() {

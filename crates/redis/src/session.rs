@@ -161,6 +161,7 @@ impl Session {
         };
         let allowed = self.parse(args).and_then(|call| {
             self.check(&call)
+                .inspect_err(|_| self.queue.note_refusal(call.command))
                 .map_err(|Failure(text)| (Some(call.command), text.as_bytes().to_vec()))
                 .map(|()| call)
         });
@@ -276,7 +277,10 @@ impl Session {
         if command.is(flag::SUB) {
             args.remove(0);
         }
-        Ok(Call { command: command.form(args.len()), args, cx: self.cx, script: None })
+        // A queued `SELECT` holds for the commands that are queued behind it.
+        let database = self.queue.database.unwrap_or(self.cx.database);
+        let cx = CallContext { database, ..self.cx };
+        Ok(Call { command: command.form(args.len()), args, cx, script: None })
     }
 
     fn find(&mut self, args: &[Arg<'_>]) -> Result<&'static Command, Rejection> {

@@ -12,10 +12,11 @@ use resp::Writer;
 use crate::call::{Call, CallContext, Outcome};
 use crate::change::{Change, Current, Written};
 use crate::command::{Command, Run, command};
+use crate::commands::transactions::Queue;
 use crate::keyspace::{Keyspace as _, REPLY_LEN_MAX, Records, Version, execute};
 use crate::overlay::Overlay;
 use crate::read_cache::ReadCache;
-use crate::request::Request;
+use crate::request::{Request, Scope, Step, Transaction};
 use crate::table;
 
 const VALUE_LEN: usize = 1 << 20;
@@ -304,4 +305,50 @@ fn a_script_cannot_choose_number_keys_that_collide_in_a_large_table() {
     let near_count: usize = reply_of(source).trim_matches([':', '\r', '\n']).parse().unwrap();
     // Lua's own hash gives 1,095, and a seed about 40.
     assert!(near_count < 200, "{near_count}");
+}
+
+#[test]
+fn a_scripts_seed_decides_only_its_own_calls_of_math_random() {
+    let draw = "return math.random(1e9)";
+    let [first, second] = [1, 2].map(|seed| {
+        crate::commands::script::seed_random(seed);
+        let seeded = reply_of(&format!("math.randomseed(7) {draw}"));
+        (seeded, crate::commands::script::random_index(1 << 30), reply_of(draw))
+    });
+    assert_eq!(first.0, second.0);
+    assert_ne!(first.1, second.1, "the position that SRANDMEMBER draws");
+    assert_ne!(first.2, second.2, "the next script");
+}
+
+#[test]
+fn a_missing_format_level_refuses_a_transaction_or_a_script_whole_r48() {
+    for command in ["rpush k2 x", "move k 1", "publish k x", "select 1"] {
+        let mut script = script_of(&["set k 1", command]);
+        script.cx.has_collections = false;
+        let cx = script.cx;
+        let step = |words: &str| Step::Call(Call { cx, ..call_of(words.split(' ')) });
+        let steps = vec![step("set k 1"), step(command)];
+        let transaction = Some(Box::new(Transaction { steps, watched: Vec::new() }));
+        let mut requests = vec![Request::new(script, None, Scope::Any(None))];
+        if command == "select 1" {
+            let select = Call { cx, ..call_of(command.split(' ')) };
+            assert!(Queue::default().push(&select).is_err_and(|error| error.contains("0.1.6")));
+        } else {
+            requests.push(Request::new(call_of(["exec"]), transaction, Scope::Any(None)));
+        }
+        for request in requests {
+            let mut reply = Vec::new();
+            request.run(&mut Stored(b"", &Cell::new(0)), &mut reply);
+            assert!(reply.starts_with(b"-") && reply.ends_with(b"on all servers\r\n"), "{command}");
+        }
+    }
+}
+
+#[test]
+fn a_forwarded_script_that_needs_a_transaction_and_cannot_have_one_changes_nothing_r48() {
+    let source = "redis.call('set', 'k', 1) redis.pcall('get', 'other')";
+    let mut reply = Vec::new();
+    Request::of(call_of(["eval", source, "1", "k"]))
+        .run(&mut Stored(b"", &Cell::new(0)), &mut reply);
+    assert!(reply.starts_with(b"-CROSSSLOT"));
 }

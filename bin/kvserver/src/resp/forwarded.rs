@@ -154,10 +154,11 @@ impl ForwardedSession {
     }
 
     /// Returns a request with the way to try it, or its reply if it is no function of keys.
+    /// There is no `cx` before the first map, which has the format level (R48).
     fn job<'a>(
         &self,
         mut args: Vec<Arg<'a>>,
-        cx: CallContext,
+        cx: Option<CallContext>,
     ) -> Result<(Job<'a>, Attempt), Vec<u8>> {
         if let Some(Broadcast { has_gap, hints, words }) = Broadcast::read(&args) {
             return Err(self.common.redis.hear(has_gap, hints, words));
@@ -169,6 +170,7 @@ impl ForwardedSession {
         if let Some(answer) = answer_question(&self.common, &self.node, &args) {
             return Err(answer);
         }
+        let cx = cx.ok_or_else(|| AGAIN.to_vec())?;
         let found = Request::from_forwarded(args, cx.with_protocol(protocol));
         let (request, is_update) = found.map_err(|Failure(text)| error(&text))?;
         Ok((Job::new(&self.node, request), Attempt { is_update, ..attempt }))
@@ -180,7 +182,10 @@ impl net::Session for ForwardedSession {
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
         let (mut rest, mut args, mut all) = (input, Vec::new(), Vec::new());
         let mut cx = self.common.call_context;
-        (cx.now_ms, cx.has_collections) = (now_ms(), self.node.map().has_collections());
+        let map = self.node.map();
+        cx.now_ms = now_ms();
+        cx.has_collections = map.has_collections();
+        let cx = (map.version().0 > 0).then_some(cx);
         let next = loop {
             match self.reader.read(rest, &mut args) {
                 Ok(Some(len)) => {

@@ -2,7 +2,10 @@
 //! executed in order.
 
 use std::sync::Arc;
+use std::thread;
+use std::time::Instant;
 
+use cluster::router::Router;
 use net::{Next, Peer, Refusal, Replies};
 use node::Node;
 use node::wall_clock::now_ms;
@@ -18,6 +21,9 @@ const ARG_COUNT_MAX: usize = 1024 * 1024;
 
 /// A read of so many bytes may be a part of a pipeline. Clients write a shorter one in one piece.
 const PIPELINE_PART_LEN: usize = 4096;
+
+/// Redis's clients know this word as a reason to try again.
+const NO_MAP: &str = "LOADING the server has no map of its cluster yet";
 
 /// A connection of a Redis client.
 #[derive(Debug)]
@@ -65,6 +71,21 @@ impl RespSession {
     }
 }
 
+/// Returns whether a server has a map, and so knows the format level (R48).
+fn has_map(node: &Node) -> bool {
+    node.map().version().0 > 0
+}
+
+/// Waits for a new server's first map as long as a command waits for a primary. Returns whether it
+/// has come.
+fn await_map(node: &Node) -> bool {
+    let begun_at = Instant::now();
+    while !has_map(node) && begun_at.elapsed() < Router::RETRY_MAX {
+        thread::sleep(Router::RETRY_PAUSE);
+    }
+    has_map(node)
+}
+
 /// Takes one command.
 fn accept<'a>(
     session: &mut redis::Session,
@@ -104,8 +125,14 @@ impl net::Session for RespSession {
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
         let Self { session, reader, connection, text } = self;
         // The level never falls.
-        session.cx.has_collections =
-            session.cx.has_collections || connection.node.map().has_collections();
+        if !session.cx.has_collections {
+            if !await_map(&connection.node) {
+                // The rest of a pipeline must not run without its `MULTI` or `SELECT`.
+                replies.buffer().extend(error(NO_MAP));
+                return Next::Close;
+            }
+            session.cx.has_collections = connection.node.map().has_collections();
+        }
         let (mut window, mut rest) = (Window::new(connection, replies), input);
         session.cx.now_ms = now_ms();
         session.login.refresh();

@@ -7,6 +7,7 @@ mod client;
 mod cluster;
 pub(crate) mod connection;
 mod copies;
+mod exec;
 mod expiry;
 mod hashes;
 mod introspection;

@@ -3,7 +3,7 @@
 use access::Need;
 use resp::Writer;
 
-use crate::call::{Call, CallContext, Outcome, count};
+use crate::call::{Call, CallContext, Failure, Outcome, count};
 use crate::command::Run::{Keys, Session};
 use crate::command::{Command, command, flag};
 use crate::envelope::NO_COUNT;
@@ -54,9 +54,8 @@ impl CallContext {
     }
 
     /// Checks that no server is too old for messages (R48).
-    fn check_messages(&self) -> Outcome<()> {
-        let text = "ERR pub/sub needs Ringcask 0.1.6 or later on all servers";
-        if self.has_collections { Ok(()) } else { Err(text.into()) }
+    pub(crate) fn check_messages(&self) -> Outcome<()> {
+        if self.has_collections { Ok(()) } else { Err(Failure::NO_MESSAGES) }
     }
 }
 

@@ -20,8 +20,8 @@ pub(super) static COMMANDS: &[Command] = &[
     command("evalsha", -3, "noscript stale skip_monitor no_mandatory_keys movablekeys", (0, 0, 0), Keys(eval), "scripting 2.6.0", "Runs a Lua script that the server knows").with(SCRIPT | flag::HASHED),
     command("evalsha_ro", -3, "readonly noscript stale skip_monitor no_mandatory_keys movablekeys", (0, 0, 0), Keys(eval), "scripting 7.0.0", "Runs a Lua script that the server knows and that only reads").with(SCRIPT | flag::HASHED),
     command("script|exists", -3, "noscript", (0, 0, 0), Session(exists), "scripting 2.6.0", "Tells which scripts the server knows"),
-    command("script|flush", -2, "noscript", (0, 0, 0), Session(flush), "scripting 2.6.0", "Lets the server forget all scripts").with(flag::NEEDS_ADMIN),
-    command("script|load", 3, "noscript stale", (0, 0, 0), Session(load), "scripting 2.6.0", "Gives the server a Lua script").with(flag::NEEDS_READ),
+    command("script|flush", -2, "noscript", (0, 0, 0), Session(flush), "scripting 2.6.0", "Lets the server forget all scripts").with(flag::NEEDS_ADMIN | flag::FLUSHES_SCRIPTS),
+    command("script|load", 3, "noscript stale", (0, 0, 0), Session(load), "scripting 2.6.0", "Gives the server a Lua script").with(flag::NEEDS_READ | flag::LOADS_SCRIPT),
 ];
 
 fn eval(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {

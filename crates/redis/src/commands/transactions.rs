@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use resp::{Reply, Writer, read_reply};
 
+use super::exec::Execution;
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::Run::{Keys, Session};
 use crate::command::{Command, KeyUse, command, flag};
 use crate::permissions;
-use crate::request::{Request, Step, Transaction};
+use crate::request::Request;
 use crate::session::Context;
 
 #[rustfmt::skip]
@@ -17,7 +18,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("exec", 1, "noscript loading stale skip_slowlog", (0, 0, 0), Session(exec), "transactions 1.2.0", "Executes a transaction").with(flag::UNQUEUED | flag::NO_WAIT | flag::ENDS_MULTI),
     command("multi", 1, "noscript loading stale fast allow_busy", (0, 0, 0), Session(multi), "transactions 1.2.0", "Begins a transaction").with(flag::UNQUEUED | flag::NO_WAIT),
     command("unwatch", 1, "noscript loading stale fast allow_busy", (0, 0, 0), Session(unwatch), "transactions 2.2.0", "Forgets the watched keys").with(flag::NO_WAIT),
-    command("watch", -2, "noscript loading stale fast allow_busy", (1, -1, 1), Session(watch), "transactions 2.2.0", "Lets the next transaction fail if a key changes").with(flag::UNQUEUED).key_use(|_, _| KeyUse::Read),
+    command("watch", -2, "noscript loading stale fast allow_busy", (1, -1, 1), Session(watch), "transactions 2.2.0", "Lets the next transaction fail if a key changes").with(flag::UNQUEUED | flag::WATCHES).key_use(|_, _| KeyUse::Read),
 ];
 
 /// Stands for the `EXEC` of a transaction that another server has sent.
@@ -41,8 +42,12 @@ pub(crate) struct Queue {
     calls_len: usize,
     /// Whether one of them was wrong.
     has_error: bool,
-    /// The names of the watched keys with their versions.
-    watched: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The database that the last `SELECT` among them chooses.
+    pub(crate) database: Option<u8>,
+    /// The names of the watched keys with their versions; `None` if that could not be read.
+    watched: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    /// Whether a `WATCH` was refused for its keys or its user.
+    has_refused_watch: bool,
 }
 
 impl Queue {
@@ -62,6 +67,11 @@ impl Queue {
         [b"EXECABORT Transaction discarded because of: ", error].concat()
     }
 
+    /// Notes a command that is well-formed, but not allowed.
+    pub(crate) fn note_refusal(&mut self, command: &Command) {
+        self.has_refused_watch |= command.is(flag::WATCHES);
+    }
+
     /// Adds a command, or returns why it cannot be part of the transaction.
     pub(crate) fn push(&mut self, call: &Call<'_>) -> Result<(), String> {
         let (calls, len) = (self.calls.get_or_insert_default(), self.calls_len + call.byte_len());
@@ -73,6 +83,16 @@ impl Queue {
         }
         if len > CALLS_LEN_MAX {
             return Err(format!("ERR a transaction has at most {CALLS_LEN_MAX} bytes"));
+        }
+        if call.command.is(flag::SELECTS) {
+            match call.database(1) {
+                Ok(database) => self.database = Some(database),
+                Err(failure) if failure.is_missing_level() => return Err(failure.0.into()),
+                // As in Redis, the transaction goes on after a wrong number.
+                Err(_) => {}
+            }
+        } else if call.command.group.starts_with("pubsub") {
+            call.cx.check_messages().map_err(|Failure(text)| text)?;
         }
         self.calls_len = len;
         calls.push(call.to_owned());
@@ -104,68 +124,49 @@ fn watch(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     }
     let keys = call.args_from(1);
     let questions = keys.iter().map(|key| Request::of(Call::of(&VERSION, [&**key], call.cx)));
+    let mut first_error = None;
     for (key, reply) in keys.iter().zip(cx.server.execute(questions.collect())) {
-        let Ok(Some((Reply::Bulk(version), _))) = read_reply(&reply) else {
-            out.raw(&reply);
-            return Ok(());
-        };
-        // A key that is watched twice must still have the first version.
-        cx.session
-            .queue
-            .watched
-            .entry(call.cx.name(key).into_owned())
-            .or_insert_with(|| version.to_vec());
+        let known = cx.session.queue.watched.entry(call.cx.name(key).into_owned()).or_default();
+        if let Ok(Some((Reply::Bulk(version), _))) = read_reply(&reply) {
+            // A key that is watched twice must still have the first version.
+            known.get_or_insert_with(|| version.to_vec());
+        } else {
+            first_error.get_or_insert_with(|| reply.clone());
+        }
     }
-    out.simple("OK");
+    match first_error {
+        Some(error) => out.raw(&error),
+        None => out.simple("OK"),
+    }
     Ok(())
 }
 
 fn unwatch(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     cx.session.queue.watched.clear();
+    cx.session.queue.has_refused_watch = false;
     out.simple("OK");
     Ok(())
 }
 
-/// Leaves the transaction for the server to execute, which also replies.
-fn exec(call: &Call<'_>, cx: &mut Context<'_>, _: &mut Writer<'_>) -> Outcome<()> {
+fn exec(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let calls = cx.session.queue.calls.take().ok_or(Failure::from("ERR EXEC without MULTI"))?;
-    let Queue { has_error, watched, .. } = std::mem::take(&mut cx.session.queue);
+    let Queue { has_error, watched, has_refused_watch, .. } = std::mem::take(&mut cx.session.queue);
     if has_error {
         return Err("EXECABORT Transaction discarded because of previous errors.".into());
     }
     // The user's permissions may have changed since the commands were queued.
     calls.iter().try_for_each(|queued| permissions::check(&cx.session.login, queued))?;
-    let mut free_len = CALLS_LEN_MAX;
-    let steps = calls.into_iter().map(|queued| {
-        // Times to live count from now, and a `SELECT` holds for the commands behind it.
-        let now = CallContext { database: cx.session.cx.database, ..call.cx };
-        step_of(Call { cx: now, ..queued }, cx, &mut free_len)
-    });
-    let transaction =
-        Transaction { steps: steps.collect(), watched: watched.into_iter().collect() };
-    let exec = Call::of(call.command, [], call.cx);
-    cx.session.request = Some(cx.session.request_of(exec, Some(Box::new(transaction))));
+    let versions = watched.into_iter().map(|(name, version)| Some((name, version?)));
+    let (Some(watched), false) = (versions.collect(), has_refused_watch) else {
+        // A key that could not be watched may have changed.
+        out.null_array();
+        return Ok(());
+    };
+    let mut execution = Execution::new(watched, CALLS_LEN_MAX);
+    for queued in calls {
+        let present = CallContext { database: queued.cx.database, ..call.cx };
+        execution.add(Call { cx: present, ..queued }, cx);
+    }
+    execution.begin(Call::of(call.command, [], call.cx), cx, out);
     Ok(())
-}
-
-/// Returns a command as a step. One that is no function of keys is answered now. The source of a
-/// script counts against `free_len`, since a short request can name a long script.
-fn step_of(mut call: Call<'static>, cx: &mut Context<'_>, free_len: &mut usize) -> Step<'static> {
-    let mut reply = Vec::new();
-    // Such a step needs a transaction, which a cluster of a lower format level may not have.
-    if call.command.is(flag::SHOWS_TIME) && call.cx.has_collections {
-        return Step::Time;
-    }
-    if !call.command.needs_keys() {
-        cx.session.answer(&call, cx.server, &mut reply);
-        return Step::Answered(reply);
-    }
-    let attached = cx.session.shared.scripts.attach(&mut call).and_then(|()| {
-        let len = if call.command.is(flag::HASHED) { call.source().len() } else { 0 };
-        let too_long = Failure::from("ERR the scripts of this transaction are too long together");
-        free_len.checked_sub(len).map(|left| *free_len = left).ok_or(too_long)
-    });
-    let Err(Failure(text)) = attached else { return Step::Call(call) };
-    Writer::new(&mut reply, call.cx.protocol).error(text.as_bytes());
-    Step::Answered(reply)
 }

@@ -9,10 +9,17 @@ use fastrand::Rng;
 
 thread_local! {
     static GENERATOR: RefCell<Rng> = RefCell::new(Rng::new());
+    /// Takes its place for `math.random`, from `math.randomseed` to the end of that script.
+    static SEEDED: RefCell<Option<Rng>> = const { RefCell::new(None) };
 }
 
 pub(crate) fn seed(seed: u64) {
     GENERATOR.set(Rng::with_seed(seed));
+}
+
+/// Sets the seed that a script has chosen for `math.random`, or none.
+pub(super) fn seed_script(seed: Option<u64>) {
+    SEEDED.set(seed.map(Rng::with_seed));
 }
 
 /// Returns a position among `count` elements, or 0 if there are none.
@@ -22,5 +29,6 @@ pub(crate) fn index_below(count: usize) -> usize {
 
 /// Returns a number from 0 up to, but not including, 1.
 pub(super) fn next() -> f64 {
-    GENERATOR.with_borrow_mut(Rng::f64)
+    let seeded = SEEDED.with_borrow_mut(|seeded| seeded.as_mut().map(Rng::f64));
+    seeded.unwrap_or_else(|| GENERATOR.with_borrow_mut(Rng::f64))
 }

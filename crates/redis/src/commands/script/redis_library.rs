@@ -183,7 +183,8 @@ fn execute(
         }
         Ok(call) if call.command.is(flag::SELECTS) => {
             let mut out = Writer::new(&mut reply, protocol);
-            match call.database(1).map(|database| script.database.set(database)) {
+            let chosen = call.database(1).inspect_err(|failure| keyspace.note_failure(failure));
+            match chosen.map(|database| script.database.set(database)) {
                 Ok(()) => out.simple("OK"),
                 Err(Failure(text)) => out.error(text.as_bytes()),
             }

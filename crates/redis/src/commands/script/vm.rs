@@ -80,7 +80,7 @@ fn host_functions(lua: &Lua) -> mlua::Result<Table> {
     host.set("after_collection", lua.create_function(|lua, ()| limits::after_collection(lua))?)?;
     host.set("random", lua.create_function(|_, ()| Ok(random::next()))?)?;
     let seed = |_: &Lua, seed: f64| {
-        random::seed(seed.to_bits());
+        random::seed_script(Some(seed.to_bits()));
         Ok(())
     };
     host.set("seed", lua.create_function(seed)?)?;
@@ -172,6 +172,7 @@ impl Vm {
     ) -> Result<(), Stop> {
         let (function, sha) = self.compiled(script.source, script.sha)?;
         self.set_arguments(script)?;
+        random::seed_script(None);
         let keyspace = RefCell::new(keyspace);
         let (is_done, value): (bool, Value) = self.lua.scope(|scope| {
             for (name, is_raised) in [("call", true), ("pcall", false)] {

@@ -27,6 +27,9 @@ const ONLY_WITH_GROUP: &str = "ERR The > ID can be specified only when calling X
 /// What `>` stands for: the entries that no consumer was given.
 const NEW: Id = Id::MAX;
 
+/// How far the times of two servers can differ: each is within a second of the median (R29).
+const SKEW_MS_MAX: u64 = 2000;
+
 #[derive(Default)]
 struct Options {
     wait: Option<Wait>,
@@ -108,13 +111,22 @@ pub(super) fn wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
 }
 
 /// Replaces each `$` by the id of its stream's last entry.
-pub(super) fn pin(call: &mut Call<'_>, server: &mut dyn Server) -> Outcome<()> {
+pub(super) fn pin(call: &mut Call<'_>, arrived_at_ms: u64, server: &mut dyn Server) -> Outcome<()> {
     let keys = Options::parse(call)?.keys;
     for (key, id) in keys.clone().zip(keys.end..) {
         if call.arg(id) == b"$" {
             let args = [b"xrevrange", call.arg(key), b"+", b"-", b"count", b"1"].map(Into::into);
             let last = Request::of(Call::parse(args.into(), call.cx)?);
-            let last_id = first_id_in(&server.execute(vec![last]).concat())?;
+            let mut last_id = first_id_in(&server.execute(vec![last]).concat())?;
+            // After an outage a writer may be faster than this question. An id from the time of
+            // the wait shows that its entry is new to the client.
+            let new_from_ms = arrived_at_ms + SKEW_MS_MAX;
+            if call.cx.now_ms > new_from_ms {
+                let new_until_ms = server.wait(&mut || {}) + SKEW_MS_MAX;
+                if (new_from_ms..new_until_ms).contains(&Id::parse(&last_id)?.ms()) {
+                    last_id = new_from_ms.to_string().into_bytes();
+                }
+            }
             call.args.get_mut(id).into_iter().for_each(|arg| *arg = last_id.clone().into());
         }
     }

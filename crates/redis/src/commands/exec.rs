@@ -1,0 +1,124 @@
+//! Makes a request of the commands that `MULTI` has queued.
+//!
+//! Commands about the connection or the server, such as `SELECT`, have effects that no abort could
+//! undo. So they are *deferred*: a placeholder stands for each in the request's reply, and they are
+//! executed when the request is committed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use resp::Writer;
+
+use super::all_keys::is_flush_mode;
+use super::script::sha1_hex;
+use crate::call::{Call, Failure, KnownScript, Outcome, RESULT_GONE};
+use crate::command::{Run, flag};
+use crate::request::{Step, Transaction};
+use crate::script_cache::{NO_SCRIPT, ScriptCache};
+use crate::session::Context;
+
+/// A transaction that is being put together.
+#[derive(Default)]
+pub(super) struct Execution {
+    transaction: Transaction<'static>,
+    deferred: Vec<Call<'static>>,
+    /// It is random, so no other reply contains it.
+    placeholder: Option<Vec<u8>>,
+    /// The scripts that its commands so far give to the server, by their hashes.
+    new_scripts: BTreeMap<Vec<u8>, Arc<KnownScript>>,
+    /// Whether these commands make the server forget all others.
+    has_flushed_scripts: bool,
+    /// Bytes that the sources of scripts may still have: a short request can name a long script.
+    free_len: usize,
+}
+
+impl Execution {
+    pub(super) fn new(watched: Vec<(Vec<u8>, Vec<u8>)>, free_len: usize) -> Self {
+        let transaction = Transaction { watched, steps: Vec::new() };
+        Self { transaction, free_len, ..Self::default() }
+    }
+
+    /// Adds the next command.
+    pub(super) fn add(&mut self, mut call: Call<'static>, cx: &mut Context<'_>) {
+        let mut reply = Vec::new();
+        let step = match call.command.run {
+            // This step needs a transaction, which a cluster of a lower format level may not have.
+            _ if call.command.is(flag::SHOWS_TIME) && call.cx.has_collections => Step::Time,
+            Run::Session(_) => self.defer(call),
+            Run::Plain(_) => {
+                cx.session.answer(&call, cx.server, &mut reply);
+                Step::Answered(reply)
+            }
+            _ => match self.attach_script(&mut call, &cx.session.shared.scripts) {
+                Ok(()) => Step::Call(call),
+                Err(Failure(text)) => {
+                    Writer::new(&mut reply, call.cx.protocol).error(text.as_bytes());
+                    Step::Answered(reply)
+                }
+            },
+        };
+        self.transaction.steps.push(step);
+    }
+
+    fn defer(&mut self, call: Call<'static>) -> Step<'static> {
+        if call.command.is(flag::LOADS_SCRIPT) {
+            self.note_script(Arc::new(KnownScript::new(sha1_hex(call.arg(1)), call.arg(1))));
+        } else if call.command.is(flag::FLUSHES_SCRIPTS)
+            && call.args_from(1).iter().all(|mode| is_flush_mode(mode))
+        {
+            self.new_scripts.clear();
+            self.has_flushed_scripts = true;
+        }
+        self.deferred.push(call);
+        let draw = || format!("+{:032x}\r\n", fastrand::u128(..)).into_bytes();
+        Step::Answered(self.placeholder.get_or_insert_with(draw).clone())
+    }
+
+    fn note_script(&mut self, script: Arc<KnownScript>) {
+        self.new_scripts.insert(script.sha.clone().into_bytes(), script);
+    }
+
+    /// Gives a call its script, as if the deferred commands before it had been executed.
+    fn attach_script(&mut self, call: &mut Call<'_>, cache: &ScriptCache) -> Outcome<()> {
+        if !call.command.is(flag::HASHED) {
+            cache.attach(call)?;
+            if let Some(script) = &call.script {
+                self.note_script(Arc::clone(script));
+            }
+            return Ok(());
+        }
+        match self.new_scripts.get(&call.arg(1).to_ascii_lowercase()) {
+            Some(script) => call.script = Some(Arc::clone(script)),
+            None if self.has_flushed_scripts => return Err(NO_SCRIPT.into()),
+            None => cache.attach(call)?,
+        }
+        let too_long = "ERR the scripts of this transaction are too long together";
+        self.free_len = self.free_len.checked_sub(call.source().len()).ok_or(too_long)?;
+        Ok(())
+    }
+
+    /// Leaves the request for the server to execute and answer. With deferred commands it does both
+    /// itself, because the connection's next command depends on them.
+    pub(super) fn begin(self, exec: Call<'static>, cx: &mut Context<'_>, out: &mut Writer<'_>) {
+        let request = cx.session.request_of(exec, Some(Box::new(self.transaction)));
+        let Some(placeholder) = self.placeholder else {
+            cx.session.request = Some(request);
+            return;
+        };
+        let reply = cx.server.execute(vec![request]).pop().unwrap_or_default();
+        let error = reply.strip_prefix(b"-");
+        if error.is_some_and(|text| text.starts_with(RESULT_GONE.as_bytes())) {
+            for call in &self.deferred {
+                cx.session.answer(call, cx.server, &mut Vec::new());
+            }
+        }
+        // The reply to a transaction that was aborted or refused has no placeholders.
+        let mut start = 0;
+        for (offset, call) in memchr::memmem::find_iter(&reply, &placeholder).zip(&self.deferred) {
+            out.raw(reply.get(start..offset).unwrap_or_default());
+            cx.session.answer(call, cx.server, out.buffer());
+            start = offset + placeholder.len();
+        }
+        out.raw(reply.get(start..).unwrap_or_default());
+    }
+}
