@@ -1,5 +1,6 @@
 //! Users and their rights: in lines, for Redis clients and at the ECS; a file that changes; and the warning where there are none.
 
+use crate::harness::binaries::released;
 use crate::harness::http::{get, site_of};
 use crate::harness::resp::Resp;
 use crate::harness::secrets::{Secrets, until_logged};
@@ -194,6 +195,153 @@ fn collections_and_databases_open_no_way_to_other_keys() {
             SELECT 0 => OK
             EVAL redis.call('select',1);return(redis.call('rpop','wo:list')) 1 own:1 => NOPERM";
         converse(|request| redis.words(request), script);
+    }
+}
+
+#[test]
+fn denied_commands_are_refused_in_scripts_transactions_and_lines() {
+    let secrets = Secrets::new(&[
+        "app read write admin deny=FLUSHALL,del,keys deny=config,xgroup|destroy,snapshot,backup",
+    ]);
+    let standalone = secrets.server("USERS");
+    let cluster = cluster(&secrets);
+    for server in cluster.running().chain([&standalone]) {
+        let mut redis = Resp::connect(server.address());
+        let script = "AUTH app app-word => OK
+            FLUSHDB => OK
+            SET k kept => OK
+            FLUSHALL => -NOPERM this user has no permissions to run the 'flushall' command
+            DEL k => NOPERM
+            DEL k other => NOPERM
+            CONFIG GET port => NOPERM
+            XGROUP CREATE s g $ MKSTREAM => OK
+            XGROUP DESTROY s g => NOPERM
+            EVAL return(redis.call('xgroup','destroy','s','g')) 1 s => NOPERM
+            EVAL return(redis.call('DEL','k')) 1 k => NOPERM
+            EVAL return(redis.pcall('del','k')) 0 => NOPERM
+            EVAL return(redis.call('keys','*')) 0 => NOPERM
+            MULTI => OK
+            DEL k => NOPERM
+            EXEC => EXECABORT
+            MULTI => OK
+            EVAL return(redis.call('del','k')) 1 k => QUEUED
+            EXEC => NOPERM
+            EVAL return(redis.call('get','k')) 1 k => kept";
+        converse(|request| redis.words(request), script);
+        let mut line = server.connect();
+        let script = "auth app app-word => auth_success
+            delete k => delete_error k permission denied: this user may not use `del`
+            snapshot k => permission denied
+            backup x => permission denied";
+        converse(|request| line.ask(request), script);
+        let mut app = client(server, "app");
+        assert!(matches!(app.delete(b"k"), Outcome::Refused(_)));
+        assert!(matches!(app.transaction().delete(b"k").commit(), Outcome::Refused(_)));
+        assert!(app.transaction().put(b"k", b"v").commit().is_done());
+    }
+}
+
+#[test]
+fn a_user_who_is_limited_to_databases_reaches_no_other() {
+    let secrets = Secrets::new(&["app read write db=1,3-4"]);
+    let standalone = secrets.server("USERS");
+    let cluster = cluster(&secrets);
+    for server in cluster.running().chain([&standalone]) {
+        let mut redis = Resp::connect(server.address());
+        let script = "AUTH root root-word => OK
+            FLUSHALL => OK
+            SET k hidden => OK
+            AUTH app app-word => OK
+            PING => PONG
+            GET k => -NOPERM this user has no permissions to access database 0
+            XREAD BLOCK 0 STREAMS k $ => NOPERM
+            SCAN 0 => NOPERM
+            DBSIZE => NOPERM
+            FLUSHDB => NOPERM
+            EVAL return(redis.call('get','k')) 0 => NOPERM
+            MULTI => OK
+            SELECT 1 => QUEUED
+            SET k own => QUEUED
+            EXEC => *2
+            SELECT 2 => NOPERM
+            SELECT 16 => out of range
+            FLUSHALL => NOPERM
+            CLUSTER COUNTKEYSINSLOT 1 => -
+            MOVE k 5 => NOPERM
+            COPY k k DB 3 DB 0 REPLACE => NOPERM
+            COPY k k DB 4 => :1
+            EVAL return(redis.call('select',0)) 1 k => NOPERM
+            EVAL redis.pcall('select',0);return(redis.call('get','k')) 1 k => own
+            EVAL return(redis.call('move','k',2)) 1 k => NOPERM
+            EVAL return(redis.call('publish','news',1)) 1 k => :0
+            EVAL return(redis.call('move','k',3)) 1 k => :1
+            MULTI => OK
+            SELECT 0 => NOPERM
+            DEL k => QUEUED
+            EXEC => EXECABORT
+            FLUSHDB => OK";
+        converse(|request| redis.words(request), script);
+        assert!(!redis.words("INFO keyspace").contains("db0"));
+        for flush in ["FLUSHALL by user root", "FLUSHDB of database 1 by user app"] {
+            let logged = format!("{}: {flush}", redis.own_address());
+            eventually(&logged, || server.log().contains(&logged));
+        }
+        assert_eq!(server.log().matches(": FLUSH").count(), 2);
+        let mut line = server.connect();
+        assert_eq!(line.ask("auth app app-word"), "auth_success");
+        for request in ["get k", "read k", "put k v", "delete k", "scan - 1", "snapshot k"] {
+            assert!(line.ask(request).ends_with("may not use database 0"), "{request}");
+        }
+        let outcome = client(server, "app").transaction().delete(b"k").commit();
+        assert!(matches!(outcome, Outcome::Refused(_)));
+    }
+}
+
+#[test]
+fn restrictions_hold_for_keys_whose_primary_is_not_upgraded_yet() {
+    let Some(binaries) = released("bac2199") else { return };
+    let old_secrets = Secrets::new(&[]);
+    let secrets = Secrets::new(&["app read write db=0", "keeper read write deny=del"]);
+    let launch = |secrets: &Secrets| Launch::new(&[]).with_flags(secrets.flags("USERS"));
+    let cluster = Setup::of(2)
+        .with_ecs(&[&secrets.flags("USERS")[0], "--replicas", "2"])
+        .with_all(secrets.flags("SECRET"))
+        .with_clients(config("root"))
+        .with_launch(0, launch(&old_secrets).of_version(&binaries))
+        .with_launch(1, launch(&secrets))
+        .start();
+    let mut redis = Resp::connect(cluster.servers[1].address());
+    let script = "AUTH app app-word => OK
+        SET # kept => OK
+        MOVE # 1 => NOPERM
+        EVAL return(redis.call('move','#',1)) 1 # => NOPERM
+        EVAL redis.call('select',1);return(redis.call('get','#')) 1 # => NOPERM
+        AUTH keeper keeper-word => OK
+        EVAL return(redis.call('del','#')) 1 # => NOPERM
+        EVAL return(redis.call('get','#')) 1 # => kept";
+    // Each server is the primary of some of these keys.
+    for number in 0..20 {
+        converse(|request| redis.words(request), &script.replace('#', &format!("key{number}")));
+    }
+}
+
+#[test]
+fn new_restrictions_hold_for_open_connections_queued_commands_and_blocked_clients() {
+    let secrets = Secrets::new(&["bob read write"]);
+    let server = secrets.server("USERS");
+    let [mut selected, mut queued, mut elsewhere, mut blocked] =
+        ["SELECT 1", "MULTI,INCR k", "MULTI,SELECT 1,GET k", "SELECT 1"].map(|requests| {
+            let mut redis = Resp::connect(server.address());
+            assert!(redis.last_of(&format!("AUTH bob bob-word,{requests}")).starts_with('+'));
+            redis
+        });
+    blocked.send(&["BLPOP", "q", "0"]);
+    let restrict = |text: String| text.replace("write\n", "write db=0 deny=incr\n");
+    until_logged(&server, "reloaded the users", || secrets.edit_users(restrict));
+    for reply in
+        [selected.words("GET k"), queued.words("EXEC"), elsewhere.words("EXEC"), blocked.gist()]
+    {
+        assert!(reply.starts_with("-NOPERM"), "{reply}");
     }
 }
 

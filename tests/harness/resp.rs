@@ -36,6 +36,11 @@ impl Resp {
         Ok(Self { stream, unread: Vec::new() })
     }
 
+    /// Returns the address that the server sees.
+    pub(crate) fn own_address(&self) -> SocketAddr {
+        self.stream.local_addr().expect("it is connected")
+    }
+
     /// Sends a request, and returns the whole reply as it came.
     pub(crate) fn ask(&mut self, args: &[impl AsRef<[u8]>]) -> Vec<u8> {
         self.try_ask(args).expect("a reply in time")

@@ -21,6 +21,10 @@ pub enum Denial {
     NoLogin,
     /// The user lacks the right of this name.
     NoRight(&'static str),
+    /// The user is denied the command of this name.
+    Command(&'static str),
+    /// The user is limited to other databases than this.
+    Database(u8),
 }
 
 impl fmt::Display for Denial {
@@ -28,6 +32,10 @@ impl fmt::Display for Denial {
         match self {
             Self::NoLogin => f.write_str(AUTH_REQUIRED),
             Self::NoRight(right) => write!(f, "permission denied: this needs the right `{right}`"),
+            Self::Command(name) => write!(f, "permission denied: this user may not use `{name}`"),
+            Self::Database(number) => {
+                write!(f, "permission denied: this user may not use database {number}")
+            }
         }
     }
 }
@@ -156,11 +164,26 @@ impl Login {
         if !self.has_users() || self.user.as_ref().ok_or(Denial::NoLogin)?.rights.allow(need) {
             return Ok(());
         }
-        Err(Denial::NoRight(match need {
-            Need::Read(_) | Need::ReadSome => "read",
-            Need::Write(_) | Need::WriteSome => "write",
-            Need::Admin | Need::Login => "admin",
-        }))
+        Err(match need {
+            Need::Read(_) | Need::ReadSome => Denial::NoRight("read"),
+            Need::Write(_) | Need::WriteSome => Denial::NoRight("write"),
+            Need::Admin | Need::Login => Denial::NoRight("admin"),
+            Need::Command(name) => Denial::Command(name),
+            Need::Database(number) => Denial::Database(number),
+        })
+    }
+
+    /// Returns whether its user is denied commands, or limited to databases.
+    #[must_use]
+    #[inline]
+    pub fn is_restricted(&self) -> bool {
+        self.user.as_ref().is_some_and(|user| !user.rights.restrictions.is_empty())
+    }
+
+    /// Returns the names of the commands that its user is denied.
+    #[must_use]
+    pub fn denied_commands(&self) -> &[&'static str] {
+        self.user.as_ref().map_or(&[], |user| &user.rights.restrictions.denied)
     }
 
     /// Returns whether the connection has logged in with the cluster's secret, as the ECS does.

@@ -2,6 +2,8 @@
 
 use protocol::escape::{Place, unescape};
 
+use crate::restrictions::Restrictions;
+
 /// A right that a request needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need<'a> {
@@ -17,6 +19,10 @@ pub enum Need<'a> {
     WriteSome,
     /// To administer servers and the cluster.
     Admin,
+    /// To give the command of this name, in small letters and with its subcommand behind a bar.
+    Command(&'static str),
+    /// To use the keys of this database.
+    Database(u8),
 }
 
 /// The rights of a user.
@@ -25,6 +31,7 @@ pub(crate) struct Rights {
     read_prefixes: Vec<Vec<u8>>,
     write_prefixes: Vec<Vec<u8>>,
     is_admin: bool,
+    pub(crate) restrictions: Restrictions,
     /// The first right whose prefix begins with a quotation mark.
     quoted: Option<String>,
 }
@@ -44,8 +51,10 @@ impl Rights {
                 ("write", _) => rights.write_prefixes.push(Vec::new()),
                 (_, Some(("read", prefix))) => rights.read_prefixes.push(parse_prefix(prefix)?),
                 (_, Some(("write", prefix))) => rights.write_prefixes.push(parse_prefix(prefix)?),
+                (_, Some(("deny", list))) => rights.restrictions.deny(list)?,
+                (_, Some(("db", list))) => rights.restrictions.limit_to(list)?,
                 _ => {
-                    let known = "read, write, admin, read=PREFIX or write=PREFIX";
+                    let known = "read, write, admin, read=PREFIX, write=PREFIX, deny=COMMANDS or db=NUMBERS";
                     return Err(format!("`{}` is no right: expected {known}", word.escape_debug()));
                 }
             }
@@ -70,6 +79,8 @@ impl Rights {
             Need::ReadSome => !self.read_prefixes.is_empty(),
             Need::WriteSome => !self.write_prefixes.is_empty(),
             Need::Admin => self.is_admin,
+            Need::Command(name) => self.restrictions.allow_command(name),
+            Need::Database(database) => self.restrictions.allow_database(database),
         }
     }
 }

@@ -4,6 +4,7 @@
 //! # Comments and blank lines are skipped.
 //! alice    $argon2id$v=19$…   read write admin
 //! shop     $argon2id$v=19$…   read write=cart:
+//! jobs     $argon2id$v=19$…   read write db=1 deny=flushdb,keys
 //! default  nopass             read=public:
 //! ```
 
@@ -90,6 +91,12 @@ mod tests {
             ("default nopass\ndefault nopass", "line 2: default is in line 1 already"),
             ("default nopass read,write", "`read,write` is no right"),
             ("default nopass read=", "is empty"),
+            ("default nopass deny=get,flushal", "`flushal` is no command"),
+            ("default nopass deny=auth", "`auth` is no command that can be denied"),
+            ("default nopass deny=", "`` is no command"),
+            ("default nopass db=", "`` is no database"),
+            ("default nopass db=15,16", "`16` is no database"),
+            ("default nopass db=3-2", "`3-2` is no database"),
             ("default nopass read=a*", "is no pattern"),
             ("default nopass read=a\\q", "backslash"),
         ] {

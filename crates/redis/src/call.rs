@@ -272,6 +272,16 @@ impl<'a> Call<'a> {
         }
     }
 
+    /// Returns the databases that its arguments name, whatever the format level.
+    pub(crate) fn named_databases(&self) -> impl Iterator<Item = u8> {
+        let indexes =
+            self.command.names_database.into_iter().flat_map(move |is_at| {
+                (1..self.args.len()).filter(move |index| is_at(self, *index))
+            });
+        let numbers = indexes.filter_map(|index| parse_integer(self.arg(index))?.try_into().ok());
+        numbers.filter(|number| *number < names::DATABASE_COUNT)
+    }
+
     /// Returns how long it waits if it finds nothing; `None` if it does not block.
     pub(crate) fn wait(&self) -> Outcome<Option<Wait>> {
         self.command.blocks.map_or(Ok(None), |blocks| blocks(self))

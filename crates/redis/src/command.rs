@@ -82,6 +82,8 @@ pub(crate) mod flag {
     pub(crate) const LOADS_SCRIPT: u32 = 1 << 25;
     /// It makes the server forget all scripts.
     pub(crate) const FLUSHES_SCRIPTS: u32 = 1 << 26;
+    /// It works on all databases.
+    pub(crate) const ALL_DATABASES: u32 = 1 << 28;
     /// A connection that has subscriptions in RESP2 may give it.
     pub(crate) const FOR_SUBSCRIBERS: u32 = 1 << 30;
     /// It cannot be part of a transaction.
@@ -165,6 +167,8 @@ pub struct Command {
     pub(crate) per_key: Option<(&'static Command, Merge)>,
     /// Returns the positions of the keys that other arguments announce. They follow those of `keys`.
     pub(crate) more_keys: Option<fn(&Call<'_>) -> Range<usize>>,
+    /// Returns whether the argument at a position is the number of a database.
+    pub(crate) names_database: Option<fn(&Call<'_>, usize) -> bool>,
     pub(crate) blocks: Option<Blocks>,
     pub(crate) pins: Option<Pins>,
     /// The kind of channel in argument 1, if it publishes argument 2.
@@ -221,6 +225,7 @@ pub(crate) const fn command(
         repeated,
         per_key,
         more_keys: None,
+        names_database: None,
         blocks: None,
         pins: None,
         publishes: None,
@@ -269,6 +274,10 @@ impl Command {
 
     pub(crate) const fn more_keys(self, more_keys: fn(&Call<'_>) -> Range<usize>) -> Self {
         Self { more_keys: Some(more_keys), ..self }
+    }
+
+    pub(crate) const fn names_database(self, is_at: fn(&Call<'_>, usize) -> bool) -> Self {
+        Self { names_database: Some(is_at), ..self }
     }
 
     pub(crate) const fn blocks(self, blocks: Blocks) -> Self {

@@ -73,6 +73,11 @@ pub(crate) trait Keyspace {
     /// Adds the notice of a message. The reply has its number of receivers at `count_offset`.
     fn publish(&mut self, message: Message<'_>, count_offset: Option<usize>) -> Outcome<()>;
 
+    /// Checks that a script may give a command.
+    fn admit(&self, _call: &Call<'_>) -> Outcome<()> {
+        Ok(())
+    }
+
     /// Takes a command's error. Some refuse the whole request, even if a script catches them.
     fn note_failure(&mut self, failure: &Failure);
 
@@ -88,10 +93,11 @@ pub(crate) fn too_long() -> Failure {
     format!("ERR a reply has at most {REPLY_LEN_MAX} bytes").into()
 }
 
-/// A keyspace that refuses a key if `check` does.
+/// A keyspace that refuses a key if `check` does, and a script's command if `admit` does.
 pub(crate) struct Guarded<'a, C> {
     pub(crate) keyspace: &'a mut dyn Keyspace,
     pub(crate) check: C,
+    pub(crate) admit: &'a dyn Fn(&Call<'_>) -> Outcome<()>,
 }
 
 impl<C: Fn(&[u8]) -> Outcome<()>> Keyspace for Guarded<'_, C> {
@@ -123,6 +129,11 @@ impl<C: Fn(&[u8]) -> Outcome<()>> Keyspace for Guarded<'_, C> {
     fn publish(&mut self, message: Message<'_>, _: Option<usize>) -> Outcome<()> {
         (self.check)(message.channel)?;
         self.keyspace.publish(message, None)
+    }
+
+    fn admit(&self, call: &Call<'_>) -> Outcome<()> {
+        (self.admit)(call)?;
+        self.keyspace.admit(call)
     }
 
     fn note_failure(&mut self, failure: &Failure) {

@@ -6,7 +6,7 @@
 use access::{Denial, Login, Need};
 
 use crate::call::{Call, Failure, Outcome};
-use crate::command::{KeyUse, flag};
+use crate::command::{Command, KeyUse, Run, flag};
 
 /// The error for a connection that must log in first.
 pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
@@ -24,13 +24,48 @@ pub(crate) fn check(login: &Login, call: &Call<'_>) -> Outcome<()> {
     };
     login.check(need).map_err(|denial| match denial {
         Denial::NoLogin => Failure::from(NO_LOGIN),
-        Denial::NoRight(_) => {
-            let name = command.name;
-            format!("NOPERM this user has no permissions to run the '{name}' command").into()
-        }
+        _ => not_allowed(command),
     })?;
+    check_restrictions(login, call)?;
     call.as_message().map_or(Ok(()), |it| check_channel(login, Need::Write(it.channel)))?;
     call.named_keys().enumerate().try_for_each(|(index, key)| check_key(login, call, index, key))
+}
+
+fn not_allowed(command: &Command) -> Failure {
+    format!("NOPERM this user has no permissions to run the '{}' command", command.name).into()
+}
+
+/// Checks that a command is not denied, and stays in the user's databases. A connection begins in
+/// database 0 even if that is none of them, so commands without keys work there.
+#[inline]
+pub(crate) fn check_restrictions(login: &Login, call: &Call<'_>) -> Outcome<()> {
+    if !login.is_restricted() {
+        return Ok(());
+    }
+    let command = call.command;
+    login.check(Need::Command(command.name)).map_err(|_denial| not_allowed(command))?;
+    if command.is(flag::ALL_DATABASES) {
+        (0..names::DATABASE_COUNT).try_for_each(|database| check_database(login, database))?;
+    } else if command.is(flag::ALL_KEYS) || call.named_keys().next().is_some() {
+        check_database(login, call.cx.database)?;
+    }
+    call.named_databases().try_for_each(|database| check_database(login, database))
+}
+
+/// Checks that a user may use the keys of a database.
+pub(crate) fn check_database(login: &Login, database: u8) -> Outcome<()> {
+    let error = |_| format!("NOPERM this user has no permissions to access database {database}");
+    Ok(login.check(Need::Database(database)).map_err(error)?)
+}
+
+/// Returns whether a user is denied a command that a script could give at another server.
+pub(crate) fn has_denials_for(login: &Login, script: &Call<'_>) -> bool {
+    let mut denied =
+        login.denied_commands().iter().filter_map(|name| (script.cx.find)(name.as_bytes()));
+    denied.any(|command| match command.run {
+        Run::Session(_) => command.is(flag::SELECTS),
+        _ => !command.is(flag::NOSCRIPT),
+    })
 }
 
 /// Checks a permission for a channel. A user has those for the key of the same name.

@@ -19,7 +19,7 @@ use crate::envelope::Notices;
 use crate::keyspace::{Guarded, Keyspace as _, Records, Version, execute};
 use crate::listings::Listings;
 use crate::overlay::Overlay;
-use crate::permissions::check_key;
+use crate::permissions::{check_database, check_key, check_restrictions, has_denials_for};
 use crate::read_cache::ReadCache;
 use crate::run_time::{RunTime, write_time};
 
@@ -161,7 +161,7 @@ impl<'a> Request<'a> {
     }
 
     /// Returns whether another server may execute it. That one lets a script use all keys that the request
-    /// names, so the user must have permission for that.
+    /// names, and all commands, so the user must have permission for that.
     #[must_use]
     pub fn may_be_forwarded(&self) -> bool {
         if self.call.listings().is_some() || self.steps().any(|step| matches!(step, Step::Time)) {
@@ -171,7 +171,13 @@ impl<'a> Request<'a> {
         let scripts = self.calls().filter(|call| call.command.is(flag::ANY_KEYS));
         let script =
             scripts.min_by_key(|call| (call.command.is(flag::READONLY), !call.is_script()));
-        script.is_none_or(|script| self.keys().all(|name| check_name(login, script, name).is_ok()))
+        let Some(script) = script else { return true };
+        if self.calls().any(Call::is_script) && has_denials_for(login, script) {
+            return false;
+        }
+        self.keys().filter_map(names::key_in).all(|(database, key)| {
+            check_database(login, database).is_ok() && check_key(login, script, 0, key).is_ok()
+        })
     }
 
     /// Returns its keys in order, each once.
@@ -447,6 +453,9 @@ impl<'a> Request<'a> {
             let check = |key: &[u8]| {
                 self.check_key(call, key, &declared).inspect_err(|_| has_strayed.set(is_declared))
             };
+            let admit = &|given: &Call<'_>| {
+                self.check_command(call, given).inspect_err(|_| has_strayed.set(is_declared))
+            };
             // Others may reach the limit of changes when half of them is done. Scripts undo their own.
             let is_whole = matches!(call.command.run, Run::One(_))
                 || call.command.is(flag::DELETES | flag::READONLY | flag::SCRIPT);
@@ -455,7 +464,7 @@ impl<'a> Request<'a> {
                 overlay.set_savepoint();
             }
             match call.command.is(flag::ANY_KEYS) {
-                true => execute(call, &mut Guarded { keyspace: &mut overlay, check }, out),
+                true => execute(call, &mut Guarded { keyspace: &mut overlay, check, admit }, out),
                 false => execute(call, &mut overlay, out),
             }
             overlay.end_savepoint(out.get(begin) == Some(&b'-'));
@@ -493,6 +502,18 @@ impl<'a> Request<'a> {
         notices.0 = emitted;
         changes.into_iter().for_each(|(key, written)| records.write(&key, written));
         Ok(())
+    }
+
+    /// Checks that a script may give a command.
+    fn check_command(&self, script: &Call<'_>, given: &Call<'_>) -> Outcome<()> {
+        match &self.scope {
+            Scope::Any(Some(login)) => check_restrictions(login, given),
+            // Only the client's own server knows whether its user may use another database.
+            Scope::Declared if given.named_databases().any(|it| it != script.cx.database) => {
+                Err(Failure::NOT_ONE_SLOT)
+            }
+            Scope::Any(None) | Scope::Declared => Ok(()),
+        }
     }
 
     /// Checks that a script may use a key.

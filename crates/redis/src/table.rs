@@ -55,6 +55,14 @@ mod tests {
     }
 
     #[test]
+    fn a_file_of_users_can_deny_every_command_that_needs_a_login() {
+        let rows = all().iter().filter(|row| !row.is(crate::command::flag::NO_AUTH));
+        let names: Vec<_> = rows.map(|row| row.name).collect();
+        let listed: Vec<_> = access::DENIABLE_COMMANDS.split_whitespace().collect();
+        assert_eq!(names, listed, "update access/src/commands.txt");
+    }
+
+    #[test]
     fn keys_are_found_among_arguments() {
         let keys = |name: &str, count| {
             find(name.as_bytes()).unwrap().key_indexes(count).collect::<Vec<_>>()

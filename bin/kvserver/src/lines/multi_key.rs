@@ -43,11 +43,18 @@ pub(super) fn accept<'a>(
 }
 
 fn check(login: &Login, request: &MultiKey<'_>) -> Result<(), Denial> {
+    login.check(Need::Database(0))?;
     let MultiKey::Transaction(Transaction { conditions, changes, .. }) = request else {
+        login.check(Need::Command("mget"))?;
         return request.keys().try_for_each(|key| login.check(Need::Read(key)));
     };
+    login.check(Need::Command("multi"))?;
+    login.check(Need::Command("exec"))?;
     // Whoever may write a key learns its version from `with if=` too.
     let may_see = |key| login.check(Need::Write(key)).or_else(|_| login.check(Need::Read(key)));
     conditions.iter().try_for_each(|(key, _)| may_see(key))?;
-    changes.iter().try_for_each(|change| login.check(Need::Write(&change.key)))
+    changes.iter().try_for_each(|change| {
+        login.check(Need::Command(if change.value.is_some() { "set" } else { "del" }))?;
+        login.check(Need::Write(&change.key))
+    })
 }

@@ -67,7 +67,30 @@ fn has_reserved_value(request: &Request<'_>) -> bool {
         | Request::With(With { value: Some(value), .. }) if names::is_head(value))
 }
 
+/// Checks that a user is not denied Redis's command for the same work, nor database 0.
+fn check_restrictions(login: &Login, request: &Request<'_>) -> Result<(), Denial> {
+    let name = match request {
+        Request::Get { .. } | Request::Read { .. } => "get",
+        Request::Put { .. } | Request::With(With { value: Some(_), .. }) => "set",
+        Request::Delete { .. } | Request::With(_) => "del",
+        Request::Scan { .. } => "scan",
+        Request::Info => return login.check(Need::Command("info")),
+        Request::Backup { .. } => return login.check(Need::Command("backup")),
+        Request::Forget { .. } => return login.check(Need::Database(0)),
+        Request::Ping
+        | Request::Quit
+        | Request::Keyrange
+        | Request::KeyrangeRead
+        | Request::Ecs => return Ok(()),
+    };
+    login.check(Need::Command(name))?;
+    login.check(Need::Database(0))
+}
+
 fn check(login: &Login, request: &Request<'_>, dialect: Dialect) -> Result<(), Denial> {
+    if login.is_restricted() {
+        check_restrictions(login, request)?;
+    }
     login.check(match request {
         Request::Ping | Request::Quit => return Ok(()),
         Request::Get { key } | Request::Read { key } => Need::Read(key),

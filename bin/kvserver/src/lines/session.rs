@@ -252,6 +252,7 @@ impl LineSession {
     fn administer(&mut self, line: &[u8], replies: &mut Replies) -> Result<String, String> {
         if let Some(step) = line.strip_prefix(CUT_REQUEST) {
             self.login.check(Need::Admin).map_err(|denial| denial.to_string())?;
+            self.login.check(Need::Command("backup")).map_err(|denial| denial.to_string())?;
             let json = backups::step_cut(&mut self.cut, step, (&self.node, &self.common), replies)?;
             return Ok(format!("cut_success {json}"));
         }

@@ -13,6 +13,7 @@ use crate::call::{Call, CallContext, Failure, Outcome, RESULT_GONE, count};
 use crate::command::Run::{One, Session};
 use crate::command::{Command, command, flag};
 use crate::glob;
+use crate::permissions::check_database;
 use crate::request::{KEY_COUNT_MAX, Request};
 use crate::server::{CURSOR_END, KeyPage, Server};
 use crate::session::Context;
@@ -21,7 +22,7 @@ use crate::table;
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
     command("dbsize", 1, "readonly fast", (0, 0, 0), Session(dbsize), "server 1.0.0", "Counts the keys").with(flag::ALL_KEYS),
-    command("flushall", -1, "write", (0, 0, 0), Session(flushall), "server 1.0.0", "Deletes all keys of all databases").with(flag::ALL_KEYS),
+    command("flushall", -1, "write", (0, 0, 0), Session(flushall), "server 1.0.0", "Deletes all keys of all databases").with(flag::ALL_KEYS | flag::ALL_DATABASES),
     command("flushdb", -1, "write", (0, 0, 0), Session(flushdb), "server 1.0.0", "Deletes all keys of the database").with(flag::ALL_KEYS),
     command("keys", 2, "readonly", (0, 0, 0), Session(keys), "generic 1.0.0", "Returns all keys that match a pattern").with(flag::ALL_KEYS | flag::NEEDS_READ | flag::LISTS),
     command("randomkey", 1, "readonly", (0, 0, 0), Session(randomkey), "generic 1.0.0", "Returns any key").with(flag::ALL_KEYS | flag::NEEDS_READ),
@@ -55,6 +56,7 @@ pub(super) fn walk(
     (database, mut cursor, count): (u8, u64, usize),
     mut take: impl FnMut(KeyPage, usize) -> ControlFlow<()>,
 ) -> Outcome<()> {
+    check_database(&cx.session.login, database)?;
     while cursor < CURSOR_END {
         let mut page = cx.server.keys_from(database, cursor, count)?;
         cursor = if page.next == 0 { CURSOR_END } else { page.next };
@@ -167,6 +169,7 @@ fn flush(call: &Call<'_>, databases: Range<u8>, cx: &mut Context<'_>) -> Outcome
         [mode] if is_flush_mode(mode) => {}
         _ => return Err(Failure::SYNTAX),
     }
+    log_flush(call, cx);
     let mut has_deleted = false;
     let flushed = databases.into_iter().try_for_each(|database| {
         let cleared = CallContext { database, ..call.cx };
@@ -182,6 +185,17 @@ fn flush(call: &Call<'_>, databases: Range<u8>, cx: &mut Context<'_>) -> Outcome
         }
     });
     flushed.map_err(|failure| after_deletes(failure, has_deleted))
+}
+
+/// Logs who deletes all keys. It comes first, because a flush that fails may have deleted some.
+fn log_flush(call: &Call<'_>, cx: &Context<'_>) {
+    let client = &cx.session.registration.info;
+    let what = if call.command.is(flag::ALL_DATABASES) {
+        "FLUSHALL".to_owned()
+    } else {
+        format!("FLUSHDB of database {}", call.cx.database)
+    };
+    log::warn!("{}: {what} by user {}", client.endpoints.remote, client.user);
 }
 
 /// Writes one record to each slot, which ends all its keys of database 0.

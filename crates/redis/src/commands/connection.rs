@@ -18,7 +18,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("ping", -1, "fast", (0, 0, 0), Plain(ping), "connection 1.0.0", "Answers PONG").with(flag::FOR_SUBSCRIBERS),
     command("quit", -1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(quit), "connection 1.0.0", "Closes the connection").with(flag::UNQUEUED | flag::FOR_SUBSCRIBERS),
     command("reset", 1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(reset), "connection 6.2.0", "Makes the connection as good as new").with(flag::UNQUEUED | flag::FOR_SUBSCRIBERS),
-    command("select", 2, "loading stale fast", (0, 0, 0), Session(select), "connection 1.0.0", "Chooses a database").with(flag::SELECTS | flag::NO_WAIT),
+    command("select", 2, "loading stale fast", (0, 0, 0), Session(select), "connection 1.0.0", "Chooses a database").with(flag::SELECTS | flag::NO_WAIT).names_database(|_, index| index == 1),
 ];
 
 /// Redis's error at its limit of connections.

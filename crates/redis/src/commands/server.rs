@@ -6,6 +6,7 @@ use crate::call::{Call, Failure, Outcome, REDIS_VERSION, count};
 use crate::command::Run::{Plain, Session};
 use crate::command::{Command, command, flag};
 use crate::glob;
+use crate::permissions::check_database;
 use crate::run_time::write_time;
 use crate::session::Context;
 use crate::stats::{SLOW, SLOW_COUNT_MAX};
@@ -62,9 +63,10 @@ fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     Ok(())
 }
 
-/// Returns a line for each database that has keys.
+/// Returns a line for each database that has keys, and that the user may use.
 fn keyspace(cx: &Context<'_>) -> Vec<(String, String)> {
     let line = |database| {
+        check_database(&cx.session.login, database).ok()?;
         let (key_count, expiring_count) = cx.server.own_key_counts(database);
         let counts = format!("keys={key_count},expires={expiring_count},avg_ttl=0");
         (key_count > 0).then(|| (format!("db{database}"), counts))

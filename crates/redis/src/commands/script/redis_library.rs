@@ -136,7 +136,8 @@ pub(super) fn call(
     let texts = args.all().iter().filter_map(Value::as_string);
     limits::check_len(lua, texts.map(|text| text.as_bytes().len()).sum())?;
     let check = |_: &[u8]| if deadline::is_over() { Err(TOO_LONG.into()) } else { Ok(()) };
-    let reply = execute(script, protocol, args.all(), &mut Guarded { keyspace, check });
+    let mut guarded = Guarded { keyspace, check, admit: &|_| Ok(()) };
+    let reply = execute(script, protocol, args.all(), &mut guarded);
     limits::check_len(lua, reply.len())?;
     match read_reply(&reply) {
         Ok(Some((Reply::Error(text), _))) if is_raised => Err(error_reply(lua, text)),
@@ -158,8 +159,10 @@ fn execute(
 ) -> Vec<u8> {
     let mut reply = Vec::new();
     let cx = CallContext { protocol, database: script.database.get(), ..script.cx };
-    let refused = match call_of(args, cx) {
-        Err(text) => text,
+    let call = call_of(args, cx).map_err(Failure::from);
+    let admitted = call.and_then(|call| keyspace.admit(&call).map(|()| call));
+    let refused: &str = match admitted {
+        Err(Failure(ref text)) => text,
         Ok(call) if call.command.is(flag::NOSCRIPT) => {
             "ERR This Redis command is not allowed from script"
         }
