@@ -182,7 +182,7 @@ pub(crate) enum OneShot {
         file: PathBuf,
         /// The user's name.
         name: String,
-        /// Any of read, write, admin, read=PREFIX and write=PREFIX [default: those that the user has].
+        /// Any of read, write, admin, read=PREFIX, write=PREFIX, deny=COMMANDS and db=NUMBERS [default: those that the user has].
         rights: Vec<String>,
     },
 }
