@@ -28,6 +28,8 @@ const TRIM_COUNT: usize = 50;
 const RETRY_COUNT: usize = 4;
 /// A retry must gain at least this much.
 const RETRY_GAIN_MIN: f64 = 1e-3;
+/// The cost of copying a mean share between servers that do not join.
+const SIDE_COST: f64 = 2.0;
 
 /// Gives the server `joiner`, which has no slots yet, its share.
 pub(super) fn join(draft: &mut Draft, joiner: ServerIndex, tokens: usize) {
@@ -105,8 +107,18 @@ impl Join {
         if let (true, Some(gain)) =
             (self.has_arcs_for(draft, &change), self.score.gain_of(draft, &change))
         {
-            best.offer(gain, span, self.joiner);
+            best.offer(gain - self.side_cost(draft, &change), span, self.joiner);
         }
+    }
+
+    /// Returns the cost of the copies that others than the joiner must make because of zones.
+    fn side_cost(&self, draft: &Draft, change: &Change) -> f64 {
+        if !draft.spread().has_effect() {
+            return 0.0;
+        }
+        let others = change.holdings().filter(|(server, _)| *server != self.joiner);
+        let copied: i64 = others.map(|(_, delta)| delta.held.max(0)).sum();
+        SIDE_COST * copied as f64 / self.score.fair as f64
     }
 
     fn has_arcs_for(&self, draft: &Draft, change: &Change) -> bool {
