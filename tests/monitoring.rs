@@ -105,6 +105,8 @@ fn each_alert_comes_when_it_should_and_not_before() {
         ("RingcaskSlotsUnserved", "ringcask_cluster_slots_unserved", "0x60 7x60"),
         ("RingcaskCopiesMissing", "ringcask_cluster_slots_short_of_copies", "0x60 7x60"),
         ("RingcaskEcsNoLeader", "ringcask_ecs_has_leader", "1x60 0x60"),
+        ("RingcaskSlotsInOneZone", "ringcask_cluster_zone_slots_at_risk", "0x60 7x60"),
+        ("RingcaskEcsInOneZone", "ringcask_cluster_zone_ecs_at_risk", "0x60 1x60"),
         ("RingcaskEcsNodeMissing", "ringcask_cluster_ecs_node_seen", "1x60 0x60"),
         ("RingcaskEcsNoSpareVoter", "ringcask_cluster_ecs_spare_voters", "1x60 0x60"),
         ("RingcaskEcsElectsOften", "ringcask_ecs_elections_total", "0x50 5x9 5+1x60"),

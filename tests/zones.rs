@@ -105,8 +105,12 @@ fn servers_with_zones_work_with_a_released_ecs_and_their_copies_spread_after_its
     cluster.ecs.upgrade();
     eventually("the level rises", || cluster.status().level == Some(cluster::Level::OWN));
     cluster.wait_until_level();
-    assert!(cluster.status().zones["east"].slots_at_risk > 0);
+    assert!(
+        cluster.status().zones.iter().any(|zone| zone.name == "east" && zone.slots_at_risk > 0)
+    );
     eventually("the sizes are known", || operate(&cluster, "spread").code() == 0);
-    eventually("the west has all slots", || cluster.status().zones["east"].slots_at_risk == 0);
+    eventually("the west has all slots", || {
+        cluster.status().zones.iter().all(|zone| zone.slots_at_risk == 0)
+    });
     replace_values(&cluster, Some("before"), "after");
 }

@@ -260,9 +260,9 @@ fn add_cluster(text: &mut MetricsText, status: &Status) {
         text.sample(&[("state", &name)], count);
     }
     for (name, value, help) in ZONES {
-        for (label, zone) in &status.zones {
+        for zone in &status.zones {
             text.metric(name, help);
-            text.sample(&[("zone", label)], value(zone));
+            text.sample(&[("zone", &zone.name)], value(zone));
         }
     }
     for (name, value, help) in SERVERS {

@@ -147,7 +147,7 @@ There, `kvclient verify <folder>` checks it, and
     health            in one line, whether all is well
     members           how one server sees the others; needs no ECS
     ring              the arcs of the ring and their owners
-    plan [COMMAND]    what would move, now or after join, leave, rebalance, spread
+    plan [COMMAND]    what moves, now or after join, leave, rebalance, spread
     join <server>     give a server its share of the ring
     leave <server>    take a server off the ring, after moving its data
     rebalance         level the shares; with --by ops, of operations

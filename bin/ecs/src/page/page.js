@@ -73,9 +73,9 @@ function verdict({ slots, servers, slot_count: all, replica_count: copies, ...st
   if (troubled.length > 0) return ['warn', `All data is served, ${count(troubled.length, 'server')} in trouble`, served];
   const silent = status.group?.nodes.filter((node) => !node.is_seen) ?? [];
   if (silent.length > 0) return ['warn', `All data is served, ${count(silent.length, 'node')} of the ECS silent`, served];
-  for (const [name, zone] of Object.entries(status.zones ?? {}).sort(([, one], [, other]) => other.slots_at_risk - one.slots_at_risk)) {
+  for (const zone of [...status.zones].sort((one, other) => other.slots_at_risk - one.slots_at_risk)) {
     const loss = zone.slots_at_risk > 0 ? slotsAre(zone.slots_at_risk) : zone.is_ecs_at_risk && "the ECS's majority";
-    if (loss) return ['warn', 'All data is served, but it depends on one zone', `Losing zone ${name} would lose ${loss}.`];
+    if (loss) return ['warn', 'All data is served, but it depends on one zone', `Losing zone ${zone.name} would lose ${loss}.`];
   }
   if (status.slots_to_spread > 0) return ['warn', 'All data is served, copies are not spread over the zones', served];
   return ['good', 'All is well', served];

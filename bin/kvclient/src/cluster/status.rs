@@ -68,10 +68,10 @@ fn zones(status: &Status, names: &Names) -> Vec<String> {
     if status.zones.len() < 2 {
         return Vec::new();
     }
-    let rows = status.zones.iter().map(|(name, zone)| {
-        let servers = status.servers.iter().filter(|it| it.zone == *name && !has_left(it));
+    let rows = status.zones.iter().map(|zone| {
+        let servers = status.servers.iter().filter(|it| it.zone == zone.name && !has_left(it));
         let servers: Vec<String> = servers.map(|server| names.of(server.id)).collect();
-        vec![printable(name), number(zone.voter_count), servers.join(" ")]
+        vec![printable(&zone.name), number(zone.voter_count), servers.join(" ")]
     });
     table(&["<zone", ">ECS voters", "<servers"], rows)
 }
@@ -185,10 +185,10 @@ pub(super) fn verdict(status: &Status) -> String {
     if slots.refusing_writes > 0 {
         line += &format!("; writes to {} are refused", count(slots.refusing_writes, "slot"));
     }
-    let riskiest = status.zones.iter().max_by_key(|(_, zone)| zone.slots_at_risk);
-    if let Some((name, zone)) = riskiest.filter(|(_, zone)| zone.slots_at_risk > 0) {
+    let riskiest = status.zones.iter().max_by_key(|zone| zone.slots_at_risk);
+    if let Some(zone) = riskiest.filter(|zone| zone.slots_at_risk > 0) {
         let lost = count(zone.slots_at_risk, "slot");
-        line += &format!("; losing zone {} would lose {lost}", printable(name));
+        line += &format!("; losing zone {} would lose {lost}", printable(&zone.name));
     }
     line
 }

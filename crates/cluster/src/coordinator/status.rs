@@ -80,7 +80,7 @@ pub struct Status {
     pub level_obstacles: Vec<String>,
     /// The zones, by name. An ECS before version 0.1.7 names none.
     #[serde(default)]
-    pub zones: BTreeMap<String, ZoneStatus>,
+    pub zones: Vec<ZoneStatus>,
     /// How many slots get other members when an operator has the copies spread over the zones.
     #[serde(default)]
     pub slots_to_spread: usize,

@@ -16,6 +16,8 @@ use crate::zone::host_of;
 /// A zone of servers or of the ECS's nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZoneStatus {
+    /// Its name.
+    pub name: String,
     /// Its servers that have not left.
     pub server_count: usize,
     /// Its nodes of the ECS that vote.
@@ -28,7 +30,7 @@ pub struct ZoneStatus {
 
 impl Coordinator {
     /// Returns the zones of these servers, by name.
-    pub(super) fn zones_status(&self, servers: &[ServerStatus]) -> BTreeMap<String, ZoneStatus> {
+    pub(super) fn zones_status(&self, servers: &[ServerStatus]) -> Vec<ZoneStatus> {
         let mut zones: BTreeMap<&str, ZoneStatus> = BTreeMap::new();
         for server in servers.iter().filter(|server| !has_left(server)) {
             zones.entry(&server.zone).or_default().server_count += 1;
@@ -43,15 +45,15 @@ impl Coordinator {
                 }
             }
         }
-        zones.into_iter().map(|(name, zone)| (name.to_owned(), zone)).collect()
+        zones.into_iter().map(|(name, zone)| ZoneStatus { name: name.to_owned(), ..zone }).collect()
     }
 }
 
 /// Returns the warnings about slots whose copies are not spread over `zones`.
-pub(super) fn hints(zones: &BTreeMap<String, ZoneStatus>, misplaced_count: usize) -> Vec<String> {
+pub(super) fn hints(zones: &[ZoneStatus], misplaced_count: usize) -> Vec<String> {
     let mut hints = Vec::new();
-    for (name, zone) in zones.iter().filter(|(_, zone)| zone.slots_at_risk > 0) {
-        let count = zone.slots_at_risk;
+    for zone in zones.iter().filter(|zone| zone.slots_at_risk > 0) {
+        let ZoneStatus { name, slots_at_risk: count, .. } = zone;
         hints.push(format!(
             "losing zone {name} would lose {count} slots: they have no copy in another zone"
         ));
@@ -73,12 +75,21 @@ impl Status {
         for node in &mut group.nodes {
             let name = self.zone_of_node(node).to_owned();
             if node.role != NodeRole::Learner {
-                self.zones.entry(name.clone()).or_default().voter_count += 1;
+                match self.zones.iter_mut().find(|zone| zone.name == name) {
+                    Some(zone) => zone.voter_count += 1,
+                    None => self.zones.push(ZoneStatus {
+                        name: name.clone(),
+                        voter_count: 1,
+                        ..ZoneStatus::default()
+                    }),
+                }
                 voter_count += 1;
             }
             node.zone = Some(name);
         }
-        for (name, zone) in &mut self.zones {
+        self.zones.sort_by(|a, b| a.name.cmp(&b.name));
+        for zone in &mut self.zones {
+            let name = &zone.name;
             let count = zone.voter_count;
             let is_one_of_several = has_server_zones || count < voter_count;
             zone.is_ecs_at_risk = is_one_of_several && count > 0 && 2 * count >= voter_count;

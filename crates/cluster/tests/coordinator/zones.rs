@@ -250,8 +250,8 @@ fn the_status_names_each_of_several_zones_without_which_the_ecs_has_no_majority(
         let nodes = nodes.chain([node('b', NodeRole::Learner)]).collect();
         let mut status = status(&play);
         status.add_group(GroupStatus { nodes, ..GroupStatus::default() });
-        let at_risk = status.zones.iter().filter(|(_, zone)| zone.is_ecs_at_risk);
-        let at_risk: Vec<_> = at_risk.map(|(name, _)| name.as_str()).collect();
+        let at_risk = status.zones.iter().filter(|zone| zone.is_ecs_at_risk);
+        let at_risk: Vec<_> = at_risk.map(|zone| zone.name.as_str()).collect();
         assert_eq!(at_risk.join(" "), expected, "{servers} {voters}");
         assert_eq!(status.hints.len(), at_risk.len(), "{:?}", status.hints);
     }
