@@ -131,7 +131,8 @@ impl Shared {
     /// Logs why a connection did not begin TLS, as a warning unless there just was one.
     pub(crate) fn note_tls_failure(&self, remote: SocketAddr, why: &dyn std::fmt::Display) {
         let mut warned_at = self.tls_warned_at.lock().unwrap_or_else(PoisonError::into_inner);
-        if warned_at.is_some_and(|at| at.elapsed() < TLS_WARNING_EVERY) {
+        // A stop cuts handshakes short itself.
+        if self.is_draining() || warned_at.is_some_and(|at| at.elapsed() < TLS_WARNING_EVERY) {
             return log::debug!("{remote}: no TLS handshake: {why}");
         }
         *warned_at = Some(Instant::now());

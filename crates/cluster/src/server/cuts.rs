@@ -51,6 +51,6 @@ impl Server {
         let vote = newest(replica, &FIRST_VOTE, storage).map(Newest::entry);
         let has_no_vote = vote.is_none_or(|vote| !vote.is_live)
             && Entry::version(vote, || storage.horizon(slot)) <= last;
-        has_no_vote && !self.has_stopped && self.may_read(slot, now).is_ok()
+        has_no_vote && !self.has_stopped() && self.may_read(slot, now).is_ok()
     }
 }

@@ -167,7 +167,6 @@ pub struct Server {
     pub(super) is_accepting: bool,
     pub(super) wants_to_leave: bool,
     pub(super) stopping: Stopping,
-    pub(super) has_stopped: bool,
     /// The last number given to a session, to a follower's life or to a transfer.
     pub(super) counter: u64,
 }
@@ -328,7 +327,6 @@ impl Server {
             is_accepting: true,
             wants_to_leave: false,
             stopping: Stopping::default(),
-            has_stopped: false,
             counter: 0,
         }
         .recovered(storage)
@@ -370,9 +368,9 @@ impl Server {
             // Only steps for clients run scripts, so that leases never wait for one in their own step.
             let is_for_client = matches!(event, Event::Client { .. } | Event::Turn);
             self.has_turn |= is_for_client && !std::mem::replace(&mut has_client, true);
-            if self.has_stopped { Self::refuse(&event, cx) } else { self.handle_event(event, cx) }
+            if self.has_stopped() { Self::refuse(&event, cx) } else { self.handle_event(event, cx) }
         }
-        if !self.has_stopped {
+        if !self.has_stopped() {
             self.finish_step(cx);
         }
     }
@@ -516,19 +514,6 @@ impl Server {
         for index in 0..self.replicas.len() {
             self.drop_waiters(index, cx);
         }
-    }
-
-    /// Answers all operations that wait, and takes no more events.
-    pub(super) fn halt(&mut self, cx: &mut Context<'_>) {
-        for index in 0..self.replicas.len() {
-            self.drop_waiters(index, cx);
-        }
-        self.refuse_deferred(cx);
-        while let Some(slot) = self.locks.keys().next().copied() {
-            self.drop_locks(slot, cx);
-        }
-        self.permits.withdraw_all();
-        self.has_stopped = true;
     }
 
     pub(super) fn replica(&self, slot: SlotId) -> Option<&Replica> {

@@ -1,7 +1,7 @@
 //! How a server stops without harm to the others (R58).
 //!
 //! ```text
-//!  Running ─ Event::Stop ─▶ HandingOver ─ Action::Stop ─▶ Draining ─ Event::Drained ─▶ Lingering ─▶ stopped
+//!  Running ─ Event::Stop ─▶ HandingOver ─ Action::Stop ─▶ Draining ─ Event::Drained ─▶ Lingering ─▶ Stopped
 //!     └──────── it has left the ring: Action::Stop ─────────▲
 //! ```
 //!
@@ -50,6 +50,7 @@ enum Phase {
     Draining,
     /// With the end of the log.
     Lingering(Watch<Position>),
+    Stopped,
 }
 
 /// A value that a phase watches, and when it last changed.
@@ -83,7 +84,7 @@ impl Server {
     /// Returns whether it takes no more events, so that the host may close its connections.
     #[must_use]
     pub fn has_stopped(&self) -> bool {
-        self.has_stopped
+        matches!(self.stopping.0, Phase::Stopped)
     }
 
     pub(super) fn begin_stop(&mut self, now: Time) {
@@ -116,7 +117,7 @@ impl Server {
     pub(super) fn continue_stop(&mut self, cx: &mut Context<'_>) {
         let now = cx.now;
         match self.stopping.0 {
-            Phase::Running | Phase::Draining => {}
+            Phase::Running | Phase::Draining | Phase::Stopped => {}
             Phase::HandingOver(mut moves) => {
                 moves.note(self.remaining_move_count(), now);
                 self.stopping.0 = Phase::HandingOver(moves);
@@ -139,6 +140,19 @@ impl Server {
                 }
             }
         }
+    }
+
+    /// Answers all operations that wait, and takes no more events.
+    pub(super) fn halt(&mut self, cx: &mut Context<'_>) {
+        for index in 0..self.replicas.len() {
+            self.drop_waiters(index, cx);
+        }
+        self.refuse_deferred(cx);
+        while let Some(slot) = self.locks.keys().next().copied() {
+            self.drop_locks(slot, cx);
+        }
+        self.permits.withdraw_all();
+        self.stopping.0 = Phase::Stopped;
     }
 
     /// Returns a time limit, extended for the slowest disk of this server and its peers (R28).

@@ -120,7 +120,7 @@ impl Server {
     ) -> Option<&mut Replica> {
         let is_usual = self.config.is_durable_when_written
             && !self.has_failed
-            && !self.has_stopped
+            && !self.has_stopped()
             && self.resigning.is_empty()
             && self.deferred.is_empty()
             && (self.credit_queue.count() == 0 || self.is_admitted)
