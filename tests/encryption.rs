@@ -227,5 +227,5 @@ fn the_commands_of_the_document_work() {
         let mut command = secrets.command(&line.replace("5153", &port.to_string()));
         said += &run_fed(&mut command, b"root-word\n").succeeded().stdout;
     }
-    assert!(said.ends_with("stored cart:1\napples\n"), "{said}");
+    assert!(said.ends_with("stored cart:1\napples\nset the password of jobs in users\n"), "{said}");
 }

@@ -43,6 +43,7 @@ const SCRIPT: &[(&str, &str)] = &[
     ("cluster ring", "127.0.0.1"),
     ("cluster plan rebalance", "copied"),
     ("cluster rebalance", "levelled"),
+    ("cluster spread", "placed by zones"),
     ("cluster recover", "slot"),
     ("cluster join THIRD", "joins"),
     ("cluster health --settled --wait 50", "have their 3 copies\n"),

@@ -130,7 +130,7 @@ fn a_stopping_server_is_unready_and_the_cluster_is_not_healthy() {
         setup_of(1).with_ecs(&["--replicas", "1"]).with_servers(&["--metrics-port", "0"]).start();
     let server = &cluster.servers[0];
     let site = site_of(server, "monitors");
-    assert_eq!(get(site, "/readyz").0, 200);
+    eventually("it is ready", || get(site, "/readyz").0 == 200);
     // The drain waits for a client that has yet to read its replies.
     let mut reader = Resp::connect(server.address());
     reader.words("SETRANGE large 1000000 x");

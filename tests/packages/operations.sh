@@ -40,6 +40,8 @@ run 'redis-cli set greeting again' OK
 run 'kvclient cluster health --wait 600'
 run 'kvclient cluster health --settled --wait 600'
 run 'kvclient cluster status'
+run 'kvclient cluster plan spread'
+run 'kvclient cluster spread' 'placed by zones'
 run 'kvclient info'
 run 'kvclient export FILE'
 run 'kvclient import FILE'
