@@ -160,6 +160,8 @@ impl World {
     pub fn begin_drain(&mut self, node: usize) {
         let stop = self.servers[node].stop.as_mut().expect("it was told to stop");
         stop.clients = Clients::Draining { since: self.now };
+        // Clients of the line protocol could not reach a primary that is draining.
+        self.check_roles(node);
     }
 
     /// The host of a stopping server takes its next step.
@@ -178,7 +180,8 @@ impl World {
                 self.step(node, Event::Drained);
             }
         } else if host.machine.as_ref().is_some_and(cluster::Server::has_stopped) {
-            self.check_roles_at_end(node);
+            self.check_roles(node);
+            self.note_stopped(node);
             self.end_gossip(node);
             let after = self.restarter.rng.u64(20 * MS..2 * SECOND);
             self.crash(node, Crash::Kill, Some(after));
@@ -198,13 +201,19 @@ impl World {
         self.plan.servers.min(self.plan.settings.replica_count) > self.plan.settings.min_copies
     }
 
-    fn check_roles_at_end(&mut self, node: usize) {
+    fn note_stopped(&mut self, node: usize) {
         let id = self.servers[node].id;
         let map = &self.ecs.map;
         self.restarter.ended_as_members.retain(|other| *other != id);
         if map.slots().any(|(_, slot)| slot.is_member(id)) {
             self.restarter.ended_as_members.push(id);
         }
+    }
+
+    /// Checks that a stopping server has given up the roles that it should, and no others.
+    fn check_roles(&mut self, node: usize) {
+        let id = self.servers[node].id;
+        let map = &self.ecs.map;
         if self.plan.restarts != Some(Restarts::Rolling) {
             return;
         }
@@ -216,7 +225,7 @@ impl World {
                 || !expected.into_iter().all(|member| slot.is_member(*member))
         });
         if wrong.is_some() || !map.ring().contains(id) {
-            self.fail(format!("R58: s{} ends with {wrong:?}", node + 1));
+            self.fail(format!("R58: s{} stops with {wrong:?}", node + 1));
         }
     }
 
