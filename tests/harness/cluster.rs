@@ -218,13 +218,19 @@ impl Cluster {
         eventually("every slot has its copies", || self.is_level(&self.status()));
     }
 
-    /// Waits until every server reads all slots that it has: it has the map, and leases of its peers.
+    /// Waits until every server reads all slots that the ECS lists for it: it has the map, and leases
+    /// of its peers.
     fn wait_until_served(&self) {
-        let serves = |server: &Server| {
+        let serves = |server: &Server, status: &Status| {
             let info = self.ask(server, "info");
-            figure(&info, "slots_readable") == figure(&info, "slots")
+            // A server that has no map yet holds no slots, and so reads all of them.
+            let listed = listed_slot_count(server, status);
+            ["slots", "slots_readable"].iter().all(|name| Some(figure(&info, name)) == listed)
         };
-        eventually("servers serve", || self.running().all(serves));
+        eventually("servers serve", || {
+            let status = self.status();
+            self.running().all(|server| serves(server, &status))
+        });
     }
 
     fn is_level(&self, status: &Status) -> bool {
@@ -240,10 +246,7 @@ impl Cluster {
     /// Waits until the cluster is level and every server has dropped what is held elsewhere now, which it does once a second.
     pub(crate) fn wait_until_settled(&self) {
         let has_its_own_only = |server: &Server, status: &Status| {
-            let address = server.address().to_string();
-            let listed = status.servers.iter().find(|listed| listed.address == address);
-            let listed = listed.map(|listed| listed.primary + listed.backup + listed.learner);
-            listed.is_some_and(|count| figure(&server.ask("info"), "slots") == count as u64)
+            listed_slot_count(server, status) == Some(figure(&server.ask("info"), "slots"))
         };
         eventually("servers hold the slots that are theirs, only", || {
             let status = self.status();
@@ -306,4 +309,11 @@ pub(crate) fn free_port() -> u16 {
     let mut ports = std::iter::repeat_with(|| fastrand::u16(ECS_PORTS));
     let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
     ports.find(is_free).expect("there are twenty thousand")
+}
+
+/// Returns how many slots the ECS lists for a server.
+fn listed_slot_count(server: &Server, status: &Status) -> Option<u64> {
+    let address = server.address().to_string();
+    let listed = status.servers.iter().find(|listed| listed.address == address)?;
+    Some((listed.primary + listed.backup + listed.learner) as u64)
 }
