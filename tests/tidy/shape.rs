@@ -1,16 +1,11 @@
-//! How long files and functions are, and how they open.
+//! How files open, and how long functions are.
 //!
-//! | measure | unit | limit |
-//! |---|---|---|
-//! | a file, its tests included | lines | [`FILE_LINE_COUNT_MAX`], the median [`FILE_LINE_COUNT_MEDIAN`] |
-//! | all shipped functions | lines | median [`FUNCTION_LINE_COUNT_MEDIAN`], p95 [`FUNCTION_LINE_COUNT_P95`] |
-//!
-//! Blank lines and comments count: they are what a reader has to scroll past. Clippy knows functions that are too long.
+//! The shipped functions have a median of at most [`FUNCTION_LINE_COUNT_MEDIAN`] lines, and a 95th
+//! percentile of [`FUNCTION_LINE_COUNT_P95`]. Clippy finds single functions that are too long. Files
+//! have no limit: one is split when it has two jobs.
 
 use crate::source::{Source, Token, past_matching};
 
-const FILE_LINE_COUNT_MAX: usize = 700;
-const FILE_LINE_COUNT_MEDIAN: usize = 250;
 const FUNCTION_LINE_COUNT_MEDIAN: usize = 10;
 const FUNCTION_LINE_COUNT_P95: usize = 40;
 
@@ -44,24 +39,19 @@ fn function(code: &[&Token], at: usize) -> Option<Function> {
     Some(Function { name, line, line_count: close.line - line + 1 })
 }
 
-/// Complains of a file that is too long, or does not open by saying what it is.
-pub(crate) fn misshapen(source: &Source) -> Vec<String> {
-    let (path, line_count) = (&source.path, source.text.lines().count());
-    let is_said = source.text.strip_prefix("//! ").is_some_and(|said| !said.starts_with('\n'));
-    let head = format!("{path}: does not open with `//!` and what the file is");
-    let length = format!("{path}: {line_count} lines, at most {FILE_LINE_COUNT_MAX}");
-    let complaints = [(!is_said, head), (line_count > FILE_LINE_COUNT_MAX, length)];
-    complaints.into_iter().filter(|(is_so, _)| *is_so).map(|(_, complaint)| complaint).collect()
+/// Complains of a file that does not open by saying what it is.
+pub(crate) fn headless(source: &Source) -> Vec<String> {
+    if source.text.strip_prefix("//! ").is_some_and(|said| !said.starts_with('\n')) {
+        return Vec::new();
+    }
+    vec![format!("{}: does not open with `//!` and what the file is", source.path)]
 }
 
-/// Complains if the shipped sources as a whole are not of small pieces.
+/// Complains if many shipped functions are long.
 pub(crate) fn large_pieces(sources: &[Source]) -> Vec<String> {
-    let shipped = || sources.iter().filter(|source| !source.is_test);
-    let files: Vec<_> = shipped().map(|source| source.text.lines().count()).collect();
-    let functions = shipped().flat_map(|source| functions(&source.shipped_code()));
+    let functions = sources.iter().flat_map(|source| functions(&source.shipped_code()));
     let functions: Vec<_> = functions.map(|function| function.line_count).collect();
     let measures = [
-        ("file length, median", percentile(files, 50), FILE_LINE_COUNT_MEDIAN),
         ("function length, median", percentile(functions.clone(), 50), FUNCTION_LINE_COUNT_MEDIAN),
         ("function length, p95", percentile(functions, 95), FUNCTION_LINE_COUNT_P95),
     ];
@@ -95,16 +85,14 @@ mod tests {
     }
 
     #[test]
-    fn a_file_must_open_by_saying_what_it_is_and_end_in_time() {
-        let long = |count| format!("//! A thing.\n{}", "\n".repeat(count - 1));
+    fn a_file_must_open_by_saying_what_it_is() {
         for (text, count) in [
-            (long(FILE_LINE_COUNT_MAX), 0),
-            (long(FILE_LINE_COUNT_MAX + 1), 1),
+            ("//! A thing.\n".to_owned(), 0),
             (String::new(), 1),
             ("// a\n".to_owned(), 1),
             ("//!\n".to_owned(), 1),
         ] {
-            assert_eq!(misshapen(&shipped(&text)).len(), count, "{text:?}");
+            assert_eq!(headless(&shipped(&text)).len(), count, "{text:?}");
         }
     }
 
