@@ -6,7 +6,8 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, usize); 20] = [
+const FLOORS: [(&str, i8); 21] = [
+    ("mutant", -1),
     ("tls", 0),
     ("hashring", 0),
     ("resp", 0),
@@ -49,11 +50,11 @@ pub(crate) fn misplaced(path: &str, text: &str) -> Vec<String> {
     complaints.into_iter().map(|complaint| format!("{path}: {complaint}")).collect()
 }
 
-fn floor(name: &str) -> Option<usize> {
+fn floor(name: &str) -> Option<i8> {
     FLOORS.iter().find(|(package, _)| *package == name).map(|(_, floor)| *floor)
 }
 
-fn forbidden(name: &str, own: usize, needed: &str) -> Option<String> {
+fn forbidden(name: &str, own: i8, needed: &str) -> Option<String> {
     let is_above = floor(needed).is_some_and(|theirs| theirs >= own) && name != needed;
     (is_above || needed == OUTSIDE)
         .then(|| format!("`{name}` may not use `{needed}`: only lower floors"))

@@ -6,6 +6,7 @@
 //! | leftovers, banners and switched-off code in comments; rules that they cite | `remarks.rs` |
 //! | names, ports and sleeps in tests | `habits.rs` |
 //! | which package may use which | `floors.rs` |
+//! | names of planted defects | `mutants.rs` |
 //! | links between documents | `links.rs` |
 //! | whether what servers log is explained | `logs.rs` |
 //! | checks that would pass without running; stale lock files | `checks.rs` |
@@ -20,6 +21,7 @@ mod floors;
 mod habits;
 mod links;
 mod logs;
+mod mutants;
 mod remarks;
 mod shape;
 mod source;
@@ -76,6 +78,12 @@ fn names_of_tests_are_sentences() {
 #[test]
 fn each_rule_of_the_design_is_named_by_a_test() {
     assert_none(habits::rules_without_a_test(&SOURCES, &read("docs/DESIGN.md")));
+}
+
+#[test]
+fn each_planted_defect_is_listed_once() {
+    let lists = read("crates/bitcask/src/mutants.rs") + &read("crates/cluster/src/mutants.rs");
+    assert_none(SOURCES.iter().flat_map(|source| mutants::unlisted(source, &lists)));
 }
 
 #[test]

@@ -79,7 +79,7 @@
 //! The design follows Sheehy and Smith, *Bitcask: A Log-Structured Hash Table for Fast Key/Value Data*, 2010.
 
 #[macro_use]
-mod mutants;
+extern crate mutant;
 
 mod background;
 mod backup;
@@ -113,6 +113,8 @@ mod merge;
 mod merge_choice;
 mod merge_copy;
 mod merge_trigger;
+#[cfg(feature = "mutants")]
+mod mutants;
 #[cfg(any(test, feature = "sim"))]
 pub mod probe;
 mod publish;

@@ -28,7 +28,7 @@
 //! The coordinator knows nothing of the ECS's nodes. The crate `consensus` replicates its decisions.
 
 #[macro_use]
-mod mutants;
+extern crate mutant;
 
 mod backup_label;
 mod capabilities;
@@ -53,6 +53,8 @@ mod listed;
 mod lock_table;
 mod map;
 mod message;
+#[cfg(feature = "mutants")]
+mod mutants;
 mod packed_reply;
 mod pauses;
 mod peer;
@@ -95,9 +97,11 @@ pub use message::{
     SyncTimes, Terms, ToEcs, Vitals,
 };
 #[cfg(feature = "mutants")]
+pub use mutant::is_planted;
+#[cfg(feature = "mutants")]
 pub use mutants::{
     COLLECTION_MUTANTS, ELASTIC_MUTANTS, GOSSIP_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted,
-    TRANSACTION_MUTANTS, is_planted,
+    TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
 pub use server::{Identity, Role, Server, SlotStatus, TransactionCounts, Waits};

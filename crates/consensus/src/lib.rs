@@ -26,12 +26,8 @@
 //! The rules are R32 to R39 of `docs/DESIGN.md`. Raft is from Ongaro's thesis (2014), as TiKV's crate
 //! implements it.
 
-/// Returns whether a test has planted this defect; see `cluster::GROUP_MUTANTS`.
-macro_rules! mutant {
-    ($name:literal) => {
-        $crate::is_planted($name)
-    };
-}
+#[macro_use]
+extern crate mutant;
 
 mod error;
 mod event;
@@ -48,9 +44,6 @@ mod state;
 mod status;
 mod stored;
 
-#[cfg(feature = "mutants")]
-use cluster::is_planted;
-
 pub use error::{Damage, Stop};
 pub use event::{Action, Event, Outcome, Settings, Write};
 pub use members::{Members, NodeId};
@@ -58,8 +51,3 @@ pub use message::{MESSAGE_LEN_MAX, Message};
 pub use node::Node;
 pub use state::State;
 pub use stored::{FORMAT, Stored};
-
-#[cfg(not(feature = "mutants"))]
-const fn is_planted(_: &str) -> bool {
-    false
-}

@@ -38,16 +38,8 @@
 //! | `clock`, `wall_clock` | the clock of leases, and the time of day |
 //! | `threads` | starts and stops the server |
 
-/// Returns whether a test has planted this defect; see `cluster::COLLECTION_MUTANTS`.
-macro_rules! mutant {
-    ($name:literal) => {{
-        #[cfg(feature = "mutants")]
-        let is_planted = cluster::is_planted($name);
-        #[cfg(not(feature = "mutants"))]
-        let is_planted = false;
-        is_planted
-    }};
-}
+#[macro_use]
+extern crate mutant;
 
 mod accept;
 mod accept_watch;

@@ -25,13 +25,12 @@
 //! | `pieces` | the commands with which an import or a restore stores a key |
 //! | `listings` | `KEYS` in scripts |
 //! | `clients`, `stats` | what `CLIENT LIST`, `SLOWLOG` and `INFO commandstats` show |
-//! | `mutants` | defects that the simulator plants |
 //! | `glob` | patterns such as `user:*` |
 //!
 //! The replies and error texts are those of Redis 7.0. `docs/REDIS.md` lists the differences.
 
 #[macro_use]
-mod mutants;
+extern crate mutant;
 
 mod blocking;
 mod call;
@@ -76,8 +75,6 @@ pub use commands::script::SHORT_RUN_MAX;
 pub use envelope::Notices;
 pub use exchange::{Exchange, Peers};
 pub use keyspace::{REPLY_LEN_MAX, Records, Version};
-#[cfg(feature = "mutants")]
-pub use mutants::IS_PLANTED;
 pub use permissions::NO_LOGIN;
 pub use request::Request;
 pub use run_time::RunTime;

@@ -45,9 +45,8 @@ pub fn draw_keys(slot_count: u16, rng: &mut Rng) -> Vec<(SlotId, Bytes)> {
     [first, second].into_iter().chain(tagged.map(|key| place(1, key))).collect()
 }
 
-/// Returns the context of commands with tiny pages, and lets them see planted defects.
+/// Returns the context of commands with tiny pages.
 pub fn context() -> CallContext {
-    redis::IS_PLANTED.get_or_init(|| cluster::is_planted);
     let mut cx = CallContext::new(protocol::Limits::default());
     cx.leaf_len_max = LEAF_LEN_MAX;
     cx
