@@ -15,11 +15,11 @@
 use std::path::Path;
 use std::sync::{Arc, MutexGuard};
 
+use crate::disk::folder_lock::lock;
 use crate::disk::{Disk, RealDisk};
 use crate::engine::Engine;
 use crate::error::{Context, Error, Result};
-use crate::folder_lock::lock;
-use crate::manifest;
+use crate::format::manifest;
 use crate::rules::merges;
 
 /// What a backup holds.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::clock::Clock;
 use crate::error::{Error, Result};
-use crate::merge_trigger::Trigger;
+use crate::merge::trigger::Trigger;
 
 const KIB: u64 = 1024;
 const MIB: u64 = 1024 * KIB;

@@ -17,7 +17,7 @@ use crate::config::Config;
 use crate::disk::{Disk, RealDisk};
 use crate::error::{Context, Error, Result};
 use crate::lsn::Lsn;
-use crate::recovery::Recovery;
+use crate::recovery::open::Recovery;
 use crate::reserved;
 use crate::slot_id::{SLOT_COUNT, SlotId};
 use crate::slot_records::Records;

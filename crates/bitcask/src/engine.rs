@@ -3,23 +3,23 @@
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::background::Background;
+use crate::append::durability::Durability;
+use crate::append::log::{Log, LogContext};
+use crate::background::rate_limit::{LastRun, RateLimit};
+use crate::background::signals::Background;
+use crate::background::trim::Trimmer;
 use crate::config::Config;
-use crate::data_file::DataFile;
 use crate::disk::{Disk, DiskLock};
-use crate::durability::Durability;
-use crate::entry::Entry;
 use crate::error::{Error, Result};
 use crate::file_table::FileTable;
+use crate::format::data_file::DataFile;
+use crate::format::manifest::{DeferredEdits, Manifest};
+use crate::format::record::{Head, Kind};
 use crate::health::Health;
+use crate::keydir::entry::Entry;
 use crate::keydir::{Keydir, Slot};
-use crate::log::{Log, LogContext};
-use crate::manifest::{DeferredEdits, Manifest};
-use crate::merge_trigger::SPEEDUP_MAX;
-use crate::rate_limit::{LastRun, RateLimit};
-use crate::record::{Head, Kind};
+use crate::merge::trigger::SPEEDUP_MAX;
 use crate::slot_id::SlotId;
-use crate::trim::Trimmer;
 
 /// How often a read looks a record up again because a merge moved it. Each merge moves a record once, and there are never
 /// this many merges during one read.
@@ -48,7 +48,7 @@ pub(crate) struct Engine {
     pub(crate) counters: Counters,
     pub(crate) merge_rate: RateLimit,
     pub(crate) background: Background,
-    /// When [tombstones](crate::sweep) were swept.
+    /// When [tombstones](crate::merge::sweep) were swept.
     pub(crate) last_sweep: LastRun,
     /// When the growing file was sealed before its time.
     pub(crate) last_early_seal: LastRun,

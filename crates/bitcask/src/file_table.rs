@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use arc_swap::ArcSwap;
 
-use crate::data_file::DataFile;
-use crate::file_id::FileId;
-use crate::merge_trigger::SpaceUsage;
+use crate::format::data_file::DataFile;
+use crate::format::file_id::FileId;
+use crate::merge::trigger::SpaceUsage;
 
 type Map = BTreeMap<FileId, Arc<DataFile>>;
 

@@ -58,87 +58,57 @@
 //! each key is. Overwritten and deleted records stay in their files as dead bytes, until a [merge](Store::merge) copies the live
 //! records to a new file and removes the old ones.
 //!
-//! | files | what they do |
+//! | where | what it does |
 //! |---|---|
 //! | `database`, `store/` | the two interfaces |
-//! | `write`, `found`, `slot_id`, `lsn`, `entry`, `file_id`, `record_info`, `reserved` | the types that the others share |
-//! | `record`, `data_file`, `hint_file`, `manifest/` | the file formats |
+//! | `engine`, `file_table`, `health` | the parts of an open store |
+//! | `append/` | appends, syncs and publishes records |
+//! | `keydir/` | knows where each key's newest record is, and caches records |
+//! | `merge/` | removes dead bytes |
+//! | `recovery/` | opens a store, and finds damage |
+//! | `background/` | the threads, and their recurring work |
+//! | `format/` | the file formats |
 //! | `disk/` | the disk behind two traits, so that tests can make it fail |
-//! | `keydir/` | where each key's newest record is; pending records; requests; a cache of records |
-//! | `batch`, `log`, `durability`, `commit_point_writer` | appending, changing files, syncing |
-//! | `publish` | making records visible |
-//! | `recovery`, `survey`, `scan` | opening a store, and finding damage |
-//! | `merge`, `merge_choice`, `merge_copy`, `merge_trigger`, `mass_deletes`, `rate_limit`, `data_file_writer` | removing dead bytes |
-//! | `sweep`, `expiry` | tombstones that nobody needs, and values that expire |
-//! | `trim` | giving back memory, and sharing the cache's among the slots |
-//! | `slot_records`, `backup`, `verify`, `stats` | reading a slot, copying a store, checking one, counting |
-//! | `engine`, `threads`, `maintain`, `background` | the parts of an open store, and its background work |
 //! | `rules/` | the rules that the engine keeps, each as a small function |
-//! | `file_table`, `folder_lock`, `health`, `clock`, `codec` | smaller parts |
+//! | `slot_records`, `backup`, `stats` | read a slot, copy a store, and count |
+//! | the other files | the types that all share |
 //!
 //! The design follows Sheehy and Smith, *Bitcask: A Log-Structured Hash Table for Fast Key/Value Data*, 2010.
 
 #[macro_use]
 extern crate mutant;
 
+mod append;
 mod background;
 mod backup;
-mod batch;
 mod clock;
-mod codec;
-mod commit_point_writer;
 mod config;
-mod data_file;
-mod data_file_writer;
 mod database;
 mod disk;
-mod durability;
 mod engine;
-mod entry;
 mod error;
-mod expiry;
-mod file_id;
 mod file_table;
-mod folder_lock;
+mod format;
 mod found;
 mod health;
-mod hint_file;
 mod keydir;
-mod log;
 mod lsn;
-mod maintain;
-mod manifest;
-mod mass_deletes;
 mod merge;
-mod merge_choice;
-mod merge_copy;
-mod merge_trigger;
 #[cfg(feature = "mutants")]
 mod mutants;
-#[cfg(any(test, feature = "sim"))]
-pub mod probe;
-mod publish;
-mod rate_limit;
-mod record;
-mod record_info;
 mod recovery;
 #[doc(hidden)]
 pub mod reserved;
 mod rules;
-mod scan;
 mod slot_id;
 mod slot_records;
 mod stats;
 mod store;
-mod survey;
-mod sweep;
-mod threads;
-mod trim;
-mod verify;
 mod write;
 
+pub use append::batch::{Appended, Prepared};
+pub use append::durability::Position;
 pub use backup::{BackupReport, OpenBackup, SealedFiles, renew_server_id};
-pub use batch::{Appended, Prepared};
 pub use clock::Clock;
 pub use config::{Config, MergeConfig, SyncPolicy};
 pub use database::{Database, Entries};
@@ -149,20 +119,21 @@ pub use disk::{CrashMode, Fault, FaultKind, Operation, SimDisk, SimWorld, Traced
 pub use disk::{Disk, DiskFile, DiskLock, RealDisk};
 #[doc(hidden)]
 pub use disk::{SyncObserver, observe_syncs};
-pub use durability::Position;
-pub use entry::EntryInfo;
 pub use error::{Error, Result};
+#[cfg(any(test, feature = "sim"))]
+pub use format::probe;
 pub use found::Found;
 pub use keydir::Intent;
+pub use keydir::entry::EntryInfo;
 pub use lsn::Lsn;
-pub use merge::MergeReport;
+pub use merge::run::MergeReport;
 #[cfg(feature = "mutants")]
 pub use mutants::{MUTANTS, Planted};
-pub use recovery::Recovery;
+pub use recovery::open::Recovery;
+pub use recovery::survey::Damage;
+pub use recovery::verify::{Progress, VerifyReport, verify, verify_on};
 pub use slot_id::{SLOT_COUNT, SlotId};
 pub use slot_records::{Page, Record, Records};
 pub use stats::{KeyCounts, SlotStats, Stats};
 pub use store::{PendingInfo, Store};
-pub use survey::Damage;
-pub use verify::{Progress, VerifyReport, verify, verify_on};
 pub use write::{Op, Request, Write};

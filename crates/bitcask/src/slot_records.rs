@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::engine::Engine;
-use crate::entry::Entry;
 use crate::error::{Error, Result};
+use crate::format::record::Head;
+use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
-use crate::record::Head;
 use crate::reserved::Space;
 use crate::slot_id::{Generation, SlotId};
 use crate::write::Request;

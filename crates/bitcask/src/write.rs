@@ -1,6 +1,6 @@
 //! A write, as a caller hands it to the store.
 
-use crate::codec::{Reader, put_at};
+use crate::format::codec::{Reader, put_at};
 use crate::lsn::Lsn;
 use crate::slot_id::SlotId;
 

@@ -15,7 +15,12 @@
 //! An operation that fails may have happened in part. After a failed `sync` nothing is known about any
 //! byte written since the last good one, and repeating it proves nothing (Rebello et al., *Can
 //! Applications Recover from fsync Failures?*, ATC 2020).
+//!
+//! **Owns** the file handles, the lock of the folder, and the reserve file.
+//!
+//! **May call** the operating system and `rules/`.
 
+pub(crate) mod folder_lock;
 mod read_only;
 mod real;
 mod reserve_file;

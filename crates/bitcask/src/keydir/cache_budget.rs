@@ -1,7 +1,7 @@
 //! The memory that the caches of all slots share.
 //!
 //! A cache asks the budget only when it changes its size, so a get that finds its record never touches it. A cache that is refused
-//! overwrites its own oldest records, and the budget notes the shortage. [`trim`](crate::trim) then takes memory from all caches in turn.
+//! overwrites its own oldest records, and the budget notes the shortage. [`trim`](crate::background::trim) then takes memory from all caches in turn.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};

@@ -5,8 +5,13 @@
 //!
 //! Each life of a slot has a number, its *generation*. It stands in every record, and the manifest names the current one. So the
 //! records of a dropped slot are dead at once, even if the slot is created again (R6).
+//!
+//! **Owns** each slot's entries, pending records, requests and cache.
+//!
+//! **May call** `rules/`, the types of `format/`, and the timers of `background/`. It does no I/O.
 
 mod cache_budget;
+pub(crate) mod entry;
 mod pending_table;
 mod prefetch;
 mod record_cache;
@@ -18,9 +23,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use foldhash::fast::RandomState;
 use std::hash::BuildHasher;
 
-use crate::codec::to_usize;
-use crate::entry::Entry;
 use crate::error::{Error, Result};
+use crate::format::codec::to_usize;
+use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
 use crate::rules::{commit_points, tombstones};
 use crate::slot_id::{Generation, SlotId};

@@ -13,10 +13,10 @@ use std::collections::{BTreeMap, VecDeque};
 
 use smallvec::SmallVec;
 
-use crate::entry::Entry;
-use crate::file_id::FileId;
+use crate::format::file_id::FileId;
+use crate::format::record_info::Content;
+use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
-use crate::record_info::Content;
 use crate::rules::pending_records;
 use crate::write::Request;
 

@@ -27,9 +27,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::clock::Clock;
-use crate::codec::{put_at, to_usize};
+use crate::format::codec::{put_at, to_usize};
+use crate::format::record::expiry_of;
 use crate::keydir::cache_budget::{CacheBudget, Share};
-use crate::record::expiry_of;
 
 /// The longest record that is kept, in bytes.
 const RECORD_LEN_MAX: usize = 4096;

@@ -14,10 +14,10 @@
 //! Records have no time. To forget old requests, a caller notes the newest lsn of the slot now and then, and makes it the *request floor* an hour
 //! later. Above [`REQUEST_COUNT_MAX`] entries, the one with the **lowest lsn** is removed. That is the same one on every copy of the slot.
 
-use crate::file_id::FileId;
+use crate::format::file_id::FileId;
+use crate::format::record::REQUEST_RECORD_LEN;
+use crate::format::record_info::Carrier;
 use crate::lsn::Lsn;
-use crate::record::REQUEST_RECORD_LEN;
-use crate::record_info::Carrier;
 use crate::rules::requests;
 use crate::write::Request;
 

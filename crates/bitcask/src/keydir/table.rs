@@ -31,10 +31,10 @@ use std::hint::black_box;
 use std::sync::Arc;
 
 use crate::clock::Clock;
-use crate::codec::{Reader, put_at, to_u32};
-use crate::entry::Entry;
-use crate::file_id::FileId;
+use crate::format::codec::{Reader, put_at, to_u32};
+use crate::format::file_id::FileId;
 use crate::keydir::cache_budget::CacheBudget;
+use crate::keydir::entry::Entry;
 use crate::keydir::record_cache::RecordCache;
 use crate::lsn::Lsn;
 use crate::reserved::Space;

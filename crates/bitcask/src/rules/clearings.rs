@@ -1,6 +1,6 @@
 //! Clearings: one tombstone that ends all older records of a slot's unreserved keys (R50).
 
-use crate::entry::Entry;
+use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
 use crate::reserved::CLEARING;
 

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use crate::codec::put_at;
 use crate::error::{Error, Result};
+use crate::format::codec::put_at;
 
 /// Returns the offset that a checksum covers: that of the bytes themselves. So a record that turns up in another place counts as
 /// damaged.

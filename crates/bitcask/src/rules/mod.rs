@@ -17,7 +17,9 @@
 //! | `requests` | which requests are remembered | R24 |
 //! | `opening` | who may open a store, and how its last file is sealed | R3 |
 //!
-//! The functions take plain values. The files here import shared types, the disk and the manifest, and never the engine.
+//! **Owns** no state: the functions take plain values.
+//!
+//! **May call** `disk/`, and the types of `format/` and `keydir/`, but never the engine.
 
 pub(crate) mod clearings;
 pub(crate) mod commit_points;

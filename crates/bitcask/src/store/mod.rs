@@ -7,6 +7,11 @@
 //! | `writing`, `pending`, `slot_commit_points` | the steps of a write |
 //! | `reading`, `client_requests` | what is stored |
 //! | `upkeep` | merges, backups and room on the disk |
+//!
+//! **Owns** the engine and its threads.
+//!
+//! **May call** `append/`, `background/`, `disk/`, `format/`, `keydir/`, `merge/`, `recovery/` and
+//! `rules/`.
 
 mod client_requests;
 mod pending;
@@ -20,26 +25,26 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU8};
 use std::sync::{Arc, Mutex};
 
-use crate::background::Background;
+use crate::append::commit_point_writer;
+use crate::append::durability::Durability;
+use crate::append::log::Log;
+use crate::background::rate_limit::{LastRun, RateLimit};
+use crate::background::signals::Background;
+use crate::background::threads::{self, Threads};
+use crate::background::trim::Trimmer;
 use crate::backup;
-use crate::commit_point_writer;
 use crate::config::Config;
+use crate::disk::folder_lock::lock;
 use crate::disk::{Disk, RealDisk};
-use crate::durability::Durability;
 use crate::engine::{Counters, Engine};
 use crate::error::{Context, Error, Result};
 use crate::file_table::FileTable;
-use crate::folder_lock::lock;
+use crate::format::manifest::Manifest;
 use crate::health::Health;
 use crate::keydir::{CommitPoint, Keydir};
-use crate::log::Log;
-use crate::manifest::Manifest;
-use crate::rate_limit::{LastRun, RateLimit};
-use crate::recovery::{self, Recovery};
+use crate::recovery::open::{self, Recovery};
 use crate::slot_id::SlotId;
 use crate::stats::{SlotStats, Stats};
-use crate::threads::{self, Threads};
-use crate::trim::Trimmer;
 
 pub use pending::PendingInfo;
 
@@ -105,7 +110,7 @@ impl Store {
             merging: Mutex::default(),
             _lock: lock,
         });
-        let recovery = recovery::run(&engine)?;
+        let recovery = open::run(&engine)?;
         let threads = Arc::new(threads::start(&engine)?);
         Ok((Self { engine, _threads: threads }, recovery))
     }

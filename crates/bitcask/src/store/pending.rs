@@ -6,13 +6,13 @@
 //!   an opening: records above the slot's commit point
 //! ```
 
-use crate::batch::Appended;
-use crate::durability::Position;
+use crate::append::batch::Appended;
+use crate::append::durability::Position;
 use crate::engine::MOVED_COUNT_MAX;
 use crate::error::Result;
+use crate::format::record_info::Content;
 use crate::keydir::Pending;
 use crate::lsn::Lsn;
-use crate::record_info::Content;
 use crate::slot_id::SlotId;
 use crate::slot_records::{self, Record};
 use crate::store::Store;

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use crate::codec::{to_u32, to_usize};
 use crate::engine::MOVED_COUNT_MAX;
-use crate::entry::{Entry, EntryInfo};
 use crate::error::{Error, Result};
+use crate::format::codec::{to_u32, to_usize};
+use crate::format::record::Head;
 use crate::found::Found;
 use crate::keydir::Intent;
+use crate::keydir::entry::{Entry, EntryInfo};
 use crate::lsn::Lsn;
-use crate::record::Head;
 use crate::rules::{damage, tombstones};
 use crate::slot_id::SlotId;
 use crate::slot_records::{self, Page, Record, Records};

@@ -1,7 +1,7 @@
 //! Commit points: up to which lsn a slot's records are known to be committed.
 
-use crate::commit_point_writer;
-use crate::durability::Position;
+use crate::append::commit_point_writer;
+use crate::append::durability::Position;
 use crate::error::Result;
 use crate::keydir::CommitPoint;
 use crate::lsn::Lsn;

@@ -3,9 +3,9 @@
 use std::sync::PoisonError;
 
 use crate::error::{Error, Result};
+use crate::format::manifest::{Edit, Manifest};
 use crate::keydir::{CommitPoint, Slot};
 use crate::lsn::Lsn;
-use crate::manifest::{Edit, Manifest};
 use crate::slot_id::{Generation, SlotId};
 use crate::store::Store;
 

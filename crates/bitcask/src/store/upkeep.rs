@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use crate::background::maintain;
 use crate::backup::{BackupReport, OpenBackup};
 use crate::error::Result;
-use crate::maintain;
-use crate::merge::{self, MergeReport};
+use crate::merge::run::{self, MergeReport};
 use crate::store::Store;
 
 impl Store {
@@ -14,7 +14,7 @@ impl Store {
     /// # Errors
     /// `Full`: it did not fit. `Corrupt`: a file is damaged; it stays as it is. `Io`, `Poisoned`, `Closed`.
     pub fn merge(&self) -> Result<Option<MergeReport>> {
-        merge::run(&self.engine, true)
+        run::run(&self.engine, true)
     }
 
     /// Does all background work that is due, in the calling thread.

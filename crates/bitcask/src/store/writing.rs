@@ -2,9 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
-use crate::batch::{Appended, Batch, Prepared};
+use crate::append::batch::{Appended, Batch, Prepared};
+use crate::append::durability::Position;
 use crate::config::{Config, SyncPolicy};
-use crate::durability::Position;
 use crate::error::{Error, Result};
 use crate::reserved::is_reserved;
 use crate::store::Store;

@@ -17,6 +17,10 @@
 //! over from before the crash can do no harm. The same seed and the same calls give the same world.
 //!
 //! Left out: torn 4 KiB pages at rest (the engine does not overwrite), sparse files, permissions, and time.
+//!
+//! **Owns** the simulated files and the planned faults.
+//!
+//! **May call** nothing outside `disk/`.
 
 mod fault;
 mod folder;

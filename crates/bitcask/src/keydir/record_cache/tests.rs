@@ -1,7 +1,7 @@
 //! Tests of the cache of records.
 
 use super::*;
-use crate::record::HEADER_LEN;
+use crate::format::record::HEADER_LEN;
 
 const LEN_MAX: usize = 1 << 16;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use smallvec::SmallVec;
 
 use super::Table;
-use crate::entry::Entry;
+use crate::keydir::entry::Entry;
 use crate::reserved::Space;
 use crate::stats::KeyCounts;
 

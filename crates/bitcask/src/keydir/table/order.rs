@@ -5,8 +5,8 @@
 //! finds it. The order is dropped if a record arrives below its end, and when entries move.
 
 use super::{Table, read_entry};
-use crate::codec::to_u32;
-use crate::entry::Entry;
+use crate::format::codec::to_u32;
+use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
 
 /// About the most entries in an order. They take 8 MiB, and some tens of milliseconds to sort.

@@ -1,0 +1,20 @@
+//! The steps of a write: encode, append, sync and publish.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `batch` | encodes writes before the append lock is taken |
+//! | `log` | appends them to the growing data file, and begins the next one |
+//! | `durability` | shares one sync among all threads that wait |
+//! | `publish` | makes records visible to readers |
+//! | `commit_point_writer` | stores how far each slot is committed |
+//!
+//! **Owns** the end of the log, and how much of it is durable.
+//!
+//! **May call** `disk/`, `format/`, `keydir/` and `rules/`. It wakes `background/` when the trigger
+//! of `merge/` says so. Only its tests use `store/`.
+
+pub(crate) mod batch;
+pub(crate) mod commit_point_writer;
+pub(crate) mod durability;
+pub(crate) mod log;
+pub(crate) mod publish;

@@ -1,0 +1,221 @@
+//! How records become visible: at once, after a time as pending records, or when a store is opened.
+//!
+//! | a record | goes to | counts as live |
+//! |---|---|---|
+//! | that the caller publishes | the slot's table, and its request to the request table | if it is the newest of its key |
+//! | that is kept as pending | the pending table | until it is published |
+//! | found at an opening, up to the commit point | the same places as a published one | |
+//! | found at an opening, above the commit point | the same place as a pending one | |
+//! | *remembered*, found at an opening | the request table, whatever the commit point: its record was published | |
+//!
+//! Each step holds the slot's lock once, so readers never see a record twice or miss it. The files' counts of live bytes are
+//! updated after that. They only serve to choose files for merges, so they may be a little late.
+
+use std::sync::MutexGuard;
+
+use crate::engine::Engine;
+use crate::format::data_file::DataFile;
+use crate::format::file_id::FileId;
+use crate::format::record::REQUEST_RECORD_LEN;
+use crate::format::record_info::{Content, RecordInfo};
+use crate::keydir::entry::Entry;
+use crate::keydir::{Pending, Published, Slot};
+use crate::lsn::Lsn;
+use crate::reserved::CLEARING;
+use crate::rules::{pending_records, requests};
+use crate::slot_id::{Generation, SlotId};
+use crate::store::Store;
+
+/// Pending records published under one lock.
+const CHUNK_COUNT: usize = 64;
+
+/// How a published record changed the live bytes of files.
+#[derive(Debug, Default)]
+struct Effect {
+    /// The record is the newest of its key, or carries the newest request alone.
+    is_live: bool,
+    /// The older record of the key, which is dead now.
+    replaced: Option<Entry>,
+    /// The file with an older record of the request alone, which is dead now.
+    freed_in: Option<FileId>,
+    /// The records that a clearing has ended.
+    cleared: Vec<Entry>,
+}
+
+impl Engine {
+    /// Makes a record visible if it has the highest lsn of its key (R1), and remembers its request.
+    pub(crate) fn publish(&self, info: &RecordInfo<'_>, file: &DataFile) {
+        if let Some(slot) = self.keydir.lock_current(info.generation) {
+            self.publish_in(slot, info, file);
+        }
+    }
+
+    /// Publishes the last record of a slot, and raises the slot's commit point to it. Returns whether the slot has a commit point.
+    pub(crate) fn publish_committed(&self, info: &RecordInfo<'_>, file: &DataFile) -> bool {
+        let Some(mut slot) = self.keydir.lock_current(info.generation) else { return false };
+        let point = slot.commit_point.as_mut();
+        let has_point = point.map(|point| point.noted = point.noted.max(info.entry.lsn)).is_some();
+        self.publish_in(slot, info, file);
+        has_point
+    }
+
+    fn publish_in(&self, mut slot: MutexGuard<'_, Slot>, info: &RecordInfo<'_>, file: &DataFile) {
+        let effect = self.add_to_tables(&mut slot, info);
+        drop(slot);
+        match info.content {
+            Content::Key if effect.is_live => file.count_newest(&info.entry, info.expires_at_ms),
+            Content::Request | Content::Remembered if effect.is_live => {
+                file.add_live(info.entry.live_len());
+            }
+            Content::Key | Content::Request | Content::Remembered => {}
+        }
+        if let Some(old) = effect.replaced.filter(|old| old.file == file.id) {
+            file.uncount_newest(&old);
+        } else {
+            self.count_dead(effect.replaced);
+        }
+        self.count_dead(effect.cleared);
+        self.count_dead_request(effect.freed_in);
+    }
+
+    /// Puts a record into the locked slot's tables.
+    fn add_to_tables(&self, slot: &mut Slot, info: &RecordInfo<'_>) -> Effect {
+        let mut effect = Effect::default();
+        if info.content == Content::Key {
+            let hash = self.keydir.hash(info.key);
+            let new = (&info.entry, info.expires_at_ms);
+            match slot.table.publish(hash, info.key, new, info.bytes, self.keydir.hasher()) {
+                Published::Inserted => effect.is_live = true,
+                Published::Outdated => {}
+                Published::Replaced(old) => {
+                    (effect.is_live, effect.replaced) = (true, Some(old));
+                }
+            }
+            if info.entry.is_reserved() && effect.is_live && info.key == CLEARING {
+                effect.cleared = slot.table.clear(info.entry.lsn, self.keydir.hasher());
+            }
+        } else {
+            slot.table.note_lsn(info.entry.lsn);
+        }
+        if let Some(request) = requests::remembered(info.request.as_ref(), effect.is_live) {
+            let noted = slot.requests.note(request, info.entry.lsn, info.carrier());
+            effect.is_live |= noted.is_kept && info.content != Content::Key;
+            effect.freed_in = noted.freed_in;
+        }
+        effect
+    }
+
+    /// Counts records that the table pointed to as dead.
+    fn count_dead(&self, entries: impl IntoIterator<Item = Entry>) {
+        for entry in entries {
+            self.files.with(entry.file, |file| file.uncount_newest(&entry));
+        }
+    }
+
+    pub(crate) fn count_dead_request(&self, file: Option<FileId>) {
+        if let Some(file) = file {
+            self.files.with(file, |file| file.sub_live(REQUEST_RECORD_LEN as u64));
+        }
+    }
+
+    /// Publishes a record that an opening found in a file, or keeps it as pending.
+    pub(crate) fn load(&self, info: &RecordInfo<'_>, file: &DataFile) {
+        let Some(slot) = self.keydir.lock_current(info.generation) else { return };
+        if info.content != Content::Remembered && slot.is_above_commit_point(info.entry.lsn) {
+            self.keep_in(slot, info, file);
+        } else {
+            self.publish_in(slot, info, file);
+        }
+    }
+
+    /// Keeps a record as pending: readers do not see it before it is published (R2).
+    pub(crate) fn keep_pending(&self, info: &RecordInfo<'_>, file: &DataFile) {
+        if let Some(slot) = self.keydir.lock_current(info.generation) {
+            self.keep_in(slot, info, file);
+        }
+    }
+
+    fn keep_in(&self, mut slot: MutexGuard<'_, Slot>, info: &RecordInfo<'_>, file: &DataFile) {
+        let RecordInfo { content, entry, expires_at_ms, request, .. } = *info;
+        let pending = Pending { entry, content, expires_at_ms, request, copy_count: 0 };
+        let is_new = slot.pending.insert(info.key, pending);
+        if let Some(request) = pending_records::remembered_early(request) {
+            slot.requests.note(&request, entry.lsn, info.carrier());
+        }
+        drop(slot);
+        if is_new {
+            file.add_live(entry.live_len());
+        }
+    }
+
+    /// Puts a record that was pending into the locked slot's tables, and counts its other copies.
+    fn publish_into(
+        &self,
+        slot: &mut Slot,
+        generation: Generation,
+        key: &[u8],
+        pending: &Pending,
+    ) -> Effect {
+        let Pending { entry, content, expires_at_ms, request, copy_count } = *pending;
+        let effect = self.add_to_tables(
+            slot,
+            &RecordInfo { generation, content, entry, expires_at_ms, request, key, bytes: None },
+        );
+        if content == Content::Key && !slot.table.is_cleared(&entry) {
+            slot.table.add_older_value_count(self.keydir.hash(key), key, copy_count);
+        }
+        effect
+    }
+
+    /// Brings the files' counts up to date after a pending record, which was counted as live, was published.
+    fn update_file_counts(&self, pending: &Pending, effect: Effect) {
+        let Pending { entry, content, expires_at_ms, .. } = pending;
+        self.files.with(entry.file, |file| match content {
+            _ if !effect.is_live => file.sub_live(entry.live_len()),
+            Content::Key => file.count_ending(entry, *expires_at_ms),
+            Content::Request | Content::Remembered => {}
+        });
+        self.count_dead(effect.replaced);
+        self.count_dead(effect.cleared);
+        self.count_dead_request(effect.freed_in);
+    }
+}
+
+impl Store {
+    /// Makes a pending record visible. If its key has a record with a higher lsn already, that one stays (R1). Returns whether there
+    /// was a pending record with this lsn and key.
+    pub fn publish_pending(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> bool {
+        let mut locked = self.engine.keydir.lock(slot);
+        let (Some(generation), Some(pending)) =
+            (locked.generation, locked.pending.remove(lsn, key))
+        else {
+            return false;
+        };
+        let effect = self.engine.publish_into(&mut locked, generation, key, &pending);
+        drop(locked);
+        self.engine.update_file_counts(&pending, effect);
+        true
+    }
+
+    /// Makes all pending records of the slot up to `upto` visible, as [`publish_pending`](Self::publish_pending) does;
+    /// returns how many there were.
+    pub fn publish_up_to(&self, slot: SlotId, upto: Lsn) -> usize {
+        let (engine, mut count, mut done) = (&self.engine, 0, Vec::new());
+        loop {
+            let mut locked = engine.keydir.lock(slot);
+            let Some(generation) = locked.generation else { return count };
+            while done.len() < CHUNK_COUNT
+                && let Some((key, pending)) = locked.pending.pop_up_to(upto)
+            {
+                done.push((pending, engine.publish_into(&mut locked, generation, &key, &pending)));
+            }
+            drop(locked);
+            if done.is_empty() {
+                return count;
+            }
+            count += done.len();
+            done.drain(..)
+                .for_each(|(pending, effect)| engine.update_file_counts(&pending, effect));
+        }
+    }
+}

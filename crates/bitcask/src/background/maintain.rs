@@ -1,0 +1,94 @@
+//! The work that is due now and then: counting the dead bytes of dropped slots, trimming memory, writing hint files, merging.
+
+use std::sync::PoisonError;
+
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::format::data_file::DataFile;
+use crate::format::hint_file;
+use crate::keydir::Table;
+use crate::merge::choice;
+use crate::merge::mass_deletes::MassDeletes;
+use crate::merge::run;
+
+/// Entries of a dropped slot that are counted in one go.
+const UNCOUNT_MAX: usize = 1024;
+
+/// Does all that is due: counts dropped slots' bytes as dead, trims memory, writes hint files, merges.
+/// A caller that comes again soon passes `deletes`, so that merges wait for the end of a mass delete.
+pub(crate) fn run(engine: &Engine, mut deletes: Option<&mut MassDeletes>) -> Result<()> {
+    count_dropped_as_dead(engine);
+    // One failing file must not keep the others from their hints, nor the store from its merges.
+    let mut outcome = write_hints(engine, is_lasting);
+    let merged = loop {
+        engine.trimmer.run(&engine.keydir, engine.config.clock.now_ms());
+        if deletes.as_mut().is_some_and(|deletes| deletes.must_merges_wait(engine)) {
+            return outcome;
+        }
+        match run::run(engine, false) {
+            Ok(Some(_)) if !engine.is_stopping() => {
+                outcome = outcome.and(write_hints(engine, is_lasting));
+            }
+            merged => break merged,
+        }
+    };
+    merged.map(|_| ()).and(outcome).and(write_hints(engine, |_| true))
+}
+
+/// Returns whether a file is unlikely to be merged soon: a hint file of one that is would be work for nothing, at a time
+/// when merges have enough to do.
+fn is_lasting(file: &DataFile) -> bool {
+    file.dead_len() * 100 < file.data_end() * choice::INPUT_DEAD_PERCENT
+}
+
+fn count_dropped_as_dead(engine: &Engine) {
+    let dropped =
+        std::mem::take(&mut *engine.dropped_slots.lock().unwrap_or_else(PoisonError::into_inner));
+    for slot in dropped {
+        uncount(engine, &slot.table);
+        for (_, pending) in slot.pending.iter() {
+            engine.files.with(pending.entry.file, |file| file.sub_live(pending.entry.live_len()));
+        }
+        slot.requests.request_only_files().for_each(|file| engine.count_dead_request(Some(file)));
+    }
+}
+
+fn uncount(engine: &Engine, table: &Table) {
+    let mut at = Some(0);
+    while let Some(from) = at {
+        at = table.walk(from, UNCOUNT_MAX, |_, entry| {
+            engine.files.with(entry.file, |file| file.uncount_newest(entry));
+        });
+    }
+}
+
+/// Writes the hint files that are missing, where `is_due` says so. A full disk and a damaged file do without.
+fn write_hints(engine: &Engine, is_due: fn(&DataFile) -> bool) -> Result<()> {
+    for file in engine.files.all().iter().filter(|file| lacks_hint_file(file) && is_due(file)) {
+        let _not_merged_away = engine.lock_merging();
+        if engine.files.with(file.id, |_| ()).is_none() || !has_room_for_hints(engine, file) {
+            continue;
+        }
+        let Some(footer) = file.read_footer()? else { continue };
+        let pace = &mut |len| engine.wait_for_merge_rate(len);
+        match hint_file::write(&engine.disk, engine.id, file, &footer, pace) {
+            Ok(()) | Err(Error::Corrupt { .. }) => {}
+            Err(error) => match error.into_refusal() {
+                error if error.is_passing() => {}
+                error => return Err(error),
+            },
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether a file's hints fit beside the reserve, which merges and deletes need (R8). They are
+/// at most about as long as the file.
+fn has_room_for_hints(engine: &Engine, file: &DataFile) -> bool {
+    let needed_len = engine.config.reserve_len.saturating_add(file.data_end());
+    engine.disk.free_len().is_ok_and(|free_len| free_len >= needed_len)
+}
+
+fn lacks_hint_file(file: &DataFile) -> bool {
+    file.is_sealed() && !file.has_hint() && !file.is_damaged()
+}

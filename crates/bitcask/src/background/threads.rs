@@ -1,0 +1,169 @@
+//! The background threads of a store: merges and other maintenance, commit points, and syncs at intervals.
+
+use std::sync::{Arc, Weak};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use crate::append::commit_point_writer;
+use crate::background::maintain;
+use crate::config::SyncPolicy;
+use crate::engine::Engine;
+use crate::error::{Context, Result, START_THREAD};
+use crate::merge::mass_deletes::MassDeletes;
+
+/// Time between two checks for files to merge. Each wait is a little longer or shorter at random, so that the servers of a cluster do not all
+/// merge at once.
+const MAINTAIN_EVERY: Duration = Duration::from_secs(1);
+/// Time between two looks at how much is unsynced, under the policy `Never`.
+const WRITE_BACK_EVERY: Duration = Duration::from_millis(100);
+/// Unsynced bytes from which they are written back early under `Never`, so that sealing a file need not: all appends wait
+/// for that. An eighth of a file; with half of one, they waited more than twice as long.
+const WRITE_BACK_LEN: u64 = 16 << 20;
+/// Time between two writes of commit points. Records that were committed since the last one are pending after a crash.
+const KEEP_EVERY: Duration = Duration::from_secs(1);
+/// How long the thread for commit points waits for another thread's sync before it syncs itself.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// Time between two checks for that sync.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// The running threads; dropping it ends them.
+#[derive(Debug)]
+pub(crate) struct Threads {
+    engine: Weak<Engine>,
+    handles: Vec<JoinHandle<()>>,
+}
+
+impl Drop for Threads {
+    fn drop(&mut self) {
+        if let Some(engine) = self.engine.upgrade() {
+            engine.background.stop();
+            engine.merge_rate.stop();
+        }
+        for handle in self.handles.drain(..) {
+            // The last handle may be dropped by one of the threads itself, which cannot wait for itself.
+            if handle.thread().id() != thread::current().id() {
+                drop(handle.join());
+            }
+        }
+    }
+}
+
+/// Starts the threads that the settings ask for.
+pub(crate) fn start(engine: &Arc<Engine>) -> Result<Threads> {
+    let mut threads = Threads { engine: Arc::downgrade(engine), handles: Vec::new() };
+    if !engine.config.has_background {
+        return Ok(threads);
+    }
+    let spawn = |name: &str, work: fn(&Engine)| {
+        let engine = Arc::clone(engine);
+        let built = thread::Builder::new().name(name.to_owned()).spawn(move || work(&engine));
+        built.context(START_THREAD, || folder_path(&threads.engine))
+    };
+    let mut handles =
+        vec![spawn("bitcask-merge", run_merges)?, spawn("bitcask-commit", run_commit_points)?];
+    match engine.config.sync {
+        SyncPolicy::Always => {}
+        SyncPolicy::Interval(_) | SyncPolicy::Never => {
+            handles.push(spawn("bitcask-sync", run_syncs)?);
+        }
+    }
+    threads.handles = handles;
+    Ok(threads)
+}
+
+fn folder_path(engine: &Weak<Engine>) -> std::path::PathBuf {
+    engine.upgrade().map(|engine| engine.disk.path().to_owned()).unwrap_or_default()
+}
+
+fn run_merges(engine: &Engine) {
+    let mut deletes = MassDeletes::default();
+    while !engine.is_stopping() {
+        let jitter = 0.75 + 0.5 * fastrand::f64();
+        engine.background.wait_for_work(MAINTAIN_EVERY.mul_f64(jitter));
+        // A failure is counted in the figures, and stops writes if it must; the next round tries again.
+        if !engine.is_stopping() && maintain::run(engine, Some(&mut deletes)).is_err() {
+            engine.background.pause(MAINTAIN_EVERY);
+        }
+    }
+}
+
+fn run_syncs(engine: &Engine) {
+    let (every, len_min) = match engine.config.sync {
+        SyncPolicy::Interval(every) => (every, 1),
+        SyncPolicy::Always | SyncPolicy::Never => (WRITE_BACK_EVERY, WRITE_BACK_LEN),
+    };
+    while !engine.is_stopping() {
+        engine.background.pause(every);
+        let unsynced_len = engine.durability.appended().0 - engine.durability.durable().0;
+        if unsynced_len < len_min {
+            continue;
+        }
+        // A failure poisons the store, which every later write is told. On a full disk the next turn tries again.
+        if engine.sync().is_err_and(|error| !error.is_passing()) {
+            return;
+        }
+    }
+}
+
+/// Writes commit points to the manifest until the store is closed.
+fn run_commit_points(engine: &Engine) {
+    while engine.background.wait_for_commit_points() {
+        engine.background.pause(KEEP_EVERY);
+        let points = commit_point_writer::risen(engine);
+        let upto = engine.durability.appended();
+        if engine.config.sync != SyncPolicy::Always {
+            let mut waited = Duration::ZERO;
+            while engine.durability.durable() < upto && waited < PATIENCE && !engine.is_stopping() {
+                engine.background.pause(LOOK_EVERY);
+                waited += LOOK_EVERY;
+            }
+        }
+        let has_ended = engine.is_stopping() || engine.health.check().is_err();
+        // Closing the store keeps its points itself. A failed sync poisons the store, which every later write is told;
+        // on a full disk the points stay noted, and the next that rises brings them here again.
+        if has_ended {
+            return;
+        }
+        match engine.wait_durable(upto) {
+            Ok(_) => {}
+            Err(error) if error.is_passing() => continue,
+            Err(_) => return,
+        }
+        if commit_point_writer::write(engine, &points).is_err_and(|error| !error.is_passing()) {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use super::*;
+    use crate::{Config, Lsn, SimWorld, SlotId, Store, Write};
+
+    /// How long the background may take for what it does ten times a second.
+    const WAIT_MAX: Duration = Duration::from_secs(60);
+
+    #[test]
+    fn without_a_sync_policy_the_log_is_written_back_long_before_a_file_is_full() {
+        let config = Config { sync: SyncPolicy::Never, reserve_len: 0, ..Config::default() };
+        let merge_len = config.file_len_max / 8;
+        let (store, _) =
+            Store::open_on(Arc::new(SimWorld::new(1).folder("/store")), config).unwrap();
+        let slot = SlotId::new(0).unwrap();
+        store.create_slots(&[slot]).unwrap();
+        let value = vec![0; 1 << 20];
+        for lsn in 1..=(merge_len >> 20) + 1 {
+            // Keys of their own: dead bytes would have the file sealed early, which syncs it too.
+            let key = lsn.to_le_bytes();
+            let write = Write::put(slot, Lsn(lsn), &key, &value);
+            store.publish(store.append(&[write]).unwrap());
+        }
+        let begun_at = Instant::now();
+        while store.durable().0 < merge_len {
+            assert!(begun_at.elapsed() < WAIT_MAX, "nothing was written back");
+            thread::yield_now();
+        }
+    }
+}

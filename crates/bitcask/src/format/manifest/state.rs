@@ -1,0 +1,145 @@
+//! The state that a manifest's edits add up to: the data files and slots of a store.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::format::file_id::FileId;
+use crate::format::manifest::edit::Edit;
+use crate::lsn::Lsn;
+use crate::slot_id::{Generation, SlotId};
+
+/// One slot, as the manifest knows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SlotState {
+    /// The latest generation.
+    pub(crate) generation: Generation,
+    pub(crate) is_live: bool,
+    pub(crate) tombstone_floor: Lsn,
+    /// How far records are known to be committed; `None`: the slot is kept by this server alone.
+    pub(crate) commit_point: Option<Lsn>,
+    pub(crate) request_floor: Lsn,
+}
+
+impl SlotState {
+    /// Returns the slot as it begins, or ends.
+    fn new(generation: Generation, is_live: bool) -> Self {
+        let (tombstone_floor, commit_point, request_floor) = (Lsn(0), None, Lsn(0));
+        Self { generation, is_live, tombstone_floor, commit_point, request_floor }
+    }
+}
+
+/// What a folder's data files may hold. Each version includes those before it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Version {
+    #[default]
+    Plain = 2,
+    /// Atomic batches.
+    Groups = 3,
+    /// Records of [reserved keys](crate::reserved).
+    ReservedKeys = 4,
+    /// Keys of further databases, and collections.
+    Collections = 5,
+}
+
+/// What is alive.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct State {
+    pub(crate) files: BTreeSet<FileId>,
+    /// Of these, the ones that may rightly end in a torn record: all others were sealed before a later one began.
+    pub(crate) growing: BTreeSet<FileId>,
+    pub(crate) slots: BTreeMap<SlotId, SlotState>,
+    pub(crate) last_file: FileId,
+    /// The id of the server that this store is; `None`: the store's own.
+    pub(crate) server: Option<u128>,
+    pub(crate) version: Version,
+}
+
+impl State {
+    pub(super) fn apply(&mut self, edit: &Edit) {
+        match edit {
+            Edit::Begun(id) => {
+                self.add(*id);
+                self.growing = [*id].into();
+            }
+            Edit::Found(id) => {
+                self.add(*id);
+                self.growing.insert(*id);
+            }
+            Edit::Merged { removed, added } => {
+                for id in removed {
+                    self.files.remove(id);
+                    self.growing.remove(id);
+                }
+                for id in added {
+                    self.add(*id);
+                }
+            }
+            Edit::SlotCreated(generation) => {
+                self.slots.insert(generation.slot(), SlotState::new(*generation, true));
+            }
+            Edit::SlotDropped(generation) => {
+                self.slots.insert(generation.slot(), SlotState::new(*generation, false));
+            }
+            Edit::TombstoneFloor(generation, lsn) => {
+                self.of(*generation, |slot| slot.tombstone_floor = slot.tombstone_floor.max(*lsn));
+            }
+            Edit::CommitPoints(points) => {
+                for (generation, lsn) in points {
+                    self.of(*generation, |slot| {
+                        slot.commit_point = slot.commit_point.max(Some(*lsn));
+                    });
+                }
+            }
+            Edit::RequestFloors(floors) => {
+                for (generation, lsn) in floors {
+                    self.of(*generation, |slot| slot.request_floor = slot.request_floor.max(*lsn));
+                }
+            }
+            Edit::Server(server) => self.server = Some(*server),
+            Edit::LastFile(id) => self.last_file = self.last_file.max(*id),
+            Edit::End => {}
+            Edit::Together(edits) => edits.iter().for_each(|edit| self.apply(edit)),
+        }
+    }
+
+    /// Changes the slot of a living generation; an edit that names another comes too late and changes nothing.
+    fn of(&mut self, generation: Generation, change: impl FnOnce(&mut SlotState)) {
+        let slot = self.slots.get_mut(&generation.slot());
+        if let Some(slot) = slot.filter(|slot| slot.generation == generation && slot.is_live) {
+            change(slot);
+        }
+    }
+
+    fn add(&mut self, id: FileId) {
+        self.files.insert(id);
+        self.last_file = self.last_file.max(id);
+    }
+
+    /// Returns the edits that make this state from nothing.
+    pub(super) fn edits(&self) -> Vec<Edit> {
+        let mut edits = vec![Edit::LastFile(self.last_file)];
+        let added = self.files.difference(&self.growing).copied().collect();
+        edits.push(Edit::Merged { removed: Vec::new(), added });
+        edits.extend(self.growing.iter().map(|id| Edit::Found(*id)));
+        for slot in self.slots.values() {
+            let generation = slot.generation;
+            if slot.is_live {
+                edits.push(Edit::SlotCreated(generation));
+                if slot.tombstone_floor > Lsn(0) {
+                    edits.push(Edit::TombstoneFloor(generation, slot.tombstone_floor));
+                }
+            } else {
+                edits.push(Edit::SlotDropped(generation));
+            }
+        }
+        let points = self.points(|slot| slot.commit_point);
+        let floors = self.points(|slot| Some(slot.request_floor).filter(|floor| *floor > Lsn(0)));
+        edits.extend(Some(points).filter(|all| !all.is_empty()).map(Edit::CommitPoints));
+        edits.extend(Some(floors).filter(|all| !all.is_empty()).map(Edit::RequestFloors));
+        edits.extend(self.server.map(Edit::Server));
+        edits
+    }
+
+    fn points(&self, of: impl Fn(&SlotState) -> Option<Lsn>) -> Vec<(Generation, Lsn)> {
+        self.slots.values().filter_map(|slot| Some((slot.generation, of(slot)?))).collect()
+    }
+}

@@ -1,0 +1,24 @@
+//! The files of a store, byte by byte. Each file here has a picture of its format.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `record`, `data_file`, `hint_file`, `manifest/` | the formats |
+//! | `scan` | reads a data file from front to back, and goes on behind damage |
+//! | `file_id`, `record_info`, `codec` | names of files, what the keydir needs of a record, and numbers |
+//! | `probe` | what must hold of the readers for any bytes, for fuzzers |
+//!
+//! **Owns** the open files, and the counts of their live and dead bytes.
+//!
+//! **May call** `disk/` and `rules/`. Of `keydir/` it uses only a record's entry, and of `merge/`
+//! the count of expired values.
+
+pub(crate) mod codec;
+pub(crate) mod data_file;
+pub(crate) mod file_id;
+pub(crate) mod hint_file;
+pub(crate) mod manifest;
+#[cfg(any(test, feature = "sim"))]
+pub mod probe;
+pub(crate) mod record;
+pub(crate) mod record_info;
+pub(crate) mod scan;

@@ -1,0 +1,287 @@
+//! Copies the live records of a merge's input files, and points the keydir to the copies.
+//!
+//! | a record in an input file | what the merge does |
+//! |---|---|
+//! | is pending | copies it: it may still be published (R2) |
+//! | is the newest published one of its key | copies it |
+//! | is such a one, and its value expired a minute ago | writes a tombstone with the same lsn |
+//! | is older | leaves it out, and lowers the count of the key's older values |
+//! | is older than the slot's clearing | leaves it out: no count includes it (R50) |
+//! | is left out, but holds the newest request of its client | writes a record of the request alone, so that a retry is still recognised (R24) |
+//! | belongs to a dropped slot | leaves it out |
+//!
+//! If the merge fails, the records that it left out are still in their files. Then their counts are
+//! [restored](MergeCopier::restore_counts). Until that is done, no [sweep](crate::merge::sweep) runs.
+//!
+//! Records can be published or overwritten while a merge runs. So at its end, [`relocate`] asks the tables again, for each copied record,
+//! whether they still point to an input file.
+
+use std::sync::Arc;
+
+use crate::engine::Engine;
+use crate::error::Result;
+use crate::format::data_file::DataFile;
+use crate::format::file_id::FileId;
+use crate::format::record::Head;
+use crate::format::record_info::{Content, RecordInfo};
+use crate::format::scan::{Item, Scan};
+use crate::keydir::{Intent, PREFETCH_COUNT, Slot};
+use crate::lsn::Lsn;
+use crate::merge::data_file_writer::DataFileWriter;
+use crate::rules::expired_values::has_expired_everywhere;
+use crate::rules::{clearings, damage, pending_records, requests};
+use crate::slot_id::Generation;
+use crate::write::Request;
+
+/// Bytes that are copied before the merge checks its rate.
+const PACED_LEN: u64 = 1 << 16;
+
+/// Copies records for one merge.
+pub(crate) struct MergeCopier<'a> {
+    engine: &'a Engine,
+    pub(crate) output: DataFileWriter<'a>,
+    pub(crate) copied_len: u64,
+    now_ms: u64,
+    /// The input files that were read, each with the offset of the last record that was read.
+    scanned: Vec<(Arc<DataFile>, u64)>,
+}
+
+/// What the merge does with a record.
+enum Decision {
+    Copied(Copied),
+    /// Its value has expired: a tombstone takes its place.
+    Tombstone,
+    /// Only its request is written.
+    Remembered(Request, Generation, Lsn),
+    LeftOut,
+}
+
+/// How much of a record the tables still need.
+enum Needed {
+    Whole,
+    /// Its key and lsn: the value has expired.
+    Tombstone,
+    Nothing,
+}
+
+struct Copied {
+    record_len: usize,
+    head_len: usize,
+    value_crc: u32,
+    lsn: Lsn,
+}
+
+impl<'a> MergeCopier<'a> {
+    pub(crate) fn new(engine: &'a Engine) -> Self {
+        let output = DataFileWriter::new(engine, engine.config.file_len_max);
+        let now_ms = engine.config.clock.merge_ms();
+        Self { engine, output, copied_len: 0, now_ms, scanned: Vec::new() }
+    }
+
+    pub(crate) fn copy_live_records(&mut self, input: &Arc<DataFile>) -> Result<()> {
+        let mut scan = Scan::new(input, input.data_end());
+        let (mut paced_at, mut fetched_count) = (0, 0);
+        self.scanned.push((Arc::clone(input), 0));
+        while let Some((at, item)) = next_fetched(self.engine, &mut scan, &mut fetched_count)? {
+            if let Some((_, last)) = self.scanned.last_mut() {
+                *last = at;
+            }
+            let decision = match item {
+                Item::Record(head) => {
+                    let decision = self.decide(input.id, at, &head);
+                    if matches!(decision, Decision::Tombstone) {
+                        self.write(&head.tombstone())?;
+                    }
+                    decision
+                }
+                Item::Damage(_) if damage::may_merge_away() => Decision::LeftOut,
+                Item::Damage(_) => return Err(input.damaged(at, "record header")),
+            };
+            match decision {
+                Decision::Copied(copied) => {
+                    let record = scan.record_bytes(at, copied.record_len)?;
+                    self.copy(input, at, &copied, record)?;
+                }
+                Decision::Remembered(request, generation, lsn) => {
+                    self.write(&Head::remembered(request, generation, lsn))?;
+                }
+                Decision::Tombstone | Decision::LeftOut => {}
+            }
+            let done_len = scan.offset() - paced_at;
+            if done_len >= PACED_LEN {
+                paced_at = scan.offset();
+                self.engine.wait_for_merge_rate(done_len)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes a record without a value.
+    fn write(&mut self, head: &Head<'_>) -> Result<()> {
+        self.copied_len += head.record_len() as u64;
+        self.output.write(head, &[])
+    }
+
+    fn copy(&mut self, input: &DataFile, at: u64, copied: &Copied, record: &[u8]) -> Result<()> {
+        let value = record.get(copied.head_len..).unwrap_or_default();
+        if record.len() != copied.record_len || crc32fast::hash(value) != copied.value_crc {
+            // A copy would give damaged bytes a new, valid checksum. So the file stays as it is.
+            return Err(input.damaged(at, "value checksum"));
+        }
+        self.copied_len += record.len() as u64;
+        self.output.copy(record, copied.head_len, copied.lsn)
+    }
+
+    fn decide(&mut self, file: FileId, offset: u64, head: &Head<'_>) -> Decision {
+        let Some(info) = RecordInfo::of_head(head, file, offset) else { return Decision::LeftOut };
+        let slot = self.engine.keydir.lock_current(info.generation);
+        let Some(mut slot) = slot else { return Decision::LeftOut };
+        match self.needed_by_tables(&mut slot, &info) {
+            Needed::Whole => {
+                return Decision::Copied(Copied {
+                    record_len: head.record_len(),
+                    head_len: head.len(),
+                    value_crc: head.value_crc,
+                    lsn: head.lsn,
+                });
+            }
+            Needed::Tombstone => return Decision::Tombstone,
+            Needed::Nothing => {}
+        }
+        let carries = |request: &Request| {
+            let offset = info.entry.offset;
+            requests::outlives_record(slot.requests.is_carrier(request, head.lsn, file, offset))
+        };
+        match head.request.filter(carries) {
+            Some(request) => Decision::Remembered(request, head.generation, head.lsn),
+            None => Decision::LeftOut,
+        }
+    }
+
+    /// Returns how much of the record the tables still need. If that is nothing, lowers the count of older values.
+    fn needed_by_tables(&mut self, slot: &mut Slot, info: &RecordInfo<'_>) -> Needed {
+        let RecordInfo { entry, key, .. } = info;
+        let pending = slot.pending.find(entry.lsn, key).filter(|pending| pending.entry == *entry);
+        if pending_records::must_copy(pending.is_some()) {
+            return Needed::Whole;
+        }
+        if info.content != Content::Key {
+            let carries =
+                |request| slot.requests.is_carrier(request, entry.lsn, entry.file, entry.offset);
+            let is_carrier = info.request.as_ref().is_some_and(carries);
+            return if is_carrier { Needed::Whole } else { Needed::Nothing };
+        }
+        let hash = self.engine.keydir.hash(key);
+        let is_newest = slot.table.find(hash, key).is_some_and(|newest| newest.is_at(entry));
+        let has_pending = || slot.pending.iter().any(|(pending, _)| pending == *key);
+        if !pending_records::must_copy_published(is_newest, has_pending) {
+            let is_counted = clearings::is_counted(slot.table.is_cleared(entry));
+            if !slot.pending.forget_copy(entry.lsn, key) && !entry.is_tombstone && is_counted {
+                slot.table.remove_older_value(hash, key);
+            }
+            return Needed::Nothing;
+        }
+        match info
+            .expires_at_ms
+            .is_some_and(|expires_at_ms| has_expired_everywhere(expires_at_ms, self.now_ms))
+        {
+            true => {
+                slot.table.expire(hash, key);
+                Needed::Tombstone
+            }
+            false => Needed::Whole,
+        }
+    }
+
+    /// Restores the counts of older values after a merge failed: everything that it read is still in its file. A value that
+    /// was overwritten meanwhile may be counted twice. Then its key's tombstone stays until the next opening.
+    pub(crate) fn restore_counts(self) -> Result<()> {
+        for (input, last) in &self.scanned {
+            let mut scan = Scan::new(input, input.data_end());
+            while let Some((at, item)) = scan.next()?.filter(|(at, _)| at <= last) {
+                let Item::Record(head) = item else { continue };
+                let info = RecordInfo::of_head(&head, input.id, at);
+                if let Some(info) = info.filter(|info| info.content == Content::Key) {
+                    self.restore_count(&info);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn restore_count(&self, info: &RecordInfo<'_>) {
+        let RecordInfo { entry, key, .. } = info;
+        let Some(mut slot) = self.engine.keydir.lock_current(info.generation) else { return };
+        if let Some(pending) = slot.pending.find(entry.lsn, key) {
+            if pending.entry != *entry {
+                slot.pending.add_copy(entry.lsn, key);
+            }
+            return;
+        }
+        let hash = self.engine.keydir.hash(key);
+        match slot.table.find(hash, key) {
+            Some(newest) if newest.is_at(entry) => slot.table.revive(hash, key, entry),
+            Some(_) if !entry.is_tombstone && !slot.table.is_cleared(entry) => {
+                slot.table.add_older_value_count(hash, key, 1)
+            }
+            Some(_) | None => {}
+        }
+    }
+}
+
+/// Returns a scan's next item. The keydir's entries for the records ahead are fetched together;
+/// `fetched_count` says how many of them are left.
+fn next_fetched<'s>(
+    engine: &Engine,
+    scan: &'s mut Scan<'_>,
+    fetched_count: &mut usize,
+) -> Result<Option<(u64, Item<'s>)>> {
+    *fetched_count = fetched_count.checked_sub(1).unwrap_or_else(|| {
+        let keys = scan.peek().take(PREFETCH_COUNT).map(|head| (head.generation.slot(), head.key));
+        engine.keydir.prefetch(keys, Intent::Merge);
+        PREFETCH_COUNT - 1
+    });
+    scan.next()
+}
+
+/// Points the tables from records in `inputs` to their copies in the finished file `output`.
+pub(crate) fn relocate(engine: &Engine, output: &Arc<DataFile>, inputs: &[FileId]) -> Result<()> {
+    let (mut scan, mut fetched_count) = (Scan::new(output, output.data_end()), 0);
+    while let Some((at, item)) = next_fetched(engine, &mut scan, &mut fetched_count)? {
+        let Item::Record(head) = item else { return Err(output.damaged(at, "fresh copy")) };
+        if let Some(info) = RecordInfo::of_head(&head, output.id, at) {
+            relocate_one(engine, output, inputs, &info);
+        }
+    }
+    Ok(())
+}
+
+fn relocate_one(engine: &Engine, output: &DataFile, inputs: &[FileId], info: &RecordInfo<'_>) {
+    let RecordInfo { entry, key, .. } = info;
+    let Some(mut slot) = engine.keydir.lock_current(info.generation) else { return };
+    let (mut was_pending, mut was_newest) = (None, None);
+    if pending_records::must_relocate(info.content != Content::Remembered) {
+        was_pending = slot.pending.relocate(key, inputs, entry);
+    }
+    if info.content == Content::Key && was_pending.is_none() {
+        was_newest = slot.table.relocate(engine.keydir.hash(key), key, inputs, entry);
+    }
+    let moved = info.request.as_ref();
+    let carrier = moved
+        .and_then(|request| slot.requests.relocate(request, entry.lsn, inputs, info.carrier()));
+    drop(slot);
+    if let Some(old) = was_pending {
+        output.add_live(entry.live_len());
+        engine.files.with(old.file, |file| file.sub_live(old.live_len()));
+    }
+    if let Some(old) = was_newest {
+        output.count_newest(entry, info.expires_at_ms);
+        engine.files.with(old.file, |file| file.uncount_newest(&old));
+    }
+    if let Some(carrier) = carrier {
+        if info.content != Content::Key {
+            output.add_live(entry.live_len());
+        }
+        engine.count_dead_request(Some(carrier.file).filter(|_| carrier.is_request_only));
+    }
+}

@@ -1,0 +1,128 @@
+//! Writes copies of records to new data files, for merges and for recovery.
+//!
+//! Nothing points to the copies before [`finish`](DataFileWriter::finish) has sealed and synced the files. Until then they can be deleted.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::disk::Disk;
+use crate::engine::Engine;
+use crate::error::{Context, Result};
+use crate::format::data_file::{DataFile, FILE_HEADER_LEN, Footer};
+use crate::format::file_id::FileId;
+use crate::format::record::{Head, stamp};
+use crate::lsn::Lsn;
+use crate::rules::durable_writes;
+
+/// Bytes gathered before they are written.
+const CHUNK_LEN: usize = 1 << 20;
+
+pub(crate) struct DataFileWriter<'a> {
+    engine: &'a Engine,
+    file_len_max: u64,
+    finished: Vec<Arc<DataFile>>,
+    current: Option<OpenFile>,
+}
+
+struct OpenFile {
+    file: DataFile,
+    /// What the footer will say; its end counts the gathered bytes too.
+    footer: Footer,
+    buffer: Vec<u8>,
+    written_to: u64,
+}
+
+impl OpenFile {
+    fn flush(&mut self) -> Result<()> {
+        self.file.write(&self.buffer, self.written_to)?;
+        // Else the sync at the end would have the log's syncs wait behind all of it.
+        self.file.begin_write_back(self.written_to, self.buffer.len() as u64);
+        self.written_to += self.buffer.len() as u64;
+        self.buffer.clear();
+        Ok(())
+    }
+}
+
+impl<'a> DataFileWriter<'a> {
+    /// Begins with no file; a file that reaches `file_len_max` bytes is followed by another.
+    pub(crate) fn new(engine: &'a Engine, file_len_max: u64) -> Self {
+        Self { engine, file_len_max, finished: Vec::new(), current: None }
+    }
+
+    /// Copies a whole record, whose value was found whole. Its head gets the checksum of its new place; the value's
+    /// checksum stays the one it was written with.
+    pub(crate) fn copy(&mut self, record: &[u8], head_len: usize, lsn: Lsn) -> Result<()> {
+        let current = self.file_with_room(record.len())?;
+        let start = current.buffer.len();
+        current.buffer.extend_from_slice(record);
+        let place = current.buffer.get_mut(start..).unwrap_or_default();
+        stamp(place, head_len, current.file.seed, current.footer.data_end);
+        current.footer.count(lsn, record.len());
+        if current.buffer.len() >= CHUNK_LEN { current.flush() } else { Ok(()) }
+    }
+
+    /// Writes a record that was not there before.
+    pub(crate) fn write(&mut self, head: &Head<'_>, value: &[u8]) -> Result<()> {
+        let mut record = Vec::with_capacity(head.record_len());
+        head.encode(value, &mut record);
+        self.copy(&record, head.len(), head.lsn)
+    }
+
+    /// Returns the file to write `len` bytes to.
+    fn file_with_room(&mut self, len: usize) -> Result<&mut OpenFile> {
+        let is_full = self.current.as_ref().is_some_and(|current| {
+            current.footer.record_count > 0
+                && current.footer.data_end + len as u64 > self.file_len_max
+        });
+        if is_full {
+            self.finish_current()?;
+        }
+        match &mut self.current {
+            Some(current) => Ok(current),
+            empty => {
+                let file = self.engine.create_data_file()?;
+                let (footer, buffer) = (Footer::empty(), Vec::with_capacity(CHUNK_LEN));
+                Ok(empty.insert(OpenFile { file, footer, buffer, written_to: FILE_HEADER_LEN }))
+            }
+        }
+    }
+
+    fn finish_current(&mut self) -> Result<()> {
+        if let Some(current) = &mut self.current {
+            current.flush()?;
+            current.file.seal(&current.footer)?;
+        }
+        self.finished.extend(self.current.take().map(|current| Arc::new(current.file)));
+        Ok(())
+    }
+
+    pub(crate) fn finish(&mut self) -> Result<Vec<Arc<DataFile>>> {
+        self.finish_current()?;
+        let folder = || self.engine.disk.path().to_owned();
+        durable_writes::sync_names_of_copies(&*self.engine.disk).context("sync", folder)?;
+        Ok(std::mem::take(&mut self.finished))
+    }
+
+    /// Deletes the files. Any that cannot be deleted now are removed at the next opening, since the manifest does not name them.
+    pub(crate) fn discard(&mut self) {
+        let current = self.current.take().map(|current| current.file.id);
+        for id in self.finished.drain(..).map(|file| file.id).chain(current) {
+            drop(remove(&*self.engine.disk, &id.data_name()));
+        }
+    }
+}
+
+fn remove(disk: &dyn Disk, name: &str) -> Result<()> {
+    disk.remove(name).context("remove", || PathBuf::from(name))
+}
+
+/// Deletes a data file and its hint file, if they are there.
+pub(crate) fn remove_file(disk: &dyn Disk, id: FileId) -> Result<()> {
+    for name in [id.hint_name(), id.data_name()] {
+        match disk.remove(&name) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+            removed => removed.context("remove", || disk.path().join(&name))?,
+        }
+    }
+    Ok(())
+}

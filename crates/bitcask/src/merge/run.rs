@@ -1,0 +1,168 @@
+//! Merges copy the live records of files with many dead bytes to new files, and remove the old files.
+//!
+//! 1. **Choose** sealed files with enough dead bytes ([`merge_choice`](crate::merge::choice)). If the growing file has enough, it is sealed first.
+//! 2. **Copy** the live records to new files ([`merge_copy`](crate::merge::copy)). Nothing points to the copies yet. If this fails, they are deleted and
+//!    nothing has changed.
+//! 3. **Commit**: seal and sync the new files. Sync the log too, because it has the records that replaced the dead ones. Then one edit of
+//!    the manifest replaces the old files by the new ones.
+//! 4. **Relocate**: point each key to its copy, unless it was written meanwhile. If this fails, the store takes no more writes, because the next
+//!    merge would take the copies for dead.
+//! 5. **Remove** the old files. Readers that have them open can read on.
+//!
+//! After a crash before step 3 the old files count, and later the new ones. Merges never block readers or writers (R7).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::engine::Engine;
+use crate::error::{Error, Result};
+use crate::format::data_file::{DataFile, FILE_HEADER_LEN};
+use crate::format::manifest::Edit;
+use crate::merge::choice::{Candidate, MergePolicy, choose};
+use crate::merge::copy::{MergeCopier, relocate};
+use crate::merge::data_file_writer::remove_file;
+use crate::merge::sweep;
+use crate::rules::merges;
+
+/// Dead bytes for which the growing file is sealed before its time, unless tombstones crowd the keydir.
+const SEAL_DEAD_LEN_MIN: u64 = 64 << 10;
+
+/// What a merge did.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MergeReport {
+    /// Data files merged away.
+    pub removed_count: usize,
+    /// Data files written.
+    pub added_count: usize,
+    /// Bytes of data files won back.
+    pub freed_len: u64,
+    /// Bytes copied.
+    pub copied_len: u64,
+}
+
+/// Merges the files that are worth it most, if any are.
+///
+/// Who asks for it `now` does not wait for as many dead bytes as the background does.
+pub(crate) fn run(engine: &Engine, now: bool) -> Result<Option<MergeReport>> {
+    let _one_at_a_time = engine.lock_merging();
+    let now_ms = engine.config.clock.merge_ms();
+    if engine.config.has_background {
+        engine.background.note_appended(engine.durability.appended().0);
+    }
+    let policy = MergePolicy {
+        tombstone_pressure: sweep::run(engine, now_ms),
+        trigger: engine
+            .config
+            .merge_trigger(engine.background.is_busy(), now || engine.log.is_tight()),
+        small_file_count: engine.config.merge.small_file_count,
+    };
+    seal_growing_if_worth(engine, &policy, now_ms)?;
+    let _no_appends = mutant!("merge stops writes").then(|| engine.log.hold());
+    let files = engine.files.all();
+    let candidates =
+        files.iter().filter(|file| can_be_merged(file)).map(|file| candidate(file, now_ms));
+    let candidates: Vec<_> = candidates.collect();
+    let chosen = choose(&candidates, engine.config.file_len_max, &policy);
+    let inputs: Vec<_> = files.into_iter().filter(|file| chosen.contains(&file.id)).collect();
+    if inputs.is_empty() || !has_space(engine, &inputs) {
+        return Ok(None);
+    }
+    engine.health.check()?;
+    let merged = merge(engine, &inputs);
+    if merged.is_err() {
+        engine.counters.merges_failed.fetch_add(1, Ordering::Relaxed);
+    }
+    merged.map(Some)
+}
+
+fn seal_growing_if_worth(engine: &Engine, policy: &MergePolicy, now_ms: u64) -> Result<()> {
+    let files = engine.files.all();
+    let all: Vec<_> = files.iter().map(|file| candidate(file, now_ms)).collect();
+    let growing = files.iter().zip(&all).find(|(file, _)| !file.is_sealed());
+    let is_worth = growing.is_some_and(|(_, growing)| {
+        (policy.tombstone_pressure > 0 || growing.dead_len() >= SEAL_DEAD_LEN_MIN)
+            && policy.is_worth(growing)
+            && policy.has_reached(&all)
+    });
+    if !is_worth || engine.health.check().is_err() || !sweep::may_seal_early(engine) {
+        return Ok(());
+    }
+    match engine.log.seal(&engine.log_context()) {
+        Err(error) if error.is_full() => Ok(()),
+        sealed => sealed,
+    }
+}
+
+fn can_be_merged(file: &Arc<DataFile>) -> bool {
+    file.is_sealed() && !file.is_damaged() && !file.has_unpublished()
+}
+
+fn candidate(file: &Arc<DataFile>, now_ms: u64) -> Candidate {
+    let len = file.data_end() - FILE_HEADER_LEN;
+    let live_len = file.live_len().saturating_sub(file.expired(now_ms).1);
+    Candidate { id: file.id, len, live_len }
+}
+
+/// Returns whether the copies fit on the disk, the reserve included.
+fn has_space(engine: &Engine, inputs: &[Arc<DataFile>]) -> bool {
+    let live_len: u64 = inputs.iter().map(|file| file.live_len()).sum();
+    live_len == 0 || engine.disk.free_len().is_ok_and(|free_len| free_len > live_len)
+}
+
+/// Copies what lives in `inputs`, and has the manifest name the copies instead.
+fn copy(
+    engine: &Engine,
+    inputs: &[Arc<DataFile>],
+    copier: &mut MergeCopier<'_>,
+) -> Result<Vec<Arc<DataFile>>> {
+    inputs.iter().try_for_each(|input| copier.copy_live_records(input))?;
+    let outputs = copier.output.finish()?;
+    if let Err(error) = merges::sync_before_removal(|| engine.sync()) {
+        remove(engine, &outputs);
+        return Err(error);
+    }
+    commit(engine, inputs, &outputs)?;
+    Ok(outputs)
+}
+
+/// Removes copies that nothing names. What cannot be removed now is cleared away at the next opening.
+fn remove(engine: &Engine, outputs: &[Arc<DataFile>]) {
+    outputs.iter().for_each(|file| drop(remove_file(&*engine.disk, file.id)));
+}
+
+fn merge(engine: &Engine, inputs: &[Arc<DataFile>]) -> Result<MergeReport> {
+    let mut copier = MergeCopier::new(engine);
+    let outputs = match copy(engine, inputs, &mut copier) {
+        Ok(outputs) => outputs,
+        Err(error) => {
+            copier.output.discard();
+            let counted = copier.restore_counts();
+            engine.counts_are_low.fetch_or(counted.is_err(), Ordering::AcqRel);
+            return Err(error);
+        }
+    };
+    let ids: Vec<_> = inputs.iter().map(|file| file.id).collect();
+    engine.files.change(&[], &outputs);
+    let relocated = outputs.iter().try_for_each(|file| relocate(engine, file, &ids));
+    engine.health.poison_on_failure(relocated)?;
+    engine.files.change(&ids, &[]);
+    for id in &ids {
+        remove_file(&*engine.disk, *id)?;
+    }
+    let len = |files: &[Arc<DataFile>]| files.iter().map(|file| file.data_end()).sum::<u64>();
+    let (freed_len, copied_len) = (len(inputs).saturating_sub(len(&outputs)), copier.copied_len);
+    engine.counters.merges.fetch_add(1, Ordering::Relaxed);
+    engine.counters.merged_len.fetch_add(copied_len, Ordering::Relaxed);
+    let (removed_count, added_count) = (inputs.len(), outputs.len());
+    Ok(MergeReport { removed_count, added_count, freed_len, copied_len })
+}
+
+fn commit(engine: &Engine, inputs: &[Arc<DataFile>], outputs: &[Arc<DataFile>]) -> Result<()> {
+    let ids = |files: &[Arc<DataFile>]| files.iter().map(|file| file.id).collect();
+    let edit = Edit::Merged { removed: ids(inputs), added: ids(outputs) };
+    let committed = engine.lock_manifest().commit(&[edit]);
+    if committed.as_ref().is_err_and(Error::is_refusal) {
+        remove(engine, outputs);
+    }
+    engine.health.poison_on_failure(committed)
+}

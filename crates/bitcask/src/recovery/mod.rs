@@ -1,0 +1,16 @@
+//! Opens a store, and finds damage.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `open` | builds the keydir from the files in a folder |
+//! | `survey` | checks a data file, and tells damage from a torn tail |
+//! | `verify` | checks a store that is not open, without changing it |
+//!
+//! **Owns** nothing once the store is open.
+//!
+//! **May call** `disk/`, `format/`, `keydir/` and `rules/`; `append/` to begin the log, and the
+//! writer of `merge/` to copy records.
+
+pub(crate) mod open;
+pub(crate) mod survey;
+pub(crate) mod verify;

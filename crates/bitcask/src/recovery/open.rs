@@ -1,0 +1,354 @@
+//! Opening a store: from the files in its folder to the keydir.
+//!
+//! * The manifest names the data files. If one is missing, the store does not open. Other data files are leftovers of a merge, and are removed at the end.
+//! * Sealed files are read through their hint files, or record by record if there is none.
+//! * The order of the records does not matter, because the highest lsn of a key wins (R1).
+//! * If a slot has a commit point, records above it become pending and not visible (R2).
+//!
+//! A file without a footer was growing when its process ended. Its whole records are copied to a new file, which is synced before anything is
+//! served. Damaged bytes in it can mean two things:
+//!
+//! * **Before an offset that a mark proves durable**, the disk has changed them. The records behind them are kept, the damage is reported, and the old file stays as
+//!   `….damaged`. A key whose newest value was hit gets an error and never an older value.
+//! * **Behind all such offsets**, the log is torn: the write was never finished. The log ends there. Zeros at the end, which ext4 leaves after a power cut, are such a tear.
+//!
+//! If there is no room for the copy and nothing is damaged, the same bytes are written again in place, so that a store opens on a full disk. If not even a
+//! footer fits, the next write waits until it does.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::thread;
+
+use crate::append::log;
+use crate::engine::Engine;
+use crate::error::{Context, Error, Result};
+use crate::format::codec::{to_u32, to_usize};
+use crate::format::data_file::{DataFile, FILE_HEADER_LEN, Footer};
+use crate::format::file_id::FileId;
+use crate::format::hint_file;
+use crate::format::manifest::Edit;
+use crate::format::record::{Head, Kind};
+use crate::format::record_info::RecordInfo;
+use crate::format::scan::{Item, Scan};
+use crate::keydir;
+use crate::merge::data_file_writer::{DataFileWriter, remove_file};
+use crate::recovery::survey::{Damage, Survey, damage, survey, survey_once_sealed};
+use crate::rules;
+
+/// Threads that read data files at opening, at most; more only wait for the same disk.
+const THREAD_COUNT_MAX: usize = 4;
+
+/// Bytes written again in one go when a file is sealed in place.
+const REWRITE_LEN: usize = 1 << 20;
+
+/// What opening a store found.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Recovery {
+    /// Data files read.
+    pub file_count: usize,
+    /// Of these, read through their hint files.
+    pub hint_count: usize,
+    /// Records met, dead ones among them.
+    pub record_count: u64,
+    /// Bytes of a torn tail that were cut off: writes that were never acknowledged as durable.
+    pub torn_len: u64,
+    /// Damage in what was durable.
+    pub damage: Vec<Damage>,
+    /// Leftover files that were removed.
+    pub leftover_count: usize,
+}
+
+impl Recovery {
+    fn add(&mut self, other: Self) {
+        self.file_count += other.file_count;
+        self.hint_count += other.hint_count;
+        self.record_count += other.record_count;
+        self.torn_len += other.torn_len;
+        self.damage.extend(other.damage);
+        self.leftover_count += other.leftover_count;
+    }
+}
+
+/// Fills the keydir and the file table of `store` from its folder.
+pub(crate) fn run(engine: &Engine) -> Result<Recovery> {
+    let mut recovery = Recovery::default();
+    let (leftovers, adopted) = sort_names(engine)?;
+    if !adopted.is_empty() {
+        engine.lock_manifest().commit(&adopted)?;
+    }
+    let (ids, growing) = {
+        let manifest = engine.lock_manifest();
+        (manifest.state.files.clone(), manifest.state.growing.clone())
+    };
+    let (mut sealed, mut unsealed) = (Vec::new(), Vec::new());
+    for id in ids {
+        let file = Arc::new(DataFile::open(&engine.disk, engine.id, id)?);
+        match file.read_footer()? {
+            Some(footer) => {
+                if growing.contains(&id) {
+                    // Its last sync may have failed: the footer is perhaps in the page cache only, and once another
+                    // file has begun, a missing footer is damage.
+                    file.seal(&footer)?;
+                }
+                sealed.push((file, footer));
+            }
+            None => unsealed.push(file),
+        }
+    }
+    let files: Vec<_> = sealed.iter().map(|(file, _)| Arc::clone(file)).collect();
+    engine.files.change(&[], &files);
+    make_room(engine, &sealed);
+    recovery.add(load_all(engine, &sealed)?);
+    engine.keydir.shrink();
+    for file in unsealed {
+        recovery.add(salvage(engine, &file)?);
+    }
+    recovery.leftover_count = leftovers.len();
+    for name in leftovers {
+        let path = || engine.disk.path().join(&name);
+        engine.disk.remove(&name).context("remove", path)?;
+    }
+    if has_space(engine, 0) {
+        log::hold_room(&engine.log_context());
+    }
+    Ok(recovery)
+}
+
+/// Sorts the folder's names: leftovers to remove, and data files that the manifest does not know yet.
+///
+/// Those have higher ids than any it knows. They hold nothing that was acknowledged, or copies of what other files
+/// hold too, so taking them in is always right; removing them would not be, if the manifest's last edit
+/// was lost to damage.
+fn sort_names(engine: &Engine) -> Result<(Vec<String>, Vec<Edit>)> {
+    let mut names = engine.disk.list().context("list", || engine.disk.path().to_owned())?;
+    names.sort();
+    let state = engine.lock_manifest().state.clone();
+    for id in &state.files {
+        if names.binary_search(&id.data_name()).is_err() {
+            let path = engine.disk.path().join(id.data_name());
+            let what = "missing, although the manifest names it";
+            return Err(Error::Missing { path, what });
+        }
+    }
+    let (mut leftovers, mut adopted) = (Vec::new(), Vec::new());
+    for name in names {
+        let data = FileId::from_name(&name, ".data");
+        let info = FileId::from_name(&name, ".hint");
+        match data.or(info) {
+            Some(id) if state.files.contains(&id) => {}
+            Some(id) if id > state.last_file => {
+                adopted.extend(data.map(Edit::Found));
+                engine.files.note_used(id);
+            }
+            Some(_) => leftovers.push(name),
+            None if name.ends_with(".hint.new") => leftovers.push(name),
+            // Not the engine's: somebody's notes, or damaged files that were set aside.
+            None => {}
+        }
+    }
+    Ok((leftovers, adopted))
+}
+
+/// Makes room in the keydir for what the hint files hold, so that it need not grow step by step. How long they are tells how
+/// long the keys are, of which there are no more bytes than of the data; where one is missing, its keys find room
+/// as they come.
+fn make_room(engine: &Engine, sealed: &[(Arc<DataFile>, Footer)]) {
+    let (mut count, mut len) = (0, 0);
+    for (file, footer) in sealed {
+        let Some(hint_len) = hint_file::len(&engine.disk, file.id) else { continue };
+        let hint_len = hint_len.min(footer.data_end);
+        let hint_count = footer.record_count.min(hint_len / hint_file::ENTRY_LEN);
+        count += hint_count;
+        len += hint_len + hint_count * (keydir::ENTRY_LEN as u64 - hint_file::ENTRY_LEN);
+    }
+    engine.keydir.reserve(count, len);
+}
+
+/// Loads all sealed files, on several threads where the store has threads.
+fn load_all(engine: &Engine, sealed: &[(Arc<DataFile>, Footer)]) -> Result<Recovery> {
+    let next = AtomicUsize::new(0);
+    let total = Mutex::new(Ok(Recovery::default()));
+    let work = || {
+        while let Some((file, footer)) = sealed.get(next.fetch_add(1, Ordering::Relaxed)) {
+            let loaded = load(engine, file, footer);
+            let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
+            match (&mut *total, loaded) {
+                (Ok(total), Ok(loaded)) => total.add(loaded),
+                (Ok(_), Err(error)) => *total = Err(error),
+                (Err(_), _) => return,
+            }
+        }
+    };
+    let thread_count = match engine.config.has_background {
+        true => {
+            thread::available_parallelism().map_or(1, |count| count.get().min(THREAD_COUNT_MAX))
+        }
+        false => 1,
+    };
+    thread::scope(|scope| {
+        for _ in 1..thread_count.min(sealed.len()) {
+            // Without another thread it takes longer, and that is all.
+            if thread::Builder::new().spawn_scoped(scope, work).is_err() {
+                break;
+            }
+        }
+        work();
+    });
+    let mut recovery = total.into_inner().unwrap_or_else(PoisonError::into_inner)?;
+    recovery.damage.sort_by(|a, b| (&a.path, a.offset).cmp(&(&b.path, b.offset)));
+    Ok(recovery)
+}
+
+/// Loads one sealed file.
+fn load(engine: &Engine, file: &Arc<DataFile>, footer: &Footer) -> Result<Recovery> {
+    let mut recovery = Recovery { file_count: 1, ..Recovery::default() };
+    if file.is_damaged() {
+        recovery.damage.push(damage(file, 0, FILE_HEADER_LEN, "file header"));
+    }
+    let mut count = 0;
+    let visit = &mut |info: &RecordInfo<'_>| {
+        engine.load(info, file);
+        count += 1;
+    };
+    if hint_file::read(&engine.disk, engine.id, file, footer, visit).is_ok() {
+        (recovery.hint_count, recovery.record_count) = (1, count);
+        return Ok(recovery);
+    }
+    let mut scan = Scan::new(file, footer.data_end);
+    while let Some((at, item)) = scan.next()? {
+        match item {
+            Item::Record(head) => {
+                recovery.record_count += 1;
+                if let Some(info) = RecordInfo::of_head(&head, file.id, at) {
+                    engine.load(&info, file);
+                }
+            }
+            Item::Damage(_) if rules::damage::is_given_up(recovery.damage.len()) => break,
+            Item::Damage(len) => {
+                file.note_damage();
+                recovery.damage.push(damage(file, at, len, "record header"));
+            }
+        }
+    }
+    Ok(recovery)
+}
+
+/// Reads an unsealed file, and replaces it by a new file with its whole records.
+///
+/// A file that was sealed once, and whose footer is damaged now, cannot have torn: all damage in it is corruption.
+fn salvage(engine: &Engine, file: &Arc<DataFile>) -> Result<Recovery> {
+    let may_be_torn = engine.lock_manifest().state.growing.contains(&file.id);
+    let surveyed = if may_be_torn { survey(file, 0)? } else { survey_once_sealed(file)? };
+    let Survey { end, torn_len, corruption, .. } = surveyed;
+    let mut recovery =
+        Recovery { file_count: 1, torn_len, damage: corruption, ..Recovery::default() };
+    let is_copied = rules::opening::is_copied(has_space(engine, end));
+    if recovery.damage.is_empty() && !is_copied {
+        let footer = write_again(file, engine.id, end)?;
+        match file.seal_in_place(&footer) {
+            Err(error) if error.shortage().is_some() => {
+                engine.log.seal_before_next(Arc::clone(file), footer);
+            }
+            sealed => sealed?,
+        }
+        engine.files.change(&[], &[Arc::clone(file)]);
+        recovery.record_count = load(engine, file, &footer)?.record_count;
+        return Ok(recovery);
+    }
+    // One file, however long: of two, a power cut could keep the second alone, which the next opening would take in,
+    // and there would be a hole in the log.
+    let mut output = DataFileWriter::new(engine, u64::MAX);
+    let mut scan = Scan::new(file, end);
+    while let Some((at, item)) = scan.next()? {
+        let Item::Record(head) = item else { continue };
+        recovery.record_count += 1;
+        if head.kind == Kind::Mark {
+            continue;
+        }
+        let is_damaged = recovery.damage.iter().any(|damage| damage.offset == at);
+        if rules::damage::must_note_loss(is_damaged) {
+            write_lost(file, at, &head, &mut output)?;
+        } else {
+            let (len, head_len, lsn) = (head.record_len(), head.len(), head.lsn);
+            let record = rules::damage::copied(scan.record_bytes(at, len)?, head_len);
+            output.copy(&record, head_len, lsn)?;
+        }
+    }
+    let outputs = output.finish()?;
+    let added = outputs.iter().map(|file| file.id).collect();
+    engine.lock_manifest().commit(&[Edit::Merged { removed: vec![file.id], added }])?;
+    engine.files.change(&[], &outputs);
+    for output in &outputs {
+        if let Some(footer) = output.read_footer()? {
+            load(engine, output, &footer)?;
+        }
+    }
+    set_aside(engine, file, !recovery.damage.is_empty())?;
+    Ok(recovery)
+}
+
+/// Returns whether `len` bytes can be copied without touching the reserve.
+fn has_space(engine: &Engine, len: u64) -> bool {
+    let needed_len = len.saturating_add(engine.config.reserve_len);
+    engine.disk.free_len().is_ok_and(|free_len| free_len > needed_len)
+}
+
+/// Prepares an unsealed file that is whole up to `end` for its footer, for want of space for a copy: every byte is
+/// written again as it stands, so that the sync that follows really writes it, whatever an earlier sync
+/// failed to do. Broken off at any moment, it can be done again.
+fn write_again(file: &DataFile, store_id: u128, end: u64) -> Result<Footer> {
+    let mut chunk = vec![0; REWRITE_LEN];
+    // A header that nothing durable stood behind may have torn with the rest.
+    file.write_header(store_id)?;
+    let (mut at, upto) = (FILE_HEADER_LEN, rules::opening::written_again_upto(end));
+    while at < upto {
+        let left_len = to_usize(upto - at).min(REWRITE_LEN);
+        let place = chunk.get_mut(..left_len).unwrap_or_default();
+        file.read(place, at)?;
+        file.write(place, at)?;
+        at += left_len as u64;
+    }
+    let mut footer = Footer::empty();
+    let mut scan = Scan::new(file, end);
+    while let Some((_, item)) = scan.next()? {
+        if let Item::Record(head) = item
+            && head.kind != Kind::Mark
+        {
+            footer.count(head.lsn, 0);
+        }
+    }
+    footer.data_end = end;
+    file.set_data_end(end);
+    file.sync()?;
+    Ok(footer)
+}
+
+/// Writes a record which says that the newest record of a key was damaged.
+fn write_lost(
+    file: &DataFile,
+    at: u64,
+    head: &Head<'_>,
+    output: &mut DataFileWriter<'_>,
+) -> Result<()> {
+    let note = format!("{}@{at}", file.path().display());
+    let lost = Head {
+        kind: Kind::Lost,
+        expires_at_ms: None,
+        value_len: to_u32(note.len()),
+        value_crc: crc32fast::hash(note.as_bytes()),
+        ..*head
+    };
+    output.write(&lost, note.as_bytes())
+}
+
+/// Takes an unsealed file's name away: for good, or to `….damaged` when there is something in it to look at.
+fn set_aside(engine: &Engine, file: &DataFile, is_kept: bool) -> Result<()> {
+    if !is_kept {
+        return remove_file(&*engine.disk, file.id);
+    }
+    let name = file.id.data_name();
+    let renamed = engine.disk.rename(&name, &format!("{name}.damaged"));
+    renamed.context("rename", || file.path())?;
+    engine.disk.sync_folder().context("sync", || engine.disk.path().to_owned())
+}
