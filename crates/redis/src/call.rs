@@ -6,12 +6,12 @@ use std::sync::Arc;
 use bitcask::reserved::DATABASE_PREFIX_LEN;
 use resp::{Arg, Protocol, Writer, parse_integer};
 
-use crate::change::{Change, Current};
-use crate::collection::LEAF_LEN_MAX;
 use crate::command::{Command, Run, Wait, flag};
-use crate::listings::{self, Listings};
-use crate::run_time::RunTime;
+use crate::execution::change::{Change, Current};
+use crate::execution::run_time::RunTime;
+use crate::script::listings::{self, Listings};
 use crate::table;
+use crate::types::collection::LEAF_LEN_MAX;
 
 /// The version of Redis whose replies are given. Clients choose their commands by it.
 pub(crate) const REDIS_VERSION: &str = "7.0.15";

@@ -6,12 +6,12 @@ use std::time::Duration;
 use resp::Writer;
 
 use crate::call::{Call, Outcome};
-use crate::change::{Change, Current};
-use crate::collection::Database;
-use crate::keyspace::Keyspace;
+use crate::connection::session::Context;
+use crate::execution::change::{Change, Current};
+use crate::execution::keyspace::Keyspace;
+use crate::pubsub::subscriptions::Kind;
 use crate::server::Server;
-use crate::session::Context;
-use crate::subscriptions::Kind;
+use crate::types::collection::Database;
 
 /// Executes a command for one key: writes the reply, and returns the key's change.
 pub(crate) type RunOne = fn(&Call<'_>, Option<Current<'_>>, &mut Writer<'_>) -> Outcome<Change>;
@@ -88,7 +88,7 @@ pub(crate) mod flag {
     pub(crate) const FOR_SUBSCRIBERS: u32 = 1 << 30;
     /// It cannot be part of a transaction.
     pub(crate) const NO_MULTI: u32 = 1 << 31;
-    /// It is `KEYS`, which a script can call by its [listings](crate::listings).
+    /// It is `KEYS`, which a script can call by its [listings](crate::script::listings).
     pub(crate) const LISTS: u32 = 1 << 27;
 
     /// The words of Redis's flags.

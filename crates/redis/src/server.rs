@@ -4,15 +4,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::blocking::{Alarm, Blocked};
+use crate::blocking::wait::{Alarm, Blocked};
 use crate::call::Outcome;
-use crate::clients::Clients;
-use crate::exchange::Exchange;
-use crate::request::Request;
-use crate::run_time::RunTime;
-use crate::script_cache::ScriptCache;
-use crate::stats::Stats;
-use crate::subscriptions::{Outlet, Registry};
+use crate::connection::clients::Clients;
+use crate::connection::stats::Stats;
+use crate::execution::request::Request;
+use crate::execution::run_time::RunTime;
+use crate::pubsub::exchange::Exchange;
+use crate::pubsub::subscriptions::{Outlet, Registry};
+use crate::script::cache::ScriptCache;
 
 /// The cursor after the last key. Cursors fit into the numbers of all clients.
 pub const CURSOR_END: u64 = 1 << 52;

@@ -11,7 +11,7 @@
 //! **Owns** the end of the log, and how much of it is durable.
 //!
 //! **May call** `disk/`, `format/`, `keydir/` and `rules/`. It wakes `background/` when the trigger
-//! of `merge/` says so. Only its tests use `store/`.
+//! of `merge/` says so. `publish` adds methods to `store/`.
 
 pub(crate) mod batch;
 pub(crate) mod commit_point_writer;

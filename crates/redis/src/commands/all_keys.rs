@@ -12,11 +12,11 @@ use resp::{Writer, parse_integer};
 use crate::call::{Call, CallContext, Failure, Outcome, RESULT_GONE, count};
 use crate::command::Run::{One, Session};
 use crate::command::{Command, command, flag};
+use crate::connection::permissions::check_database;
+use crate::connection::session::Context;
+use crate::execution::request::{KEY_COUNT_MAX, Request};
 use crate::glob;
-use crate::permissions::check_database;
-use crate::request::{KEY_COUNT_MAX, Request};
 use crate::server::{CURSOR_END, KeyPage, Server};
-use crate::session::Context;
 use crate::table;
 
 #[rustfmt::skip]

@@ -2,13 +2,13 @@
 
 use resp::{Writer, parse_integer};
 
+use crate::blocking::waiters::End;
 use crate::call::{Call, Failure, Outcome, count};
-use crate::clients::ClientInfo;
 use crate::command::Run::Session;
 use crate::command::{Command, command};
+use crate::connection::clients::ClientInfo;
+use crate::connection::session::{Context, ReplyMode};
 use crate::server::Shared;
-use crate::session::{Context, ReplyMode};
-use crate::waiters::End;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

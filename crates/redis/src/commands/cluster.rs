@@ -13,7 +13,7 @@ use super::all_keys::{PAGE_COUNT, walk};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Session;
 use crate::command::{Command, command, flag};
-use crate::session::Context;
+use crate::connection::session::Context;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -8,7 +8,7 @@ use super::client::set_name;
 use crate::call::{Call, Failure, Outcome, REDIS_VERSION};
 use crate::command::Run::{Plain, Session};
 use crate::command::{Command, command, flag};
-use crate::session::{Context, ReplyMode};
+use crate::connection::session::{Context, ReplyMode};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -4,11 +4,11 @@ use names::is_head;
 use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome, check_name_len};
-use crate::change::Change;
-use crate::collection::Database;
 use crate::command::Run::Keys;
 use crate::command::{Command, KeyUse, command};
-use crate::keyspace::Keyspace;
+use crate::execution::change::Change;
+use crate::execution::keyspace::Keyspace;
+use crate::types::collection::Database;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

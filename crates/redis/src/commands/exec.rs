@@ -10,12 +10,12 @@ use std::sync::Arc;
 use resp::Writer;
 
 use super::all_keys::is_flush_mode;
-use super::script::sha1_hex;
 use crate::call::{Call, Failure, KnownScript, Outcome, RESULT_GONE};
 use crate::command::{Run, flag};
-use crate::request::{Step, Transaction};
-use crate::script_cache::{NO_SCRIPT, ScriptCache};
-use crate::session::Context;
+use crate::connection::session::Context;
+use crate::execution::request::{Step, Transaction};
+use crate::script::cache::{NO_SCRIPT, ScriptCache};
+use crate::script::sha1_hex;
 
 /// A transaction that is being put together.
 #[derive(Default)]

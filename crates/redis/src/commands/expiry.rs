@@ -3,9 +3,9 @@
 use resp::{Writer, parse_integer};
 
 use crate::call::{Call, Failure, Outcome};
-use crate::change::{Change, Current};
 use crate::command::Run::One;
 use crate::command::{Command, command};
+use crate::execution::change::{Change, Current};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -1,15 +1,16 @@
-//! Commands for hashes. `members` has their layout, and the commands that sets have too.
+//! Commands for hashes. `members` has the commands that sets have too.
 
 use resp::{Writer, parse_integer};
 
-use super::members::{self, ALL, counts_one, random, scan::scan};
+use super::members::{self, counts_one, random, scan::scan};
 use super::numbers::{add_floats, add_integers, parse_float};
 use crate::call::{Call, Failure, Outcome, count};
-use crate::collection::Database;
-use crate::collection::Kind::Hash;
 use crate::command::Run::Collections;
 use crate::command::{Command, command};
-use crate::tree::Order;
+use crate::types::collection::Database;
+use crate::types::collection::Kind::Hash;
+use crate::types::members::ALL;
+use crate::types::tree::Order;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -5,8 +5,8 @@ use resp::Writer;
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Session;
 use crate::command::{Command, command, flag};
+use crate::connection::session::Context;
 use crate::glob;
-use crate::session::Context;
 use crate::table::{all, find};
 
 #[rustfmt::skip]

@@ -3,10 +3,10 @@
 use resp::{Writer, parse_integer};
 
 use crate::call::{Call, Failure, Outcome, count};
-use crate::change::{Change, Current};
-use crate::collection::Head;
 use crate::command::Run::One;
 use crate::command::{Command, command, flag};
+use crate::execution::change::{Change, Current};
+use crate::types::collection::Head;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -6,7 +6,7 @@ use super::strings::look_at_string;
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Keys;
 use crate::command::{Command, command};
-use crate::keyspace::Keyspace;
+use crate::execution::keyspace::Keyspace;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -1,4 +1,9 @@
 //! The commands, by family. Each file has its rows, and a function for each.
+//!
+//! **Owns** the arguments, replies and error texts of commands.
+//!
+//! **May call** `types/` for collections, `execution/` for other keys, and `connection/`,
+//! `blocking/`, `pubsub/` and `script/` for the commands about them.
 
 pub(crate) mod all_keys;
 mod arguments;
@@ -18,7 +23,6 @@ mod members;
 mod multi_key;
 mod numbers;
 mod pubsub;
-pub(crate) mod script;
 mod scripting;
 mod server;
 mod sets;

@@ -5,10 +5,10 @@ use resp::{Arg, Writer};
 
 use super::{keys, strings};
 use crate::call::{Call, Failure, Outcome, count};
-use crate::change::Change;
 use crate::command::Run::Keys;
 use crate::command::{Command, Merge, command, flag};
-use crate::keyspace::{Keyspace, REPLY_LEN_MAX, too_long};
+use crate::execution::change::Change;
+use crate::execution::keyspace::{Keyspace, REPLY_LEN_MAX, too_long};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

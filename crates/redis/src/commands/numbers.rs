@@ -4,9 +4,9 @@ use resp::{Writer, parse_integer, push_decimal};
 
 use super::strings::parts;
 use crate::call::{Call, Failure, Outcome};
-use crate::change::{Change, Current};
 use crate::command::Run::One;
 use crate::command::{Command, command};
+use crate::execution::change::{Change, Current};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -6,12 +6,12 @@ use resp::Writer;
 use crate::call::{Call, CallContext, Failure, Outcome, count};
 use crate::command::Run::{Keys, Session};
 use crate::command::{Command, command, flag};
-use crate::envelope::NO_COUNT;
-use crate::keyspace::Keyspace;
-use crate::permissions::check_channel;
-use crate::session::Context;
-use crate::subscriptions::Kind::{self, Channel, Pattern, Shard};
-use crate::subscriptions::{Message, Subscriptions};
+use crate::connection::permissions::check_channel;
+use crate::connection::session::Context;
+use crate::execution::keyspace::Keyspace;
+use crate::pubsub::envelope::NO_COUNT;
+use crate::pubsub::subscriptions::Kind::{self, Channel, Pattern, Shard};
+use crate::pubsub::subscriptions::{Message, Subscriptions};
 
 /// The flags of commands that change subscriptions. They have a reply for each name, which the reply
 /// to `EXEC` has no place for.

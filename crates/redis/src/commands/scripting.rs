@@ -6,10 +6,10 @@ use super::all_keys::is_flush_mode;
 use crate::call::{Call, Outcome};
 use crate::command::Run::{Keys, Session};
 use crate::command::{Command, command, flag};
-use crate::commands::script::{Script, check};
-use crate::keyspace::Keyspace;
-use crate::script_cache::LOADED_LEN_MAX;
-use crate::session::Context;
+use crate::connection::session::Context;
+use crate::execution::keyspace::Keyspace;
+use crate::script::cache::LOADED_LEN_MAX;
+use crate::script::{Script, check};
 
 const SCRIPT: u32 = flag::SCRIPT | flag::ANY_KEYS;
 

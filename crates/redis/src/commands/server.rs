@@ -5,12 +5,12 @@ use resp::{Writer, parse_integer};
 use crate::call::{Call, Failure, Outcome, REDIS_VERSION, count};
 use crate::command::Run::{Plain, Session};
 use crate::command::{Command, command, flag};
+use crate::connection::permissions::check_database;
+use crate::connection::session::Context;
+use crate::connection::stats::{SLOW, SLOW_COUNT_MAX};
+use crate::execution::run_time::write_time;
 use crate::glob;
-use crate::permissions::check_database;
-use crate::run_time::write_time;
-use crate::session::Context;
-use crate::stats::{SLOW, SLOW_COUNT_MAX};
-use crate::subscriptions::Kind;
+use crate::pubsub::subscriptions::Kind;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

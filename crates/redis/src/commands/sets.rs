@@ -1,17 +1,18 @@
-//! Commands for sets. `members` has their layout, and the commands that other types have too.
+//! Commands for sets. `members` has the commands that other types have too.
 
 use resp::Writer;
 
 use super::members::algebra::Operation::{Difference, Intersection, Union};
 use super::members::algebra::Output::{Count, Reply, Store};
 use super::members::algebra::{of_sets, store_use};
-use super::members::{self, ALL, counts_one, random, scan::scan};
+use super::members::{self, counts_one, random, scan::scan};
 use crate::call::{Call, Outcome, count};
-use crate::collection::Database;
-use crate::collection::Kind::Set;
 use crate::command::Run::Collections;
 use crate::command::{Command, KeyUse, command};
-use crate::tree::Order;
+use crate::types::collection::Database;
+use crate::types::collection::Kind::Set;
+use crate::types::members::ALL;
+use crate::types::tree::Order;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -5,13 +5,14 @@ use std::cmp::Ordering;
 
 use resp::Writer;
 
-use super::members::{ALL, scores};
 use crate::call::{Call, Failure, Outcome, count};
-use crate::collection::{Collection, Database, Kind};
 use crate::command::Run::Collections;
 use crate::command::{Command, KeyUse, command, flag};
-use crate::keyspace::REPLY_LEN_MAX;
-use crate::tree::Order;
+use crate::commands::members::score_text;
+use crate::execution::keyspace::REPLY_LEN_MAX;
+use crate::types::collection::{Collection, Database, Kind};
+use crate::types::members::ALL;
+use crate::types::tree::Order;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -114,7 +115,7 @@ impl Lookup<'_, '_> {
 fn parse_weight(text: &[u8]) -> Outcome<f64> {
     match text.split(|byte| *byte == 0).next().unwrap_or_default() {
         [] => Ok(0.0),
-        text => scores::parse(text.trim_ascii_start())
+        text => score_text::parse(text.trim_ascii_start())
             .or(Err("ERR One or more scores can't be converted into double".into())),
     }
 }

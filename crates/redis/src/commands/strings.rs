@@ -4,10 +4,10 @@ use resp::{Arg, Writer};
 
 use super::expiry::{ExpiryOption, Unit};
 use crate::call::{Call, Failure, Outcome, count};
-use crate::change::{Change, Current};
 use crate::command::Run::One;
 use crate::command::{Command, KeyUse, command, flag};
-use crate::keyspace::Keyspace;
+use crate::execution::change::{Change, Current};
+use crate::execution::keyspace::Keyspace;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -8,9 +8,9 @@ use super::exec::Execution;
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::Run::{Keys, Session};
 use crate::command::{Command, KeyUse, command, flag};
-use crate::permissions;
-use crate::request::Request;
-use crate::session::Context;
+use crate::connection::permissions;
+use crate::connection::session::Context;
+use crate::execution::request::Request;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -6,9 +6,9 @@ use resp::{Writer, parse_integer};
 
 use super::is_set;
 use crate::call::{Call, Failure, Outcome};
-use crate::change::{Change, Current};
 use crate::command::flag;
 use crate::commands::strings::{TOO_LONG, parts};
+use crate::execution::change::{Change, Current};
 
 const BAD_OFFSET: &str = "ERR bit offset is not an integer or out of range";
 const BAD_TYPE: &str = "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.";

@@ -1,6 +1,10 @@
 //! Commands for the bits of a string. Bit 0 is the highest of the first byte.
 //!
 //! `fields` has the commands that read and write numbers of some bits.
+//!
+//! **Owns** no state.
+//!
+//! **May call** the helpers of `commands/`.
 
 mod fields;
 
@@ -10,10 +14,10 @@ use resp::Writer;
 
 use super::strings::parts;
 use crate::call::{Call, Failure, Outcome, count};
-use crate::change::{Change, Current};
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
-use crate::keyspace::Keyspace;
+use crate::execution::change::{Change, Current};
+use crate::execution::keyspace::Keyspace;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

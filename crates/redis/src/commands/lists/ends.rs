@@ -3,10 +3,10 @@
 use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome, count};
-use crate::collection::{Collection, Database, Kind};
 use crate::command::Wait;
 use crate::commands::arguments::{MultiPop, NOT_POSITIVE};
-use crate::tree::Order;
+use crate::types::collection::{Collection, Database, Kind};
+use crate::types::tree::Order;
 
 const END_NAMES: [&str; 2] = ["left", "right"];
 

@@ -1,6 +1,10 @@
 //! Commands for lists. A list is a tree whose entries have no keys, and go by their positions.
 //!
 //! `ends` has the commands that push and pop, and `positions` the others.
+//!
+//! **Owns** no state.
+//!
+//! **May call** `types/`, which has the stored form.
 
 mod ends;
 mod positions;

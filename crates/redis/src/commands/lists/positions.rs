@@ -5,9 +5,9 @@ use std::ops::ControlFlow;
 use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome, count};
-use crate::collection::{Collection, Database, Kind};
 use crate::commands::arguments::positions;
-use crate::tree::Order;
+use crate::types::collection::{Collection, Database, Kind};
+use crate::types::tree::Order;
 
 const ZERO_RANK: &str = "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
 

@@ -8,11 +8,14 @@ use std::ops::{ControlFlow, Range};
 
 use resp::{Writer, parse_integer};
 
-use super::{ALL, Layout, scores};
+use super::Layout;
 use crate::call::{Call, Failure, Outcome, count};
-use crate::collection::{Collection, Database, Kind};
 use crate::command::KeyUse;
-use crate::tree::Order;
+use crate::commands::members::score_text;
+use crate::types::collection::{Collection, Database, Kind};
+use crate::types::members::ALL;
+use crate::types::scores;
+use crate::types::tree::Order;
 
 /// What is done with the operands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +91,7 @@ impl<'d> Query<'d> {
             let is = |word, count| call.is(index, word) && index + count < call.args.len();
             index += if is_weighted && is("weights", self.operands.len()) {
                 for ((_, weight), text) in self.operands.iter_mut().zip(call.args_from(index + 1)) {
-                    *weight = scores::parse(text).or(Err("ERR weight value is not a float"))?;
+                    *weight = score_text::parse(text).or(Err("ERR weight value is not a float"))?;
                 }
                 1 + self.operands.len()
             } else if is_weighted && is("aggregate", 1) {

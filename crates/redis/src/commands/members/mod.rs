@@ -1,218 +1,29 @@
-//! What hashes, sets and sorted sets have in common: a map from members to values.
-//!
-//! The key of an entry is an *order* and then the member. Numbers have their highest byte first.
-//!
-//! | tree | meta | order | value |
-//! |---|---|---|---|
-//! | `main` of a compact hash | none | 6 bytes: one more than the last field had, or 0 | the field's |
-//! | `main` of a compact set | none | 8 bytes: the member as an integer, plus 2^63 | none |
-//! | `main` of another hash or set | 1 | the first 6 bytes of the member's MD5 | as above |
-//! | `second` of a sorted set | none if compact, or 1 | the first 6 bytes of the member's MD5 | the score |
-//! | `main` of a sorted set | | 8 bytes: the score (see `scores`) | none |
-//!
-//! A collection is compact until it first passes the limits that Redis has by default. So a small hash
-//! keeps its fields in the order of their insertion, and a small set of integers is sorted.
+//! Commands that hashes, sets and sorted sets have in common.
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `mod` | finds, stores and removes members |
-//! | `scores` | the scores of sorted sets |
+//! | `mod` | counts, reads and removes members |
+//! | `score_text` | parses and writes scores |
 //! | `scan`, `random` | `HSCAN` and `HRANDFIELD`, and the same for the other types |
 //! | `algebra` | unions, intersections and differences |
+//!
+//! **Owns** no state.
+//!
+//! **May call** `types/`, which has the stored form.
 
 pub(super) mod algebra;
 pub(super) mod random;
 pub(super) mod scan;
-pub(super) mod scores;
+pub(super) mod score_text;
 #[cfg(test)]
 mod tests;
 
-use std::ops::{ControlFlow, Range};
-
-use hashring::Token;
-use resp::{Protocol, Writer, parse_integer};
+use resp::{Protocol, Writer};
 
 use crate::call::{Call, Outcome, count};
-use crate::collection::{Collection, Database, Kind};
-use crate::keyspace::{REPLY_LEN_MAX, too_long};
-use crate::tree::{Order, Tree};
-
-/// Bytes of an order that is a hash or a sequence number. It is a cursor, so it must fit into a float.
-const ORDER_LEN: usize = 6;
-
-/// Most members of a compact hash or set.
-const COMPACT_COUNT_MAX: usize = 512;
-
-/// Longest member or value of a compact hash or sorted set.
-const COMPACT_ITEM_LEN_MAX: usize = 64;
-
-/// Most bytes of all fields and values of a compact hash, since it is searched from its beginning.
-const COMPACT_LEN_MAX: usize = 8 << 10;
-
-/// The meta bytes of a collection that is not compact.
-const LARGE: [u8; 1] = [1];
-
-/// Every position.
-pub(super) const ALL: Range<usize> = 0..usize::MAX;
-
-/// Returns the key of a member that is ordered by its hash.
-fn hashed(member: &[u8]) -> Vec<u8> {
-    [Token::of_key(member).0.to_be_bytes().split_at(ORDER_LEN).0, member].concat()
-}
-
-/// Returns the number in an order.
-fn number_in(order: &[u8]) -> u64 {
-    order.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
-}
-
-/// Returns the order of a number below 2^48.
-fn order_of(number: u64) -> [u8; ORDER_LEN] {
-    let [_, _, order @ ..] = number.to_be_bytes();
-    order
-}
-
-/// Returns the order and the member of a key.
-fn parts(key: &[u8], order_len: usize) -> (&[u8], &[u8]) {
-    key.split_at(order_len.min(key.len()))
-}
-
-impl<'d> Collection<'d> {
-    fn is_compact(&self) -> bool {
-        self.meta.is_empty()
-    }
-
-    /// Returns the tree in which members are found by their names.
-    fn map(&self) -> &Tree<'d> {
-        if self.kind == Kind::SortedSet { &self.second } else { &self.main }
-    }
-
-    /// Returns a member's key in the map. `None` means that it is no member.
-    fn key_of(&self, member: &[u8]) -> Option<Vec<u8>> {
-        match (self.kind, self.is_compact()) {
-            (Kind::Hash, true) => {
-                let mut found = None;
-                self.main.scan(ALL, Order::Ascending, |key, _| {
-                    found = (parts(key, ORDER_LEN).1 == member).then(|| key.to_vec());
-                    if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-                });
-                found
-            }
-            (Kind::Set, true) => {
-                Some([&(parse_integer(member)? ^ i64::MIN).to_be_bytes(), member].concat())
-            }
-            _ => Some(hashed(member)),
-        }
-    }
-
-    /// Returns a member's value, which is empty in a set and the score in a sorted set.
-    pub(super) fn value_of(&self, member: &[u8]) -> Option<Vec<u8>> {
-        self.map().find(&self.key_of(member)?).1
-    }
-
-    /// Stores a member of a hash or a set, and returns whether it is new.
-    pub(super) fn put_member(&mut self, member: &[u8], value: &[u8]) -> bool {
-        let key = match self.kind {
-            Kind::Hash if self.is_compact() => self.key_in_sequence(member, value),
-            _ => self.key_of(member),
-        };
-        let key = key.unwrap_or_else(|| {
-            self.expand();
-            hashed(member)
-        });
-        // A set that gets a member again has not changed, so it does not abort a transaction.
-        if self.kind == Kind::Set && self.main.find(&key).1.is_some() {
-            return false;
-        }
-        let is_new = self.main.put(&key, value).is_none();
-        if self.is_compact() && self.len() > COMPACT_COUNT_MAX {
-            self.expand();
-        }
-        is_new
-    }
-
-    /// Returns a field's key in a compact hash, unless this value makes the hash too long for that form.
-    fn key_in_sequence(&self, field: &[u8], value: &[u8]) -> Option<Vec<u8>> {
-        let (mut found, mut next, mut len) = (None, 0, field.len() + value.len());
-        self.main.each(ALL, Order::Ascending, |key, other_value| {
-            let (order, other) = parts(key, ORDER_LEN);
-            next = number_in(order) + 1;
-            match other == field {
-                true => found = Some(key.to_vec()),
-                false => len += other.len() + other_value.len(),
-            }
-        });
-        let fits = len <= COMPACT_LEN_MAX && field.len().max(value.len()) <= COMPACT_ITEM_LEN_MAX;
-        fits.then(|| found.unwrap_or_else(|| [&order_of(next), field].concat()))
-    }
-
-    /// Orders a compact hash or set by the hashes of its members.
-    fn expand(&mut self) {
-        let mut entries = Vec::new();
-        self.each_member(ALL, Order::Ascending, |member, value| {
-            entries.push((hashed(member), value.to_vec()));
-        });
-        entries.sort_unstable();
-        self.main.remove_range(ALL);
-        self.meta = LARGE.to_vec();
-        for (key, value) in entries {
-            self.main.put(&key, &value);
-        }
-    }
-
-    /// Removes a member, and returns whether it was one.
-    pub(super) fn remove_member(&mut self, member: &[u8]) -> bool {
-        let Some(key) = self.key_of(member) else { return false };
-        let key = match self.kind {
-            Kind::SortedSet => self.second.remove(&key).map(|score| [&score, member].concat()),
-            _ => Some(key),
-        };
-        key.and_then(|key| self.main.remove(&key)).is_some()
-    }
-
-    /// Gives the members at some positions to `visit`, with their values, until it has seen enough.
-    fn scan_members(
-        &self,
-        range: Range<usize>,
-        order: Order,
-        mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) {
-        self.main.scan(range, order, |key, value| {
-            let (member, value) = self.member_in(key, value);
-            visit(member, value)
-        });
-    }
-
-    /// Returns the member and its value in an entry of the main tree.
-    fn member_in<'e>(&self, key: &'e [u8], value: &'e [u8]) -> (&'e [u8], &'e [u8]) {
-        let order_len = match self.kind {
-            Kind::SortedSet => size_of::<f64>(),
-            Kind::Set if self.is_compact() => size_of::<i64>(),
-            _ => ORDER_LEN,
-        };
-        let (order, member) = parts(key, order_len);
-        (member, if self.kind == Kind::SortedSet { order } else { value })
-    }
-
-    /// Gives the members at some positions to `visit`, with their values.
-    pub(super) fn each_member(
-        &self,
-        range: Range<usize>,
-        order: Order,
-        mut visit: impl FnMut(&[u8], &[u8]),
-    ) {
-        self.main.each(range, order, |key, value| {
-            let (member, value) = self.member_in(key, value);
-            visit(member, value);
-        });
-    }
-
-    /// Returns the members at some positions, with their values.
-    fn members(&self, range: Range<usize>) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let mut all = Vec::new();
-        self.each_member(range, Order::Ascending, |it, value| all.push((it.into(), value.into())));
-        all
-    }
-}
+use crate::execution::keyspace::{REPLY_LEN_MAX, too_long};
+use crate::types::collection::{Database, Kind};
+use crate::types::scores;
 
 /// How an array of members is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -257,7 +68,7 @@ fn write_value(kind: Kind, value: Option<&[u8]>, out: &mut Writer<'_>) {
     match (kind, value) {
         (Kind::Set, _) => out.integer(value.is_some().into()),
         (_, None) => out.null(),
-        (Kind::SortedSet, Some(score)) => scores::write(scores::decode(score), out),
+        (Kind::SortedSet, Some(score)) => score_text::write(scores::decode(score), out),
         (_, Some(value)) => out.bulk(value),
     }
 }

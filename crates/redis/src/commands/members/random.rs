@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 
 use resp::Writer;
 
-use super::{ALL, Layout};
+use super::Layout;
 use crate::call::{Call, Failure, Outcome};
-use crate::collection::{Collection, Database, Kind};
 use crate::commands::arguments::NOT_POSITIVE;
-use crate::commands::script::random_index;
-use crate::keyspace::{REPLY_LEN_MAX, too_long};
-use crate::tree::Order;
+use crate::execution::keyspace::{REPLY_LEN_MAX, too_long};
+use crate::script::random_index;
+use crate::types::collection::{Collection, Database, Kind};
+use crate::types::members::ALL;
+use crate::types::tree::Order;
 
 /// Most members for a negative count. It repeats members, so the collection's size does not limit it.
 pub(super) const REPEATED_COUNT_MAX: usize = 100_000;

@@ -7,13 +7,14 @@ use std::ops::ControlFlow;
 
 use resp::Writer;
 
-use super::{ALL, ORDER_LEN, number_in, order_of, parts, scores};
 use crate::call::{Call, Failure, Outcome};
-use crate::collection::{Collection, Database, Kind};
 use crate::commands::all_keys::parse_cursor;
-use crate::commands::script::format_number;
 use crate::glob;
-use crate::tree::Order;
+use crate::script::format_number;
+use crate::types::collection::{Collection, Database, Kind};
+use crate::types::members::{ALL, ORDER_LEN, number_in, order_of, parts};
+use crate::types::scores;
+use crate::types::tree::Order;
 
 const COUNT_DEFAULT: usize = 10;
 

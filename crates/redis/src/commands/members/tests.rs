@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::random::REPEATED_COUNT_MAX;
-use super::{COMPACT_LEN_MAX, hashed};
 use crate::call::{CallContext, Outcome};
-use crate::change::{Current, Written};
-use crate::collection::Head;
-use crate::keyspace::{REPLY_LEN_MAX, Records, Version};
-use crate::request::Request;
+use crate::execution::change::{Current, Written};
+use crate::execution::keyspace::{REPLY_LEN_MAX, Records, Version};
+use crate::execution::request::Request;
+use crate::types::collection::Head;
+use crate::types::members::{COMPACT_LEN_MAX, hashed};
 
 /// Records in memory.
 #[derive(Default)]
@@ -147,7 +147,7 @@ fn members_with_equal_orders_are_in_one_reply_of_a_scan() {
 
 #[test]
 fn random_members_differ_unless_the_count_is_negative_and_any_can_come_first() {
-    crate::commands::script::seed_random(1);
+    crate::script::seed_random(1);
     let (mut store, mut firsts) = (Store::default(), BTreeSet::new());
     store.fill("sadd k", 9, |it| it.to_string());
     for _ in 0..200 {

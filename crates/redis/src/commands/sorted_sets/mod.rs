@@ -1,6 +1,10 @@
-//! Commands for sorted sets. `members` has their layout, and the commands that other types have too.
+//! Commands for sorted sets. `members` has the commands that other types have too.
 //!
 //! `updates` has the commands that add and pop, and `ranges` those that go by rank, score or name.
+//!
+//! **Owns** no state.
+//!
+//! **May call** `members/`, and `types/`, which has the stored form.
 
 mod ranges;
 mod updates;
@@ -9,10 +13,10 @@ use super::members::algebra::Operation::{Difference, Intersection, Union};
 use super::members::algebra::Output::{Count, Reply, Store};
 use super::members::algebra::{of_sorted_sets, store_use};
 use super::members::{self, counts_one, random, scan::scan};
-use crate::collection::Kind::SortedSet;
 use crate::command::Run::Collections;
 use crate::command::{Command, command};
-use crate::tree::Order::{Ascending, Descending};
+use crate::types::collection::Kind::SortedSet;
+use crate::types::tree::Order::{Ascending, Descending};
 use ranges::By::{Name, Rank, Score};
 
 #[rustfmt::skip]

@@ -6,11 +6,12 @@ use std::ops::Range;
 use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome, count};
-use crate::collection::{Collection, Database, Kind};
 use crate::commands::arguments::positions;
-use crate::commands::members::{Layout, algebra, scores};
+use crate::commands::members::{Layout, algebra};
 use crate::commands::numbers::parse_float;
-use crate::tree::Order;
+use crate::types::collection::{Collection, Database, Kind};
+use crate::types::scores;
+use crate::types::tree::Order;
 
 const LIMIT_BY_RANK: &str =
     "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX";

@@ -4,11 +4,12 @@ use resp::Writer;
 
 use super::ranges::{remove_and_save, seen_from, write_ranks};
 use crate::call::{Call, Failure, Outcome, count};
-use crate::collection::{Collection, Database, Kind};
 use crate::command::{KeyUse, Wait};
 use crate::commands::arguments::{MultiPop, NOT_POSITIVE};
-use crate::commands::members::{Layout, scores};
-use crate::tree::Order;
+use crate::commands::members::Layout;
+use crate::commands::members::score_text;
+use crate::types::collection::{Collection, Database, Kind};
+use crate::types::tree::Order;
 
 const END_NAMES: [&str; 2] = ["min", "max"];
 
@@ -83,7 +84,7 @@ pub(super) fn zadd(
     let rest = call.args_from(options.end);
     options.check(rest.len())?;
     let pairs =
-        rest.as_chunks().0.iter().map(|[score, member]| Ok((member, scores::parse(score)?)));
+        rest.as_chunks().0.iter().map(|[score, member]| Ok((member, score_text::parse(score)?)));
     let pairs: Vec<_> = pairs.collect::<Outcome<_>>()?;
     let (mut set, mut counted, mut last) = (db.open(call.key(), Kind::SortedSet)?, 0, None);
     for (member, given) in pairs {
@@ -96,7 +97,7 @@ pub(super) fn zadd(
     }
     match last {
         _ if !options.is_increment => out.integer(count(counted)),
-        Some(score) => scores::write(score, out),
+        Some(score) => score_text::write(score, out),
         None => out.null(),
     }
     db.save(set)

@@ -2,12 +2,12 @@
 
 use resp::{Arg, Writer};
 
-use super::id::Id;
 use super::limit;
-use super::stream::{Stream, between, first};
 use crate::call::{Call, Failure, Outcome, count};
-use crate::collection::Database;
-use crate::tree::{Order, put_bytes};
+use crate::types::collection::Database;
+use crate::types::stream::entries::{Stream, between, first};
+use crate::types::stream::id::Id;
+use crate::types::tree::{Order, put_bytes};
 
 /// Trimming with `~` removes so many entries at a time, as a node of Redis holds. Most calls of `XADD`
 /// then write only the pages at the stream's end.

@@ -1,30 +1,18 @@
-//! Commands for streams. An id is 16 bytes, the highest first. Other numbers and lengths are written as
-//! in the nodes of a tree, and `[…]` stands behind its length.
-//!
-//! | where | key | value |
-//! |---|---|---|
-//! | `meta` | | last id, highest deleted id, entries added, changes of groups that wake readers |
-//! | `main` | id | `[field]` `[value]` … |
-//! | `second` | `c` `[group]` consumer | when it was last seen |
-//! | | `g` group | last delivered id; entries read, unless that is unknown |
-//! | | `o` `[group]` `[consumer]` id | none: the consumer owns this pending entry |
-//! | | `p` `[group]` id | time of delivery, number of deliveries, consumer |
-//!
-//! Numbers of groups, consumers and pending entries are differences of positions in `second`.
+//! Commands for streams.
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `id`, `stream`, `group` | ids; entries and `meta`; what `second` has |
 //! | `entries` | adds, deletes and lists entries |
 //! | `read` | `XREAD` and `XREADGROUP` |
 //! | `xgroup`, `pending`, `xinfo` | manages groups; acknowledges and claims entries; describes it all |
+//!
+//! **Owns** no state.
+//!
+//! **May call** `members/`, and `types/`, which has the stored form.
 
 mod entries;
-mod group;
-mod id;
 mod pending;
 mod read;
-mod stream;
 #[cfg(test)]
 mod tests;
 mod xgroup;
@@ -33,7 +21,8 @@ mod xinfo;
 use crate::call::{Call, Failure};
 use crate::command::Run::Collections;
 use crate::command::{Command, command};
-use crate::tree::Order::{Ascending, Descending};
+use crate::types::stream::group::NAME_LEN_MAX;
+use crate::types::tree::Order::{Ascending, Descending};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -69,7 +58,7 @@ impl Call<'_> {
     /// Returns the beginning of an argument for the text of an error.
     fn shown(&self, index: usize) -> String {
         let arg = self.arg(index);
-        String::from_utf8_lossy(arg.get(..group::NAME_LEN_MAX).unwrap_or(arg)).into_owned()
+        String::from_utf8_lossy(arg.get(..NAME_LEN_MAX).unwrap_or(arg)).into_owned()
     }
 
     /// Returns the error for options that a subcommand does not have.

@@ -3,12 +3,12 @@
 use resp::Writer;
 
 use super::entries::parse_ids;
-use super::group::{Group, Pending};
-use super::id::Id;
-use super::stream::{Stream, first, write_entry};
 use crate::call::{Call, Failure, Outcome, count};
-use crate::collection::Database;
-use crate::keyspace::{REPLY_LEN_MAX, too_long};
+use crate::execution::keyspace::{REPLY_LEN_MAX, too_long};
+use crate::types::collection::Database;
+use crate::types::stream::entries::{Stream, first, write_entry};
+use crate::types::stream::group::{Group, Pending};
+use crate::types::stream::id::Id;
 
 /// `XAUTOCLAIM` looks at so many entries for each that it may claim.
 const ATTEMPT_COUNT: usize = 10;

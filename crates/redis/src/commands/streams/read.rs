@@ -7,17 +7,17 @@ use std::time::Duration;
 
 use resp::{Protocol, Reply, Writer, read_reply};
 
-use super::group::{Group, Pending};
-use super::id::Id;
 use super::limit;
-use super::stream::{Stream, first, write_entry};
 use crate::call::{Call, Failure, Outcome};
-use crate::collection::Database;
 use crate::command::{Wait, flag};
-use crate::keyspace::{REPLY_LEN_MAX, too_long};
-use crate::request::Request;
+use crate::execution::keyspace::{REPLY_LEN_MAX, too_long};
+use crate::execution::request::Request;
 use crate::server::Server;
-use crate::tree::Order;
+use crate::types::collection::Database;
+use crate::types::stream::entries::{Stream, first, write_entry};
+use crate::types::stream::group::{Group, Pending};
+use crate::types::stream::id::Id;
+use crate::types::tree::Order;
 
 const UNBALANCED: &str =
     "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.";

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use super::group::NAME_LEN_MAX;
 use crate::call::{CallContext, Outcome};
-use crate::change::{Current, Written};
-use crate::collection::Database;
-use crate::collection::Kind::Stream;
-use crate::keyspace::{Records, Version};
-use crate::overlay::Overlay;
-use crate::read_cache::ReadCache;
-use crate::request::Request;
-use crate::tree::Order;
+use crate::execution::change::{Current, Written};
+use crate::execution::keyspace::{Records, Version};
+use crate::execution::overlay::Overlay;
+use crate::execution::read_cache::ReadCache;
+use crate::execution::request::Request;
+use crate::types::collection::Database;
+use crate::types::collection::Kind::Stream;
+use crate::types::stream::group::NAME_LEN_MAX;
+use crate::types::tree::Order;
 
 #[derive(Default)]
 struct Store {

@@ -2,11 +2,11 @@
 
 use resp::Writer;
 
-use super::group::Group;
-use super::id::Id;
-use super::stream::Stream;
 use crate::call::{Call, Outcome, count};
-use crate::collection::Database;
+use crate::types::collection::Database;
+use crate::types::stream::entries::Stream;
+use crate::types::stream::group::Group;
+use crate::types::stream::id::Id;
 
 const NO_KEY: &str = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.";
 

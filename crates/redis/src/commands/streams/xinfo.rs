@@ -2,15 +2,15 @@
 
 use resp::Writer;
 
-use super::group::Group;
-use super::id::Id;
 use super::limit;
 use super::pending::write_pending;
-use super::stream::{Stream, first, write_entry};
 use super::xgroup::group_in;
 use crate::call::{Call, Outcome};
-use crate::collection::Database;
-use crate::tree::Order;
+use crate::types::collection::Database;
+use crate::types::stream::entries::{Stream, first, write_entry};
+use crate::types::stream::group::Group;
+use crate::types::stream::id::Id;
+use crate::types::tree::Order;
 
 /// `FULL` lists so many entries of each kind, unless `COUNT` is given.
 const LISTED_COUNT: usize = 10;

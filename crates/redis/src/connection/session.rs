@@ -1,0 +1,342 @@
+//! A connection of a Redis client: checks each command, and answers it or makes a request of it.
+
+use std::sync::Arc;
+
+use access::Login;
+use resp::{Arg, Protocol, Writer};
+
+use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::command::{Command, Run, flag};
+use crate::commands::transactions::Queue;
+use crate::connection::clients::{Endpoints, Registration};
+use crate::connection::permissions;
+use crate::connection::stats::Meter;
+use crate::execution::request::{Request, Scope, Transaction};
+use crate::pubsub::subscriptions::{Kind, Subscriptions};
+use crate::script::listings;
+use crate::server::{Server, Shared};
+use crate::table;
+
+/// How much of an unknown command is shown in the error.
+const SHOWN_LEN_MAX: usize = 128;
+
+/// Whether replies are sent: `CLIENT REPLY`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReplyMode {
+    On,
+    Off,
+    /// The next command gets no reply. Then it is `On` again.
+    SkipNext,
+    SkipThis,
+}
+
+/// A connection of a Redis client.
+#[derive(Debug)]
+pub struct Session {
+    /// Who the client is.
+    pub login: Login,
+    /// The limits, the protocol, and the time at which the present command arrived.
+    pub cx: CallContext,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) registration: Registration,
+    pub(crate) reply_mode: ReplyMode,
+    pub(crate) queue: Queue,
+    /// `None` until it first subscribes.
+    pub(crate) subscriptions: Option<Box<Subscriptions>>,
+    /// The last command without subcommands: the next one is often the same.
+    last_command: Option<&'static Command>,
+    /// What the present command has left for the server to execute.
+    pub(crate) request: Option<Request<'static>>,
+    pub(crate) is_closing: bool,
+    is_http: bool,
+}
+
+/// What a command about the connection or the server works on.
+pub(crate) struct Context<'a> {
+    pub(crate) session: &'a mut Session,
+    pub(crate) server: &'a mut dyn Server,
+}
+
+/// What has become of a command.
+#[derive(Debug)]
+pub enum Accepted<'a> {
+    /// The server must execute it, after the connection's earlier requests.
+    Request(Request<'a>),
+    /// The server must [publish](crate::Exchange::publish) it, after the connection's earlier requests.
+    Message(Call<'a>),
+    /// It is answered.
+    Answered(Call<'a>),
+    /// It waits for `EXEC`, and is answered with that.
+    Queued(&'static Command),
+    /// It is answered with an error, and was not executed. This is its row, if it has one.
+    Rejected(Option<&'static Command>),
+}
+
+/// A command that is refused before it runs, with its row if it has one.
+pub(crate) type Rejection = (Option<&'static Command>, Vec<u8>);
+
+impl Session {
+    /// Returns the session of a new connection.
+    #[must_use]
+    pub fn new(shared: &Arc<Shared>, login: Login, cx: CallContext, endpoints: Endpoints) -> Self {
+        Self {
+            login,
+            cx,
+            shared: Arc::clone(shared),
+            registration: Registration::new(&shared.clients, endpoints),
+            reply_mode: ReplyMode::On,
+            queue: Queue::default(),
+            subscriptions: None,
+            last_command: None,
+            request: None,
+            is_closing: false,
+            is_http: false,
+        }
+    }
+
+    /// Returns a meter for its commands.
+    #[must_use]
+    pub fn meter(&self) -> Meter {
+        Meter::new(&self.shared, self.registration.info.id)
+    }
+
+    /// Returns whether the connection must be closed after the last command's reply.
+    #[must_use]
+    pub fn is_closing(&self) -> bool {
+        self.is_closing
+    }
+
+    /// Returns whether the client has turned out to speak HTTP. It gets no replies at all.
+    #[must_use]
+    pub fn is_http(&self) -> bool {
+        self.is_http
+    }
+
+    /// Returns whether the client wants no reply to the last command.
+    #[must_use]
+    pub fn is_silent(&self) -> bool {
+        matches!(self.reply_mode, ReplyMode::Off | ReplyMode::SkipThis)
+    }
+
+    /// Returns whether it has subscriptions. It then never counts as idle.
+    #[must_use]
+    pub fn is_subscribed(&self) -> bool {
+        self.registration.info.is_subscribed()
+    }
+
+    /// Brings all that depends on its subscriptions, its protocol and its user up to date.
+    pub(crate) fn follow_subscriptions(&mut self) {
+        let own = self.subscriptions.as_deref();
+        own.inspect(|own| own.set_client((self.cx.protocol, self.login.clone())));
+        let counts = Kind::ALL.map(|kind| own.map_or(0, |own| own.names(kind).len()));
+        if counts != self.registration.info.subscription_counts {
+            self.registration.change(|info| info.subscription_counts = counts);
+        }
+        self.cx.only_listens = self.is_subscribed() && self.cx.protocol == Protocol::Resp2;
+    }
+
+    /// Checks that the connection may give a command now.
+    fn check(&self, call: &Call<'_>) -> Outcome<()> {
+        call.check_lengths()?;
+        permissions::check(&self.login, call)?;
+        if self.cx.only_listens && !call.command.is(flag::FOR_SUBSCRIBERS) {
+            let allowed = "(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET";
+            let name = call.command.name;
+            let text =
+                format!("ERR Can't execute '{name}': only {allowed} are allowed in this context");
+            return Err(text.into());
+        }
+        call.as_message().map_or(Ok(()), |message| call.cx.check_channel(message.channel))
+    }
+
+    /// Takes a command. Unless it becomes a request, its reply is appended to `out`.
+    pub fn accept<'a>(
+        &mut self,
+        args: Vec<Arg<'a>>,
+        server: &mut dyn Server,
+        out: &mut Vec<u8>,
+    ) -> Accepted<'a> {
+        self.reply_mode = match self.reply_mode {
+            ReplyMode::SkipNext => ReplyMode::SkipThis,
+            ReplyMode::SkipThis => ReplyMode::On,
+            mode => mode,
+        };
+        let allowed = self.parse(args).and_then(|call| {
+            self.check(&call)
+                .inspect_err(|_| self.queue.note_refusal(call.command))
+                .map_err(|Failure(text)| (Some(call.command), text.as_bytes().to_vec()))
+                .map(|()| call)
+        });
+        let (command, error) = match allowed {
+            Ok(call) if self.queue.takes(call.command) => match self.queue.push(&call) {
+                Ok(()) => {
+                    out.extend_from_slice(b"+QUEUED\r\n");
+                    return Accepted::Queued(call.command);
+                }
+                Err(error) => (Some(call.command), error.into_bytes()),
+            },
+            Ok(call) => return self.begin(call, server, out),
+            Err(rejection) => rejection,
+        };
+        Writer::new(out, Protocol::Resp2).error(self.queue.note_error(command, error));
+        Accepted::Rejected(command)
+    }
+
+    fn begin<'a>(
+        &mut self,
+        mut call: Call<'a>,
+        server: &mut dyn Server,
+        out: &mut Vec<u8>,
+    ) -> Accepted<'a> {
+        // With wrong arguments it is an ordinary request, which finds Redis's first error.
+        if let Ok(Some(wait)) = call.wait() {
+            return match self.block((&call, wait), server, out) {
+                Ok(()) => Accepted::Answered(call),
+                Err(failure) => Self::fail(call, failure, out),
+            };
+        }
+        let request = match call.command.run {
+            Run::One(_) => return Accepted::Request(Request::of(call)),
+            _ if call.command.publishes.is_some() => return Accepted::Message(call),
+            Run::Keys(_) | Run::Collections(_) => match self.shared.scripts.attach(&mut call) {
+                Ok(()) if call.script.as_ref().is_some_and(|script| script.names_keys) => {
+                    return match listings::execute(&call, &mut Context { session: self, server }) {
+                        Ok(mut reply) => {
+                            out.append(&mut reply);
+                            Accepted::Answered(call)
+                        }
+                        Err(failure) => Self::fail(call, failure, out),
+                    };
+                }
+                Ok(()) => self.request_of(call, None),
+                Err(failure) => return Self::fail(call, failure, out),
+            },
+            Run::Plain(_) | Run::Session(_) => {
+                self.answer(&call, server, out);
+                let Some(request) = self.request.take() else { return Accepted::Answered(call) };
+                request
+            }
+        };
+        Accepted::Request(request)
+    }
+
+    fn fail<'a>(call: Call<'a>, Failure(text): Failure, out: &mut Vec<u8>) -> Accepted<'a> {
+        Writer::new(out, Protocol::Resp2).error(text.as_bytes());
+        Accepted::Answered(call)
+    }
+
+    /// Appends the reply to a command that is no function of keys.
+    pub(crate) fn answer(&mut self, call: &Call<'_>, server: &mut dyn Server, out: &mut Vec<u8>) {
+        let begin = out.len();
+        let writer = &mut Writer::new(out, self.cx.protocol);
+        let answered = match call.command.run {
+            Run::Plain(run) if call.command.is(flag::SHOWS_TIME) => {
+                // The scripts before it in its pipeline must get earlier times.
+                server.settle();
+                run(&call.at(server.take_time()), writer)
+            }
+            Run::Plain(run) => run(call, writer),
+            _ if call.command.is(flag::CLUSTER) && !server.facts().is_cluster => {
+                Err("ERR This instance has cluster support disabled".into())
+            }
+            Run::Session(run) => {
+                if !call.command.is(flag::NO_WAIT) {
+                    server.settle();
+                }
+                run(call, &mut Context { session: self, server }, writer)
+            }
+            Run::One(_) | Run::Keys(_) | Run::Collections(_) => {
+                unreachable!("{} needs keys", call.command.name)
+            }
+        };
+        if let Err(Failure(text)) = answered {
+            out.truncate(begin);
+            Writer::new(out, Protocol::Resp2).error(text.as_bytes());
+        }
+    }
+
+    /// Returns the request for a multi-key command, a script, or a transaction.
+    pub(crate) fn request_of<'a>(
+        &self,
+        call: Call<'a>,
+        transaction: Option<Box<Transaction<'a>>>,
+    ) -> Request<'a> {
+        let login = self.login.has_users().then(|| Box::new(self.login.clone()));
+        Request::new(call, transaction, Scope::Any(login))
+    }
+
+    /// Returns the command with its arguments, whose number is right.
+    pub(crate) fn parse<'a>(&mut self, mut args: Vec<Arg<'a>>) -> Result<Call<'a>, Rejection> {
+        let (arg_count, name) = (args.len(), args.first().map_or(&[][..], |name| name));
+        let last = self.last_command.filter(|last| last.name.as_bytes().eq_ignore_ascii_case(name));
+        let command = match last {
+            Some(last) => last,
+            None => self.find(&args)?,
+        };
+        if !command.has_right_arity(arg_count) {
+            return Err((Some(command), wrong_arity(command.name.as_bytes())));
+        }
+        if command.is(flag::SUB) {
+            args.remove(0);
+        }
+        // A queued `SELECT` holds for the commands that are queued behind it.
+        let database = self.queue.database.unwrap_or(self.cx.database);
+        let cx = CallContext { database, ..self.cx };
+        Ok(Call { command: command.form(args.len()), args, cx, script: None })
+    }
+
+    fn find(&mut self, args: &[Arg<'_>]) -> Result<&'static Command, Rejection> {
+        let name = args.first().map_or(&[][..], |name| name);
+        // The table has subcommands behind a bar, which is no part of a name.
+        let found = Some(name).filter(|name| !name.contains(&b'|')).and_then(table::find);
+        let is_plain = |found: &&Command| !found.is(flag::HAS_SUBS);
+        if let Some(found) = found.filter(is_plain) {
+            self.last_command = Some(found);
+            return Ok(found);
+        }
+        let error = match (args.get(1), table::has_subcommands(name)) {
+            (None, true) => {
+                return found.ok_or_else(|| (None, wrong_arity(&name.to_ascii_lowercase())));
+            }
+            (Some(sub), true) => match table::find(&[name, b"|", sub].concat()) {
+                Some(found) => return Ok(found),
+                None => {
+                    let (name, sub) =
+                        (name.to_ascii_uppercase(), sub.get(..SHOWN_LEN_MAX).unwrap_or(sub));
+                    [b"ERR unknown subcommand '", sub, b"'. Try ", &name, b" HELP."].concat()
+                }
+            },
+            _ if [&b"post"[..], b"host:"].iter().any(|word| name.eq_ignore_ascii_case(word)) => {
+                // This is a request of HTTP, perhaps from a web page that its reader's machine trusts.
+                log::warn!("closed a connection of Redis's protocol that sent a request of HTTP");
+                (self.is_closing, self.is_http, self.reply_mode) = (true, true, ReplyMode::Off);
+                Vec::new()
+            }
+            _ => unknown_command(args),
+        };
+        Err((None, error))
+    }
+}
+
+fn wrong_arity(name: &[u8]) -> Vec<u8> {
+    [b"ERR wrong number of arguments for '", name, b"' command"].concat()
+}
+
+fn unknown_command(args: &[Arg<'_>]) -> Vec<u8> {
+    // Redis shows text up to a zero byte.
+    let text = |bytes: &[u8], len_max: usize| {
+        let shown = bytes.split(|byte| *byte == 0).next().unwrap_or_default();
+        shown.get(..len_max).unwrap_or(shown).to_vec()
+    };
+    let name = args.first().map_or(&[][..], |name| name);
+    let name = text(name, SHOWN_LEN_MAX);
+    let mut shown = Vec::new();
+    for arg in args.get(1..).unwrap_or_default() {
+        if shown.len() >= SHOWN_LEN_MAX {
+            break;
+        }
+        let arg = text(arg, SHOWN_LEN_MAX - shown.len());
+        shown.extend_from_slice(&[b"'", &arg[..], b"' "].concat());
+    }
+    [b"ERR unknown command '", &name[..], b"', with args beginning with: ", &shown].concat()
+}

@@ -1,0 +1,142 @@
+//! A request as the arguments that one server sends to another. Version 0.1.1 has the same form.
+//!
+//! A command for one key travels as itself. All others, and a read that must keep its place among
+//! writes, travel as one command:
+//!
+//! ```text
+//! transaction <first key> <form> <number of keys> { <key> <watched version> } … { <number of arguments> <argument> … | 0 <reply> } …
+//! ```
+//!
+//! The form is `*` for the replies of a transaction, and `1` for the reply of one command. The watched
+//! version is empty if the key is not watched. A script travels with its source. The keys before the commands
+//! are [names], and the name of a command for another database than 0 is followed by `@` and its number.
+
+use std::borrow::Cow;
+
+use resp::{Arg, parse_integer};
+
+use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::command::flag;
+use crate::commands::all_keys::CLEAR;
+use crate::commands::transactions::{EXEC, VERSION};
+use crate::execution::request::{KEY_COUNT_MAX, Request, Scope, Step, Transaction};
+use crate::table::find;
+
+const TRANSACTION: &[u8] = b"transaction";
+
+const UNKNOWN: &str = "ERR the key's server has another version and does not know the command";
+
+fn number(count: usize) -> Arg<'static> {
+    Cow::Owned(count.to_string().into_bytes())
+}
+
+/// Appends a command's arguments. The name in the table tells subcommands apart.
+fn push_call<'r>(call: &'r Call<'_>, args: &mut Vec<Arg<'r>>) {
+    let name = match call.script {
+        None => call.command.name,
+        Some(_) if call.command.is(flag::READONLY) => "eval_ro",
+        Some(_) => "eval",
+    };
+    args.push(match call.cx.database {
+        0 => name.as_bytes().into(),
+        database => format!("{name}@{database}").into_bytes().into(),
+    });
+    args.extend(
+        (1..call.args.len()).map(|at| if at == 1 { call.source() } else { call.arg(at) }.into()),
+    );
+}
+
+/// Returns the command of these arguments.
+fn read_call<'a>(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Call<'a>> {
+    let name = args.first().map_or(&[][..], |name| name);
+    let (name, database) = name.split_at(memchr::memchr(b'@', name).unwrap_or(name.len()));
+    let database = database.get(1..).map_or(Some(0), |it| parse_integer(it)?.try_into().ok());
+    let database = database.filter(|it| *it < names::DATABASE_COUNT).ok_or(Failure::SYNTAX)?;
+    let cx = CallContext { database, ..cx };
+    if name == CLEAR.name.as_bytes() && CLEAR.has_right_arity(args.len()) {
+        // Its key is reserved, which the check of keys would refuse.
+        return Ok(Call { command: &CLEAR, args, cx, script: None });
+    }
+    let command = if name == VERSION.name.as_bytes() { Some(&VERSION) } else { find(name) };
+    let command = command.filter(|command| {
+        let is_whole = command.has_right_arity(args.len() + usize::from(command.is(flag::SUB)));
+        is_whole && command.needs_keys() && !command.is(flag::HASHED)
+    });
+    let command = command.ok_or(Failure::from(UNKNOWN))?.form(args.len());
+    let call = Call { command, args, cx, script: None };
+    call.check_lengths().map(|()| call)
+}
+
+impl<'a> Request<'a> {
+    /// Appends the arguments with which another server gets it. `is_update` says that it must keep
+    /// its place among writes.
+    pub fn to_forwarded<'r>(&'r self, is_update: bool, args: &mut Vec<Arg<'r>>) {
+        let is_ordered_read = is_update && self.is_read();
+        if self.is_simple() && !is_ordered_read || self.call.command.is(flag::AT_PRIMARY) {
+            return push_call(&self.call, args);
+        }
+        let (keys, form) =
+            (self.distinct_keys(), if self.transaction.is_some() { b"*" } else { b"1" });
+        let first = keys.first().copied().unwrap_or_default();
+        args.extend([TRANSACTION.into(), first.into(), form[..].into(), number(keys.len())]);
+        let mut watched: Vec<_> = self.transaction.iter().flat_map(|it| &it.watched).collect();
+        watched.sort();
+        for key in keys {
+            let found = watched.binary_search_by_key(&key, |(key, _)| key).ok();
+            let version =
+                found.and_then(|at| watched.get(at)).map_or(&[][..], |(_, version)| version);
+            args.extend([key.into(), version.into()]);
+        }
+        let push = |call: &'r Call<'_>, args: &mut Vec<Arg<'r>>| {
+            args.push(number(call.args.len()));
+            push_call(call, args);
+        };
+        let Some(transaction) = &self.transaction else { return push(&self.call, args) };
+        transaction.steps.iter().for_each(|step| match step {
+            Step::Call(call) => push(call, args),
+            Step::Time => unreachable!("such a transaction is not forwarded"),
+            Step::Answered(reply) => args.extend([number(0), reply[..].into()]),
+        });
+    }
+
+    /// Returns the request that another server has sent, and whether it must keep its place among writes.
+    ///
+    /// # Errors
+    /// This version does not know it, or it passes this server's limits.
+    pub fn from_forwarded(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<(Self, bool)> {
+        if args.first().is_none_or(|name| **name != *TRANSACTION) {
+            let request = Self::of(read_call(args, cx)?);
+            let is_update = !request.is_read();
+            return Ok((request, is_update));
+        }
+        let mut args = args.into_iter().skip(2);
+        let mut next = || args.next().ok_or(Failure::SYNTAX);
+        let count = |arg: Arg<'_>| {
+            parse_integer(&arg).and_then(|it| usize::try_from(it).ok()).ok_or(Failure::SYNTAX)
+        };
+        let (is_array, mut transaction) = (*next()? == *b"*", Transaction::default());
+        for _ in 0..count(next()?)?.min(KEY_COUNT_MAX) {
+            let (key, version) = (next()?, next()?);
+            transaction
+                .watched
+                .extend((!version.is_empty()).then(|| (key.into_owned(), version.into_owned())));
+        }
+        while let Ok(arg_count) = next() {
+            transaction.steps.push(match count(arg_count)? {
+                0 => Step::Answered(next()?.into_owned()),
+                arg_count => Step::Call(read_call(
+                    (0..arg_count).map(|_| next()).collect::<Outcome<_>>()?,
+                    cx,
+                )?),
+            });
+        }
+        if is_array {
+            let (call, transaction) = (Call::of(&EXEC, [], cx), Some(Box::new(transaction)));
+            return Ok((Self::new(call, transaction, Scope::Declared), true));
+        }
+        match transaction.steps.pop() {
+            Some(Step::Call(call)) => Ok((Self::of(call), true)),
+            _ => Err(Failure::SYNTAX),
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! The keys that commands work on: the stored [`Records`], and a [`Keyspace`] with changes on top.
+
+use resp::Writer;
+
+use crate::call::{Call, Failure, Outcome};
+use crate::command::{Run, flag};
+use crate::execution::change::{Change, Current, Written};
+use crate::pubsub::envelope::Notice;
+use crate::pubsub::subscriptions::Message;
+use crate::types::collection::Database;
+
+/// Longest reply to a request: about this long, since it may end with a large value.
+pub const REPLY_LEN_MAX: usize = 512 << 20;
+
+/// The newest record of a key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Version {
+    /// It rises with each write of the key. It is 0 if the key has no record.
+    pub number: u64,
+    /// Whether it is a value that has not expired.
+    pub is_live: bool,
+}
+
+/// The stored records, which nobody else changes while a request runs.
+pub trait Records {
+    /// Gives a key's value to `look`.
+    ///
+    /// # Errors
+    /// It cannot be read.
+    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()>;
+
+    /// Returns a key's newest record, without its value.
+    ///
+    /// # Errors
+    /// It cannot be read.
+    fn version(&mut self, key: &[u8], now_ms: u64) -> Outcome<Version>;
+
+    /// Takes a change. It is called when the request has run, at most once for each key.
+    fn write(&mut self, key: &[u8], written: Written);
+
+    /// Returns a version that every later write of the key will exceed, although it has no value now.
+    fn mark(&self, _key: &[u8]) -> u64 {
+        0
+    }
+
+    /// Says that the request cannot end here: it needs more time, or its client's own server. Returns
+    /// whether it will get that. This run then counts for nothing.
+    fn leave(&mut self) -> bool {
+        false
+    }
+}
+
+/// A look at the present value of a key.
+pub(crate) type Look<'l> = &'l mut dyn FnMut(Option<Current<'_>>) -> Change;
+
+/// Keys that a command can read and change, by their [names].
+pub(crate) trait Keyspace {
+    /// Gives a key's value to `look`, which returns the key's change.
+    fn look_at(&mut self, key: &[u8], look: Look<'_>) -> Outcome<()>;
+
+    /// Returns whether a key has a value, without reading it.
+    fn has_value(&mut self, key: &[u8], now_ms: u64) -> Outcome<bool>;
+
+    /// Replaces or deletes a key's value, without reading it.
+    fn put(&mut self, key: &[u8], written: Written) -> Outcome<()>;
+
+    /// Moves the value of `from`, with its expiry, to another key.
+    fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()>;
+
+    /// Adds a notice. It is undone like a change.
+    fn emit(&mut self, notice: Notice);
+
+    /// Adds the notice of a message. The reply has its number of receivers at `count_offset`.
+    fn publish(&mut self, message: Message<'_>, count_offset: Option<usize>) -> Outcome<()>;
+
+    /// Checks that a script may give a command.
+    fn admit(&self, _call: &Call<'_>) -> Outcome<()> {
+        Ok(())
+    }
+
+    /// Takes a command's error. Some refuse the whole request, even if a script catches them.
+    fn note_failure(&mut self, failure: &Failure);
+
+    /// Marks the present state, so that the changes that follow can be undone. Marks do not nest.
+    fn set_savepoint(&mut self);
+
+    /// Keeps or undoes the changes since the savepoint.
+    fn end_savepoint(&mut self, is_undone: bool);
+}
+
+/// Returns the error for a reply that is too long.
+pub(crate) fn too_long() -> Failure {
+    format!("ERR a reply has at most {REPLY_LEN_MAX} bytes").into()
+}
+
+/// A keyspace that refuses a key if `check` does, and a script's command if `admit` does.
+pub(crate) struct Guarded<'a, C> {
+    pub(crate) keyspace: &'a mut dyn Keyspace,
+    pub(crate) check: C,
+    pub(crate) admit: &'a dyn Fn(&Call<'_>) -> Outcome<()>,
+}
+
+impl<C: Fn(&[u8]) -> Outcome<()>> Keyspace for Guarded<'_, C> {
+    fn look_at(&mut self, key: &[u8], look: Look<'_>) -> Outcome<()> {
+        (self.check)(key)?;
+        self.keyspace.look_at(key, look)
+    }
+
+    fn has_value(&mut self, key: &[u8], now_ms: u64) -> Outcome<bool> {
+        (self.check)(key)?;
+        self.keyspace.has_value(key, now_ms)
+    }
+
+    fn put(&mut self, key: &[u8], written: Written) -> Outcome<()> {
+        (self.check)(key)?;
+        self.keyspace.put(key, written)
+    }
+
+    fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()> {
+        [from, to].into_iter().try_for_each(&self.check)?;
+        self.keyspace.rename(from, to)
+    }
+
+    fn emit(&mut self, notice: Notice) {
+        self.keyspace.emit(notice);
+    }
+
+    /// A channel is checked like a key. The number goes to the script, not into the reply.
+    fn publish(&mut self, message: Message<'_>, _: Option<usize>) -> Outcome<()> {
+        (self.check)(message.channel)?;
+        self.keyspace.publish(message, None)
+    }
+
+    fn admit(&self, call: &Call<'_>) -> Outcome<()> {
+        (self.admit)(call)?;
+        self.keyspace.admit(call)
+    }
+
+    fn note_failure(&mut self, failure: &Failure) {
+        self.keyspace.note_failure(failure);
+    }
+
+    fn set_savepoint(&mut self) {
+        self.keyspace.set_savepoint();
+    }
+
+    fn end_savepoint(&mut self, is_undone: bool) {
+        self.keyspace.end_savepoint(is_undone);
+    }
+}
+
+/// Executes a command: appends the reply, and changes the keyspace.
+pub(crate) fn execute(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Vec<u8>) {
+    let begin = out.len();
+    // Scripts and transactions can ask for one large value a thousand times.
+    let checked = if begin > REPLY_LEN_MAX { Err(too_long()) } else { call.check_lengths() };
+    let done = checked.and_then(|()| match call.command.run {
+        Run::One(_) => execute_one(call, keyspace, out),
+        Run::Keys(run) => run(call, keyspace, &mut Writer::new(out, call.cx.protocol)),
+        Run::Collections(run) => Database::with(call.cx, keyspace, |database| {
+            run(call, database, &mut Writer::new(out, call.cx.protocol))
+        }),
+        Run::Plain(run) => run(call, &mut Writer::new(out, call.cx.protocol)),
+        Run::Session(_) => {
+            Err(format!("ERR {} is not supported in scripts", call.command.name).into())
+        }
+    });
+    if let Err(Failure(text)) = done.inspect_err(|failure| keyspace.note_failure(failure)) {
+        out.truncate(begin);
+        Writer::new(out, call.cx.protocol).error(text.as_bytes());
+    }
+}
+
+fn execute_one(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Vec<u8>) -> Outcome<()> {
+    let key = &*call.cx.name(call.key());
+    if let Some((value, expires_at_ms)) = call.as_put() {
+        out.extend_from_slice(b"+OK\r\n");
+        return keyspace.put(key, Some((value.to_vec(), expires_at_ms)));
+    }
+    if !call.command.is(flag::BLIND) {
+        return keyspace.look_at(key, &mut |current| call.change(current, out));
+    }
+    let current = keyspace.has_value(key, call.cx.now_ms)?.then_some(Current::UNSEEN);
+    call.change(current, out).into_written(current).map_or(Ok(()), |it| keyspace.put(key, it))
+}

@@ -1,0 +1,23 @@
+//! Requests as functions from records to changes and a reply.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `request`, `run_time` | a command, a transaction or a script, and the time of one run |
+//! | `keyspace`, `read_cache` | what it reads |
+//! | `overlay`, `change` | its changes, until they are written |
+//! | `forwarded` | a request as servers send it to each other |
+//!
+//! **Owns** the changes of one run. The caller commits them.
+//!
+//! **May call** `commands/`, `script/`, `types/` and `pubsub/`, and the permissions of
+//! `connection/`.
+
+pub(crate) mod change;
+pub(crate) mod forwarded;
+pub(crate) mod keyspace;
+pub(crate) mod overlay;
+pub(crate) mod read_cache;
+pub(crate) mod request;
+pub(crate) mod run_time;
+#[cfg(test)]
+pub(crate) mod tests;

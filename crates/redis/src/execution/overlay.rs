@@ -1,0 +1,228 @@
+//! Multi-key changes that are not written yet.
+//!
+//! An [`Overlay`] reads from the records and collects changes, which the caller then writes
+//! together. Commands that follow see them. A value is copied when it first changes, and edited in
+//! place from then on. After a savepoint the overlay also keeps what it needs to go back.
+
+use std::collections::BTreeMap;
+
+use crate::call::{Failure, Outcome};
+use crate::execution::change::{Change, Current, Edit, Written};
+use crate::execution::keyspace::{Keyspace, Look};
+use crate::execution::read_cache::ReadCache;
+use crate::pubsub::envelope::Notice;
+use crate::pubsub::subscriptions::Message;
+
+/// What a change takes besides its key and value.
+const CHANGE_HEAD_LEN: usize = 64;
+
+/// Present values, and changes to them that are not written yet.
+pub(crate) struct Overlay<'a> {
+    source: ReadCache<'a>,
+    changes: BTreeMap<Vec<u8>, Written>,
+    /// Bytes of the changes, and the most that they may have.
+    len: usize,
+    len_max: usize,
+    notices: Vec<Notice>,
+    savepoint: Option<Savepoint>,
+    /// Why none of the changes may be written.
+    pub(crate) refusal: Option<Failure>,
+}
+
+/// The way back to an earlier state of the changes.
+#[derive(Debug)]
+struct Savepoint {
+    len: usize,
+    notice_count: usize,
+    undos: BTreeMap<Vec<u8>, Undo>,
+}
+
+/// The way back for one key: restore `replaced`, then apply `edits` from the last to the first.
+#[derive(Debug, Default)]
+struct Undo {
+    /// The key's entry in the changes, if any, when it was first replaced as a whole.
+    replaced: Option<Option<Written>>,
+    /// The inverses of the edits before that, and their bytes.
+    edits: Vec<Edit>,
+    edits_len: usize,
+}
+
+fn change_len(key: &[u8], written: &Written) -> usize {
+    CHANGE_HEAD_LEN + key.len() + written.as_ref().map_or(0, |(value, _)| value.len())
+}
+
+/// Returns what must be noted about a change to `key`, unless its way back is complete.
+fn open_undo<'s>(savepoint: &'s mut Option<Savepoint>, key: &[u8]) -> Option<&'s mut Undo> {
+    // The way back to no changes needs no notes.
+    let undo = savepoint.as_mut().filter(|it| it.len > 0)?.undos.entry(key.to_vec()).or_default();
+    undo.replaced.is_none().then_some(undo)
+}
+
+impl<'a> Overlay<'a> {
+    /// Returns present values, of which changes of up to `len_max` bytes are collected.
+    pub(crate) fn new(source: ReadCache<'a>, len_max: usize) -> Self {
+        Self {
+            source,
+            changes: BTreeMap::new(),
+            len: 0,
+            len_max,
+            notices: Vec::new(),
+            savepoint: None,
+            refusal: None,
+        }
+    }
+
+    /// Takes the notices.
+    pub(crate) fn take_notices(&mut self) -> Vec<Notice> {
+        std::mem::take(&mut self.notices)
+    }
+
+    /// Returns the changes.
+    pub(crate) fn into_changes(self) -> BTreeMap<Vec<u8>, Written> {
+        self.changes
+    }
+
+    /// Returns the bytes of a key's change.
+    fn len_of(&self, key: &[u8]) -> usize {
+        self.changes.get(key).map_or(0, |written| change_len(key, written))
+    }
+
+    /// Counts `new_len` bytes in place of `old_len`, if they fit.
+    fn recount(&mut self, old_len: usize, new_len: usize) -> Outcome<()> {
+        let len = self.len - old_len + new_len;
+        if len > self.len_max {
+            return Err("ERR too many bytes change together".into());
+        }
+        self.len = len;
+        Ok(())
+    }
+
+    fn replace(&mut self, key: &[u8], written: Written) {
+        let old = self.changes.insert(key.to_vec(), written);
+        if let Some(undo) = open_undo(&mut self.savepoint, key) {
+            undo.replaced = Some(old);
+        }
+    }
+
+    /// Edits a value that has changed before.
+    fn edit(&mut self, key: &[u8], edit: &Edit) -> Outcome<()> {
+        self.recount(self.len_of(key), change_len(key, &None) + edit.len)?;
+        let Some(Some(written)) = self.changes.get_mut(key) else {
+            unreachable!("only a present value is edited")
+        };
+        match open_undo(&mut self.savepoint, key) {
+            // The way back must not grow much larger than the value.
+            Some(undo) if undo.edits_len > written.0.len() => {
+                undo.replaced = Some(Some(Some(written.clone())));
+            }
+            Some(undo) => {
+                undo.edits.push(edit.inverse(written));
+                undo.edits_len += CHANGE_HEAD_LEN + edit.bytes.len();
+            }
+            None => {}
+        }
+        edit.apply(written);
+        Ok(())
+    }
+}
+
+impl Keyspace for Overlay<'_> {
+    fn look_at(&mut self, key: &[u8], look: Look<'_>) -> Outcome<()> {
+        let mut change = Change::Same;
+        match self.changes.get(key) {
+            Some(written) => {
+                change = look(written.as_ref().map(|(value, expires_at_ms)| Current {
+                    value,
+                    expires_at_ms: *expires_at_ms,
+                }));
+            }
+            None => {
+                self.source.read(key, &mut |current| change = look(current).into_whole(current))?;
+            }
+        }
+        let written = match change {
+            Change::Same => return Ok(()),
+            Change::Edit(edit) => return self.edit(key, &edit),
+            Change::Value { value, expires_at_ms } => Some((value, expires_at_ms)),
+            Change::Absent => None,
+        };
+        self.put(key, written)
+    }
+
+    fn has_value(&mut self, key: &[u8], now_ms: u64) -> Outcome<bool> {
+        match self.changes.get(key) {
+            Some(written) => {
+                Ok(written.as_ref().is_some_and(|(_, end)| end.is_none_or(|end| end > now_ms)))
+            }
+            None => Ok(self.source.records.version(key, now_ms)?.is_live),
+        }
+    }
+
+    fn put(&mut self, key: &[u8], written: Written) -> Outcome<()> {
+        self.recount(self.len_of(key), change_len(key, &written))?;
+        self.replace(key, written);
+        Ok(())
+    }
+
+    fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()> {
+        let mut stored = None;
+        if !self.changes.contains_key(from) {
+            self.source.read(from, &mut |current| {
+                stored = current.map(|current| (current.value.to_vec(), current.expires_at_ms));
+            })?;
+        }
+        let moved = self.changes.get(from).unwrap_or(&stored);
+        let new_len = change_len(from, &None) + change_len(to, moved);
+        self.recount(self.len_of(from) + self.len_of(to), new_len)?;
+        let old = self.changes.insert(from.to_vec(), None);
+        if let Some(undo) = open_undo(&mut self.savepoint, from) {
+            undo.replaced = Some(old.clone());
+        }
+        self.replace(to, old.unwrap_or(stored));
+        Ok(())
+    }
+
+    fn emit(&mut self, notice: Notice) {
+        self.notices.push(notice);
+    }
+
+    fn publish(&mut self, message: Message<'_>, count_offset: Option<usize>) -> Outcome<()> {
+        let Message { kind, channel, payload } = message;
+        self.recount(0, CHANGE_HEAD_LEN + channel.len() + payload.len())?;
+        let (channel, payload) = (channel.to_vec(), payload.to_vec());
+        self.emit(Notice::Message { kind, channel, payload, count_offset });
+        Ok(())
+    }
+
+    fn note_failure(&mut self, failure: &Failure) {
+        if failure.is_missing_level() {
+            self.refusal = Some(failure.clone());
+        }
+    }
+
+    fn set_savepoint(&mut self) {
+        let notice_count = self.notices.len();
+        self.savepoint = Some(Savepoint { len: self.len, notice_count, undos: BTreeMap::new() });
+    }
+
+    fn end_savepoint(&mut self, is_undone: bool) {
+        let Some(Savepoint { len, notice_count, undos }) =
+            self.savepoint.take().filter(|_| is_undone)
+        else {
+            return;
+        };
+        self.len = len;
+        self.notices.truncate(notice_count);
+        if len == 0 {
+            self.changes.clear();
+        }
+        for (key, Undo { replaced, edits, .. }) in undos {
+            let present = self.changes.remove(&key);
+            let Some(mut written) = replaced.unwrap_or(present) else { continue };
+            if let Some(written) = &mut written {
+                edits.iter().rev().for_each(|edit| edit.apply(written));
+            }
+            self.changes.insert(key, written);
+        }
+    }
+}

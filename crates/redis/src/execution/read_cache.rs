@@ -1,0 +1,58 @@
+//! Keeps large values that a transaction or a script reads again and again.
+//!
+//! `STRLEN`, `TTL` and `GETRANGE` need little of a value, but the store reads and checks all of it.
+//! A value is kept when it is read for the second time, so `MGET` of many keys keeps nothing.
+
+use std::collections::BTreeMap;
+
+use crate::call::Outcome;
+use crate::execution::change::Current;
+use crate::execution::keyspace::Records;
+
+/// Shorter values are read as fast as a command runs.
+const CACHED_LEN_MIN: usize = 4096;
+
+/// Most bytes of the values: as many as may change together.
+const LEN_MAX: usize = 512 << 20;
+
+/// The records, and the large values that were read from them.
+pub(crate) struct ReadCache<'a> {
+    pub(crate) records: &'a mut dyn Records,
+    /// `None` for a key that was read once.
+    values: BTreeMap<Vec<u8>, Option<Cached>>,
+    len: usize,
+}
+
+#[derive(Debug)]
+struct Cached {
+    value: Vec<u8>,
+    expires_at_ms: Option<u64>,
+}
+
+impl<'a> ReadCache<'a> {
+    pub(crate) fn new(records: &'a mut dyn Records) -> Self {
+        Self { records, values: BTreeMap::new(), len: 0 }
+    }
+
+    pub(crate) fn read(
+        &mut self,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> Outcome<()> {
+        if let Some(Some(Cached { value, expires_at_ms })) = self.values.get(key) {
+            look(Some(Current { value, expires_at_ms: *expires_at_ms }));
+            return Ok(());
+        }
+        self.records.read(key, &mut |current| {
+            look(current);
+            let Some(Current { value, expires_at_ms }) = current else { return };
+            if value.len() < CACHED_LEN_MIN || self.len + value.len() > LEN_MAX {
+                return;
+            }
+            let was_read = self.values.contains_key(key);
+            let cached = was_read.then(|| Cached { value: value.to_vec(), expires_at_ms });
+            self.len += if was_read { value.len() } else { 0 };
+            self.values.insert(key.to_vec(), cached);
+        })
+    }
+}

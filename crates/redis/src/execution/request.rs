@@ -1,0 +1,540 @@
+//! A request: a command, a transaction or a script, as a function from records to changes and a reply.
+//!
+//! It has no other effect, so it may run at any server, and more than once. The caller commits its
+//! changes together.
+
+use std::borrow::Cow;
+use std::cell::Cell;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::time::Duration;
+
+use access::Login;
+use resp::{Arg, Writer, parse_integer};
+
+use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::command::{Command, Merge, Run, flag};
+use crate::connection::permissions::{
+    check_database, check_key, check_restrictions, has_denials_for,
+};
+use crate::execution::change::Current;
+use crate::execution::keyspace::{Guarded, Keyspace as _, Records, Version, execute};
+use crate::execution::overlay::Overlay;
+use crate::execution::read_cache::ReadCache;
+use crate::execution::run_time::{RunTime, write_time};
+use crate::pubsub::envelope::Notices;
+use crate::script::listings::Listings;
+use crate::script::{is_time_over, seed_random, share_time, take_turn_for};
+
+/// Most keys of a request in a cluster.
+pub(crate) const KEY_COUNT_MAX: usize = 1024;
+
+/// Most bytes that a request collects as changes. A cluster has a lower limit of its own.
+const CHANGES_LEN_MAX: usize = 512 << 20;
+
+/// A request with more arguments for collections would hold up its server for tens of milliseconds.
+const SHORT_ARG_COUNT_MAX: usize = 4096;
+
+/// A command, a transaction or a script.
+#[derive(Clone, Debug)]
+pub struct Request<'a> {
+    /// The command; for a transaction, its `EXEC`.
+    pub(crate) call: Call<'a>,
+    pub(crate) transaction: Option<Box<Transaction<'a>>>,
+    scope: Scope,
+    /// The [names] of its keys, if any is not in database 0. Otherwise they are the keys themselves.
+    names: Box<[Vec<u8>]>,
+}
+
+/// The keys that a request may use.
+#[derive(Clone, Debug)]
+pub(crate) enum Scope {
+    /// Those that it names, for which its permissions have been checked. Only the client's own server
+    /// knows its user, so a forwarded script that uses others is sent back there.
+    Declared,
+    /// Any, as far as this user may; `None` if there are no users.
+    Any(Option<Box<Login>>),
+}
+
+/// What `EXEC` executes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Transaction<'a> {
+    /// Names of keys with the versions that they must still have, as [`Version::to_text`] writes them.
+    pub(crate) watched: Vec<(Vec<u8>, Vec<u8>)>,
+    pub(crate) steps: Vec<Step<'a>>,
+}
+
+/// A command of a transaction, or the reply to one that has no keys.
+#[derive(Clone, Debug)]
+pub(crate) enum Step<'a> {
+    Call(Call<'a>),
+    Answered(Vec<u8>),
+    /// `TIME`, which shows the time of the run.
+    Time,
+}
+
+impl Version {
+    /// Returns it as text: the number, with a minus sign if there is no value.
+    pub(crate) fn to_text(self) -> String {
+        format!("{}{}", if self.is_live { "" } else { "-" }, self.number)
+    }
+
+    /// Returns whether nothing was written since the key had the version `text`.
+    fn is_still(self, text: &[u8]) -> bool {
+        let number = |digits| str::from_utf8(digits).ok()?.parse::<u64>().ok();
+        match text {
+            // Servers of version 0.1.1 say only that there is no value.
+            b"0" => !self.is_live,
+            // The tombstone may be gone by now, and the number is then one that it was below.
+            [b'-', digits @ ..] => !self.is_live && Some(self.number) <= number(digits),
+            digits => self.is_live && Some(self.number) == number(digits),
+        }
+    }
+}
+
+impl<'a> Request<'a> {
+    /// Returns a command whose keys are all among its arguments.
+    pub(crate) fn of(call: Call<'a>) -> Self {
+        Self::new(call, None, Scope::Declared)
+    }
+
+    #[inline]
+    pub(crate) fn new(
+        call: Call<'a>,
+        transaction: Option<Box<Transaction<'a>>>,
+        scope: Scope,
+    ) -> Self {
+        let mut request = Self { call, transaction, scope, names: Box::default() };
+        let may_have_names = request.call.cx.database > 0 || request.transaction.is_some();
+        if may_have_names && request.calls().any(|call| call.cx.database > 0) {
+            let named =
+                request.calls().flat_map(|call| call.named_keys().map(|key| call.cx.name(key)));
+            request.names = named.map(Cow::into_owned).collect();
+        }
+        request
+    }
+
+    /// Returns the request of a command or a script that may use any keys.
+    ///
+    /// # Errors
+    /// The arguments are no such command.
+    pub fn parse(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Self> {
+        let call = Call::parse(args, cx).map_err(Failure::from)?;
+        let call = Some(call).filter(|call| call.command.needs_keys()).ok_or(Failure::SYNTAX)?;
+        call.check_lengths().map(|()| Self::new(call, None, Scope::Any(None)))
+    }
+
+    /// Returns the command; for a transaction, its `EXEC`.
+    #[must_use]
+    #[inline]
+    pub fn call(&self) -> &Call<'a> {
+        &self.call
+    }
+
+    /// Returns the memory of the command's arguments.
+    #[must_use]
+    #[inline]
+    pub fn into_args(self) -> Vec<Arg<'a>> {
+        self.call.args
+    }
+
+    fn steps(&self) -> impl Iterator<Item = &Step<'a>> {
+        self.transaction.iter().flat_map(|transaction| &transaction.steps)
+    }
+
+    /// Returns the commands that it executes.
+    pub(crate) fn calls(&self) -> impl Iterator<Item = &Call<'a>> {
+        let steps = self.steps();
+        let queued =
+            steps.filter_map(|step| if let Step::Call(call) = step { Some(call) } else { None });
+        self.transaction.is_none().then_some(&self.call).into_iter().chain(queued)
+    }
+
+    /// Returns the [names] of the keys among its arguments. They may repeat.
+    pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        let watched = self.transaction.iter().flat_map(|transaction| &transaction.watched);
+        let plain = self.calls().take_while(|_| self.names.is_empty()).flat_map(Call::named_keys);
+        watched.map(|(key, _)| key).chain(&self.names).map(Vec::as_slice).chain(plain)
+    }
+
+    /// Returns the keys that it names and can use.
+    pub fn valid_keys(&self) -> impl Iterator<Item = &[u8]> {
+        let is_valid = |(_, key)| self.call.cx.check_key_len(key).is_ok();
+        self.keys().filter(move |name| names::key_in(name).is_some_and(is_valid))
+    }
+
+    /// Returns whether another server may execute it. That one lets a script use all keys that the request
+    /// names, and all commands, so the user must have permission for that.
+    #[must_use]
+    pub fn may_be_forwarded(&self) -> bool {
+        if self.call.listings().is_some() || self.steps().any(|step| matches!(step, Step::Time)) {
+            return false;
+        }
+        let Scope::Any(Some(login)) = &self.scope else { return true };
+        let scripts = self.calls().filter(|call| call.command.is(flag::ANY_KEYS));
+        let script =
+            scripts.min_by_key(|call| (call.command.is(flag::READONLY), !call.is_script()));
+        let Some(script) = script else { return true };
+        if self.calls().any(Call::is_script) && has_denials_for(login, script) {
+            return false;
+        }
+        self.keys().filter_map(names::key_in).all(|(database, key)| {
+            check_database(login, database).is_ok() && check_key(login, script, 0, key).is_ok()
+        })
+    }
+
+    /// Returns its keys in order, each once.
+    pub(crate) fn distinct_keys(&self) -> Vec<&[u8]> {
+        let mut keys: Vec<_> = self.keys().collect();
+        keys.sort_unstable();
+        keys.dedup();
+        keys
+    }
+
+    /// Returns whether it is a command for one key. Other requests may take long.
+    #[must_use]
+    #[inline]
+    pub fn is_simple(&self) -> bool {
+        matches!(self.call.command.run, Run::One(_))
+    }
+
+    /// Returns the name of its first key, which is empty if it names none.
+    #[must_use]
+    #[inline]
+    pub fn key(&self) -> &[u8] {
+        if self.is_simple() && self.names.is_empty() {
+            self.call.key()
+        } else {
+            self.keys().next().unwrap_or_default()
+        }
+    }
+
+    /// Returns which of 4,096 positions on the ring is in the slot that it clears, if it clears one. Its key
+    /// is the same in every slot.
+    #[must_use]
+    #[inline]
+    pub fn cleared_position(&self) -> Option<u16> {
+        let position = self.call.command.is(flag::CLEARS).then(|| self.call.arg(2))?;
+        parse_integer(position)?.try_into().ok()
+    }
+
+    /// Returns whether it names no other key than the first.
+    #[must_use]
+    #[inline]
+    pub fn has_one_key(&self) -> bool {
+        self.is_simple() || self.keys().all(|key| key == self.key())
+    }
+
+    /// Returns whether it may change keys.
+    #[must_use]
+    #[inline]
+    pub fn is_write(&self) -> bool {
+        match self.transaction {
+            None => !self.call.command.is(flag::READONLY),
+            Some(_) => self.calls().any(|call| !call.command.is(flag::READONLY)),
+        }
+    }
+
+    /// Returns whether it only deletes.
+    #[must_use]
+    #[inline]
+    pub fn is_delete(&self) -> bool {
+        self.call.command.is(flag::DELETES)
+    }
+
+    /// Returns whether any copy of its key can answer it, with [`read`](Self::read).
+    #[must_use]
+    pub fn is_read(&self) -> bool {
+        self.is_simple() && !self.is_write()
+    }
+
+    /// Returns whether it needs to know only whether its keys have values.
+    #[must_use]
+    #[inline]
+    pub fn is_blind(&self) -> bool {
+        self.call.command.is(flag::BLIND | flag::AT_PRIMARY)
+    }
+
+    /// Returns the value and its expiry if it only stores them and replies `OK`.
+    #[must_use]
+    #[inline]
+    pub fn as_put(&self) -> Option<(&[u8], Option<u64>)> {
+        self.call.as_put()
+    }
+
+    /// Returns a number that is equal for requests with the same commands and scripts.
+    #[must_use]
+    #[inline]
+    pub fn shape(&self) -> u64 {
+        let row = |call: &Call<'_>| std::ptr::from_ref::<Command>(call.command).addr() as u64;
+        if self.is_simple() {
+            return row(&self.call);
+        }
+        let mut hasher = DefaultHasher::new();
+        for call in self.calls() {
+            (row(call), call.script.as_ref().map(|script| &script.sha)).hash(&mut hasher);
+        }
+        hasher.finish()
+    }
+
+    /// Returns about how many bytes it takes, and adds to values.
+    #[must_use]
+    #[inline]
+    pub fn byte_len(&self) -> usize {
+        let call = &self.call;
+        let offset = call.command.grows_to.map_or(0, |len| len(call));
+        match self.transaction {
+            None => call.byte_len() + offset.min(call.cx.value_len_max),
+            Some(_) => self.calls().map(Call::byte_len).sum(),
+        }
+    }
+
+    /// Returns the reply if an earlier try has executed it, and only its change is known.
+    #[must_use]
+    pub fn repeated_reply(&self) -> Option<&'static [u8]> {
+        (self.call.command.repeated?)(&self.call)
+    }
+
+    /// Returns the time from which times to live count.
+    #[must_use]
+    pub fn now_ms(&self) -> u64 {
+        self.call.cx.now_ms
+    }
+
+    /// Sets the time from which times to live count.
+    pub fn set_time(&mut self, now_ms: u64) {
+        self.call.cx.now_ms = now_ms;
+        for step in self.transaction.iter_mut().flat_map(|transaction| &mut transaction.steps) {
+            if let Step::Call(call) = step {
+                call.cx.now_ms = now_ms;
+            }
+        }
+    }
+
+    /// Returns how many successive microseconds a run may show: one for each script and `TIME`.
+    #[must_use]
+    pub fn shown_time_count(&self) -> usize {
+        let script_count = self.calls().filter(|call| call.is_script()).count();
+        script_count + self.steps().filter(|step| matches!(step, Step::Time)).count()
+    }
+
+    /// Returns it with its own copy of the arguments.
+    #[must_use]
+    pub fn to_owned(&self) -> Request<'static> {
+        let own = |step: &Step<'_>| match step {
+            Step::Call(call) => Step::Call(call.to_owned()),
+            Step::Answered(reply) => Step::Answered(reply.clone()),
+            Step::Time => Step::Time,
+        };
+        let transaction = self.transaction.as_deref().map(|Transaction { watched, steps }| {
+            Box::new(Transaction {
+                watched: watched.clone(),
+                steps: steps.iter().map(own).collect(),
+            })
+        });
+        let (scope, names) = (self.scope.clone(), self.names.clone());
+        Request { call: self.call.to_owned(), transaction, scope, names }
+    }
+
+    /// Returns a request for each of its keys, if they need not be used at one moment.
+    pub fn split(&self) -> Option<(Merge, impl ExactSizeIterator<Item = Request<'_>>)> {
+        let (one, merge) = self.call.command.per_key?;
+        let keys = self.call.args_from(1).iter();
+        Some((merge, keys.map(|key| Request::of(Call::of(one, [&**key], self.call.cx)))))
+    }
+
+    /// Appends the reply to a request that [`is_read`](Self::is_read).
+    pub fn read(&self, current: Option<Current<'_>>, out: &mut Vec<u8>) {
+        self.call.change(current, out);
+    }
+
+    /// [Runs](Self::run_at) it at the time of its arrival.
+    pub fn run(&self, records: &mut dyn Records, out: &mut Vec<u8>) -> Notices {
+        self.run_at(RunTime::at_ms(self.now_ms()), records, out)
+    }
+
+    /// Runs it: gives its changes to `records`, and appends the reply. Returns what others must hear of.
+    /// `records` must have all values that are live at `time`.
+    pub fn run_at(&self, time: RunTime, records: &mut dyn Records, out: &mut Vec<u8>) -> Notices {
+        let mut notices = Notices::default();
+        let (begin, CallContext { protocol, .. }) = (out.len(), self.call.cx);
+        let ran = match self.call.command.run {
+            Run::One(_) if !self.is_blind() => self.run_simple(time, records, out),
+            _ if self.calls().any(Call::is_script) => {
+                share_time(|| self.run_steps(time, records, out, &mut notices))
+            }
+            _ => self.run_steps(time, records, out, &mut notices),
+        };
+        if let Err(Failure(text)) = ran {
+            out.truncate(begin);
+            Writer::new(out, protocol).error(text.as_bytes());
+        }
+        notices
+    }
+
+    /// Calls `run`, which runs it outside the server's lock. Its scripts get `limit` of the processor's
+    /// time, or the usual time if that is `None`. Runs with the same `seed` draw the same random numbers.
+    pub fn run_apart<T>(&self, limit: Option<Duration>, seed: u64, run: impl FnOnce() -> T) -> T {
+        seed_random(seed);
+        if self.calls().any(Call::is_script) { take_turn_for(limit, run) } else { run() }
+    }
+
+    /// Runs a command for one key, which needs no overlay.
+    fn run_simple(
+        &self,
+        time: RunTime,
+        records: &mut dyn Records,
+        out: &mut Vec<u8>,
+    ) -> Outcome<()> {
+        let (key, mut written) = (self.key(), None);
+        records.read(key, &mut |current| {
+            written = self.call.at(time).change(current, out).into_written(current)
+        })?;
+        written.into_iter().for_each(|written| records.write(key, written));
+        Ok(())
+    }
+
+    /// Returns the version of its key, for `WATCH`.
+    fn version_in(&self, records: &mut dyn Records, now_ms: u64) -> Outcome<Version> {
+        let mut version = records.version(self.key(), now_ms)?;
+        if !version.is_live {
+            version.number = version.number.max(records.mark(self.key()));
+        }
+        Ok(version)
+    }
+
+    fn run_steps(
+        &self,
+        time: RunTime,
+        records: &mut dyn Records,
+        out: &mut Vec<u8>,
+        notices: &mut Notices,
+    ) -> Outcome<()> {
+        let now_ms = time.now_ms;
+        let protocol = self.call.protocol();
+        if self.call.command.is(flag::CLEARS) {
+            records.write(self.call.key(), None);
+            Writer::new(out, protocol).simple("OK");
+            return Ok(());
+        }
+        if self.call.command.is(flag::AT_PRIMARY) {
+            Writer::new(out, protocol).bulk(self.version_in(records, now_ms)?.to_text());
+            return Ok(());
+        }
+        for (key, version) in self.transaction.iter().flat_map(|transaction| &transaction.watched) {
+            if !records.version(key, now_ms)?.is_still(version) {
+                Writer::new(out, protocol).null_array();
+                return Ok(());
+            }
+        }
+        let on_collections =
+            self.calls().filter(|it| matches!(it.command.run, Run::Collections(_)));
+        if on_collections.map(|call| call.args.len()).sum::<usize>() > SHORT_ARG_COUNT_MAX
+            && records.leave()
+        {
+            return Ok(());
+        }
+        self.run_on_overlay(time, records, out, notices)
+    }
+
+    /// Executes its commands, and gives their changes to `records` if the run counts.
+    fn run_on_overlay(
+        &self,
+        mut time: RunTime,
+        records: &mut dyn Records,
+        out: &mut Vec<u8>,
+        notices: &mut Notices,
+    ) -> Outcome<()> {
+        let protocol = self.call.protocol();
+        let is_declared = matches!(self.scope, Scope::Declared);
+        let has_script = self.calls().any(Call::is_script);
+        let may_stray = self.calls().any(|call| call.command.is(flag::ANY_KEYS));
+        let declared = if is_declared && may_stray { self.distinct_keys() } else { Vec::new() };
+        let mut overlay = Overlay::new(ReadCache::new(records), CHANGES_LEN_MAX);
+        let has_strayed = Cell::new(false);
+        let mut run = |call: &Call<'_>, out: &mut Vec<u8>| {
+            let check = |key: &[u8]| {
+                self.check_key(call, key, &declared).inspect_err(|_| has_strayed.set(is_declared))
+            };
+            let admit = &|given: &Call<'_>| {
+                self.check_command(call, given).inspect_err(|_| has_strayed.set(is_declared))
+            };
+            // Others may reach the limit of changes when half of them is done. Scripts undo their own.
+            let is_whole = matches!(call.command.run, Run::One(_))
+                || call.command.is(flag::DELETES | flag::READONLY | flag::SCRIPT);
+            let begin = out.len();
+            if !is_whole {
+                overlay.set_savepoint();
+            }
+            match call.command.is(flag::ANY_KEYS) {
+                true => execute(call, &mut Guarded { keyspace: &mut overlay, check, admit }, out),
+                false => execute(call, &mut overlay, out),
+            }
+            overlay.end_savepoint(out.get(begin) == Some(&b'-'));
+        };
+        self.call.listings().inspect(|listings| listings.begin_run());
+        match &self.transaction {
+            None => run(&self.call.at(time), out),
+            Some(transaction) => {
+                Writer::new(out, protocol).array(transaction.steps.len());
+                transaction.steps.iter().for_each(|step| match step {
+                    Step::Call(call) if call.is_script() => run(&call.at(time.take()), out),
+                    Step::Call(call) => run(&call.at(time), out),
+                    Step::Time => write_time(time.take().shown_us, &mut Writer::new(out, protocol)),
+                    Step::Answered(reply) => out.extend_from_slice(reply),
+                });
+            }
+        }
+        if self.call.listings().is_some_and(Listings::is_missing_one) {
+            return Ok(());
+        }
+        if let Some(refusal) = overlay.refusal.take() {
+            return Err(refusal);
+        }
+        let emitted = overlay.take_notices();
+        let changes = overlay.into_changes();
+        let is_cut_short =
+            has_strayed.get() || has_script && self.call.cx.may_run_long && is_time_over();
+        if is_cut_short && records.leave() {
+            return Ok(());
+        }
+        if has_strayed.get() {
+            // The cluster's format level has no transactions.
+            return Err(Failure::NOT_ONE_SLOT);
+        }
+        notices.0 = emitted;
+        changes.into_iter().for_each(|(key, written)| records.write(&key, written));
+        Ok(())
+    }
+
+    /// Checks that a script may give a command.
+    fn check_command(&self, script: &Call<'_>, given: &Call<'_>) -> Outcome<()> {
+        match &self.scope {
+            Scope::Any(Some(login)) => check_restrictions(login, given),
+            // Only the client's own server knows whether its user may use another database.
+            Scope::Declared if given.named_databases().any(|it| it != script.cx.database) => {
+                Err(Failure::NOT_ONE_SLOT)
+            }
+            Scope::Any(None) | Scope::Declared => Ok(()),
+        }
+    }
+
+    /// Checks that a script may use a key.
+    fn check_key(&self, script: &Call<'_>, key: &[u8], declared: &[&[u8]]) -> Outcome<()> {
+        match &self.scope {
+            Scope::Any(None) => Ok(()),
+            Scope::Any(Some(login)) => check_name(login, script, key),
+            Scope::Declared if names::is_page(key) => Ok(()),
+            Scope::Declared if declared.is_empty() => Err(NO_KEYS.into()),
+            Scope::Declared => {
+                declared.binary_search(&key).map(drop).or(Err(Failure::NOT_ONE_SLOT))
+            }
+        }
+    }
+}
+
+/// Checks that a user's script may use the key of a name. Pages are reached only through their key.
+fn check_name(login: &Login, script: &Call<'_>, name: &[u8]) -> Outcome<()> {
+    names::key_in(name).map_or(Ok(()), |(_, key)| check_key(login, script, 0, key))
+}
+
+const NO_KEYS: &str = "ERR in a cluster, a script can only use a key that it declares";

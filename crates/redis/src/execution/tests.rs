@@ -1,0 +1,354 @@
+//! Transactions and scripts on an overlay: how many bytes they read and copy, what is undone, and
+//! how much stack they need.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+
+use resp::Writer;
+
+use crate::call::{Call, CallContext, Outcome};
+use crate::command::{Command, Run, command};
+use crate::commands::transactions::Queue;
+use crate::execution::change::{Change, Current, Written};
+use crate::execution::keyspace::{Keyspace as _, REPLY_LEN_MAX, Records, Version, execute};
+use crate::execution::overlay::Overlay;
+use crate::execution::read_cache::ReadCache;
+use crate::execution::request::{Request, Scope, Step, Transaction};
+use crate::table;
+
+const VALUE_LEN: usize = 1 << 20;
+
+/// Rounds of [`EDITS`].
+const ROUND_COUNT: usize = 10;
+
+/// Commands that need little of a value, or change little of it.
+const EDITS: [&str; 11] = [
+    "append k tail",
+    "setrange k 7 patch",
+    "expire k 100",
+    "persist k",
+    "pexpire k 100",
+    "strlen k",
+    "getrange k 0 9",
+    "ttl k",
+    "incr k",
+    "renamenx k k",
+    "exists k",
+];
+
+thread_local! {
+    /// Where `probe` last saw the value, and the bytes of all the copies that it has seen.
+    static SEEN: Cell<(*const u8, usize)> = const { Cell::new((std::ptr::null(), 0)) };
+}
+
+/// A command that notices copies: one that is made while the original lives has another address.
+static PROBE: Command = command("probe", 2, "readonly", (1, 1, 1), Run::One(probe), "", "");
+
+fn probe(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    let (value, (address, len)) = (current.unwrap().value, SEEN.get());
+    SEEN.set((value.as_ptr(), len + if value.as_ptr() == address { 0 } else { value.len() }));
+    out.simple("OK");
+    Ok(Change::Same)
+}
+
+fn call_of<'a>(words: impl IntoIterator<Item = &'a str>) -> Call<'static> {
+    let find = |name: &[u8]| if name == b"probe" { Some(&PROBE) } else { table::find(name) };
+    let (key_len_max, value_len_max) = (9, 2 * VALUE_LEN);
+    let cx = CallContext {
+        now_ms: 1,
+        find,
+        ..CallContext::new(protocol::Limits { key_len_max, value_len_max })
+    };
+    let args: Vec<resp::Arg<'_>> =
+        words.into_iter().map(|word| word.as_bytes().to_vec().into()).collect();
+    Call { command: find(&args[0]).unwrap(), args, cx, script: None }
+}
+
+/// Returns a script that gives these commands.
+fn script_of(commands: &[&str]) -> Call<'static> {
+    let calls =
+        commands.iter().map(|words| format!("redis.pcall('{}') ", words.replace(' ', "','")));
+    call_of(["eval", &calls.collect::<String>(), "0"])
+}
+
+/// The key `k` with a value, and how many bytes were read.
+struct Stored<'a>(&'a [u8], &'a Cell<usize>);
+
+impl Records for Stored<'_> {
+    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
+        let current = Current { value: self.0, expires_at_ms: None };
+        self.1.set(self.1.get() + if key == b"k" { self.0.len() } else { 0 });
+        look((key == b"k").then_some(current));
+        Ok(())
+    }
+
+    fn version(&mut self, key: &[u8], _: u64) -> Outcome<Version> {
+        Ok(Version { number: 1, is_live: key == b"k" })
+    }
+
+    fn write(&mut self, key: &[u8], _: Written) {
+        panic!("{} was changed", key.escape_ascii());
+    }
+}
+
+#[test]
+fn a_value_that_is_edited_many_times_is_not_copied_each_time() {
+    let mut round: Vec<_> = EDITS.iter().flat_map(|edit| [*edit, "probe k"]).collect();
+    round.extend(["rename k other", "probe other", "rename other k", "probe k"]);
+    let without_renames = &round[..2 * EDITS.len()];
+    let all = round.repeat(ROUND_COUNT);
+    let forms: [(_, Vec<_>); 3] = [
+        ("transaction", all.iter().map(|words| call_of(words.split(' '))).collect()),
+        ("script", vec![script_of(&all)]),
+        ("transaction of scripts", vec![script_of(without_renames); ROUND_COUNT]),
+    ];
+    let value = vec![b'v'; VALUE_LEN];
+    for (form, calls) in forms {
+        SEEN.set((std::ptr::null(), 0));
+        let read_len = Cell::new(0);
+        let mut stored = Stored(&value, &read_len);
+        let mut overlay = Overlay::new(ReadCache::new(&mut stored), usize::MAX);
+        calls.iter().for_each(|call| execute(call, &mut overlay, &mut Vec::new()));
+        let new = overlay.into_changes().remove(&b"k"[..]).flatten().unwrap().0;
+        assert_eq!(new.len(), VALUE_LEN + ROUND_COUNT * "tail".len(), "{form}");
+        assert!(new.starts_with(b"vvvvvvvpatchv") && new.ends_with(b"tailtail"), "{form}");
+        // It is copied at the first edit, and may move when it grows.
+        assert!(SEEN.get().1 < 3 * VALUE_LEN, "{form}: {:?}", SEEN.get());
+    }
+}
+
+#[test]
+fn a_large_value_that_is_looked_at_many_times_is_read_twice() {
+    let (value, read_len) = (vec![b'v'; VALUE_LEN], Cell::new(0));
+    let mut stored = Stored(&value, &read_len);
+    let mut overlay = Overlay::new(ReadCache::new(&mut stored), usize::MAX);
+    let looks = ["strlen k", "getrange k 0 1", "ttl k", "persist k", "exists k", "setnx k v"];
+    let mut replies = Vec::new();
+    for _ in 0..ROUND_COUNT {
+        looks
+            .iter()
+            .for_each(|words| execute(&call_of(words.split(' ')), &mut overlay, &mut replies));
+        execute(&script_of(&looks), &mut overlay, &mut replies);
+    }
+    let expected = format!(":{VALUE_LEN}\r\n$2\r\nvv\r\n:-1\r\n:0\r\n:1\r\n:0\r\n$-1\r\n");
+    assert_eq!(String::from_utf8(replies).unwrap(), expected.repeat(ROUND_COUNT));
+    assert_eq!(read_len.get(), 2 * VALUE_LEN);
+}
+
+#[test]
+fn what_follows_a_savepoint_is_undone_without_a_trace_or_kept_whole() {
+    let commands = [
+        "append K tail",
+        "append K tail",
+        "setrange K 2 patch",
+        "setrange K 200 far",
+        "expire K 100",
+        "persist K",
+        "set K new",
+        "set K new px 5",
+        "del K",
+        "rename K K",
+        "copy K K replace",
+    ];
+    for seed in 0..3000 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let [before, inside, after] = [(); 3].map(|()| {
+            let call = |_| {
+                let words = random.choice(commands).unwrap().split(' ');
+                call_of(words.map(|word| match word {
+                    "K" => random.choice(["k", "other"]).unwrap(),
+                    word => word,
+                }))
+            };
+            (0..6).map(call).collect::<Vec<_>>()
+        });
+        let is_undone = random.bool();
+        let run = |has_savepoint: bool| -> (BTreeMap<_, _>, _) {
+            let (read_len, mut replies) = (Cell::new(0), Vec::new());
+            // Some of the commands do not fit.
+            let mut stored = Stored(b"stored", &read_len);
+            let mut overlay = Overlay::new(ReadCache::new(&mut stored), 400);
+            before.iter().for_each(|call| execute(call, &mut overlay, &mut replies));
+            if has_savepoint {
+                overlay.set_savepoint();
+            }
+            if has_savepoint || !is_undone {
+                inside.iter().for_each(|call| execute(call, &mut overlay, &mut Vec::new()));
+            }
+            overlay.end_savepoint(is_undone);
+            after.iter().for_each(|call| execute(call, &mut overlay, &mut replies));
+            (overlay.into_changes(), replies)
+        };
+        assert_eq!(run(true), run(false), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_script_whose_reply_would_pass_the_limit_is_undone() {
+    for (end, fits) in [
+        ("return 'abc'", true),
+        ("return 'abcd'", false),
+        ("return {1, 2}", false),
+        ("return {ok = 'abcd'}", false),
+        ("return {err = 'abcd'}", false),
+        ("error('abcd', 0)", false),
+    ] {
+        // The replies before it in a transaction. Pages of zeros take no memory.
+        let (read_len, mut out) = (Cell::new(0), vec![0; REPLY_LEN_MAX + 100]);
+        out.truncate(REPLY_LEN_MAX - 3);
+        let mut stored = Stored(b"", &read_len);
+        let mut overlay = Overlay::new(ReadCache::new(&mut stored), usize::MAX);
+        let source = format!("redis.call('del', 'k') {end}");
+        execute(&call_of(["eval", &source, "0"]), &mut overlay, &mut out);
+        let is_refused = out[REPLY_LEN_MAX - 3..].starts_with(b"-ERR a reply has at most");
+        assert_eq!((is_refused, overlay.into_changes().is_empty()), (!fits, !fits), "{end}");
+    }
+}
+
+fn reply_of(source: &str) -> String {
+    let (read_len, mut reply) = (Cell::new(0), Vec::new());
+    let mut stored = Stored(b"", &read_len);
+    let mut overlay = Overlay::new(ReadCache::new(&mut stored), usize::MAX);
+    execute(&call_of(["eval", source, "0"]), &mut overlay, &mut reply);
+    String::from_utf8(reply).unwrap()
+}
+
+/// Runs a script on a new thread with a small stack, and returns its reply.
+fn reply_on_small_stack(source: &str) -> String {
+    let ((sender, receiver), source) = (mpsc::channel(), source.to_owned());
+    let builder = thread::Builder::new().stack_size(32 * 1024);
+    builder.spawn(move || sender.send(reply_of(&source))).unwrap();
+    receiver.recv_timeout(Duration::from_secs(60)).expect("the script gets a state, and ends")
+}
+
+#[test]
+fn the_deepest_recursion_of_every_kind_needs_none_of_the_threads_stack() {
+    let overflows = [
+        "('x'):gsub('x', f)",
+        "('x'):gsub('x', setmetatable({}, {__index = f}))",
+        "table.sort({1, 2}, f)",
+        "table.foreach({1}, f)",
+        "error(select(2, pcall(f)), 0)",
+        "error(select(2, xpcall(f, tostring)), 0)",
+        "tostring(setmetatable({}, {__tostring = f}))",
+        "local _ = setmetatable({}, {__concat = f}) .. ''",
+        "f()",
+    ];
+    let overflows =
+        overflows.map(|call| (format!("local function f() {call} end f()"), "stack overflow"));
+    // The innermost of 185 calls does this.
+    let nested = "local t = {} for _ = 1, 999 do t = {t} end ";
+    let innermost = [
+        ("('a'):rep(1000):find(('a?'):rep(1000))", ":1\r\n"),
+        ("('a'):rep(1001):find(('a?'):rep(1001))", "pattern too complex"),
+        ("select(2, loadstring(('('):rep(300)))", "too many syntax levels"),
+        ("#cjson.decode(cjson.encode(t))", ":1\r\n"),
+        ("#cmsgpack.unpack(cmsgpack.pack(t))", ":1\r\n"),
+        ("t", "*1\r\n-ERR reached lua stack limit\r\n"),
+    ];
+    let innermost = innermost.map(|(value, reply)| {
+        let call = format!("if n == 185 then v = {value} else ('x'):gsub('x', f) end");
+        (
+            format!("{nested} local n, v = 0 local function f() n = n + 1 {call} end f() return v"),
+            reply,
+        )
+    });
+    let parsed = (format!("return {}", "{".repeat(300)), "too many syntax levels");
+    for (source, expected) in overflows.into_iter().chain(innermost).chain([parsed]) {
+        let reply = reply_on_small_stack(&source);
+        assert!(reply.contains(expected), "{source}: {reply}");
+    }
+}
+
+#[test]
+fn a_collection_that_begins_on_a_full_stack_leaves_the_state_usable_for_other_threads() {
+    // A table grows without starting a collection, so one is due when `rep` begins.
+    let source = "
+        local t, rep = {}, string.rep
+        local function grow() for n = 1, 2^14 do t[n] = n end return rep('x', 2) end
+        local deep = setmetatable({}, {})
+        getmetatable(deep).__index = function(_, n) return n == 0 and grow() or deep[n - 1] end
+        for depth = 190, 200 do
+            t = {}
+            collectgarbage()
+            pcall(function() return deep[depth] end)
+        end
+        return 1";
+    assert_eq!(reply_of(source), ":1\r\n");
+    assert_eq!(reply_on_small_stack("return 2"), ":2\r\n");
+}
+
+#[test]
+fn a_command_that_reaches_the_limit_of_changes_halfway_changes_nothing() {
+    let value = "v".repeat(2 * VALUE_LEN);
+    let keys: Vec<_> = (0..(512 << 20) / value.len()).map(|key| key.to_string()).collect();
+    let call = call_of(["mset"].into_iter().chain(keys.iter().flat_map(|key| [&**key, &value])));
+    let mut reply = Vec::new();
+    Request::of(call).run(&mut Stored(b"", &Cell::new(0)), &mut reply);
+    assert_eq!(reply, b"-ERR too many bytes change together\r\n");
+}
+
+#[test]
+fn a_script_cannot_choose_number_keys_that_collide_in_a_large_table() {
+    // Lua's own hash adds the two halves of a number, and takes the rest modulo the size less one.
+    // So these keys share one chain in a table of 2,048, which `pairs` meets in or against their order.
+    let source = "local t, last, near = {}, 0, 0
+        for i = 1, 1100 do t[2^52 + i * 2047] = i end
+        for _, i in pairs(t) do
+            if math.abs(i - last) == 1 then near = near + 1 end
+            last = i
+        end
+        return near";
+    let near_count: usize = reply_of(source).trim_matches([':', '\r', '\n']).parse().unwrap();
+    // Lua's own hash gives 1,095, and a seed about 40.
+    assert!(near_count < 200, "{near_count}");
+}
+
+#[test]
+fn a_scripts_seed_decides_only_its_own_calls_of_math_random() {
+    let draw = "return math.random(1e9)";
+    let [first, second] = [1, 2].map(|seed| {
+        crate::script::seed_random(seed);
+        let seeded = reply_of(&format!("math.randomseed(7) {draw}"));
+        (seeded, crate::script::random_index(1 << 30), reply_of(draw))
+    });
+    assert_eq!(first.0, second.0);
+    assert_ne!(first.1, second.1, "the position that SRANDMEMBER draws");
+    assert_ne!(first.2, second.2, "the next script");
+}
+
+#[test]
+fn a_missing_format_level_refuses_a_transaction_or_a_script_whole_r48() {
+    for command in ["rpush k2 x", "move k 1", "publish k x", "select 1"] {
+        let mut script = script_of(&["set k 1", command]);
+        script.cx.has_collections = false;
+        let cx = script.cx;
+        let step = |words: &str| Step::Call(Call { cx, ..call_of(words.split(' ')) });
+        let steps = vec![step("set k 1"), step(command)];
+        let transaction = Some(Box::new(Transaction { steps, watched: Vec::new() }));
+        let mut requests = vec![Request::new(script, None, Scope::Any(None))];
+        if command == "select 1" {
+            let select = Call { cx, ..call_of(command.split(' ')) };
+            assert!(Queue::default().push(&select).is_err_and(|error| error.contains("0.1.6")));
+        } else {
+            requests.push(Request::new(call_of(["exec"]), transaction, Scope::Any(None)));
+        }
+        for request in requests {
+            let mut reply = Vec::new();
+            request.run(&mut Stored(b"", &Cell::new(0)), &mut reply);
+            assert!(reply.starts_with(b"-") && reply.ends_with(b"on all servers\r\n"), "{command}");
+        }
+    }
+}
+
+#[test]
+fn a_forwarded_script_that_needs_a_transaction_and_cannot_have_one_changes_nothing_r48() {
+    let source = "redis.call('set', 'k', 1) redis.pcall('get', 'other')";
+    let mut reply = Vec::new();
+    Request::of(call_of(["eval", source, "1", "k"]))
+        .run(&mut Stored(b"", &Cell::new(0)), &mut reply);
+    assert!(reply.starts_with(b"-CROSSSLOT"));
+}

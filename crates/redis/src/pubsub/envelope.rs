@@ -1,0 +1,147 @@
+//! What others must hear of when a request is committed, and the envelope in which that travels
+//! with the reply to the client's own server.
+//!
+//! ```text
+//! >3  $ the reply   * { $ name } …   * { *4 $ kind  $ channel  $ payload  : place of its count, or -1 } …
+//! ```
+//!
+//! An envelope is a push of RESP3. No command or script can reply with one. It is forwarded and
+//! recorded like any reply (R47), so its messages survive a failover and leave once (R56).
+
+use resp::{Protocol, Reply, Writer, read_reply};
+
+use crate::call::count;
+use crate::pubsub::subscriptions::{Kind, Message};
+
+/// What `PUBLISH` replies while a request runs.
+pub(crate) const NO_COUNT: &[u8] = b":0\r\n";
+
+/// What others must hear of when a request is committed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Notice {
+    /// Clients that are blocked on the key of this name may find something.
+    Ready(Vec<u8>),
+    /// A message. If the reply has [`NO_COUNT`] for it, that is at `count_offset`.
+    Message { kind: Kind, channel: Vec<u8>, payload: Vec<u8>, count_offset: Option<usize> },
+}
+
+/// The notices of a request that has run.
+#[derive(Debug, Default)]
+pub struct Notices(pub(crate) Vec<Notice>);
+
+impl Notices {
+    /// Returns the request's reply, in an envelope if there are any.
+    #[must_use]
+    pub fn around(self, reply: Vec<u8>) -> Vec<u8> {
+        if self.0.is_empty() {
+            return reply;
+        }
+        let (mut names, mut messages) = (Vec::new(), Vec::new());
+        for notice in &self.0 {
+            match notice {
+                Notice::Ready(name) => names.push(name),
+                Notice::Message { kind, channel, payload, count_offset } => {
+                    messages.push(([kind.prefix(), channel, payload], count_offset));
+                }
+            }
+        }
+        names.sort_unstable();
+        names.dedup();
+        let mut envelope = Vec::with_capacity(reply.len() + 64);
+        let mut out = Writer::new(&mut envelope, Protocol::Resp3);
+        out.push(3);
+        out.bulk(reply);
+        out.array(names.len());
+        names.iter().for_each(|name| out.bulk(name));
+        out.array(messages.len());
+        for (words, count_offset) in messages {
+            out.array(4);
+            words.iter().for_each(|word| out.bulk(word));
+            out.integer(count_offset.map_or(-1, count));
+        }
+        envelope
+    }
+
+    /// Returns a reply without its envelope, unless that has messages. Hints may be lost.
+    #[must_use]
+    pub fn without_hints(reply: &[u8]) -> &[u8] {
+        Envelope::open(reply).filter(|it| it.messages.is_empty()).map_or(reply, |it| it.reply)
+    }
+}
+
+/// The contents of an envelope.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Envelope<'a> {
+    pub(crate) reply: &'a [u8],
+    pub(crate) names: Vec<&'a [u8]>,
+    pub(crate) messages: Vec<Message<'a>>,
+    /// For each message, where the reply has [`NO_COUNT`].
+    count_offsets: Vec<Option<usize>>,
+}
+
+impl<'a> Envelope<'a> {
+    /// Returns the contents, if this is an envelope.
+    #[inline]
+    pub(crate) fn open(bytes: &'a [u8]) -> Option<Self> {
+        bytes.starts_with(b">").then(|| Self::read(bytes))?
+    }
+
+    fn read(bytes: &'a [u8]) -> Option<Self> {
+        use Reply::{Array, Bulk, Integer};
+        let Ok(Some((Array(parts), _))) = read_reply(bytes) else { return None };
+        let [Bulk(reply), Array(names), Array(messages)] = &parts[..] else { return None };
+        let mut envelope = Self { reply, ..Self::default() };
+        for name in names {
+            let Bulk(name) = name else { return None };
+            envelope.names.push(name);
+        }
+        for message in messages {
+            let Array(words) = message else { return None };
+            let [Bulk(kind), Bulk(channel), Bulk(payload), Integer(offset)] = words[..] else {
+                return None;
+            };
+            envelope.messages.push(Message { kind: Kind::of_prefix(kind)?, channel, payload });
+            envelope.count_offsets.push(offset.try_into().ok());
+        }
+        Some(envelope)
+    }
+
+    /// Returns the reply, with the number of subscribers that each message has reached.
+    pub(crate) fn reply_with(&self, counts: Vec<i64>) -> Vec<u8> {
+        let (mut reply, mut start) = (Vec::with_capacity(self.reply.len()), 0);
+        let places = self.count_offsets.iter().zip(counts);
+        for (offset, count) in places.filter_map(|(offset, count)| Some(((*offset)?, count))) {
+            reply.extend_from_slice(self.reply.get(start..offset).unwrap_or_default());
+            Writer::new(&mut reply, Protocol::Resp2).integer(count);
+            start = offset + NO_COUNT.len();
+        }
+        reply.extend_from_slice(self.reply.get(start..).unwrap_or_default());
+        reply
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_envelope_gives_back_its_reply_with_counts_and_each_name_once() {
+        let message = |count_offset| Notice::Message {
+            kind: Kind::Shard,
+            channel: b"c".to_vec(),
+            payload: b"\r\n".to_vec(),
+            count_offset,
+        };
+        let ready = || Notice::Ready(b"k".to_vec());
+        let notices = vec![ready(), message(Some(4)), message(None), ready(), message(Some(12))];
+        let bytes = Notices(notices).around(b"*3\r\n:0\r\n:0\r\n:0\r\n".to_vec());
+        let envelope = Envelope::open(&bytes).unwrap();
+        assert_eq!(envelope.names, [b"k"]);
+        let sent = Message { kind: Kind::Shard, channel: b"c", payload: b"\r\n" };
+        assert_eq!(envelope.messages, [sent; 3]);
+        assert_eq!(envelope.reply_with(vec![10, 11, 12]), b"*3\r\n:10\r\n:0\r\n:12\r\n");
+        assert_eq!(Notices::without_hints(&bytes), bytes);
+        let hinted = Notices(vec![ready()]).around(b":1\r\n".to_vec());
+        assert_eq!(Notices::without_hints(&hinted), b":1\r\n");
+    }
+}

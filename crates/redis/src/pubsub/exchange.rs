@@ -1,0 +1,156 @@
+//! Brings messages and hints to the clients of all servers, and asks all servers about subscribers.
+//!
+//! | what a server sends to all others | their answers |
+//! |---|---|
+//! | `publish { <kind> <channel> <payload> } …` | an array: how many subscribers each message has reached |
+//! | `count <kind> <name> …` | an array: how many subscribers each name has |
+//! | `names <kind> <pattern>` | an array of the matching names that have subscribers |
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+
+use resp::{Arg, Protocol, Reply, Writer, read_reply};
+
+use crate::call::{Call, count};
+use crate::pubsub::envelope::Envelope;
+use crate::pubsub::subscriptions::{Kind, Message};
+use crate::server::Shared;
+
+const PUBLISH: &[u8] = b"publish";
+const COUNT: &[u8] = b"count";
+const NAMES: &[u8] = b"names";
+
+/// The other servers.
+pub trait Peers: fmt::Debug + Send + Sync {
+    /// Has each of them [hear](Shared::hear) these words, and returns the answers that come in time.
+    fn broadcast(&self, words: &[&[u8]], have_messages: bool) -> Vec<Vec<u8>>;
+
+    /// Has each of them hear soon that the key of this name is ready. It does not wait.
+    fn hint(&self, name: &[u8]);
+}
+
+/// The subscribers and blocked clients of all servers.
+#[derive(Debug)]
+pub struct Exchange {
+    shared: Arc<Shared>,
+    peers: Box<dyn Peers>,
+}
+
+fn items_of(answer: &[u8]) -> Vec<Reply<'_>> {
+    if let Ok(Some((Reply::Array(items), _))) = read_reply(answer) { items } else { Vec::new() }
+}
+
+/// Adds the numbers in each answer to `sums`.
+fn add_up(mut sums: Vec<i64>, answers: &[Vec<u8>]) -> Vec<i64> {
+    for answer in answers {
+        for (sum, item) in sums.iter_mut().zip(items_of(answer)) {
+            *sum = sum.saturating_add(if let Reply::Integer(count) = item { count } else { 0 });
+        }
+    }
+    sums
+}
+
+impl Exchange {
+    /// Returns that of a server.
+    #[must_use]
+    pub fn new(shared: &Arc<Shared>, peers: impl Peers + 'static) -> Self {
+        Self { shared: Arc::clone(shared), peers: Box::new(peers) }
+    }
+
+    /// Executes calls that were [accepted as messages](crate::Accepted::Message), and returns how
+    /// many subscribers each has reached.
+    pub fn publish<'c>(&self, calls: impl Iterator<Item = &'c Call<'c>>) -> Vec<i64> {
+        self.send(&calls.filter_map(Call::as_message).collect::<Vec<_>>())
+    }
+
+    /// Takes the final reply to a request, acts on its envelope, and returns the reply for the client.
+    /// `await_commit` waits until the request's changes are durable, and returns whether they are.
+    #[inline]
+    pub fn open<'r>(
+        &self,
+        reply: Cow<'r, [u8]>,
+        await_commit: impl FnOnce() -> bool,
+    ) -> Cow<'r, [u8]> {
+        let Some(envelope) = Envelope::open(&reply) else { return reply };
+        for name in &envelope.names {
+            self.shared.blocked.hint(name);
+            self.peers.hint(name);
+        }
+        let is_sent = !envelope.messages.is_empty()
+            && (mutant!("a message sent before its commit") || await_commit());
+        envelope.reply_with(if is_sent { self.send(&envelope.messages) } else { Vec::new() }).into()
+    }
+
+    fn send(&self, messages: &[Message<'_>]) -> Vec<i64> {
+        let words = messages.iter().flat_map(|it| [it.kind.prefix(), it.channel, it.payload]);
+        let own = self.shared.subscriptions.deliver(messages);
+        add_up(
+            own,
+            &self.peers.broadcast(&[PUBLISH].into_iter().chain(words).collect::<Vec<_>>(), true),
+        )
+    }
+
+    /// Returns how many subscribers each name has.
+    pub(crate) fn subscriber_counts(&self, kind: Kind, names: &[Arg<'_>]) -> Vec<i64> {
+        let words = [COUNT, kind.prefix()].into_iter().chain(names.iter().map(|name| &**name));
+        let answers = self.peers.broadcast(&words.collect::<Vec<_>>(), false);
+        add_up(self.shared.subscriber_counts(kind, names), &answers)
+    }
+
+    /// Returns the names that have subscribers and match a pattern.
+    pub(crate) fn names(&self, kind: Kind, pattern: &[u8]) -> BTreeSet<Vec<u8>> {
+        let answers = self.peers.broadcast(&[NAMES, kind.prefix(), pattern], false);
+        let items = answers.iter().flat_map(|answer| items_of(answer));
+        let theirs = items.filter_map(|it| if let Reply::Bulk(it) = it { Some(it) } else { None });
+        theirs.map(<[u8]>::to_vec).chain(self.shared.subscriptions.names(kind, pattern)).collect()
+    }
+}
+
+impl Shared {
+    /// Takes what another server has sent to all, and returns the answer. After a gap in its
+    /// messages all subscribers are disconnected, so that none waits for one of them (R56).
+    pub fn hear(&self, has_gap: bool, hints: &[Arg<'_>], words: &[Arg<'_>]) -> Vec<u8> {
+        let has_gap = has_gap && !mutant!("subscribers kept after a gap");
+        if has_gap && let count @ 1.. = self.subscriptions.disconnect_all() {
+            log::warn!(
+                "disconnected {count} subscribers, because messages of another server were lost"
+            );
+        }
+        hints.iter().for_each(|name| self.blocked.hint(name));
+        let mut answer = Vec::new();
+        let mut out = Writer::new(&mut answer, Protocol::Resp2);
+        if self.answer(words, &mut out).is_none() {
+            out.array(0);
+        }
+        answer
+    }
+
+    fn answer(&self, words: &[Arg<'_>], out: &mut Writer<'_>) -> Option<()> {
+        let (verb, rest) = words.split_first()?;
+        let counts = match (&**verb, rest) {
+            (PUBLISH, _) => {
+                let messages = rest.as_chunks().0.iter().map(|[kind, channel, payload]| {
+                    Some(Message { kind: Kind::of_prefix(kind)?, channel, payload })
+                });
+                self.subscriptions.deliver(&messages.collect::<Option<Vec<_>>>()?)
+            }
+            (COUNT, [kind, names @ ..]) => self.subscriber_counts(Kind::of_prefix(kind)?, names),
+            (NAMES, [kind, pattern]) => {
+                let names = self.subscriptions.names(Kind::of_prefix(kind)?, pattern);
+                out.array(names.len());
+                names.iter().for_each(|name| out.bulk(name));
+                return Some(());
+            }
+            _ => return None,
+        };
+        out.array(counts.len());
+        counts.into_iter().for_each(|count| out.integer(count));
+        Some(())
+    }
+
+    fn subscriber_counts(&self, kind: Kind, names: &[Arg<'_>]) -> Vec<i64> {
+        names.iter().map(|name| count(self.subscriptions.subscriber_count(kind, name))).collect()
+    }
+}

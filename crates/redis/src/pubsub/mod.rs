@@ -1,0 +1,16 @@
+//! Pub/sub: messages from publishers to the subscribers of all servers (R56).
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `subscriptions` | who has subscribed at this server, and the delivery to them |
+//! | `exchange` | brings messages and hints to all servers |
+//! | `envelope` | holds those of a request back until it is committed |
+//!
+//! **Owns** this server's subscriptions.
+//!
+//! **May call** `blocking/` to wake clients, and the [`Peers`](crate::Peers) and
+//! [`Outlet`](crate::Outlet) that the server gives it.
+
+pub(crate) mod envelope;
+pub(crate) mod exchange;
+pub(crate) mod subscriptions;

@@ -1,0 +1,58 @@
+//! Lua scripts: `EVAL` and its like.
+//!
+//! ```text
+//! source ─▶ a state of the pool compiles it once ─▶ runs on a Keyspace, which can undo its changes
+//!                                                    └─ redis.call ─▶ the same functions as for commands of clients
+//! ```
+//!
+//! Scripts are Lua 5.1 with its libraries `string`, `table` and `math`, and Redis's `cjson`,
+//! `cmsgpack`, `bit` and `struct`. They have no access to files, processes or the time, and share no
+//! variables. A script that runs longer than 100 ms of the processor, or needs more than 256 MiB,
+//! ends with an error, and nothing of it is done. It holds up all writes of the server meanwhile,
+//! and in a cluster its leases: so the time is short.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `source`, `run` | a script with its arguments; running it on a keyspace |
+//! | `pool`, `vm`, `prelude.lua` | the Lua states and their stacks; one state; its globals |
+//! | `deadline`, `limits` | the time of scripts; how a script is held to its limits |
+//! | `arguments`, `errors`, `values`, `tables` | what passes between Lua and Rust |
+//! | `string_library`, `pattern` | Lua's own functions, in versions that can be interrupted |
+//! | `cache`, `listings` | the scripts that a server knows; `KEYS` in scripts |
+//! | the others | the libraries `redis`, `cjson`, `cmsgpack`, `bit` and `struct` |
+//!
+//! **Owns** the Lua states and the cache of scripts.
+//!
+//! **May call** the keyspace of `execution/`, commands by their rows, and `connection/` for
+//! what a user may call.
+
+mod arguments;
+mod bit;
+pub(crate) mod cache;
+mod deadline;
+mod errors;
+mod json;
+mod json_encode;
+mod json_settings;
+mod limits;
+pub(crate) mod listings;
+mod msgpack;
+mod pattern;
+mod pool;
+mod random;
+mod redis_library;
+mod run;
+mod source;
+mod string_library;
+mod structs;
+mod tables;
+mod values;
+mod vm;
+
+pub use deadline::TIME_MAX as SHORT_RUN_MAX;
+pub(crate) use deadline::{is_over as is_time_over, share_time};
+pub(crate) use pool::take_turn_for;
+pub(crate) use random::{index_below as random_index, seed as seed_random};
+pub(crate) use run::check;
+pub(crate) use source::{Script, sha1_hex};
+pub(crate) use values::format_number;

@@ -1,0 +1,218 @@
+//! Scripts' library `redis`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use mlua::{Lua, LuaString, MultiValue, Table, Value};
+use resp::{Arg, Protocol, Reply, Writer, read_reply};
+use sha1::{Digest, Sha1};
+
+use super::arguments::{Arguments, function};
+use super::errors::error_reply;
+use super::limits::{self, TOO_LONG, WORK_LEN_MAX};
+use super::source::{Script, hex_of};
+use super::{deadline, values};
+use crate::call::{Call, CallContext, Failure, REDIS_VERSION};
+use crate::command::flag;
+use crate::execution::keyspace::{self, Guarded, Keyspace};
+
+/// The version of the protocol whose replies a script wants.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ScriptProtocol {
+    is_resp3: Arc<AtomicBool>,
+}
+
+impl ScriptProtocol {
+    pub(super) fn get(&self) -> Protocol {
+        if self.is_resp3.load(Ordering::Relaxed) { Protocol::Resp3 } else { Protocol::Resp2 }
+    }
+
+    pub(super) fn reset(&self) {
+        self.is_resp3.store(false, Ordering::Relaxed);
+    }
+}
+
+/// Returns the library without `call` and `pcall`, which depend on the script.
+pub(super) fn library(lua: &Lua, protocol: &ScriptProtocol) -> mlua::Result<Table> {
+    let redis = lua.create_table()?;
+    for (name, level) in
+        [("LOG_DEBUG", 0), ("LOG_VERBOSE", 1), ("LOG_NOTICE", 2), ("LOG_WARNING", 3)]
+    {
+        redis.set(name, level)?;
+    }
+    for (name, flags) in
+        [("REPL_NONE", 0), ("REPL_AOF", 1), ("REPL_SLAVE", 2), ("REPL_REPLICA", 2), ("REPL_ALL", 3)]
+    {
+        redis.set(name, flags)?;
+    }
+    redis.set("set_repl", function(lua, set_repl)?)?;
+    for (name, tag) in [("error_reply", "err"), ("status_reply", "ok")] {
+        redis.set(name, function(lua, move |lua, args| tagged(lua, &args, tag))?)?;
+    }
+    redis.set("sha1hex", function(lua, sha1hex)?)?;
+    let log = function(lua, |_, args| {
+        let text = args.text(2)?;
+        log::debug!("a script says: {}", text.to_string_lossy());
+        Ok(())
+    });
+    redis.set("log", log?)?;
+    redis.set("REDIS_VERSION", REDIS_VERSION)?;
+    let numbers = REDIS_VERSION.split('.').map(|number| number.parse::<u32>().unwrap_or_default());
+    redis.set("REDIS_VERSION_NUM", numbers.fold(0, |all, number| all << 8 | number))?;
+    redis.set("replicate_commands", function(lua, |_, _| Ok(true))?)?;
+    let is_resp3 = Arc::clone(&protocol.is_resp3);
+    let setresp = function(lua, move |lua, args| match args.c_long(1)? {
+        version @ (2 | 3) => {
+            is_resp3.store(version == 3, Ordering::Relaxed);
+            Ok(())
+        }
+        _ => Err(error_reply(lua, "ERR RESP version must be 2 or 3.")),
+    });
+    redis.set("setresp", setresp?)?;
+    Ok(redis)
+}
+
+/// `redis.set_repl`. Scripts use it to save work; here every write reaches all copies anyway.
+fn set_repl(lua: &Lua, args: Arguments<'_>) -> mlua::Result<()> {
+    match (args.count(), args.c_long(1).unwrap_or(0)) {
+        (1, 0..=3) => Ok(()),
+        (1, _) => Err(error_reply(
+            lua,
+            "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.",
+        )),
+        _ => Err(error_reply(lua, "ERR redis.set_repl() requires two arguments.")),
+    }
+}
+
+/// Returns the table that stands for an error or a status.
+fn tagged(lua: &Lua, args: &Arguments<'_>, tag: &str) -> mlua::Result<Table> {
+    let table = lua.create_table()?;
+    match (args.get(1), args.count()) {
+        (Some(Value::String(text)), 1) if tag == "err" => {
+            table.set(tag, lua.create_string(error_text(&text.as_bytes()))?)?;
+        }
+        (Some(Value::String(text)), 1) => table.set(tag, text)?,
+        _ => table.set("err", "ERR wrong number or type of arguments")?,
+    }
+    Ok(table)
+}
+
+/// An error reply begins with a word in capitals. A single word gets `ERR` before it.
+fn error_text(text: &[u8]) -> Vec<u8> {
+    match text.strip_prefix(b"-") {
+        Some(text) => text.to_vec(),
+        None if text.contains(&b' ') => text.to_vec(),
+        None => [b"ERR ", text].concat(),
+    }
+}
+
+fn sha1hex(lua: &Lua, args: Arguments<'_>) -> mlua::Result<String> {
+    let (Some(value), 1) = (args.get(1), args.count()) else {
+        return Err(error_reply(lua, "ERR wrong number of arguments"));
+    };
+    let text = lua.coerce_string(value.clone())?;
+    sha1_in_time(lua, text.as_ref().map(LuaString::as_bytes).as_deref().unwrap_or_default())
+}
+
+/// Returns the SHA-1 of a text as hexadecimal digits, unless the script's time ends before.
+pub(super) fn sha1_in_time(lua: &Lua, text: &[u8]) -> mlua::Result<String> {
+    let mut hash = Sha1::new();
+    for part in text.chunks(WORK_LEN_MAX) {
+        limits::check(lua)?;
+        hash.update(part);
+    }
+    Ok(hex_of(hash))
+}
+
+/// `redis.call`, or `redis.pcall` unless an error `is_raised`.
+pub(super) fn call(
+    lua: &Lua,
+    args: &Arguments<'_>,
+    (script, protocol): (&Script<'_>, Protocol),
+    keyspace: &mut dyn Keyspace,
+    is_raised: bool,
+) -> mlua::Result<Value> {
+    // One long text can be thousands of arguments, and one large value the value of as many keys.
+    let texts = args.all().iter().filter_map(Value::as_string);
+    limits::check_len(lua, texts.map(|text| text.as_bytes().len()).sum())?;
+    let check = |_: &[u8]| if deadline::is_over() { Err(TOO_LONG.into()) } else { Ok(()) };
+    let mut guarded = Guarded { keyspace, check, admit: &|_| Ok(()) };
+    let reply = execute(script, protocol, args.all(), &mut guarded);
+    limits::check_len(lua, reply.len())?;
+    match read_reply(&reply) {
+        Ok(Some((Reply::Error(text), _))) if is_raised => Err(error_reply(lua, text)),
+        Ok(Some((Reply::Array(items), _))) if reply.starts_with(b"~") => {
+            values::set_to_lua(lua, &items)
+        }
+        Ok(Some((reply, _))) => values::to_lua(lua, &reply, protocol),
+        Ok(None) => Ok(Value::Nil),
+        Err(_) => Err(mlua::Error::runtime("a reply cannot be read")),
+    }
+}
+
+/// Executes a command of a script, and returns its reply.
+fn execute(
+    script: &Script<'_>,
+    protocol: Protocol,
+    args: &MultiValue,
+    keyspace: &mut dyn Keyspace,
+) -> Vec<u8> {
+    let mut reply = Vec::new();
+    let cx = CallContext { protocol, database: script.database.get(), ..script.cx };
+    let call = call_of(args, cx).map_err(Failure::from);
+    let admitted = call.and_then(|call| keyspace.admit(&call).map(|()| call));
+    let refused: &str = match admitted {
+        Err(Failure(ref text)) => text,
+        Ok(call) if call.command.is(flag::NOSCRIPT) => {
+            "ERR This Redis command is not allowed from script"
+        }
+        Ok(call)
+            if script.is_read_only
+                && (call.command.is(flag::WRITE) || call.as_message().is_some()) =>
+        {
+            "ERR Write commands are not allowed from read-only scripts."
+        }
+        Ok(call)
+            if call.command.group.starts_with("stream") && matches!(call.wait(), Ok(Some(_))) =>
+        {
+            let name = call.arg(0).escape_ascii();
+            &format!("ERR {name} command is not allowed with BLOCK option from scripts")
+        }
+        Ok(call) if call.command.is(flag::LISTS) && script.listings.is_some() => {
+            match script.listings.and_then(|listings| listings.reply(&call)) {
+                Some(reply) => return reply,
+                None => "ERR the keys are not listed yet",
+            }
+        }
+        Ok(call) if call.command.is(flag::SELECTS) => {
+            let mut out = Writer::new(&mut reply, protocol);
+            let chosen = call.database(1).inspect_err(|failure| keyspace.note_failure(failure));
+            match chosen.map(|database| script.database.set(database)) {
+                Ok(()) => out.simple("OK"),
+                Err(Failure(text)) => out.error(text.as_bytes()),
+            }
+            return reply;
+        }
+        Ok(call) => {
+            keyspace::execute(&call, keyspace, &mut reply);
+            return reply;
+        }
+    };
+    Writer::new(&mut reply, protocol).error(refused);
+    reply
+}
+
+/// Returns a script's arguments as a command.
+fn call_of(args: &MultiValue, cx: CallContext) -> Result<Call<'static>, &'static str> {
+    let mut texts: Vec<Arg<'static>> = Vec::with_capacity(args.len());
+    for arg in args {
+        texts.push(match arg {
+            Value::String(text) => text.as_bytes().to_vec().into(),
+            #[allow(clippy::cast_precision_loss, reason = "it was a float")]
+            Value::Integer(number) => values::format_number(*number as f64).into_bytes().into(),
+            Value::Number(number) => values::format_number(*number).into_bytes().into(),
+            _ => return Err("ERR Lua redis lib command arguments must be strings or integers"),
+        });
+    }
+    Call::parse(texts, cx)
+}

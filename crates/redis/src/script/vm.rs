@@ -1,0 +1,282 @@
+//! A Lua state: it compiles scripts, keeps the recent ones, and runs them.
+
+use std::cell::RefCell;
+
+use lru::LruCache;
+use mlua::{Function, Lua, LuaOptions, LuaString, RegistryKey, StdLib, Table, Value};
+use resp::Writer;
+
+use super::arguments::{self, Arguments, function};
+use super::errors::{self, Caught, NO_MEMORY};
+use super::json_settings::Shared;
+use super::limits::{self, TOO_LONG};
+use super::redis_library::{self, ScriptProtocol};
+use super::source::Script;
+use super::{bit, deadline, json, msgpack, random, string_library, structs, values};
+use crate::execution::keyspace::Keyspace;
+
+/// Most compiled scripts of a state, and most bytes of their sources. The least recently used ones
+/// are compiled again when they are needed. A larger heap would slow all scripts down.
+const FUNCTION_COUNT_MAX: usize = 500;
+const SOURCES_LEN_MAX: usize = 1 << 20;
+
+/// The heap that a state may keep between scripts: this much, and so much for each byte of source.
+const IDLE_LEN_MAX: usize = 1 << 20;
+const IDLE_LEN_PER_BYTE: usize = 4;
+
+/// Why a script ended.
+#[derive(Debug)]
+pub(super) struct Stop {
+    pub(super) text: Vec<u8>,
+    /// Whether nothing of it counts.
+    pub(super) is_undone: bool,
+}
+
+impl Stop {
+    pub(super) fn undone(text: &str) -> Self {
+        Self { text: text.into(), is_undone: true }
+    }
+
+    fn no_memory() -> Self {
+        Self::undone("ERR the script needs too much memory, so nothing of it was done")
+    }
+}
+
+/// An error outside of the script's own code.
+impl From<mlua::Error> for Stop {
+    fn from(error: mlua::Error) -> Self {
+        match errors::text_of(&error) {
+            _ if deadline::is_over() => Self::undone(TOO_LONG),
+            text if text == NO_MEMORY => Self::no_memory(),
+            text => Self::undone(&format!("ERR {text}, so nothing of the script was done")),
+        }
+    }
+}
+
+/// A Lua state.
+pub(super) struct Vm {
+    /// The table behind the globals.
+    base: Table,
+    /// The globals and the libraries as scripts see them.
+    shared: Vec<Table>,
+    /// The table behind `redis`.
+    redis: Table,
+    compile: Function,
+    pcall: Function,
+    /// What the script has chosen for `cjson`.
+    json_settings: Shared,
+    protocol: ScriptProtocol,
+    /// Compiled scripts with the lengths of their sources, by their hashes. They are in the
+    /// registry, because Rust can hold only 8,000 values and `redis.call` may need nearly all.
+    functions: LruCache<String, (RegistryKey, usize)>,
+    sources_len: usize,
+    lua: Lua,
+}
+
+/// Returns the functions that only the prelude calls.
+fn host_functions(lua: &Lua) -> mlua::Result<Table> {
+    let host = lua.create_table()?;
+    host.set("check", lua.create_function(|lua, ()| limits::check(lua))?)?;
+    host.set("after_collection", lua.create_function(|lua, ()| limits::after_collection(lua))?)?;
+    host.set("random", lua.create_function(|_, ()| Ok(random::next()))?)?;
+    let seed = |_: &Lua, seed: f64| {
+        random::seed_script(Some(seed.to_bits()));
+        Ok(())
+    };
+    host.set("seed", lua.create_function(seed)?)?;
+    let is_lua = |_: &Lua, work: Function| Ok(work.info().what != "C");
+    host.set("is_lua", lua.create_function(is_lua)?)?;
+    let first = |args: &Arguments<'_>| args.get(1).cloned().unwrap_or(Value::Nil);
+    host.set(
+        "catch",
+        function(lua, move |lua, args| Ok(errors::catch(lua, first(&args))?.value))?,
+    )?;
+    for (name, error) in
+        [("throw", errors::throw as fn(&Lua, _) -> _), ("relocate", errors::relocated)]
+    {
+        host.set(name, function(lua, move |lua, args| Err::<(), _>(error(lua, first(&args))))?)?;
+    }
+    let raise =
+        function(lua, |lua, args| Err::<(), _>(errors::error_reply(lua, args.text(1)?.as_bytes())));
+    host.set("raise", raise?)?;
+    Ok(host)
+}
+
+impl Vm {
+    pub(super) fn new() -> mlua::Result<Self> {
+        let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH;
+        let lua = Lua::new_with(libraries, LuaOptions::default())?;
+        limits::start(&lua)?;
+        arguments::prepare(&lua)?;
+        string_library::install(&lua, &lua.globals().get("string")?, &lua.globals().get("math")?)?;
+        let (json_settings, protocol) = (Shared::default(), ScriptProtocol::default());
+        let (host, redis) = (host_functions(&lua)?, redis_library::library(&lua, &protocol)?);
+        host.set("redis", &redis)?;
+        host.set("cjson", json::library(&lua, &json_settings)?)?;
+        host.set("cmsgpack", msgpack::library(&lua)?)?;
+        host.set("bit", bit::library(&lua)?)?;
+        host.set("struct", structs::library(&lua)?)?;
+        let prelude = errors::load_own(&lua, include_str!("prelude.lua"));
+        let (base, shared, compile, pcall) = prelude.call(host)?;
+        let (functions, sources_len) = (LruCache::unbounded(), 0);
+        Ok(Self {
+            base,
+            shared,
+            redis,
+            compile,
+            pcall,
+            json_settings,
+            protocol,
+            functions,
+            sources_len,
+            lua,
+        })
+    }
+
+    /// Returns a script's function, with the script's hash.
+    pub(super) fn compiled(
+        &mut self,
+        source: &[u8],
+        sha: Option<&str>,
+    ) -> Result<(Function, String), Stop> {
+        limits::start(&self.lua)?;
+        let sha = sha.map_or_else(
+            || redis_library::sha1_in_time(&self.lua, source),
+            |sha| Ok(sha.to_owned()),
+        )?;
+        if let Some((key, _)) = self.functions.get(&sha) {
+            return Ok((self.lua.registry_value(key)?, sha));
+        }
+        let function = match self.compile.call((self.lua.create_string(source)?, "@user_script"))? {
+            (Some(function), _) => function,
+            (None::<Function>, text) => return Err(syntax_error(text)),
+        };
+        let key = self.lua.create_registry_value(&function)?;
+        self.sources_len += source.len();
+        while (self.functions.len() >= FUNCTION_COUNT_MAX || self.sources_len > SOURCES_LEN_MAX)
+            && let Some((_, (old, len))) = self.functions.pop_lru()
+        {
+            self.sources_len -= len;
+            self.lua.remove_registry_value(old)?;
+        }
+        self.functions.put(sha.clone(), (key, source.len()));
+        Ok((function, sha))
+    }
+
+    /// Runs a script and appends its reply.
+    pub(super) fn run(
+        &mut self,
+        script: &Script<'_>,
+        keyspace: &mut dyn Keyspace,
+        out: &mut Vec<u8>,
+    ) -> Result<(), Stop> {
+        let (function, sha) = self.compiled(script.source, script.sha)?;
+        self.set_arguments(script)?;
+        random::seed_script(None);
+        let keyspace = RefCell::new(keyspace);
+        let (is_done, value): (bool, Value) = self.lua.scope(|scope| {
+            for (name, is_raised) in [("call", true), ("pcall", false)] {
+                let (keyspace, protocol) = (&keyspace, &self.protocol);
+                let call = scope.create_function(move |lua, args| {
+                    let args = Arguments::new(lua, args)?;
+                    let keyspace = &mut **keyspace.borrow_mut();
+                    redis_library::call(lua, &args, (script, protocol.get()), keyspace, is_raised)
+                })?;
+                self.redis.raw_set(name, call)?;
+            }
+            self.pcall.call(function)
+        })?;
+        if !is_done {
+            return Err(self.failure(value, &sha, out.len())?);
+        }
+        let mut writer = Writer::new(out, script.cx.protocol);
+        Ok(values::write(&self.lua, &value, self.protocol.get(), &mut writer, 0)?)
+    }
+
+    fn set_arguments(&self, script: &Script<'_>) -> mlua::Result<()> {
+        for (name, texts) in [("KEYS", script.keys), ("ARGV", script.args)] {
+            let table = self.lua.create_table()?;
+            for (index, text) in texts.iter().enumerate() {
+                limits::check(&self.lua)?;
+                table.raw_set(index + 1, self.lua.create_string(text)?)?;
+            }
+            self.base.raw_set(name, table)?;
+        }
+        limits::start(&self.lua)
+    }
+
+    /// Returns the error reply of a script that failed. `written_len` bytes of replies precede it.
+    fn failure(&self, cause: Value, sha: &str, written_len: usize) -> mlua::Result<Stop> {
+        let Caught { value, reply_line } = errors::catch(&self.lua, cause)?;
+        let text = match value {
+            Value::String(text) => text,
+            // This may run the value's `__tostring`.
+            value => match self.pcall.call((self.base.raw_get::<Value>("tostring")?, value))? {
+                (true, Value::String(text)) => text,
+                _ => self.lua.create_string("the script's error has no text")?,
+            },
+        };
+        let text = &*text.as_bytes();
+        if text == NO_MEMORY.as_bytes() {
+            return Ok(Stop::no_memory());
+        }
+        values::check_reply_len(written_len + text.len())?;
+        let line = reply_line.or_else(|| line_of(text));
+        let at = line.map_or(String::new(), |line| format!(", on @user_script:{line}"));
+        let prefix = if reply_line.is_some() { "" } else { "ERR " };
+        let text = [prefix.as_bytes(), text, format!(" script: {sha}{at}.").as_bytes()].concat();
+        Ok(Stop { text, is_undone: false })
+    }
+
+    /// Removes what a script has left. Returns the state, unless it stays larger than it should.
+    pub(super) fn tidied(self) -> Option<Self> {
+        self.protocol.reset();
+        self.json_settings.reset();
+        // The next script may be another user's. What this one left by `rawset` must not run there.
+        self.shared.iter().try_for_each(Table::clear).ok()?;
+        let len_max = IDLE_LEN_MAX + IDLE_LEN_PER_BYTE * self.sources_len;
+        // Up to half of the heap is garbage that waits for the next collection.
+        if self.lua.used_memory() <= 2 * len_max {
+            return Some(self);
+        }
+        ["KEYS", "ARGV"].into_iter().try_for_each(|name| self.base.raw_set(name, false)).ok()?;
+        self.lua.gc_collect().ok()?;
+        (self.lua.used_memory() <= len_max).then_some(self)
+    }
+}
+
+fn syntax_error(text: Option<LuaString>) -> Stop {
+    match text.map(|text| text.to_string_lossy()).unwrap_or_default() {
+        text if text == NO_MEMORY => Stop::no_memory(),
+        text => Stop::undone(&format!("ERR Error compiling script (new function): {text}")),
+    }
+}
+
+/// Returns the line that the text of an error begins with.
+fn line_of(text: &[u8]) -> Option<usize> {
+    let rest = text.strip_prefix(b"user_script:")?;
+    resp::parse_integer(rest.get(..memchr::memchr(b':', rest)?)?)?.try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_script_evicts_only_the_least_recently_used_function() {
+        let mut vm = Vm::new().unwrap();
+        let source = |number: usize| format!("return {number}").into_bytes();
+        let (hot, _) = vm.compiled(b"return 'hot'", None).unwrap();
+        for number in 0..3 * FUNCTION_COUNT_MAX {
+            vm.compiled(&source(number), None).unwrap();
+            assert_eq!(vm.compiled(b"return 'hot'", None).unwrap().0, hot, "it was compiled again");
+            assert_eq!(vm.functions.len(), FUNCTION_COUNT_MAX.min(number + 2));
+            vm = vm.tidied().unwrap();
+        }
+        let large = vec![b' '; SOURCES_LEN_MAX - b"return 'hot'".len()];
+        vm.compiled(&large, None).unwrap();
+        assert_eq!((vm.functions.len(), vm.sources_len), (2, SOURCES_LEN_MAX));
+        vm.compiled(b" ", None).unwrap();
+        assert_eq!((vm.functions.len(), vm.sources_len), (2, large.len() + 1));
+    }
+}

@@ -1,0 +1,19 @@
+//! The data types of Redis as records: what is stored, whichever command asks.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `collection` | opens a key's head, and saves it with the changed pages |
+//! | `tree/` | the B-tree in those pages. A list is such a tree and nothing more |
+//! | `members`, `scores` | hashes, sets and sorted sets |
+//! | `stream/` | streams and their groups |
+//!
+//! **Owns** the stored form of all collections.
+//!
+//! **May call** the keyspace of `execution/`, and `pubsub/` to leave a hint for blocked clients. It
+//! knows no command.
+
+pub(crate) mod collection;
+pub(crate) mod members;
+pub(crate) mod scores;
+pub(crate) mod stream;
+pub(crate) mod tree;

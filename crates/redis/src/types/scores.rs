@@ -1,0 +1,72 @@
+//! The scores of sorted sets.
+//!
+//! A score is stored as the 8 bytes of its float, with the sign bit flipped, and all other bits too if
+//! it is negative. So bytes sort as numbers do. -0 is stored as 0.
+
+use std::ops::Range;
+
+use super::collection::Collection;
+use super::members::{COMPACT_ITEM_LEN_MAX, LARGE, hashed, number_in, parts};
+use super::tree::Order;
+
+const SIGN: u64 = 1 << 63;
+
+/// Most members of a compact sorted set.
+const COMPACT_COUNT_MAX: usize = 128;
+
+/// Returns the bytes of a score. Those of -0 sort before those of 0.
+pub(crate) fn encode(score: f64) -> [u8; 8] {
+    let bits = score.to_bits();
+    (if bits & SIGN == 0 { bits | SIGN } else { !bits }).to_be_bytes()
+}
+
+/// Returns the bytes under which a score is stored.
+fn stored(score: f64) -> [u8; 8] {
+    encode(if score == 0.0 { 0.0 } else { score })
+}
+
+/// Returns the score in a member's value. A member of a plain set has none, and counts as 1.
+pub(crate) fn decode(value: &[u8]) -> f64 {
+    match number_in(value) {
+        _ if value.is_empty() => 1.0,
+        bits @ SIGN.. => f64::from_bits(bits ^ SIGN),
+        bits => f64::from_bits(!bits),
+    }
+}
+
+impl Collection<'_> {
+    /// Returns a member's score.
+    pub(crate) fn score_of(&self, member: &[u8]) -> Option<f64> {
+        self.value_of(member).as_deref().map(decode)
+    }
+
+    /// Adds a member to a sorted set, or changes its score.
+    pub(crate) fn put_score(&mut self, member: &[u8], score: f64) {
+        let score = stored(score);
+        if let Some(old) = self.second.put(&hashed(member), &score) {
+            self.main.remove(&[&old, member].concat());
+        }
+        self.main.put(&[&score, member].concat(), &[]);
+        if self.len() > COMPACT_COUNT_MAX || member.len() > COMPACT_ITEM_LEN_MAX {
+            self.meta = LARGE.to_vec();
+        }
+    }
+
+    /// Returns how many members of a sorted set come before this one, if it has this score.
+    pub(crate) fn rank_of(&self, member: &[u8], score: f64) -> usize {
+        self.main.find(&[&stored(score), member].concat()).0
+    }
+
+    /// Returns the member of a sorted set at a position, with its score.
+    pub(crate) fn scored_at(&self, rank: usize) -> Option<(Vec<u8>, f64)> {
+        self.members(rank..rank + 1).pop().map(|(member, score)| (member, decode(&score)))
+    }
+
+    /// Removes the members of a sorted set at some positions.
+    pub(crate) fn remove_ranks(&mut self, ranks: Range<usize>) {
+        self.main.each(ranks.clone(), Order::Ascending, |key, _| {
+            self.second.remove(&hashed(parts(key, size_of::<f64>()).1));
+        });
+        self.main.remove_range(ranks);
+    }
+}

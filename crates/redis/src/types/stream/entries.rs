@@ -1,0 +1,129 @@
+//! A stream that is open: its entries, and the numbers in its head.
+
+use std::ops::{Range, RangeInclusive};
+
+use resp::Writer;
+
+use super::id::Id;
+use crate::call::{Failure, Outcome};
+use crate::types::collection::{Collection, Database, Kind};
+use crate::types::tree::{Order, Tree, put_number, take_bytes, take_number};
+
+/// A stream.
+pub(crate) struct Stream<'d> {
+    pub(crate) trees: Collection<'d>,
+    /// Whether its key has a value, or gets one when it is saved.
+    pub(crate) exists: bool,
+    pub(crate) last_id: Id,
+    /// The highest id that `XDEL` has deleted.
+    pub(crate) deleted_id: Id,
+    pub(crate) added_count: u64,
+    /// Rises when a group changes so that its blocked readers must look again.
+    pub(crate) wake_count: u64,
+}
+
+/// The numbers from which a group's progress is estimated.
+#[derive(Clone, Copy)]
+pub(crate) struct Extent {
+    /// The id of the first entry; the lowest id if there is none.
+    pub(crate) first_id: Id,
+    last_id: Id,
+    deleted_id: Id,
+    count: u64,
+    added_count: u64,
+}
+
+impl<'d> Stream<'d> {
+    pub(crate) fn open(db: &'d Database<'_>, key: &[u8]) -> Outcome<Self> {
+        let trees = db.open(key, Kind::Stream)?;
+        let meta = &mut &trees.meta[..];
+        let [last_id, deleted_id] = [(); 2].map(|()| Id::take(meta));
+        let [added_count, wake_count] = [(); 2].map(|()| take_number(meta).unwrap_or(0));
+        Ok(Self { exists: trees.exists(), trees, last_id, deleted_id, added_count, wake_count })
+    }
+
+    pub(crate) fn open_existing(db: &'d Database<'_>, key: &[u8]) -> Outcome<Self> {
+        Some(Self::open(db, key)?).filter(|it| it.exists).ok_or(Failure::from("ERR no such key"))
+    }
+
+    pub(crate) fn save(mut self, db: &Database<'_>) -> Outcome<()> {
+        if self.exists {
+            self.trees.meta = [self.last_id, self.deleted_id].map(Id::to_bytes).concat();
+            put_number(self.added_count, &mut self.trees.meta);
+            put_number(self.wake_count, &mut self.trees.meta);
+        }
+        db.save(self.trees)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.trees.len()
+    }
+
+    pub(crate) fn id_at(&self, index: usize) -> Option<Id> {
+        self.trees.main.at(index).map(|(key, _)| Id::ending(&key))
+    }
+
+    pub(crate) fn fields_of(&self, id: Id) -> Option<Vec<u8>> {
+        self.trees.main.find(&id.to_bytes()).1
+    }
+
+    /// Returns the positions of the first `count` entries after an id.
+    pub(crate) fn after(&self, id: Id, count: usize) -> Range<usize> {
+        let start = id.next().filter(|_| id < self.last_id);
+        start.map_or(0..0, |start| first(between(&self.trees.main, &[], start..=Id::MAX), count))
+    }
+
+    /// Writes an array of entries.
+    pub(crate) fn write_entries(&self, range: Range<usize>, order: Order, out: &mut Writer<'_>) {
+        out.array(range.len());
+        self.trees.main.each(range, order, |key, it| write_entry(Id::ending(key), Some(it), out));
+    }
+
+    pub(crate) fn extent(&self) -> Extent {
+        let Self { last_id, deleted_id, added_count, .. } = *self;
+        let first_id = self.id_at(0).unwrap_or_default();
+        Extent { first_id, last_id, deleted_id, count: self.len() as u64, added_count }
+    }
+}
+
+impl Extent {
+    /// Returns whether an entry from this id on may have been deleted from the middle of the stream.
+    pub(crate) fn has_gap_from(self, id: Id) -> bool {
+        self.count > 0 && self.deleted_id > Id::MIN && self.deleted_id >= self.first_id.max(id)
+    }
+
+    /// Returns how many entries were ever added up to an id, if that is known.
+    pub(crate) fn added_up_to(self, id: Id) -> Option<u64> {
+        if self.added_count == 0 || id == self.last_id || self.count == 0 && id < self.last_id {
+            return Some(self.added_count);
+        }
+        let is_known = id < self.last_id && id <= self.first_id && !self.has_gap_from(Id::MIN);
+        is_known
+            .then(|| self.added_count.saturating_sub(self.count) + u64::from(id == self.first_id))
+    }
+}
+
+/// Returns the positions of the keys that are a prefix and one of these ids.
+pub(crate) fn between(tree: &Tree<'_>, prefix: &[u8], ids: RangeInclusive<Id>) -> Range<usize> {
+    let find = |id: &Id| tree.find(&[prefix, &id.to_bytes()].concat());
+    let (start, (end, last)) = (find(ids.start()).0, find(ids.end()));
+    start..(end + usize::from(last.is_some())).max(start)
+}
+
+/// Returns the first `count` positions of a range.
+pub(crate) fn first(range: Range<usize>, count: usize) -> Range<usize> {
+    range.start..range.start + range.len().min(count)
+}
+
+/// Writes an entry. One that was deleted has no fields.
+pub(crate) fn write_entry(id: Id, fields: Option<&[u8]>, out: &mut Writer<'_>) {
+    out.array(2);
+    id.write(out);
+    let Some(fields) = fields else { return out.null_array() };
+    let items = || {
+        let mut rest = fields;
+        std::iter::from_fn(move || take_bytes(&mut rest))
+    };
+    out.array(items().count());
+    items().for_each(|item| out.bulk(item));
+}

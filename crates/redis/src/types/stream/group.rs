@@ -1,0 +1,216 @@
+//! The groups of a stream, their consumers and their pending entries.
+
+use std::ops::{Range, RangeInclusive};
+
+use super::id::Id;
+use crate::call::Outcome;
+use crate::types::stream::entries::{Extent, Stream, between};
+use crate::types::tree::{Order, put_bytes, put_number, take_number};
+
+/// Longest name of a group or a consumer. Each pending entry has both.
+pub(crate) const NAME_LEN_MAX: usize = 1024;
+
+const CONSUMER: u8 = b'c';
+const GROUP: u8 = b'g';
+const OWNED: u8 = b'o';
+const PENDING: u8 = b'p';
+
+/// A group.
+#[derive(Clone, Debug)]
+pub(crate) struct Group {
+    pub(crate) name: Vec<u8>,
+    /// The last entry that was delivered.
+    pub(crate) last_id: Id,
+    /// How many entries were added up to that one, if it is known.
+    pub(crate) read_count: Option<u64>,
+}
+
+/// An entry that was delivered and not acknowledged.
+#[derive(Clone, Debug)]
+pub(crate) struct Pending {
+    pub(crate) id: Id,
+    pub(crate) delivered_at_ms: u64,
+    pub(crate) delivery_count: u64,
+    pub(crate) consumer: Vec<u8>,
+}
+
+impl Group {
+    fn parse(name: &[u8], mut value: &[u8]) -> Self {
+        let (last_id, read_count) = (Id::take(&mut value), take_number(&mut value));
+        Self { name: name.to_vec(), last_id, read_count }
+    }
+
+    fn key(&self, tag: u8, rest: &[u8]) -> Vec<u8> {
+        let mut key = vec![tag];
+        put_bytes(&self.name, &mut key);
+        key.extend_from_slice(rest);
+        key
+    }
+
+    /// Returns what stands before the ids of its pending entries, or of those of one consumer.
+    fn prefix(&self, consumer: Option<&[u8]>) -> Vec<u8> {
+        let mut prefix = self.key(consumer.map_or(PENDING, |_| OWNED), &[]);
+        consumer.inspect(|consumer| put_bytes(consumer, &mut prefix));
+        prefix
+    }
+
+    fn pending_key(&self, consumer: Option<&[u8]>, id: Id) -> Vec<u8> {
+        [&self.prefix(consumer)[..], &id.to_bytes()].concat()
+    }
+
+    /// Returns how many entries it has read, unless a deletion from `id` on has spoilt the count.
+    pub(crate) fn exact_read_count(&self, extent: Extent, id: Id) -> Option<u64> {
+        self.read_count.filter(|_| !extent.has_gap_from(id))
+    }
+}
+
+impl Pending {
+    fn parse(id: Id, mut value: &[u8]) -> Self {
+        let [delivered_at_ms, delivery_count] =
+            [(); 2].map(|()| take_number(&mut value).unwrap_or(0));
+        Self { id, delivered_at_ms, delivery_count, consumer: value.to_vec() }
+    }
+
+    pub(crate) fn idle_ms(&self, now_ms: u64) -> u64 {
+        now_ms.saturating_sub(self.delivered_at_ms)
+    }
+}
+
+fn check_name(name: &[u8]) -> Outcome<()> {
+    let error = || format!("ERR a group or consumer name has at most {NAME_LEN_MAX} bytes").into();
+    if name.len() > NAME_LEN_MAX { Err(error()) } else { Ok(()) }
+}
+
+impl Stream<'_> {
+    /// Returns the positions of the keys in `second` that begin with a prefix.
+    fn under(&self, prefix: &[u8]) -> Range<usize> {
+        let mut above = prefix.to_vec();
+        while above.pop_if(|byte| *byte == u8::MAX).is_some() {}
+        above.last_mut().into_iter().for_each(|byte| *byte += 1);
+        self.trees.second.find(prefix).0..self.trees.second.find(&above).0
+    }
+
+    /// Returns what `read` makes of each key under a prefix, without the prefix, and its value.
+    fn all_under<T>(&self, prefix: &[u8], read: impl Fn(&[u8], &[u8]) -> T) -> Vec<T> {
+        let mut all = Vec::new();
+        self.trees.second.each(self.under(prefix), Order::Ascending, |key, value| {
+            all.push(read(key.strip_prefix(prefix).unwrap_or_default(), value));
+        });
+        all
+    }
+
+    pub(crate) fn group(&self, name: &[u8]) -> Option<Group> {
+        self.trees.second.find(&[&[GROUP], name].concat()).1.map(|value| Group::parse(name, &value))
+    }
+
+    pub(crate) fn groups(&self) -> Vec<Group> {
+        self.all_under(&[GROUP], Group::parse)
+    }
+
+    pub(crate) fn group_count(&self) -> usize {
+        self.under(&[GROUP]).len()
+    }
+
+    pub(crate) fn put_group(&mut self, group: &Group) -> Outcome<()> {
+        check_name(&group.name)?;
+        let mut value = group.last_id.to_bytes().to_vec();
+        group.read_count.inspect(|count| put_number(*count, &mut value));
+        self.trees.second.put(&[&[GROUP], &group.name[..]].concat(), &value);
+        Ok(())
+    }
+
+    pub(crate) fn remove_group(&mut self, group: &Group) {
+        self.trees.second.remove(&[&[GROUP], &group.name[..]].concat());
+        for tag in [CONSUMER, OWNED, PENDING] {
+            self.trees.second.remove_range(self.under(&group.key(tag, &[])));
+        }
+    }
+
+    /// Returns the names of a group's consumers, and when each was last seen.
+    pub(crate) fn consumers(&self, group: &Group) -> Vec<(Vec<u8>, u64)> {
+        self.all_under(&group.key(CONSUMER, &[]), |name, mut value| {
+            (name.to_vec(), take_number(&mut value).unwrap_or(0))
+        })
+    }
+
+    pub(crate) fn consumer_count(&self, group: &Group) -> usize {
+        self.under(&group.key(CONSUMER, &[])).len()
+    }
+
+    pub(crate) fn has_consumer(&self, group: &Group, name: &[u8]) -> bool {
+        self.trees.second.find(&group.key(CONSUMER, name)).1.is_some()
+    }
+
+    /// Notes that a consumer is seen now. It may be new.
+    pub(crate) fn see_consumer(&mut self, group: &Group, name: &[u8], now_ms: u64) -> Outcome<()> {
+        check_name(name)?;
+        let mut value = Vec::new();
+        put_number(now_ms, &mut value);
+        self.trees.second.put(&group.key(CONSUMER, name), &value);
+        Ok(())
+    }
+
+    /// Removes a consumer and its pending entries, and returns their number.
+    pub(crate) fn remove_consumer(&mut self, group: &Group, name: &[u8]) -> usize {
+        let prefix = group.prefix(Some(name));
+        let ids = self.all_under(&prefix, |id, _| Id::ending(id));
+        self.trees.second.remove_range(self.under(&prefix));
+        self.trees.second.remove(&group.key(CONSUMER, name));
+        for id in &ids {
+            self.trees.second.remove(&group.pending_key(None, *id));
+        }
+        ids.len()
+    }
+
+    /// Returns the positions of a group's pending entries with these ids, or of those of one consumer.
+    pub(crate) fn pending_between(
+        &self,
+        (group, consumer): (&Group, Option<&[u8]>),
+        ids: RangeInclusive<Id>,
+    ) -> Range<usize> {
+        between(&self.trees.second, &group.prefix(consumer), ids)
+    }
+
+    /// Does the same for all ids.
+    pub(crate) fn all_pending(&self, group: &Group, consumer: Option<&[u8]>) -> Range<usize> {
+        self.pending_between((group, consumer), Id::MIN..=Id::MAX)
+    }
+
+    /// Returns the pending entries at such positions.
+    pub(crate) fn pending_at(&self, group: &Group, positions: Range<usize>) -> Vec<Pending> {
+        let mut all = Vec::new();
+        self.trees.second.each(positions, Order::Ascending, |key, value| match value {
+            [] => all.extend(self.pending(group, Id::ending(key))),
+            _ => all.push(Pending::parse(Id::ending(key), value)),
+        });
+        all
+    }
+
+    pub(crate) fn pending(&self, group: &Group, id: Id) -> Option<Pending> {
+        self.trees.second.find(&group.pending_key(None, id)).1.map(|it| Pending::parse(id, &it))
+    }
+
+    /// Stores a pending entry, and takes it from any other consumer.
+    pub(crate) fn put_pending(&mut self, group: &Group, pending: &Pending) {
+        let (Pending { id, consumer, .. }, mut value) = (pending, Vec::new());
+        put_number(pending.delivered_at_ms, &mut value);
+        put_number(pending.delivery_count, &mut value);
+        value.extend_from_slice(consumer);
+        let old = self.trees.second.put(&group.pending_key(None, *id), &value);
+        let old_consumer = old.map(|old| Pending::parse(*id, &old).consumer);
+        if old_consumer.as_ref() != Some(consumer) {
+            old_consumer
+                .and_then(|it| self.trees.second.remove(&group.pending_key(Some(&it), *id)));
+            self.trees.second.put(&group.pending_key(Some(consumer), *id), &[]);
+        }
+    }
+
+    /// Removes a pending entry, and returns whether there was one.
+    pub(crate) fn remove_pending(&mut self, group: &Group, id: Id) -> bool {
+        let Some(old) = self.trees.second.remove(&group.pending_key(None, id)) else {
+            return false;
+        };
+        self.trees.second.remove(&group.pending_key(Some(&Pending::parse(id, &old).consumer), id));
+        true
+    }
+}
