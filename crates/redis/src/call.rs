@@ -6,9 +6,10 @@ use std::sync::Arc;
 use bitcask::reserved::DATABASE_PREFIX_LEN;
 use resp::{Arg, Protocol, Writer, parse_integer};
 
-use crate::command::{Command, Run, Wait, flag};
+use crate::command::{Command, Run, Wait};
 use crate::execution::change::{Change, Current};
 use crate::execution::run_time::RunTime;
+use crate::flag::Flag;
 use crate::script::listings::{self, Listings};
 use crate::table;
 use crate::types::collection::LEAF_LEN_MAX;
@@ -227,7 +228,7 @@ impl<'a> Call<'a> {
         if !command.has_right_arity(arg_count) {
             return Err("ERR Wrong number of args calling Redis command from script");
         }
-        if command.is(flag::SUB) {
+        if command.is(Flag::Sub) {
             args.remove(0);
         }
         Ok(Self { command, args, cx, script: None })
@@ -296,7 +297,7 @@ impl<'a> Call<'a> {
     /// Returns whether it runs a script.
     #[inline]
     pub(crate) fn is_script(&self) -> bool {
-        self.command.is(flag::SCRIPT)
+        self.command.is(Flag::Script)
     }
 
     /// Returns the source of its script; for other commands, argument 1.
@@ -361,7 +362,7 @@ impl<'a> Call<'a> {
 
     /// Returns the call with the time of a run. Most run in the millisecond of their arrival.
     pub(crate) fn at(&self, RunTime { now_ms, shown_us }: RunTime) -> Cow<'_, Call<'_>> {
-        if now_ms == self.cx.now_ms && !self.command.is(flag::SCRIPT | flag::SHOWS_TIME) {
+        if now_ms == self.cx.now_ms && !self.command.is_any(&[Flag::Script, Flag::ShowsTime]) {
             return Cow::Borrowed(self);
         }
         let args = self.args.iter().map(|arg| Cow::Borrowed(&**arg)).collect();
@@ -377,7 +378,7 @@ impl<'a> Call<'a> {
         let begin = out.len();
         let mut writer = Writer::new(out, self.cx.protocol);
         let change = match self.cx.alive(current) {
-            current if self.command.is(flag::ANY_TYPE) => run(self, current, &mut writer),
+            current if self.command.is(Flag::AnyType) => run(self, current, &mut writer),
             // Wrong arguments are reported first.
             Some(head) if names::is_head(head.value) => {
                 run(self, None, &mut writer).and(Err(Failure::WRONG_TYPE))

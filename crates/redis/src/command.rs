@@ -9,6 +9,7 @@ use crate::call::{Call, Outcome};
 use crate::connection::session::Context;
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
+use crate::flag::{Flag, Group, Origin};
 use crate::pubsub::subscriptions::Kind;
 use crate::server::Server;
 use crate::types::collection::Database;
@@ -29,76 +30,6 @@ pub(crate) enum Run {
     Plain(fn(&Call<'_>, &mut Writer<'_>) -> Outcome<()>),
     /// The connection or the server.
     Session(fn(&Call<'_>, &mut Context<'_>, &mut Writer<'_>) -> Outcome<()>),
-}
-
-/// Flags of Redis that mean something here, and flags that only Ringcask has.
-pub(crate) mod flag {
-    pub(crate) const READONLY: u32 = 1;
-    pub(crate) const WRITE: u32 = 1 << 1;
-    pub(crate) const ADMIN: u32 = 1 << 2;
-    pub(crate) const NOSCRIPT: u32 = 1 << 3;
-    pub(crate) const NO_AUTH: u32 = 1 << 4;
-    /// It runs a script, whose keys are counted in argument 2.
-    pub(crate) const SCRIPT: u32 = 1 << 5;
-    /// It has subcommands, and can be used without one.
-    pub(crate) const HAS_SUBS: u32 = 1 << 6;
-    /// Its name has a subcommand.
-    pub(crate) const SUB: u32 = 1 << 7;
-    /// It needs to know only whether its keys have values. A function for one key is shown an empty one.
-    pub(crate) const BLIND: u32 = 1 << 8;
-    /// Its first argument is the hash of a script.
-    pub(crate) const HASHED: u32 = 1 << 9;
-    /// It is executed at once in a transaction.
-    pub(crate) const UNQUEUED: u32 = 1 << 10;
-    /// It does not wait until the connection's earlier commands have ended.
-    pub(crate) const NO_WAIT: u32 = 1 << 11;
-    /// It looks at all keys, so it cannot be part of a transaction.
-    pub(crate) const ALL_KEYS: u32 = 1 << 12;
-    /// It ends a transaction, also if it is refused.
-    pub(crate) const ENDS_MULTI: u32 = 1 << 13;
-    /// The user must be allowed to read some key.
-    pub(crate) const NEEDS_READ: u32 = 1 << 14;
-    /// The user must be an administrator, although Redis does not say so.
-    pub(crate) const NEEDS_ADMIN: u32 = 1 << 15;
-    /// Only a cluster has it.
-    pub(crate) const CLUSTER: u32 = 1 << 16;
-    /// It deletes keys.
-    pub(crate) const DELETES: u32 = 1 << 17;
-    /// Only the primary of its key may answer it.
-    pub(crate) const AT_PRIMARY: u32 = 1 << 18;
-    /// It is `TIME`.
-    pub(crate) const SHOWS_TIME: u32 = 1 << 19;
-    /// It clears the slot at the position in argument 2.
-    pub(crate) const CLEARS: u32 = 1 << 20;
-    /// Its function for one key also takes the head of a collection.
-    pub(crate) const ANY_TYPE: u32 = 1 << 21;
-    /// It may use keys that are not among its arguments.
-    pub(crate) const ANY_KEYS: u32 = 1 << 22;
-    /// It chooses the database.
-    pub(crate) const SELECTS: u32 = 1 << 23;
-    /// It guards the next transaction.
-    pub(crate) const WATCHES: u32 = 1 << 24;
-    /// It gives the server the script in argument 1.
-    pub(crate) const LOADS_SCRIPT: u32 = 1 << 25;
-    /// It makes the server forget all scripts.
-    pub(crate) const FLUSHES_SCRIPTS: u32 = 1 << 26;
-    /// It works on all databases.
-    pub(crate) const ALL_DATABASES: u32 = 1 << 28;
-    /// A connection that has subscriptions in RESP2 may give it.
-    pub(crate) const FOR_SUBSCRIBERS: u32 = 1 << 30;
-    /// It cannot be part of a transaction.
-    pub(crate) const NO_MULTI: u32 = 1 << 31;
-    /// It is `KEYS`, which a script can call by its [listings](crate::script::listings).
-    pub(crate) const LISTS: u32 = 1 << 27;
-
-    /// The words of Redis's flags.
-    pub(super) const WORDS: [(&str, u32); 5] = [
-        ("readonly", READONLY),
-        ("write", WRITE),
-        ("admin", ADMIN),
-        ("noscript", NOSCRIPT),
-        ("no_auth", NO_AUTH),
-    ];
 }
 
 /// The permissions that a command needs for one of its keys.
@@ -148,14 +79,14 @@ pub struct Command {
     pub(crate) name: &'static str,
     /// The number of arguments, the name among them. If it is negative, there may be more.
     pub(crate) arity: i64,
-    /// Redis's flags, such as `readonly`.
-    pub(crate) words: &'static str,
-    flags: u32,
+    /// Redis's flags, in the order in which `COMMAND` shows them.
+    redis_flags: &'static [Flag],
+    /// Those and Ringcask's own, as a set.
+    flag_bits: u64,
     /// The first key, the last one (-1 is the last argument), and the distance between two.
     pub(crate) keys: (i64, i64, i64),
     pub(crate) run: Run,
-    /// The group to which it belongs, and the version of Redis that first had it.
-    pub(crate) group: &'static str,
+    pub(crate) origin: Origin,
     pub(crate) summary: &'static str,
     /// What it needs for its key number so-and-so, if that is not what `readonly` suggests.
     pub(crate) key_use: Option<fn(&Call<'_>, usize) -> KeyUse>,
@@ -175,66 +106,64 @@ pub struct Command {
     pub(crate) publishes: Option<Kind>,
 }
 
-const fn contains(text: &str, part: &str) -> bool {
-    let (mut text, part) = (text.as_bytes(), part.as_bytes());
-    while let [_, tail @ ..] = text {
-        let (mut rest, mut wanted) = (text, part);
-        while let ([a, more @ ..], [b, left @ ..]) = (rest, wanted)
-            && *a == *b
-        {
-            (rest, wanted) = (more, left);
-        }
-        if wanted.is_empty() {
-            return true;
-        }
-        text = tail;
+/// Returns whether a name has a subcommand.
+const fn has_bar(name: &[u8]) -> bool {
+    match name {
+        [] => false,
+        [b'|', ..] => true,
+        [_, rest @ ..] => has_bar(rest),
     }
-    false
 }
 
 /// Returns a row.
 pub(crate) const fn command(
     name: &'static str,
     arity: i64,
-    words: &'static str,
+    redis_flags: &'static [Flag],
     keys: (i64, i64, i64),
     run: Run,
-    group: &'static str,
+    origin: Origin,
     summary: &'static str,
 ) -> Command {
-    let mut flags = if contains(name, "|") { flag::SUB } else { 0 };
-    flags |= if contains(group, "generic") { flag::ANY_TYPE } else { 0 };
-    let mut rest = flag::WORDS.as_slice();
-    while let [(word, flag), tail @ ..] = rest {
-        flags |= if contains(words, word) { *flag } else { 0 };
-        rest = tail;
-    }
-    let (key_use, as_put, repeated, per_key) = (None, None, None, None);
-    Command {
+    let mut row = Command {
         name,
         arity,
-        words,
-        flags,
+        redis_flags,
+        flag_bits: 0,
         keys,
         run,
-        group,
+        origin,
         summary,
-        key_use,
+        key_use: None,
         grows_to: None,
-        as_put,
-        repeated,
-        per_key,
+        as_put: None,
+        repeated: None,
+        per_key: None,
         more_keys: None,
         names_database: None,
         blocks: None,
         pins: None,
         publishes: None,
+    };
+    if has_bar(name.as_bytes()) {
+        row = row.with(Flag::Sub);
     }
+    if matches!(origin.group, Group::Generic) {
+        row = row.with(Flag::AnyType);
+    }
+    row.with_all(redis_flags)
 }
 
 impl Command {
-    pub(crate) const fn with(self, flags: u32) -> Self {
-        Self { flags: self.flags | flags, ..self }
+    pub(crate) const fn with(self, flag: Flag) -> Self {
+        Self { flag_bits: self.flag_bits | flag.bit(), ..self }
+    }
+
+    pub(crate) const fn with_all(self, flags: &[Flag]) -> Self {
+        match flags {
+            [] => self,
+            [first, rest @ ..] => self.with(*first).with_all(rest),
+        }
     }
 
     pub(crate) const fn key_use(self, key_use: fn(&Call<'_>, usize) -> KeyUse) -> Self {
@@ -297,9 +226,19 @@ impl Command {
         matches!(self.run, Run::One(_) | Run::Keys(_) | Run::Collections(_))
     }
 
+    /// Returns whether it has this flag.
+    pub(crate) fn is(&self, flag: Flag) -> bool {
+        self.flag_bits & flag.bit() != 0
+    }
+
     /// Returns whether it has any of these flags.
-    pub(crate) fn is(&self, flags: u32) -> bool {
-        self.flags & flags != 0
+    pub(crate) fn is_any(&self, flags: &[Flag]) -> bool {
+        flags.iter().any(|flag| self.is(*flag))
+    }
+
+    /// Returns the names of its flags in Redis.
+    pub(crate) fn flag_words(&self) -> impl Iterator<Item = &'static str> {
+        self.redis_flags.iter().filter_map(|flag| flag.word())
     }
 
     /// Returns whether a request with this many arguments is complete.
@@ -320,7 +259,7 @@ impl Command {
     /// Returns the positions of the keys among this many arguments of a [`Call`], which has a subcommand as its first one.
     pub(crate) fn key_indexes(&self, arg_count: usize) -> impl Iterator<Item = usize> + use<> {
         let (first, last, step) = self.keys;
-        let shift = i64::from(self.is(flag::SUB));
+        let shift = i64::from(self.is(Flag::Sub));
         let position = |at: i64| usize::try_from(at).unwrap_or_default();
         let last = match last {
             ..0 => arg_count.saturating_sub(position(-last)),

@@ -33,6 +33,7 @@ mod command;
 mod commands;
 mod connection;
 mod execution;
+mod flag;
 mod glob;
 pub mod pieces;
 mod pubsub;

@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn a_file_of_users_can_deny_every_command_that_needs_a_login() {
-        let rows = all().iter().filter(|row| !row.is(crate::command::flag::NO_AUTH));
+        let rows = all().iter().filter(|row| !row.is(crate::flag::Flag::NoAuth));
         let names: Vec<_> = rows.map(|row| row.name).collect();
         let listed: Vec<_> = access::DENIABLE_COMMANDS.split_whitespace().collect();
         assert_eq!(names, listed, "update access/src/commands.txt");

@@ -18,6 +18,7 @@ use crate::call::{Call, Failure, NOT_EXECUTED, Outcome};
 use crate::command::Wait;
 use crate::connection::permissions;
 use crate::connection::session::Session;
+use crate::flag::Group;
 use crate::server::{Server, Shared};
 
 /// The blocked clients of a server.
@@ -171,9 +172,9 @@ impl Drop for Place<'_> {
 
 impl Call<'_> {
     fn wanted(&self) -> Wanted {
-        match self.command.group.split(' ').next() {
-            Some("list") => Wanted::List,
-            Some("stream") => Wanted::Stream,
+        match self.command.origin.group {
+            Group::List => Wanted::List,
+            Group::Stream => Wanted::Stream,
             _ => Wanted::SortedSet,
         }
     }

@@ -11,30 +11,39 @@ use resp::{Writer, parse_integer};
 
 use crate::call::{Call, CallContext, Failure, Outcome, RESULT_GONE, count};
 use crate::command::Run::{One, Session};
-use crate::command::{Command, command, flag};
+use crate::command::{Command, command};
 use crate::connection::permissions::check_database;
 use crate::connection::session::Context;
 use crate::execution::request::{KEY_COUNT_MAX, Request};
+use crate::flag::Flag::{Fast, ReadOnly, Write};
+use crate::flag::{Flag, Group, Origin};
 use crate::glob;
 use crate::server::{CURSOR_END, KeyPage, Server};
 use crate::table;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("dbsize", 1, "readonly fast", (0, 0, 0), Session(dbsize), "server 1.0.0", "Counts the keys").with(flag::ALL_KEYS),
-    command("flushall", -1, "write", (0, 0, 0), Session(flushall), "server 1.0.0", "Deletes all keys of all databases").with(flag::ALL_KEYS | flag::ALL_DATABASES),
-    command("flushdb", -1, "write", (0, 0, 0), Session(flushdb), "server 1.0.0", "Deletes all keys of the database").with(flag::ALL_KEYS),
-    command("keys", 2, "readonly", (0, 0, 0), Session(keys), "generic 1.0.0", "Returns all keys that match a pattern").with(flag::ALL_KEYS | flag::NEEDS_READ | flag::LISTS),
-    command("randomkey", 1, "readonly", (0, 0, 0), Session(randomkey), "generic 1.0.0", "Returns any key").with(flag::ALL_KEYS | flag::NEEDS_READ),
-    command("scan", -2, "readonly", (0, 0, 0), Session(scan), "generic 2.8.0", "Returns the keys in parts").with(flag::ALL_KEYS | flag::NEEDS_READ),
+    command("dbsize", 1, &[ReadOnly, Fast], (0, 0, 0), Session(dbsize), Group::Server.since("1.0.0"), "Counts the keys").with(Flag::AllKeys),
+    command("flushall", -1, &[Write], (0, 0, 0), Session(flushall), Group::Server.since("1.0.0"), "Deletes all keys of all databases").with_all(&[Flag::AllKeys, Flag::AllDatabases]),
+    command("flushdb", -1, &[Write], (0, 0, 0), Session(flushdb), Group::Server.since("1.0.0"), "Deletes all keys of the database").with(Flag::AllKeys),
+    command("keys", 2, &[ReadOnly], (0, 0, 0), Session(keys), Group::Generic.since("1.0.0"), "Returns all keys that match a pattern").with_all(&[Flag::AllKeys, Flag::NeedsRead, Flag::Lists]),
+    command("randomkey", 1, &[ReadOnly], (0, 0, 0), Session(randomkey), Group::Generic.since("1.0.0"), "Returns any key").with_all(&[Flag::AllKeys, Flag::NeedsRead]),
+    command("scan", -2, &[ReadOnly], (0, 0, 0), Session(scan), Group::Generic.since("2.8.0"), "Returns the keys in parts").with_all(&[Flag::AllKeys, Flag::NeedsRead]),
 ];
 
 /// Writes the clearing of a slot (R50): `clear <its key> <one of 4,096 positions on the ring>`. It is not in the
 /// table, so only servers can send it. [`Request::run`] executes it.
-pub(crate) static CLEAR: Command =
-    command("clear", 3, "write", (1, 1, 1), One(|_, _, _| Err(Failure::SYNTAX)), "", "")
-        .with(flag::CLEARS | flag::BLIND | flag::DELETES)
-        .confirms_its_change();
+pub(crate) static CLEAR: Command = command(
+    "clear",
+    3,
+    &[Write],
+    (1, 1, 1),
+    One(|_, _, _| Err(Failure::SYNTAX)),
+    Origin::INTERNAL,
+    "",
+)
+.with_all(&[Flag::Clears, Flag::Blind, Flag::Deletes])
+.confirms_its_change();
 
 /// `FLUSHALL` deletes up to this many keys one by one, which takes less than half a second. That
 /// leaves the folders in a format that earlier versions read, and an empty slot untouched.
@@ -190,7 +199,7 @@ fn flush(call: &Call<'_>, databases: Range<u8>, cx: &mut Context<'_>) -> Outcome
 /// Logs who deletes all keys. It comes first, because a flush that fails may have deleted some.
 fn log_flush(call: &Call<'_>, cx: &Context<'_>) {
     let client = &cx.session.registration.info;
-    let what = if call.command.is(flag::ALL_DATABASES) {
+    let what = if call.command.is(Flag::AllDatabases) {
         "FLUSHALL".to_owned()
     } else {
         format!("FLUSHDB of database {}", call.cx.database)

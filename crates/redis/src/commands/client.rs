@@ -8,20 +8,22 @@ use crate::command::Run::Session;
 use crate::command::{Command, command};
 use crate::connection::clients::ClientInfo;
 use crate::connection::session::{Context, ReplyMode};
+use crate::flag::Flag::{Admin, Loading, NoScript, Stale};
+use crate::flag::Group;
 use crate::server::Shared;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("client|getname", 2, "noscript loading stale", (0, 0, 0), Session(getname), "connection 2.6.9", "Returns the name of the connection"),
-    command("client|id", 2, "noscript loading stale", (0, 0, 0), Session(id), "connection 5.0.0", "Returns the number of the connection"),
-    command("client|info", 2, "noscript loading stale", (0, 0, 0), Session(info), "connection 6.2.0", "Describes the connection"),
-    command("client|kill", -3, "admin noscript loading stale", (0, 0, 0), Session(kill), "connection 2.4.0", "Closes connections"),
-    command("client|list", -2, "admin noscript loading stale", (0, 0, 0), Session(list), "connection 2.4.0", "Describes all connections"),
-    command("client|no-evict", 3, "admin noscript loading stale", (0, 0, 0), Session(no_evict), "connection 7.0.0", "Has no effect"),
-    command("client|reply", 3, "noscript loading stale", (0, 0, 0), Session(reply), "connection 3.2.0", "Switches replies on and off"),
-    command("client|setinfo", 4, "noscript loading stale", (0, 0, 0), Session(setinfo), "connection 7.2.0", "Tells the name and version of the client"),
-    command("client|setname", 3, "noscript loading stale", (0, 0, 0), Session(setname), "connection 2.6.9", "Names the connection"),
-    command("client|unblock", -3, "admin noscript loading stale", (0, 0, 0), Session(unblock), "connection 5.0.0", "Ends the wait of a blocking command"),
+    command("client|getname", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(getname), Group::Connection.since("2.6.9"), "Returns the name of the connection"),
+    command("client|id", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(id), Group::Connection.since("5.0.0"), "Returns the number of the connection"),
+    command("client|info", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(info), Group::Connection.since("6.2.0"), "Describes the connection"),
+    command("client|kill", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(kill), Group::Connection.since("2.4.0"), "Closes connections"),
+    command("client|list", -2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(list), Group::Connection.since("2.4.0"), "Describes all connections"),
+    command("client|no-evict", 3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(no_evict), Group::Connection.since("7.0.0"), "Has no effect"),
+    command("client|reply", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(reply), Group::Connection.since("3.2.0"), "Switches replies on and off"),
+    command("client|setinfo", 4, &[NoScript, Loading, Stale], (0, 0, 0), Session(setinfo), Group::Connection.since("7.2.0"), "Tells the name and version of the client"),
+    command("client|setname", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(setname), Group::Connection.since("2.6.9"), "Names the connection"),
+    command("client|unblock", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(unblock), Group::Connection.since("5.0.0"), "Ends the wait of a blocking command"),
 ];
 
 /// Returns whether the text has only visible ASCII characters.

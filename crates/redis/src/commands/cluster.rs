@@ -12,21 +12,23 @@ use resp::{Writer, parse_integer};
 use super::all_keys::{PAGE_COUNT, walk};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Session;
-use crate::command::{Command, command, flag};
+use crate::command::{Command, command};
 use crate::connection::session::Context;
+use crate::flag::Flag::{Fast, Loading, Stale};
+use crate::flag::{Flag, Group};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("asking", 1, "fast", (0, 0, 0), Session(ok), "cluster 3.0.0", "Has no effect").with(flag::CLUSTER),
-    command("readonly", 1, "loading stale fast", (0, 0, 0), Session(ok), "cluster 3.0.0", "Has no effect").with(flag::CLUSTER),
-    command("readwrite", 1, "loading stale fast", (0, 0, 0), Session(ok), "cluster 3.0.0", "Has no effect").with(flag::CLUSTER),
-    command("cluster|countkeysinslot", 3, "stale", (0, 0, 0), Session(countkeysinslot), "cluster 3.0.0", "Counts the keys of a hash slot").with(flag::CLUSTER | flag::NEEDS_READ),
-    command("cluster|info", 2, "stale", (0, 0, 0), Session(info), "cluster 3.0.0", "Describes the cluster").with(flag::CLUSTER),
-    command("cluster|keyslot", 3, "stale", (0, 0, 0), Session(keyslot), "cluster 3.0.0", "Returns the hash slot of a key").with(flag::CLUSTER),
-    command("cluster|myid", 2, "stale", (0, 0, 0), Session(myid), "cluster 3.0.0", "Returns the id of the server").with(flag::CLUSTER),
-    command("cluster|nodes", 2, "stale", (0, 0, 0), Session(nodes), "cluster 3.0.0", "Describes the servers").with(flag::CLUSTER),
-    command("cluster|shards", 2, "stale", (0, 0, 0), Session(shards), "cluster 7.0.0", "Returns which server has which hash slots").with(flag::CLUSTER),
-    command("cluster|slots", 2, "stale", (0, 0, 0), Session(slots), "cluster 3.0.0", "Returns which server has which hash slots").with(flag::CLUSTER),
+    command("asking", 1, &[Fast], (0, 0, 0), Session(ok), Group::Cluster.since("3.0.0"), "Has no effect").with(Flag::Cluster),
+    command("readonly", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(ok), Group::Cluster.since("3.0.0"), "Has no effect").with(Flag::Cluster),
+    command("readwrite", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(ok), Group::Cluster.since("3.0.0"), "Has no effect").with(Flag::Cluster),
+    command("cluster|countkeysinslot", 3, &[Stale], (0, 0, 0), Session(countkeysinslot), Group::Cluster.since("3.0.0"), "Counts the keys of a hash slot").with_all(&[Flag::Cluster, Flag::NeedsRead]),
+    command("cluster|info", 2, &[Stale], (0, 0, 0), Session(info), Group::Cluster.since("3.0.0"), "Describes the cluster").with(Flag::Cluster),
+    command("cluster|keyslot", 3, &[Stale], (0, 0, 0), Session(keyslot), Group::Cluster.since("3.0.0"), "Returns the hash slot of a key").with(Flag::Cluster),
+    command("cluster|myid", 2, &[Stale], (0, 0, 0), Session(myid), Group::Cluster.since("3.0.0"), "Returns the id of the server").with(Flag::Cluster),
+    command("cluster|nodes", 2, &[Stale], (0, 0, 0), Session(nodes), Group::Cluster.since("3.0.0"), "Describes the servers").with(Flag::Cluster),
+    command("cluster|shards", 2, &[Stale], (0, 0, 0), Session(shards), Group::Cluster.since("7.0.0"), "Returns which server has which hash slots").with(Flag::Cluster),
+    command("cluster|slots", 2, &[Stale], (0, 0, 0), Session(slots), Group::Cluster.since("3.0.0"), "Returns which server has which hash slots").with(Flag::Cluster),
 ];
 
 /// Redis's number of hash slots.

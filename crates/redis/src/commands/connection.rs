@@ -7,18 +7,20 @@ use resp::{Protocol, Writer, parse_integer};
 use super::client::set_name;
 use crate::call::{Call, Failure, Outcome, REDIS_VERSION};
 use crate::command::Run::{Plain, Session};
-use crate::command::{Command, command, flag};
+use crate::command::{Command, command};
 use crate::connection::session::{Context, ReplyMode};
+use crate::flag::Flag::{AllowBusy, Fast, Loading, NoAuth, NoScript, Stale};
+use crate::flag::{Flag, Group};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("auth", -2, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(auth), "connection 1.0.0", "Checks a password"),
-    command("echo", 2, "loading stale fast", (0, 0, 0), Plain(ping), "connection 1.0.0", "Answers its argument"),
-    command("hello", -1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(hello), "connection 6.0.0", "Chooses the version of the protocol"),
-    command("ping", -1, "fast", (0, 0, 0), Plain(ping), "connection 1.0.0", "Answers PONG").with(flag::FOR_SUBSCRIBERS),
-    command("quit", -1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(quit), "connection 1.0.0", "Closes the connection").with(flag::UNQUEUED | flag::FOR_SUBSCRIBERS),
-    command("reset", 1, "noscript loading stale fast no_auth allow_busy", (0, 0, 0), Session(reset), "connection 6.2.0", "Makes the connection as good as new").with(flag::UNQUEUED | flag::FOR_SUBSCRIBERS),
-    command("select", 2, "loading stale fast", (0, 0, 0), Session(select), "connection 1.0.0", "Chooses a database").with(flag::SELECTS | flag::NO_WAIT).names_database(|_, index| index == 1),
+    command("auth", -2, &[NoScript, Loading, Stale, Fast, NoAuth, AllowBusy], (0, 0, 0), Session(auth), Group::Connection.since("1.0.0"), "Checks a password"),
+    command("echo", 2, &[Loading, Stale, Fast], (0, 0, 0), Plain(ping), Group::Connection.since("1.0.0"), "Answers its argument"),
+    command("hello", -1, &[NoScript, Loading, Stale, Fast, NoAuth, AllowBusy], (0, 0, 0), Session(hello), Group::Connection.since("6.0.0"), "Chooses the version of the protocol"),
+    command("ping", -1, &[Fast], (0, 0, 0), Plain(ping), Group::Connection.since("1.0.0"), "Answers PONG").with(Flag::ForSubscribers),
+    command("quit", -1, &[NoScript, Loading, Stale, Fast, NoAuth, AllowBusy], (0, 0, 0), Session(quit), Group::Connection.since("1.0.0"), "Closes the connection").with_all(&[Flag::Unqueued, Flag::ForSubscribers]),
+    command("reset", 1, &[NoScript, Loading, Stale, Fast, NoAuth, AllowBusy], (0, 0, 0), Session(reset), Group::Connection.since("6.2.0"), "Makes the connection as good as new").with_all(&[Flag::Unqueued, Flag::ForSubscribers]),
+    command("select", 2, &[Loading, Stale, Fast], (0, 0, 0), Session(select), Group::Connection.since("1.0.0"), "Chooses a database").with_all(&[Flag::Selects, Flag::NoWait]).names_database(|_, index| index == 1),
 ];
 
 /// Redis's error at its limit of connections.

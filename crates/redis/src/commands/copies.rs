@@ -8,14 +8,16 @@ use crate::command::Run::Keys;
 use crate::command::{Command, KeyUse, command};
 use crate::execution::change::Change;
 use crate::execution::keyspace::Keyspace;
+use crate::flag::Flag::{DenyOom, Fast, Write};
+use crate::flag::Group;
 use crate::types::collection::Database;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("copy", -3, "write denyoom", (1, 2, 1), Keys(copy), "generic 6.2.0", "Copies a value to another key").names_database(|call, index| index > 3 && call.is(index - 1, "db")).key_use(|_, index| if index == 0 { KeyUse::Read } else { KeyUse::Write }).counts_its_change(),
-    command("move", 3, "write fast", (1, 1, 1), Keys(move_key), "generic 1.0.0", "Moves a key to another database").names_database(|_, index| index == 2).counts_its_change(),
-    command("rename", 3, "write", (1, 2, 1), Keys(rename), "generic 1.0.0", "Gives a value another key").key_use(rename_key_use).confirms_its_change(),
-    command("renamenx", 3, "write fast", (1, 2, 1), Keys(renamenx), "generic 1.0.0", "Gives a value another key that has none").key_use(rename_key_use).counts_its_change(),
+    command("copy", -3, &[Write, DenyOom], (1, 2, 1), Keys(copy), Group::Generic.since("6.2.0"), "Copies a value to another key").names_database(|call, index| index > 3 && call.is(index - 1, "db")).key_use(|_, index| if index == 0 { KeyUse::Read } else { KeyUse::Write }).counts_its_change(),
+    command("move", 3, &[Write, Fast], (1, 1, 1), Keys(move_key), Group::Generic.since("1.0.0"), "Moves a key to another database").names_database(|_, index| index == 2).counts_its_change(),
+    command("rename", 3, &[Write], (1, 2, 1), Keys(rename), Group::Generic.since("1.0.0"), "Gives a value another key").key_use(rename_key_use).confirms_its_change(),
+    command("renamenx", 3, &[Write, Fast], (1, 2, 1), Keys(renamenx), Group::Generic.since("1.0.0"), "Gives a value another key that has none").key_use(rename_key_use).counts_its_change(),
 ];
 
 const SAME: &str = "ERR source and destination objects are the same";

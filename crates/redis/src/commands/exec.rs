@@ -11,9 +11,10 @@ use resp::Writer;
 
 use super::all_keys::is_flush_mode;
 use crate::call::{Call, Failure, KnownScript, Outcome, RESULT_GONE};
-use crate::command::{Run, flag};
+use crate::command::Run;
 use crate::connection::session::Context;
 use crate::execution::request::{Step, Transaction};
+use crate::flag::Flag;
 use crate::script::cache::{NO_SCRIPT, ScriptCache};
 use crate::script::sha1_hex;
 
@@ -43,7 +44,7 @@ impl Execution {
         let mut reply = Vec::new();
         let step = match call.command.run {
             // This step needs a transaction, which a cluster of a lower format level may not have.
-            _ if call.command.is(flag::SHOWS_TIME) && call.cx.has_collections => Step::Time,
+            _ if call.command.is(Flag::ShowsTime) && call.cx.has_collections => Step::Time,
             Run::Session(_) => self.defer(call),
             Run::Plain(_) => {
                 cx.session.answer(&call, cx.server, &mut reply);
@@ -61,9 +62,9 @@ impl Execution {
     }
 
     fn defer(&mut self, call: Call<'static>) -> Step<'static> {
-        if call.command.is(flag::LOADS_SCRIPT) {
+        if call.command.is(Flag::LoadsScript) {
             self.note_script(Arc::new(KnownScript::new(sha1_hex(call.arg(1)), call.arg(1))));
-        } else if call.command.is(flag::FLUSHES_SCRIPTS)
+        } else if call.command.is(Flag::FlushesScripts)
             && call.args_from(1).iter().all(|mode| is_flush_mode(mode))
         {
             self.new_scripts.clear();
@@ -80,7 +81,7 @@ impl Execution {
 
     /// Gives a call its script, as if the deferred commands before it had been executed.
     fn attach_script(&mut self, call: &mut Call<'_>, cache: &ScriptCache) -> Outcome<()> {
-        if !call.command.is(flag::HASHED) {
+        if !call.command.is(Flag::Hashed) {
             cache.attach(call)?;
             if let Some(script) = &call.script {
                 self.note_script(Arc::clone(script));

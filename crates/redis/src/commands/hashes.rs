@@ -7,6 +7,8 @@ use super::numbers::{add_floats, add_integers, parse_float};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Collections;
 use crate::command::{Command, command};
+use crate::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
+use crate::flag::Group;
 use crate::types::collection::Database;
 use crate::types::collection::Kind::Hash;
 use crate::types::members::ALL;
@@ -14,22 +16,22 @@ use crate::types::tree::Order;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("hdel", -3, "write fast", (1, 1, 1), Collections(|call, db, out| members::remove(call, db, out, Hash)), "hash 2.0.0", "Removes fields").only_writes().repeated(counts_one),
-    command("hexists", 3, "readonly fast", (1, 1, 1), Collections(hexists), "hash 2.0.0", "Returns whether a hash has a field"),
-    command("hget", 3, "readonly fast", (1, 1, 1), Collections(|call, db, out| members::get(call, db, out, Hash)), "hash 2.0.0", "Returns the value of a field"),
-    command("hgetall", 2, "readonly", (1, 1, 1), Collections(|call, db, out| all(call, db, out, (true, true))), "hash 2.0.0", "Returns all fields and their values"),
-    command("hincrby", 4, "write denyoom fast", (1, 1, 1), Collections(hincrby), "hash 2.0.0", "Adds to the number in a field"),
-    command("hincrbyfloat", 4, "write denyoom fast", (1, 1, 1), Collections(hincrbyfloat), "hash 2.6.0", "Adds to the decimal number in a field"),
-    command("hkeys", 2, "readonly", (1, 1, 1), Collections(|call, db, out| all(call, db, out, (true, false))), "hash 2.0.0", "Returns all fields"),
-    command("hlen", 2, "readonly fast", (1, 1, 1), Collections(|call, db, out| members::len(call, db, out, Hash)), "hash 2.0.0", "Counts the fields of a hash"),
-    command("hmget", -3, "readonly fast", (1, 1, 1), Collections(|call, db, out| members::get_many(call, db, out, Hash)), "hash 2.0.0", "Returns the values of some fields"),
-    command("hmset", -4, "write denyoom fast", (1, 1, 1), Collections(hmset), "hash 2.0.0", "Sets fields").only_writes().confirms_its_change(),
-    command("hrandfield", -2, "readonly", (1, 1, 1), Collections(|call, db, out| random::members(call, db, out, Hash)), "hash 6.2.0", "Returns random fields"),
-    command("hscan", -3, "readonly", (1, 1, 1), Collections(|call, db, out| scan(call, db, out, Hash)), "hash 2.8.0", "Returns some fields and values, and a cursor for the next"),
-    command("hset", -4, "write denyoom fast", (1, 1, 1), Collections(hset), "hash 2.0.0", "Sets fields, and counts the new ones").only_writes(),
-    command("hsetnx", 4, "write denyoom fast", (1, 1, 1), Collections(hsetnx), "hash 2.0.0", "Sets a field unless it exists").only_writes().counts_its_change(),
-    command("hstrlen", 3, "readonly fast", (1, 1, 1), Collections(hstrlen), "hash 3.2.0", "Returns the length of a field's value"),
-    command("hvals", 2, "readonly", (1, 1, 1), Collections(|call, db, out| all(call, db, out, (false, true))), "hash 2.0.0", "Returns the values of all fields"),
+    command("hdel", -3, &[Write, Fast], (1, 1, 1), Collections(|call, db, out| members::remove(call, db, out, Hash)), Group::Hash.since("2.0.0"), "Removes fields").only_writes().repeated(counts_one),
+    command("hexists", 3, &[ReadOnly, Fast], (1, 1, 1), Collections(hexists), Group::Hash.since("2.0.0"), "Returns whether a hash has a field"),
+    command("hget", 3, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| members::get(call, db, out, Hash)), Group::Hash.since("2.0.0"), "Returns the value of a field"),
+    command("hgetall", 2, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| all(call, db, out, (true, true))), Group::Hash.since("2.0.0"), "Returns all fields and their values"),
+    command("hincrby", 4, &[Write, DenyOom, Fast], (1, 1, 1), Collections(hincrby), Group::Hash.since("2.0.0"), "Adds to the number in a field"),
+    command("hincrbyfloat", 4, &[Write, DenyOom, Fast], (1, 1, 1), Collections(hincrbyfloat), Group::Hash.since("2.6.0"), "Adds to the decimal number in a field"),
+    command("hkeys", 2, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| all(call, db, out, (true, false))), Group::Hash.since("2.0.0"), "Returns all fields"),
+    command("hlen", 2, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| members::len(call, db, out, Hash)), Group::Hash.since("2.0.0"), "Counts the fields of a hash"),
+    command("hmget", -3, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| members::get_many(call, db, out, Hash)), Group::Hash.since("2.0.0"), "Returns the values of some fields"),
+    command("hmset", -4, &[Write, DenyOom, Fast], (1, 1, 1), Collections(hmset), Group::Hash.since("2.0.0"), "Sets fields").only_writes().confirms_its_change(),
+    command("hrandfield", -2, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| random::members(call, db, out, Hash)), Group::Hash.since("6.2.0"), "Returns random fields"),
+    command("hscan", -3, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| scan(call, db, out, Hash)), Group::Hash.since("2.8.0"), "Returns some fields and values, and a cursor for the next"),
+    command("hset", -4, &[Write, DenyOom, Fast], (1, 1, 1), Collections(hset), Group::Hash.since("2.0.0"), "Sets fields, and counts the new ones").only_writes(),
+    command("hsetnx", 4, &[Write, DenyOom, Fast], (1, 1, 1), Collections(hsetnx), Group::Hash.since("2.0.0"), "Sets a field unless it exists").only_writes().counts_its_change(),
+    command("hstrlen", 3, &[ReadOnly, Fast], (1, 1, 1), Collections(hstrlen), Group::Hash.since("3.2.0"), "Returns the length of a field's value"),
+    command("hvals", 2, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| all(call, db, out, (false, true))), Group::Hash.since("2.0.0"), "Returns the values of all fields"),
 ];
 
 /// Stores the fields and values among the arguments, and returns how many fields are new.

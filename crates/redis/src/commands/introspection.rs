@@ -4,29 +4,31 @@ use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Session;
-use crate::command::{Command, command, flag};
+use crate::command::{Command, command};
 use crate::connection::session::Context;
+use crate::flag::Flag::{Loading, Stale};
+use crate::flag::{Flag, Group, Origin};
 use crate::glob;
 use crate::table::{all, find};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("command", -1, "loading stale", (0, 0, 0), Session(info), "server 2.8.13", "Describes all commands").with(flag::HAS_SUBS),
-    command("command|count", 2, "loading stale", (0, 0, 0), Session(command_count), "server 2.8.13", "Counts the commands"),
-    command("command|docs", -2, "loading stale", (0, 0, 0), Session(docs), "server 7.0.0", "Returns help on commands"),
-    command("command|getkeys", -4, "loading stale", (0, 0, 0), Session(getkeys), "server 2.8.13", "Returns the keys among arguments"),
-    command("command|info", -2, "loading stale", (0, 0, 0), Session(info), "server 2.8.13", "Describes commands"),
-    command("command|list", -2, "loading stale", (0, 0, 0), Session(list), "server 7.0.0", "Returns the names of all commands"),
-    command("client|help", 2, "loading stale", (0, 0, 0), Session(help), "connection 5.0.0", "Lists the subcommands"),
-    command("cluster|help", 2, "loading stale", (0, 0, 0), Session(help), "cluster 5.0.0", "Lists the subcommands"),
-    command("command|help", 2, "loading stale", (0, 0, 0), Session(help), "server 5.0.0", "Lists the subcommands"),
-    command("config|help", 2, "loading stale", (0, 0, 0), Session(help), "server 5.0.0", "Lists the subcommands"),
-    command("memory|help", 2, "loading stale", (0, 0, 0), Session(help), "server 4.0.0", "Lists the subcommands"),
-    command("object|help", 2, "loading stale", (0, 0, 0), Session(help), "generic 6.2.0", "Lists the subcommands"),
-    command("script|help", 2, "loading stale", (0, 0, 0), Session(help), "scripting 5.0.0", "Lists the subcommands"),
-    command("slowlog|help", 2, "loading stale", (0, 0, 0), Session(help), "server 6.2.0", "Lists the subcommands"),
-    command("xgroup|help", 2, "loading stale", (0, 0, 0), Session(help), "stream 5.0.0", "Lists the subcommands"),
-    command("xinfo|help", 2, "loading stale", (0, 0, 0), Session(help), "stream 5.0.0", "Lists the subcommands"),
+    command("command", -1, &[Loading, Stale], (0, 0, 0), Session(info), Group::Server.since("2.8.13"), "Describes all commands").with(Flag::HasSubs),
+    command("command|count", 2, &[Loading, Stale], (0, 0, 0), Session(command_count), Group::Server.since("2.8.13"), "Counts the commands"),
+    command("command|docs", -2, &[Loading, Stale], (0, 0, 0), Session(docs), Group::Server.since("7.0.0"), "Returns help on commands"),
+    command("command|getkeys", -4, &[Loading, Stale], (0, 0, 0), Session(getkeys), Group::Server.since("2.8.13"), "Returns the keys among arguments"),
+    command("command|info", -2, &[Loading, Stale], (0, 0, 0), Session(info), Group::Server.since("2.8.13"), "Describes commands"),
+    command("command|list", -2, &[Loading, Stale], (0, 0, 0), Session(list), Group::Server.since("7.0.0"), "Returns the names of all commands"),
+    command("client|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Connection.since("5.0.0"), "Lists the subcommands"),
+    command("cluster|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Cluster.since("5.0.0"), "Lists the subcommands"),
+    command("command|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("5.0.0"), "Lists the subcommands"),
+    command("config|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("5.0.0"), "Lists the subcommands"),
+    command("memory|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("4.0.0"), "Lists the subcommands"),
+    command("object|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Generic.since("6.2.0"), "Lists the subcommands"),
+    command("script|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Scripting.since("5.0.0"), "Lists the subcommands"),
+    command("slowlog|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("6.2.0"), "Lists the subcommands"),
+    command("xgroup|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Stream.since("5.0.0"), "Lists the subcommands"),
+    command("xinfo|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Stream.since("5.0.0"), "Lists the subcommands"),
 ];
 
 fn command_count(_: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
@@ -101,8 +103,7 @@ fn write_command(name: &'static str, writer: &mut Writer<'_>) {
     writer.array(10);
     writer.bulk(name);
     writer.integer(command.map_or(-2, |command| command.arity));
-    let flags: Vec<_> =
-        command.map_or("", |command| command.words).split(' ').filter(|f| !f.is_empty()).collect();
+    let flags: Vec<_> = command.into_iter().flat_map(Command::flag_words).collect();
     writer.set(flags.len());
     flags.iter().for_each(|flag| writer.simple(flag));
     [first, last, step].into_iter().for_each(|position| writer.integer(position));
@@ -129,11 +130,11 @@ fn write_help_of(name: &'static str, writer: &mut Writer<'_>) {
     writer.bulk(name);
     let command = find(name.as_bytes()).or_else(|| subcommands(name).next());
     let Some(command) = command else { return writer.map(0) };
-    let (group, since) = command.group.split_once(' ').unwrap_or_default();
+    let Origin { group, since } = command.origin;
     let has_subcommands = subcommands(name).next().is_some();
     let summary = if command.name == name { command.summary } else { "Has subcommands" };
     writer.map(3 + usize::from(has_subcommands));
-    for (field, value) in [("summary", summary), ("since", since), ("group", group)] {
+    for (field, value) in [("summary", summary), ("since", since), ("group", group.name())] {
         writer.bulk(field);
         writer.bulk(value);
     }
@@ -169,8 +170,8 @@ fn is_in(name: &str, category: &[u8]) -> bool {
     let category = String::from_utf8_lossy(category);
     let flag = if category == "read" { "readonly" } else { &category };
     find(name.as_bytes()).or_else(|| subcommands(name).next()).is_some_and(|command| {
-        command.group.replace('-', "").split(' ').next() == Some(&category)
-            || command.words.split(' ').any(|word| word == flag)
+        command.origin.group.name().replace('-', "") == category
+            || command.flag_words().any(|word| word == flag)
     })
 }
 

@@ -4,35 +4,37 @@ use resp::{Writer, parse_integer};
 
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::One;
-use crate::command::{Command, command, flag};
+use crate::command::{Command, command};
 use crate::execution::change::{Change, Current};
+use crate::flag::Flag::{Fast, ReadOnly, Write};
+use crate::flag::{Flag, Group};
 use crate::types::collection::Head;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("memory|usage", -3, "readonly", (2, 2, 1), One(memory_usage), "server 4.0.0", "Returns how many bytes a key and its value have").with(flag::ANY_TYPE),
-    command("object|encoding", 3, "readonly", (2, 2, 1), One(encoding), "generic 2.2.3", "Returns how Redis would store the value"),
-    command("object|freq", 3, "readonly", (2, 2, 1), One(freq), "generic 4.0.0", "Returns 0").with(flag::BLIND),
-    command("object|idletime", 3, "readonly", (2, 2, 1), One(idletime), "generic 2.2.3", "Returns 0").with(flag::BLIND),
-    command("object|refcount", 3, "readonly", (2, 2, 1), One(refcount), "generic 2.2.3", "Returns how often Redis would share the value"),
-    command("type", 2, "readonly fast", (1, 1, 1), One(kind), "generic 1.0.0", "Returns the type of a value"),
+    command("memory|usage", -3, &[ReadOnly], (2, 2, 1), One(memory_usage), Group::Server.since("4.0.0"), "Returns how many bytes a key and its value have").with(Flag::AnyType),
+    command("object|encoding", 3, &[ReadOnly], (2, 2, 1), One(encoding), Group::Generic.since("2.2.3"), "Returns how Redis would store the value"),
+    command("object|freq", 3, &[ReadOnly], (2, 2, 1), One(freq), Group::Generic.since("4.0.0"), "Returns 0").with(Flag::Blind),
+    command("object|idletime", 3, &[ReadOnly], (2, 2, 1), One(idletime), Group::Generic.since("2.2.3"), "Returns 0").with(Flag::Blind),
+    command("object|refcount", 3, &[ReadOnly], (2, 2, 1), One(refcount), Group::Generic.since("2.2.3"), "Returns how often Redis would share the value"),
+    command("type", 2, &[ReadOnly, Fast], (1, 1, 1), One(kind), Group::Generic.since("1.0.0"), "Returns the type of a value"),
 ];
 
 /// `DEL` of one key.
 #[rustfmt::skip]
-pub(super) static DEL: Command = command("del", -2, "write", (1, -1, 1), One(del), "generic 1.0.0", "Deletes keys").only_writes().with(flag::BLIND | flag::DELETES).counts_its_change();
+pub(super) static DEL: Command = command("del", -2, &[Write], (1, -1, 1), One(del), Group::Generic.since("1.0.0"), "Deletes keys").only_writes().with_all(&[Flag::Blind, Flag::Deletes]).counts_its_change();
 
 /// `UNLINK` of one key.
 #[rustfmt::skip]
-pub(super) static UNLINK: Command = command("unlink", -2, "write fast", (1, -1, 1), One(del), "generic 4.0.0", "Deletes keys").only_writes().with(flag::BLIND | flag::DELETES).counts_its_change();
+pub(super) static UNLINK: Command = command("unlink", -2, &[Write, Fast], (1, -1, 1), One(del), Group::Generic.since("4.0.0"), "Deletes keys").only_writes().with_all(&[Flag::Blind, Flag::Deletes]).counts_its_change();
 
 /// `EXISTS` of one key.
 #[rustfmt::skip]
-pub(super) static EXISTS: Command = command("exists", -2, "readonly fast", (1, -1, 1), One(exists), "generic 1.0.0", "Counts the given keys that have a value").with(flag::BLIND);
+pub(super) static EXISTS: Command = command("exists", -2, &[ReadOnly, Fast], (1, -1, 1), One(exists), Group::Generic.since("1.0.0"), "Counts the given keys that have a value").with(Flag::Blind);
 
 /// `TOUCH` of one key.
 #[rustfmt::skip]
-pub(super) static TOUCH: Command = command("touch", -2, "readonly fast", (1, -1, 1), One(exists), "generic 3.2.1", "Counts the given keys that have a value").with(flag::BLIND);
+pub(super) static TOUCH: Command = command("touch", -2, &[ReadOnly, Fast], (1, -1, 1), One(exists), Group::Generic.since("3.2.1"), "Counts the given keys that have a value").with(Flag::Blind);
 
 /// Longest value that Redis keeps together with its object. `OBJECT ENCODING` shows it.
 const EMBEDDED_LEN_MAX: usize = 44;

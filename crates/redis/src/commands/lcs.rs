@@ -7,10 +7,12 @@ use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Keys;
 use crate::command::{Command, command};
 use crate::execution::keyspace::Keyspace;
+use crate::flag::Flag::ReadOnly;
+use crate::flag::Group;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("lcs", -3, "readonly", (1, 2, 1), Keys(lcs), "string 7.0.0", "Returns the longest common subsequence of two values"),
+    command("lcs", -3, &[ReadOnly], (1, 2, 1), Keys(lcs), Group::String.since("7.0.0"), "Returns the longest common subsequence of two values"),
 ];
 
 /// Highest product of the two lengths. It takes as many steps, during which the server's writes wait.

@@ -6,19 +6,21 @@ use resp::{Arg, Writer};
 use super::{keys, strings};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Keys;
-use crate::command::{Command, Merge, command, flag};
+use crate::command::{Command, Merge, command};
 use crate::execution::change::Change;
 use crate::execution::keyspace::{Keyspace, REPLY_LEN_MAX, too_long};
+use crate::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
+use crate::flag::{Flag, Group};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("del", -2, "write", (1, -1, 1), Keys(del), "generic 1.0.0", "Deletes keys").only_writes().with(flag::BLIND | flag::DELETES).per_key(&keys::DEL, Merge::Sum),
-    command("exists", -2, "readonly fast", (1, -1, 1), Keys(exists), "generic 1.0.0", "Counts the given keys that have a value").with(flag::BLIND).per_key(&keys::EXISTS, Merge::Sum),
-    command("mget", -2, "readonly fast", (1, -1, 1), Keys(mget), "string 1.0.0", "Returns the values of keys").per_key(&strings::GET, Merge::Array),
-    command("mset", -3, "write denyoom", (1, -1, 2), Keys(mset), "string 1.0.1", "Stores several values").only_writes().with(flag::BLIND).confirms_its_change(),
-    command("msetnx", -3, "write denyoom", (1, -1, 2), Keys(msetnx), "string 1.0.1", "Stores several values if none of the keys has one").only_writes().with(flag::BLIND).counts_its_change(),
-    command("touch", -2, "readonly fast", (1, -1, 1), Keys(exists), "generic 3.2.1", "Counts the given keys that have a value").with(flag::BLIND).per_key(&keys::TOUCH, Merge::Sum),
-    command("unlink", -2, "write fast", (1, -1, 1), Keys(del), "generic 4.0.0", "Deletes keys").only_writes().with(flag::BLIND | flag::DELETES).per_key(&keys::UNLINK, Merge::Sum),
+    command("del", -2, &[Write], (1, -1, 1), Keys(del), Group::Generic.since("1.0.0"), "Deletes keys").only_writes().with_all(&[Flag::Blind, Flag::Deletes]).per_key(&keys::DEL, Merge::Sum),
+    command("exists", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(exists), Group::Generic.since("1.0.0"), "Counts the given keys that have a value").with(Flag::Blind).per_key(&keys::EXISTS, Merge::Sum),
+    command("mget", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(mget), Group::String.since("1.0.0"), "Returns the values of keys").per_key(&strings::GET, Merge::Array),
+    command("mset", -3, &[Write, DenyOom], (1, -1, 2), Keys(mset), Group::String.since("1.0.1"), "Stores several values").only_writes().with(Flag::Blind).confirms_its_change(),
+    command("msetnx", -3, &[Write, DenyOom], (1, -1, 2), Keys(msetnx), Group::String.since("1.0.1"), "Stores several values if none of the keys has one").only_writes().with(Flag::Blind).counts_its_change(),
+    command("touch", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(exists), Group::Generic.since("3.2.1"), "Counts the given keys that have a value").with(Flag::Blind).per_key(&keys::TOUCH, Merge::Sum),
+    command("unlink", -2, &[Write, Fast], (1, -1, 1), Keys(del), Group::Generic.since("4.0.0"), "Deletes keys").only_writes().with_all(&[Flag::Blind, Flag::Deletes]).per_key(&keys::UNLINK, Merge::Sum),
 ];
 
 fn mget(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {

@@ -7,14 +7,16 @@ use crate::call::{Call, Failure, Outcome};
 use crate::command::Run::One;
 use crate::command::{Command, command};
 use crate::execution::change::{Change, Current};
+use crate::flag::Flag::{DenyOom, Fast, Write};
+use crate::flag::Group;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("decr", 2, "write denyoom fast", (1, 1, 1), One(decr), "string 1.0.0", "Subtracts 1 from a number"),
-    command("decrby", 3, "write denyoom fast", (1, 1, 1), One(decrby), "string 1.0.0", "Subtracts from a number"),
-    command("incr", 2, "write denyoom fast", (1, 1, 1), One(incr), "string 1.0.0", "Adds 1 to a number"),
-    command("incrby", 3, "write denyoom fast", (1, 1, 1), One(incrby), "string 1.0.0", "Adds to a number"),
-    command("incrbyfloat", 3, "write denyoom fast", (1, 1, 1), One(incrbyfloat), "string 2.6.0", "Adds to a decimal number"),
+    command("decr", 2, &[Write, DenyOom, Fast], (1, 1, 1), One(decr), Group::String.since("1.0.0"), "Subtracts 1 from a number"),
+    command("decrby", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(decrby), Group::String.since("1.0.0"), "Subtracts from a number"),
+    command("incr", 2, &[Write, DenyOom, Fast], (1, 1, 1), One(incr), Group::String.since("1.0.0"), "Adds 1 to a number"),
+    command("incrby", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(incrby), Group::String.since("1.0.0"), "Adds to a number"),
+    command("incrbyfloat", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(incrbyfloat), Group::String.since("2.6.0"), "Adds to a decimal number"),
 ];
 
 pub(super) const NOT_A_FLOAT: &str = "ERR value is not a valid float";

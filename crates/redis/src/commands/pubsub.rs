@@ -5,33 +5,35 @@ use resp::Writer;
 
 use crate::call::{Call, CallContext, Failure, Outcome, count};
 use crate::command::Run::{Keys, Session};
-use crate::command::{Command, command, flag};
+use crate::command::{Command, command};
 use crate::connection::permissions::check_channel;
 use crate::connection::session::Context;
 use crate::execution::keyspace::Keyspace;
+use crate::flag::Flag::{Fast, Loading, NoScript, PubSub, Stale};
+use crate::flag::{Flag, Group};
 use crate::pubsub::envelope::NO_COUNT;
 use crate::pubsub::subscriptions::Kind::{self, Channel, Pattern, Shard};
 use crate::pubsub::subscriptions::{Message, Subscriptions};
 
 /// The flags of commands that change subscriptions. They have a reply for each name, which the reply
 /// to `EXEC` has no place for.
-const LISTENS: u32 = flag::FOR_SUBSCRIBERS | flag::NO_MULTI;
+const LISTENS: &[Flag] = &[Flag::ForSubscribers, Flag::NoMulti];
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("psubscribe", -2, "pubsub noscript loading stale", (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Pattern)), "pubsub 2.0.0", "Listens to the channels that match patterns").with(LISTENS),
-    command("publish", 3, "pubsub loading stale fast", (0, 0, 0), Keys(publish), "pubsub 2.0.0", "Sends a message to a channel").publishes(Channel),
-    command("pubsub|channels", -2, "pubsub loading stale", (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Channel)), "pubsub 2.8.0", "Lists the channels that have subscribers"),
-    command("pubsub|numpat", 2, "pubsub loading stale", (0, 0, 0), Session(numpat), "pubsub 2.8.0", "Counts the patterns that have subscribers"),
-    command("pubsub|numsub", -2, "pubsub loading stale", (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Channel)), "pubsub 2.8.0", "Counts the subscribers of channels"),
-    command("pubsub|shardchannels", -2, "pubsub loading stale", (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Shard)), "pubsub 7.0.0", "Lists the shard channels that have subscribers"),
-    command("pubsub|shardnumsub", -2, "pubsub loading stale", (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Shard)), "pubsub 7.0.0", "Counts the subscribers of shard channels"),
-    command("punsubscribe", -1, "pubsub noscript loading stale", (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Pattern)), "pubsub 2.0.0", "Stops listening to patterns").with(LISTENS),
-    command("spublish", 3, "pubsub loading stale fast", (0, 0, 0), Keys(publish), "pubsub 7.0.0", "Sends a message to a shard channel").publishes(Shard),
-    command("ssubscribe", -2, "pubsub noscript loading stale", (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Shard)), "pubsub 7.0.0", "Listens to shard channels").with(LISTENS),
-    command("subscribe", -2, "pubsub noscript loading stale", (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Channel)), "pubsub 2.0.0", "Listens to channels").with(LISTENS),
-    command("sunsubscribe", -1, "pubsub noscript loading stale", (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Shard)), "pubsub 7.0.0", "Stops listening to shard channels").with(LISTENS),
-    command("unsubscribe", -1, "pubsub noscript loading stale", (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Channel)), "pubsub 2.0.0", "Stops listening to channels").with(LISTENS),
+    command("psubscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Listens to the channels that match patterns").with_all(LISTENS),
+    command("publish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("2.0.0"), "Sends a message to a channel").publishes(Channel),
+    command("pubsub|channels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Channel)), Group::PubSub.since("2.8.0"), "Lists the channels that have subscribers"),
+    command("pubsub|numpat", 2, &[PubSub, Loading, Stale], (0, 0, 0), Session(numpat), Group::PubSub.since("2.8.0"), "Counts the patterns that have subscribers"),
+    command("pubsub|numsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Channel)), Group::PubSub.since("2.8.0"), "Counts the subscribers of channels"),
+    command("pubsub|shardchannels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Shard)), Group::PubSub.since("7.0.0"), "Lists the shard channels that have subscribers"),
+    command("pubsub|shardnumsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Shard)), Group::PubSub.since("7.0.0"), "Counts the subscribers of shard channels"),
+    command("punsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Stops listening to patterns").with_all(LISTENS),
+    command("spublish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("7.0.0"), "Sends a message to a shard channel").publishes(Shard),
+    command("ssubscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Shard)), Group::PubSub.since("7.0.0"), "Listens to shard channels").with_all(LISTENS),
+    command("subscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Channel)), Group::PubSub.since("2.0.0"), "Listens to channels").with_all(LISTENS),
+    command("sunsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Shard)), Group::PubSub.since("7.0.0"), "Stops listening to shard channels").with_all(LISTENS),
+    command("unsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Channel)), Group::PubSub.since("2.0.0"), "Stops listening to channels").with_all(LISTENS),
 ];
 
 /// Most subscriptions of one kind that a connection can have.

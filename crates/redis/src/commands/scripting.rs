@@ -5,23 +5,25 @@ use resp::Writer;
 use super::all_keys::is_flush_mode;
 use crate::call::{Call, Outcome};
 use crate::command::Run::{Keys, Session};
-use crate::command::{Command, command, flag};
+use crate::command::{Command, command};
 use crate::connection::session::Context;
 use crate::execution::keyspace::Keyspace;
+use crate::flag::Flag::{MovableKeys, NoMandatoryKeys, NoScript, ReadOnly, SkipMonitor, Stale};
+use crate::flag::{Flag, Group};
 use crate::script::cache::LOADED_LEN_MAX;
 use crate::script::{Script, check};
 
-const SCRIPT: u32 = flag::SCRIPT | flag::ANY_KEYS;
+const SCRIPT: &[Flag] = &[Flag::Script, Flag::AnyKeys];
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("eval", -3, "noscript stale skip_monitor no_mandatory_keys movablekeys", (0, 0, 0), Keys(eval), "scripting 2.6.0", "Runs a Lua script").with(SCRIPT),
-    command("eval_ro", -3, "readonly noscript stale skip_monitor no_mandatory_keys movablekeys", (0, 0, 0), Keys(eval), "scripting 7.0.0", "Runs a Lua script that only reads").with(SCRIPT),
-    command("evalsha", -3, "noscript stale skip_monitor no_mandatory_keys movablekeys", (0, 0, 0), Keys(eval), "scripting 2.6.0", "Runs a Lua script that the server knows").with(SCRIPT | flag::HASHED),
-    command("evalsha_ro", -3, "readonly noscript stale skip_monitor no_mandatory_keys movablekeys", (0, 0, 0), Keys(eval), "scripting 7.0.0", "Runs a Lua script that the server knows and that only reads").with(SCRIPT | flag::HASHED),
-    command("script|exists", -3, "noscript", (0, 0, 0), Session(exists), "scripting 2.6.0", "Tells which scripts the server knows"),
-    command("script|flush", -2, "noscript", (0, 0, 0), Session(flush), "scripting 2.6.0", "Lets the server forget all scripts").with(flag::NEEDS_ADMIN | flag::FLUSHES_SCRIPTS),
-    command("script|load", 3, "noscript stale", (0, 0, 0), Session(load), "scripting 2.6.0", "Gives the server a Lua script").with(flag::NEEDS_READ | flag::LOADS_SCRIPT),
+    command("eval", -3, &[NoScript, Stale, SkipMonitor, NoMandatoryKeys, MovableKeys], (0, 0, 0), Keys(eval), Group::Scripting.since("2.6.0"), "Runs a Lua script").with_all(SCRIPT),
+    command("eval_ro", -3, &[ReadOnly, NoScript, Stale, SkipMonitor, NoMandatoryKeys, MovableKeys], (0, 0, 0), Keys(eval), Group::Scripting.since("7.0.0"), "Runs a Lua script that only reads").with_all(SCRIPT),
+    command("evalsha", -3, &[NoScript, Stale, SkipMonitor, NoMandatoryKeys, MovableKeys], (0, 0, 0), Keys(eval), Group::Scripting.since("2.6.0"), "Runs a Lua script that the server knows").with_all(SCRIPT).with(Flag::Hashed),
+    command("evalsha_ro", -3, &[ReadOnly, NoScript, Stale, SkipMonitor, NoMandatoryKeys, MovableKeys], (0, 0, 0), Keys(eval), Group::Scripting.since("7.0.0"), "Runs a Lua script that the server knows and that only reads").with_all(SCRIPT).with(Flag::Hashed),
+    command("script|exists", -3, &[NoScript], (0, 0, 0), Session(exists), Group::Scripting.since("2.6.0"), "Tells which scripts the server knows"),
+    command("script|flush", -2, &[NoScript], (0, 0, 0), Session(flush), Group::Scripting.since("2.6.0"), "Lets the server forget all scripts").with_all(&[Flag::NeedsAdmin, Flag::FlushesScripts]),
+    command("script|load", 3, &[NoScript, Stale], (0, 0, 0), Session(load), Group::Scripting.since("2.6.0"), "Gives the server a Lua script").with_all(&[Flag::NeedsRead, Flag::LoadsScript]),
 ];
 
 fn eval(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {

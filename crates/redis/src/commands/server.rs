@@ -4,24 +4,26 @@ use resp::{Writer, parse_integer};
 
 use crate::call::{Call, Failure, Outcome, REDIS_VERSION, count};
 use crate::command::Run::{Plain, Session};
-use crate::command::{Command, command, flag};
+use crate::command::{Command, command};
 use crate::connection::permissions::check_database;
 use crate::connection::session::Context;
 use crate::connection::stats::{SLOW, SLOW_COUNT_MAX};
 use crate::execution::run_time::write_time;
+use crate::flag::Flag::{Admin, Fast, Loading, NoScript, Stale};
+use crate::flag::{Flag, Group};
 use crate::glob;
 use crate::pubsub::subscriptions::Kind;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("config|get", -3, "admin noscript loading stale", (0, 0, 0), Session(config), "server 2.0.0", "Returns settings"),
-    command("info", -1, "loading stale", (0, 0, 0), Session(info), "server 1.0.0", "Describes the server"),
-    command("lastsave", 1, "loading stale fast", (0, 0, 0), Session(lastsave), "server 1.0.0", "Returns the time of the last write to disk"),
-    command("slowlog|get", -2, "admin loading stale", (0, 0, 0), Session(slowlog_get), "server 2.2.12", "Returns the latest slow commands"),
-    command("slowlog|len", 2, "admin loading stale", (0, 0, 0), Session(slowlog_len), "server 2.2.12", "Counts the entries of the slow log"),
-    command("slowlog|reset", 2, "admin loading stale", (0, 0, 0), Session(slowlog_reset), "server 2.2.12", "Empties the slow log"),
-    command("time", 1, "loading stale fast", (0, 0, 0), Plain(time), "server 2.6.0", "Returns the time").with(flag::SHOWS_TIME),
-    command("wait", 3, "noscript", (0, 0, 0), Session(wait), "generic 3.0.0", "Returns how many other servers have all writes"),
+    command("config|get", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(config), Group::Server.since("2.0.0"), "Returns settings"),
+    command("info", -1, &[Loading, Stale], (0, 0, 0), Session(info), Group::Server.since("1.0.0"), "Describes the server"),
+    command("lastsave", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(lastsave), Group::Server.since("1.0.0"), "Returns the time of the last write to disk"),
+    command("slowlog|get", -2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_get), Group::Server.since("2.2.12"), "Returns the latest slow commands"),
+    command("slowlog|len", 2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_len), Group::Server.since("2.2.12"), "Counts the entries of the slow log"),
+    command("slowlog|reset", 2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_reset), Group::Server.since("2.2.12"), "Empties the slow log"),
+    command("time", 1, &[Loading, Stale, Fast], (0, 0, 0), Plain(time), Group::Server.since("2.6.0"), "Returns the time").with(Flag::ShowsTime),
+    command("wait", 3, &[NoScript], (0, 0, 0), Session(wait), Group::Generic.since("3.0.0"), "Returns how many other servers have all writes"),
 ];
 
 /// Sections of `INFO`.

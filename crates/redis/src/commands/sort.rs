@@ -7,17 +7,19 @@ use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Collections;
-use crate::command::{Command, KeyUse, command, flag};
+use crate::command::{Command, KeyUse, command};
 use crate::commands::members::score_text;
 use crate::execution::keyspace::REPLY_LEN_MAX;
+use crate::flag::Flag::{DenyOom, MovableKeys, ReadOnly, Write};
+use crate::flag::{Flag, Group};
 use crate::types::collection::{Collection, Database, Kind};
 use crate::types::members::ALL;
 use crate::types::tree::Order;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("sort", -2, "write denyoom movablekeys", (1, 1, 1), Collections(sort), "generic 1.0.0", "Sorts the elements of a list, a set or a sorted set, and may store them").with(flag::ANY_KEYS).more_keys(target).key_use(|_, index| if index == 0 { KeyUse::Read } else { KeyUse::Write }),
-    command("sort_ro", -2, "readonly movablekeys", (1, 1, 1), Collections(sort), "generic 7.0.0", "Sorts the elements of a list, a set or a sorted set").with(flag::ANY_KEYS),
+    command("sort", -2, &[Write, DenyOom, MovableKeys], (1, 1, 1), Collections(sort), Group::Generic.since("1.0.0"), "Sorts the elements of a list, a set or a sorted set, and may store them").with(Flag::AnyKeys).more_keys(target).key_use(|_, index| if index == 0 { KeyUse::Read } else { KeyUse::Write }),
+    command("sort_ro", -2, &[ReadOnly, MovableKeys], (1, 1, 1), Collections(sort), Group::Generic.since("7.0.0"), "Sorts the elements of a list, a set or a sorted set").with(Flag::AnyKeys),
 ];
 
 /// What a look-up counts towards the limit of bytes, besides its key and its value.
@@ -51,7 +53,7 @@ impl<'a> Options<'a> {
                 options.skipped_count = call.integer(index + 1)?.try_into().unwrap_or(0);
                 options.count_max = call.integer(index + 2)?.try_into().ok();
                 3
-            } else if call.is_option(index, "store") && call.command.is(flag::WRITE) {
+            } else if call.is_option(index, "store") && call.command.is(Flag::Write) {
                 options.target = Some(index + 1);
                 2
             } else if call.is_option(index, "by") {

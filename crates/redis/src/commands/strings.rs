@@ -5,30 +5,32 @@ use resp::{Arg, Writer};
 use super::expiry::{ExpiryOption, Unit};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::One;
-use crate::command::{Command, KeyUse, command, flag};
+use crate::command::{Command, KeyUse, command};
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
+use crate::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
+use crate::flag::{Flag, Group};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("append", 3, "write denyoom fast", (1, 1, 1), One(append), "string 2.0.0", "Adds bytes to the end of a value"),
-    command("get", 2, "readonly fast", (1, 1, 1), One(get), "string 1.0.0", "Returns the value of a key"),
-    command("getdel", 2, "write fast", (1, 1, 1), One(getdel), "string 6.2.0", "Returns the value of a key and deletes it"),
-    command("getex", -2, "write fast", (1, 1, 1), One(getex), "string 6.2.0", "Returns the value of a key and changes its time to live"),
-    command("getrange", 4, "readonly", (1, 1, 1), One(getrange), "string 2.4.0", "Returns a part of a value"),
-    command("getset", 3, "write denyoom fast", (1, 1, 1), One(getset), "string 1.0.0", "Stores a value and returns the old one"),
-    command("psetex", 4, "write denyoom", (1, 1, 1), One(psetex), "string 2.6.0", "Stores a value with a time to live in milliseconds").only_writes().put(|call| timed_put(call, Unit::Milliseconds)).confirms_its_change().with(flag::ANY_TYPE),
-    command("set", -3, "write denyoom", (1, 1, 1), One(set), "string 1.0.0", "Stores a value").key_use(set_key_use).put(set_as_put).repeated(|call| (!has_get(call)).then_some(b"+OK\r\n")).with(flag::ANY_TYPE),
-    command("setex", 4, "write denyoom", (1, 1, 1), One(setex), "string 2.0.0", "Stores a value with a time to live in seconds").only_writes().put(|call| timed_put(call, Unit::Seconds)).confirms_its_change().with(flag::ANY_TYPE),
-    command("setnx", 3, "write denyoom fast", (1, 1, 1), One(setnx), "string 1.0.0", "Stores a value if the key has none").only_writes().with(flag::BLIND | flag::ANY_TYPE).counts_its_change(),
-    command("setrange", 4, "write denyoom", (1, 1, 1), One(setrange), "string 2.2.0", "Overwrites a part of a value").grows_to(|call| call.at_least(2, 0, "").unwrap_or(0)),
-    command("strlen", 2, "readonly fast", (1, 1, 1), One(strlen), "string 2.2.0", "Returns the length of a value"),
-    command("substr", 4, "readonly", (1, 1, 1), One(getrange), "string 1.0.0", "Returns a part of a value"),
+    command("append", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(append), Group::String.since("2.0.0"), "Adds bytes to the end of a value"),
+    command("get", 2, &[ReadOnly, Fast], (1, 1, 1), One(get), Group::String.since("1.0.0"), "Returns the value of a key"),
+    command("getdel", 2, &[Write, Fast], (1, 1, 1), One(getdel), Group::String.since("6.2.0"), "Returns the value of a key and deletes it"),
+    command("getex", -2, &[Write, Fast], (1, 1, 1), One(getex), Group::String.since("6.2.0"), "Returns the value of a key and changes its time to live"),
+    command("getrange", 4, &[ReadOnly], (1, 1, 1), One(getrange), Group::String.since("2.4.0"), "Returns a part of a value"),
+    command("getset", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(getset), Group::String.since("1.0.0"), "Stores a value and returns the old one"),
+    command("psetex", 4, &[Write, DenyOom], (1, 1, 1), One(psetex), Group::String.since("2.6.0"), "Stores a value with a time to live in milliseconds").only_writes().put(|call| timed_put(call, Unit::Milliseconds)).confirms_its_change().with(Flag::AnyType),
+    command("set", -3, &[Write, DenyOom], (1, 1, 1), One(set), Group::String.since("1.0.0"), "Stores a value").key_use(set_key_use).put(set_as_put).repeated(|call| (!has_get(call)).then_some(b"+OK\r\n")).with(Flag::AnyType),
+    command("setex", 4, &[Write, DenyOom], (1, 1, 1), One(setex), Group::String.since("2.0.0"), "Stores a value with a time to live in seconds").only_writes().put(|call| timed_put(call, Unit::Seconds)).confirms_its_change().with(Flag::AnyType),
+    command("setnx", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(setnx), Group::String.since("1.0.0"), "Stores a value if the key has none").only_writes().with_all(&[Flag::Blind, Flag::AnyType]).counts_its_change(),
+    command("setrange", 4, &[Write, DenyOom], (1, 1, 1), One(setrange), Group::String.since("2.2.0"), "Overwrites a part of a value").grows_to(|call| call.at_least(2, 0, "").unwrap_or(0)),
+    command("strlen", 2, &[ReadOnly, Fast], (1, 1, 1), One(strlen), Group::String.since("2.2.0"), "Returns the length of a value"),
+    command("substr", 4, &[ReadOnly], (1, 1, 1), One(getrange), Group::String.since("1.0.0"), "Returns a part of a value"),
 ];
 
 /// `GET`, for each key of `MGET`.
 #[rustfmt::skip]
-pub(super) static GET: Command = command("get", 2, "readonly fast", (1, 1, 1), One(get), "string 1.0.0", "Returns the value of a key");
+pub(super) static GET: Command = command("get", 2, &[ReadOnly, Fast], (1, 1, 1), One(get), Group::String.since("1.0.0"), "Returns the value of a key");
 
 pub(super) const TOO_LONG: &str = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 

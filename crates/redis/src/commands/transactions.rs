@@ -7,28 +7,38 @@ use resp::{Reply, Writer, read_reply};
 use super::exec::Execution;
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::Run::{Keys, Session};
-use crate::command::{Command, KeyUse, command, flag};
+use crate::command::{Command, KeyUse, command};
 use crate::connection::permissions;
 use crate::connection::session::Context;
 use crate::execution::request::Request;
+use crate::flag::Flag::{AllowBusy, Fast, Loading, NoScript, ReadOnly, SkipSlowlog, Stale};
+use crate::flag::{Flag, Group, Origin};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("discard", 1, "noscript loading stale fast allow_busy", (0, 0, 0), Session(discard), "transactions 2.0.0", "Drops a transaction").with(flag::UNQUEUED | flag::NO_WAIT),
-    command("exec", 1, "noscript loading stale skip_slowlog", (0, 0, 0), Session(exec), "transactions 1.2.0", "Executes a transaction").with(flag::UNQUEUED | flag::NO_WAIT | flag::ENDS_MULTI),
-    command("multi", 1, "noscript loading stale fast allow_busy", (0, 0, 0), Session(multi), "transactions 1.2.0", "Begins a transaction").with(flag::UNQUEUED | flag::NO_WAIT),
-    command("unwatch", 1, "noscript loading stale fast allow_busy", (0, 0, 0), Session(unwatch), "transactions 2.2.0", "Forgets the watched keys").with(flag::NO_WAIT),
-    command("watch", -2, "noscript loading stale fast allow_busy", (1, -1, 1), Session(watch), "transactions 2.2.0", "Lets the next transaction fail if a key changes").with(flag::UNQUEUED | flag::WATCHES).key_use(|_, _| KeyUse::Read),
+    command("discard", 1, &[NoScript, Loading, Stale, Fast, AllowBusy], (0, 0, 0), Session(discard), Group::Transactions.since("2.0.0"), "Drops a transaction").with_all(&[Flag::Unqueued, Flag::NoWait]),
+    command("exec", 1, &[NoScript, Loading, Stale, SkipSlowlog], (0, 0, 0), Session(exec), Group::Transactions.since("1.2.0"), "Executes a transaction").with_all(&[Flag::Unqueued, Flag::NoWait, Flag::EndsMulti]),
+    command("multi", 1, &[NoScript, Loading, Stale, Fast, AllowBusy], (0, 0, 0), Session(multi), Group::Transactions.since("1.2.0"), "Begins a transaction").with_all(&[Flag::Unqueued, Flag::NoWait]),
+    command("unwatch", 1, &[NoScript, Loading, Stale, Fast, AllowBusy], (0, 0, 0), Session(unwatch), Group::Transactions.since("2.2.0"), "Forgets the watched keys").with(Flag::NoWait),
+    command("watch", -2, &[NoScript, Loading, Stale, Fast, AllowBusy], (1, -1, 1), Session(watch), Group::Transactions.since("2.2.0"), "Lets the next transaction fail if a key changes").with_all(&[Flag::Unqueued, Flag::Watches]).key_use(|_, _| KeyUse::Read),
 ];
 
 /// Stands for the `EXEC` of a transaction that another server has sent.
-pub(crate) static EXEC: Command = command("exec", 1, "", (0, 0, 0), Session(exec), "", "");
+pub(crate) static EXEC: Command =
+    command("exec", 1, &[], (0, 0, 0), Session(exec), Origin::INTERNAL, "");
 
 /// Returns the version of a key, for `WATCH`. Clients cannot send it, and [`Request::run`] answers it.
 /// Replicas drop tombstones at their own times, so only the primary's version can be compared.
-pub(crate) static VERSION: Command =
-    command("version", 2, "readonly", (1, 1, 1), Keys(|_, _, _| Err(Failure::SYNTAX)), "", "")
-        .with(flag::AT_PRIMARY);
+pub(crate) static VERSION: Command = command(
+    "version",
+    2,
+    &[ReadOnly],
+    (1, 1, 1),
+    Keys(|_, _, _| Err(Failure::SYNTAX)),
+    Origin::INTERNAL,
+    "",
+)
+.with(Flag::AtPrimary);
 
 /// Most commands of a transaction, and most bytes of their arguments.
 const CALL_COUNT_MAX: usize = 100_000;
@@ -53,12 +63,12 @@ pub(crate) struct Queue {
 impl Queue {
     /// Returns whether the command waits for `EXEC`.
     pub(crate) fn takes(&self, command: &Command) -> bool {
-        self.calls.is_some() && !command.is(flag::UNQUEUED)
+        self.calls.is_some() && !command.is(Flag::Unqueued)
     }
 
     /// Notes a command that is wrong, and returns its error. A later `EXEC` then does nothing. A wrong `EXEC` ends the transaction.
     pub(crate) fn note_error(&mut self, command: Option<&Command>, error: Vec<u8>) -> Vec<u8> {
-        if !command.is_some_and(|command| command.is(flag::ENDS_MULTI)) {
+        if !command.is_some_and(|command| command.is(Flag::EndsMulti)) {
             self.has_error |= self.calls.is_some();
             return error;
         }
@@ -69,13 +79,13 @@ impl Queue {
 
     /// Notes a command that is well-formed, but not allowed.
     pub(crate) fn note_refusal(&mut self, command: &Command) {
-        self.has_refused_watch |= command.is(flag::WATCHES);
+        self.has_refused_watch |= command.is(Flag::Watches);
     }
 
     /// Adds a command, or returns why it cannot be part of the transaction.
     pub(crate) fn push(&mut self, call: &Call<'_>) -> Result<(), String> {
         let (calls, len) = (self.calls.get_or_insert_default(), self.calls_len + call.byte_len());
-        if call.command.is(flag::ALL_KEYS | flag::NO_MULTI) {
+        if call.command.is_any(&[Flag::AllKeys, Flag::NoMulti]) {
             return Err(format!("ERR {} is not supported in a transaction", call.command.name));
         }
         if calls.len() >= CALL_COUNT_MAX {
@@ -84,14 +94,14 @@ impl Queue {
         if len > CALLS_LEN_MAX {
             return Err(format!("ERR a transaction has at most {CALLS_LEN_MAX} bytes"));
         }
-        if call.command.is(flag::SELECTS) {
+        if call.command.is(Flag::Selects) {
             match call.database(1) {
                 Ok(database) => self.database = Some(database),
                 Err(failure) if failure.is_missing_level() => return Err(failure.0.into()),
                 // As in Redis, the transaction goes on after a wrong number.
                 Err(_) => {}
             }
-        } else if call.command.group.starts_with("pubsub") {
+        } else if call.command.origin.group == Group::PubSub {
             call.cx.check_messages().map_err(|Failure(text)| text)?;
         }
         self.calls_len = len;

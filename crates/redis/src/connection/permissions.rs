@@ -6,7 +6,8 @@
 use access::{Denial, Login, Need};
 
 use crate::call::{Call, Failure, Outcome};
-use crate::command::{Command, KeyUse, Run, flag};
+use crate::command::{Command, KeyUse, Run};
+use crate::flag::Flag;
 
 /// The error for a connection that must log in first.
 pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
@@ -15,11 +16,11 @@ pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
 pub(crate) fn check(login: &Login, call: &Call<'_>) -> Outcome<()> {
     let command = call.command;
     let need = match () {
-        () if !login.has_users() || command.is(flag::NO_AUTH) => return Ok(()),
-        () if command.is(flag::ADMIN | flag::NEEDS_ADMIN) => Need::Admin,
+        () if !login.has_users() || command.is(Flag::NoAuth) => return Ok(()),
+        () if command.is_any(&[Flag::Admin, Flag::NeedsAdmin]) => Need::Admin,
         // A script holds up all writes, so it is not for users without any key.
-        () if command.is(flag::NEEDS_READ | flag::SCRIPT) => Need::ReadSome,
-        () if command.is(flag::ALL_KEYS) && command.is(flag::WRITE) => Need::Write(b""),
+        () if command.is_any(&[Flag::NeedsRead, Flag::Script]) => Need::ReadSome,
+        () if command.is(Flag::AllKeys) && command.is(Flag::Write) => Need::Write(b""),
         () => Need::Login,
     };
     login.check(need).map_err(|denial| match denial {
@@ -44,9 +45,9 @@ pub(crate) fn check_restrictions(login: &Login, call: &Call<'_>) -> Outcome<()> 
     }
     let command = call.command;
     login.check(Need::Command(command.name)).map_err(|_denial| not_allowed(command))?;
-    if command.is(flag::ALL_DATABASES) {
+    if command.is(Flag::AllDatabases) {
         (0..names::DATABASE_COUNT).try_for_each(|database| check_database(login, database))?;
-    } else if command.is(flag::ALL_KEYS) || call.named_keys().next().is_some() {
+    } else if command.is(Flag::AllKeys) || call.named_keys().next().is_some() {
         check_database(login, call.cx.database)?;
     }
     call.named_databases().try_for_each(|database| check_database(login, database))
@@ -63,8 +64,8 @@ pub(crate) fn has_denials_for(login: &Login, script: &Call<'_>) -> bool {
     let mut denied =
         login.denied_commands().iter().filter_map(|name| (script.cx.find)(name.as_bytes()));
     denied.any(|command| match command.run {
-        Run::Session(_) => command.is(flag::SELECTS),
-        _ => !command.is(flag::NOSCRIPT),
+        Run::Session(_) => command.is(Flag::Selects),
+        _ => !command.is(Flag::NoScript),
     })
 }
 
@@ -77,7 +78,7 @@ pub(crate) fn check_channel(login: &Login, need: Need<'_>) -> Outcome<()> {
 
 /// Checks that a command may use `key` as its key number `index`.
 pub(crate) fn check_key(login: &Login, call: &Call<'_>, index: usize, key: &[u8]) -> Outcome<()> {
-    let usual = if call.command.is(flag::READONLY) { KeyUse::Read } else { KeyUse::Both };
+    let usual = if call.command.is(Flag::ReadOnly) { KeyUse::Read } else { KeyUse::Both };
     let used = call.command.key_use.map_or(usual, |key_use| key_use(call, index));
     let may_read = used == KeyUse::Write || login.may_read(key);
     let may_write = used == KeyUse::Read || login.check(Need::Write(key)).is_ok();

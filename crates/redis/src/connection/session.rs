@@ -6,12 +6,13 @@ use access::Login;
 use resp::{Arg, Protocol, Writer};
 
 use crate::call::{Call, CallContext, Failure, Outcome};
-use crate::command::{Command, Run, flag};
+use crate::command::{Command, Run};
 use crate::commands::transactions::Queue;
 use crate::connection::clients::{Endpoints, Registration};
 use crate::connection::permissions;
 use crate::connection::stats::Meter;
 use crate::execution::request::{Request, Scope, Transaction};
+use crate::flag::Flag;
 use crate::pubsub::subscriptions::{Kind, Subscriptions};
 use crate::script::listings;
 use crate::server::{Server, Shared};
@@ -139,7 +140,7 @@ impl Session {
     fn check(&self, call: &Call<'_>) -> Outcome<()> {
         call.check_lengths()?;
         permissions::check(&self.login, call)?;
-        if self.cx.only_listens && !call.command.is(flag::FOR_SUBSCRIBERS) {
+        if self.cx.only_listens && !call.command.is(Flag::ForSubscribers) {
             let allowed = "(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET";
             let name = call.command.name;
             let text =
@@ -230,17 +231,17 @@ impl Session {
         let begin = out.len();
         let writer = &mut Writer::new(out, self.cx.protocol);
         let answered = match call.command.run {
-            Run::Plain(run) if call.command.is(flag::SHOWS_TIME) => {
+            Run::Plain(run) if call.command.is(Flag::ShowsTime) => {
                 // The scripts before it in its pipeline must get earlier times.
                 server.settle();
                 run(&call.at(server.take_time()), writer)
             }
             Run::Plain(run) => run(call, writer),
-            _ if call.command.is(flag::CLUSTER) && !server.facts().is_cluster => {
+            _ if call.command.is(Flag::Cluster) && !server.facts().is_cluster => {
                 Err("ERR This instance has cluster support disabled".into())
             }
             Run::Session(run) => {
-                if !call.command.is(flag::NO_WAIT) {
+                if !call.command.is(Flag::NoWait) {
                     server.settle();
                 }
                 run(call, &mut Context { session: self, server }, writer)
@@ -276,7 +277,7 @@ impl Session {
         if !command.has_right_arity(arg_count) {
             return Err((Some(command), wrong_arity(command.name.as_bytes())));
         }
-        if command.is(flag::SUB) {
+        if command.is(Flag::Sub) {
             args.remove(0);
         }
         // A queued `SELECT` holds for the commands that are queued behind it.
@@ -289,7 +290,7 @@ impl Session {
         let name = args.first().map_or(&[][..], |name| name);
         // The table has subcommands behind a bar, which is no part of a name.
         let found = Some(name).filter(|name| !name.contains(&b'|')).and_then(table::find);
-        let is_plain = |found: &&Command| !found.is(flag::HAS_SUBS);
+        let is_plain = |found: &&Command| !found.is(Flag::HasSubs);
         if let Some(found) = found.filter(is_plain) {
             self.last_command = Some(found);
             return Ok(found);

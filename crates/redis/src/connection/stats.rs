@@ -10,7 +10,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::call::Call;
-use crate::command::{Command, flag};
+use crate::command::Command;
+use crate::flag::Flag;
 use crate::server::Shared;
 use crate::table;
 
@@ -133,7 +134,7 @@ impl Meter {
         }
         self.noted.drain(..self.noted.len() - 1);
         // The commands that need no login have passwords among their arguments.
-        if let Some(call) = slowest.filter(|it| took >= SLOW && !it.command.is(flag::NO_AUTH)) {
+        if let Some(call) = slowest.filter(|it| took >= SLOW && !it.command.is(Flag::NoAuth)) {
             self.log_slow(call, took);
         }
     }

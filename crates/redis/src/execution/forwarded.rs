@@ -16,10 +16,10 @@ use std::borrow::Cow;
 use resp::{Arg, parse_integer};
 
 use crate::call::{Call, CallContext, Failure, Outcome};
-use crate::command::flag;
 use crate::commands::all_keys::CLEAR;
 use crate::commands::transactions::{EXEC, VERSION};
 use crate::execution::request::{KEY_COUNT_MAX, Request, Scope, Step, Transaction};
+use crate::flag::Flag;
 use crate::table::find;
 
 const TRANSACTION: &[u8] = b"transaction";
@@ -34,7 +34,7 @@ fn number(count: usize) -> Arg<'static> {
 fn push_call<'r>(call: &'r Call<'_>, args: &mut Vec<Arg<'r>>) {
     let name = match call.script {
         None => call.command.name,
-        Some(_) if call.command.is(flag::READONLY) => "eval_ro",
+        Some(_) if call.command.is(Flag::ReadOnly) => "eval_ro",
         Some(_) => "eval",
     };
     args.push(match call.cx.database {
@@ -59,8 +59,8 @@ fn read_call<'a>(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Call<'a>> {
     }
     let command = if name == VERSION.name.as_bytes() { Some(&VERSION) } else { find(name) };
     let command = command.filter(|command| {
-        let is_whole = command.has_right_arity(args.len() + usize::from(command.is(flag::SUB)));
-        is_whole && command.needs_keys() && !command.is(flag::HASHED)
+        let is_whole = command.has_right_arity(args.len() + usize::from(command.is(Flag::Sub)));
+        is_whole && command.needs_keys() && !command.is(Flag::Hashed)
     });
     let command = command.ok_or(Failure::from(UNKNOWN))?.form(args.len());
     let call = Call { command, args, cx, script: None };
@@ -72,7 +72,7 @@ impl<'a> Request<'a> {
     /// its place among writes.
     pub fn to_forwarded<'r>(&'r self, is_update: bool, args: &mut Vec<Arg<'r>>) {
         let is_ordered_read = is_update && self.is_read();
-        if self.is_simple() && !is_ordered_read || self.call.command.is(flag::AT_PRIMARY) {
+        if self.is_simple() && !is_ordered_read || self.call.command.is(Flag::AtPrimary) {
             return push_call(&self.call, args);
         }
         let (keys, form) =

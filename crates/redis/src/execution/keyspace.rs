@@ -3,8 +3,9 @@
 use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome};
-use crate::command::{Run, flag};
+use crate::command::Run;
 use crate::execution::change::{Change, Current, Written};
+use crate::flag::Flag;
 use crate::pubsub::envelope::Notice;
 use crate::pubsub::subscriptions::Message;
 use crate::types::collection::Database;
@@ -177,7 +178,7 @@ fn execute_one(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Vec<u8>) 
         out.extend_from_slice(b"+OK\r\n");
         return keyspace.put(key, Some((value.to_vec(), expires_at_ms)));
     }
-    if !call.command.is(flag::BLIND) {
+    if !call.command.is(Flag::Blind) {
         return keyspace.look_at(key, &mut |current| call.change(current, out));
     }
     let current = keyspace.has_value(key, call.cx.now_ms)?.then_some(Current::UNSEEN);

@@ -12,7 +12,7 @@ use access::Login;
 use resp::{Arg, Writer, parse_integer};
 
 use crate::call::{Call, CallContext, Failure, Outcome};
-use crate::command::{Command, Merge, Run, flag};
+use crate::command::{Command, Merge, Run};
 use crate::connection::permissions::{
     check_database, check_key, check_restrictions, has_denials_for,
 };
@@ -21,6 +21,7 @@ use crate::execution::keyspace::{Guarded, Keyspace as _, Records, Version, execu
 use crate::execution::overlay::Overlay;
 use crate::execution::read_cache::ReadCache;
 use crate::execution::run_time::{RunTime, write_time};
+use crate::flag::Flag;
 use crate::pubsub::envelope::Notices;
 use crate::script::listings::Listings;
 use crate::script::{is_time_over, seed_random, share_time, take_turn_for};
@@ -170,9 +171,9 @@ impl<'a> Request<'a> {
             return false;
         }
         let Scope::Any(Some(login)) = &self.scope else { return true };
-        let scripts = self.calls().filter(|call| call.command.is(flag::ANY_KEYS));
+        let scripts = self.calls().filter(|call| call.command.is(Flag::AnyKeys));
         let script =
-            scripts.min_by_key(|call| (call.command.is(flag::READONLY), !call.is_script()));
+            scripts.min_by_key(|call| (call.command.is(Flag::ReadOnly), !call.is_script()));
         let Some(script) = script else { return true };
         if self.calls().any(Call::is_script) && has_denials_for(login, script) {
             return false;
@@ -213,7 +214,7 @@ impl<'a> Request<'a> {
     #[must_use]
     #[inline]
     pub fn cleared_position(&self) -> Option<u16> {
-        let position = self.call.command.is(flag::CLEARS).then(|| self.call.arg(2))?;
+        let position = self.call.command.is(Flag::Clears).then(|| self.call.arg(2))?;
         parse_integer(position)?.try_into().ok()
     }
 
@@ -229,8 +230,8 @@ impl<'a> Request<'a> {
     #[inline]
     pub fn is_write(&self) -> bool {
         match self.transaction {
-            None => !self.call.command.is(flag::READONLY),
-            Some(_) => self.calls().any(|call| !call.command.is(flag::READONLY)),
+            None => !self.call.command.is(Flag::ReadOnly),
+            Some(_) => self.calls().any(|call| !call.command.is(Flag::ReadOnly)),
         }
     }
 
@@ -238,7 +239,7 @@ impl<'a> Request<'a> {
     #[must_use]
     #[inline]
     pub fn is_delete(&self) -> bool {
-        self.call.command.is(flag::DELETES)
+        self.call.command.is(Flag::Deletes)
     }
 
     /// Returns whether any copy of its key can answer it, with [`read`](Self::read).
@@ -251,7 +252,7 @@ impl<'a> Request<'a> {
     #[must_use]
     #[inline]
     pub fn is_blind(&self) -> bool {
-        self.call.command.is(flag::BLIND | flag::AT_PRIMARY)
+        self.call.command.is_any(&[Flag::Blind, Flag::AtPrimary])
     }
 
     /// Returns the value and its expiry if it only stores them and replies `OK`.
@@ -411,12 +412,12 @@ impl<'a> Request<'a> {
     ) -> Outcome<()> {
         let now_ms = time.now_ms;
         let protocol = self.call.protocol();
-        if self.call.command.is(flag::CLEARS) {
+        if self.call.command.is(Flag::Clears) {
             records.write(self.call.key(), None);
             Writer::new(out, protocol).simple("OK");
             return Ok(());
         }
-        if self.call.command.is(flag::AT_PRIMARY) {
+        if self.call.command.is(Flag::AtPrimary) {
             Writer::new(out, protocol).bulk(self.version_in(records, now_ms)?.to_text());
             return Ok(());
         }
@@ -447,7 +448,7 @@ impl<'a> Request<'a> {
         let protocol = self.call.protocol();
         let is_declared = matches!(self.scope, Scope::Declared);
         let has_script = self.calls().any(Call::is_script);
-        let may_stray = self.calls().any(|call| call.command.is(flag::ANY_KEYS));
+        let may_stray = self.calls().any(|call| call.command.is(Flag::AnyKeys));
         let declared = if is_declared && may_stray { self.distinct_keys() } else { Vec::new() };
         let mut overlay = Overlay::new(ReadCache::new(records), CHANGES_LEN_MAX);
         let has_strayed = Cell::new(false);
@@ -460,12 +461,12 @@ impl<'a> Request<'a> {
             };
             // Others may reach the limit of changes when half of them is done. Scripts undo their own.
             let is_whole = matches!(call.command.run, Run::One(_))
-                || call.command.is(flag::DELETES | flag::READONLY | flag::SCRIPT);
+                || call.command.is_any(&[Flag::Deletes, Flag::ReadOnly, Flag::Script]);
             let begin = out.len();
             if !is_whole {
                 overlay.set_savepoint();
             }
-            match call.command.is(flag::ANY_KEYS) {
+            match call.command.is(Flag::AnyKeys) {
                 true => execute(call, &mut Guarded { keyspace: &mut overlay, check, admit }, out),
                 false => execute(call, &mut overlay, out),
             }

@@ -17,6 +17,8 @@ use crate::execution::keyspace::{Keyspace as _, REPLY_LEN_MAX, Records, Version,
 use crate::execution::overlay::Overlay;
 use crate::execution::read_cache::ReadCache;
 use crate::execution::request::{Request, Scope, Step, Transaction};
+use crate::flag::Flag::ReadOnly;
+use crate::flag::Origin;
 use crate::table;
 
 const VALUE_LEN: usize = 1 << 20;
@@ -45,7 +47,8 @@ thread_local! {
 }
 
 /// A command that notices copies: one that is made while the original lives has another address.
-static PROBE: Command = command("probe", 2, "readonly", (1, 1, 1), Run::One(probe), "", "");
+static PROBE: Command =
+    command("probe", 2, &[ReadOnly], (1, 1, 1), Run::One(probe), Origin::INTERNAL, "");
 
 fn probe(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     let (value, (address, len)) = (current.unwrap().value, SEEN.get());

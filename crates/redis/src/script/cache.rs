@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use lru::LruCache;
 
 use crate::call::{Call, Failure, KnownScript, Outcome};
-use crate::command::flag;
+use crate::flag::Flag;
 use crate::script::sha1_hex;
 
 /// Most bytes of the scripts of `SCRIPT LOAD`: thousands of times what applications load.
@@ -98,7 +98,7 @@ impl ScriptCache {
     /// Gives a call its script, if it runs one.
     pub(crate) fn attach(&self, call: &mut Call<'_>) -> Outcome<()> {
         let unknown = || Failure::from(NO_SCRIPT);
-        if call.command.is(flag::HASHED) {
+        if call.command.is(Flag::Hashed) {
             call.script = Some(self.get(call.arg(1)).ok_or_else(unknown)?);
         } else if call.is_script() {
             call.script = Some(self.add_evaluated(call.arg(1)));

@@ -13,8 +13,8 @@ use super::limits::{self, TOO_LONG, WORK_LEN_MAX};
 use super::source::{Script, hex_of};
 use super::{deadline, values};
 use crate::call::{Call, CallContext, Failure, REDIS_VERSION};
-use crate::command::flag;
 use crate::execution::keyspace::{self, Guarded, Keyspace};
+use crate::flag::{Flag, Group};
 
 /// The version of the protocol whose replies a script wants.
 #[derive(Clone, Debug, Default)]
@@ -163,28 +163,28 @@ fn execute(
     let admitted = call.and_then(|call| keyspace.admit(&call).map(|()| call));
     let refused: &str = match admitted {
         Err(Failure(ref text)) => text,
-        Ok(call) if call.command.is(flag::NOSCRIPT) => {
+        Ok(call) if call.command.is(Flag::NoScript) => {
             "ERR This Redis command is not allowed from script"
         }
         Ok(call)
             if script.is_read_only
-                && (call.command.is(flag::WRITE) || call.as_message().is_some()) =>
+                && (call.command.is(Flag::Write) || call.as_message().is_some()) =>
         {
             "ERR Write commands are not allowed from read-only scripts."
         }
         Ok(call)
-            if call.command.group.starts_with("stream") && matches!(call.wait(), Ok(Some(_))) =>
+            if call.command.origin.group == Group::Stream && matches!(call.wait(), Ok(Some(_))) =>
         {
             let name = call.arg(0).escape_ascii();
             &format!("ERR {name} command is not allowed with BLOCK option from scripts")
         }
-        Ok(call) if call.command.is(flag::LISTS) && script.listings.is_some() => {
+        Ok(call) if call.command.is(Flag::Lists) && script.listings.is_some() => {
             match script.listings.and_then(|listings| listings.reply(&call)) {
                 Some(reply) => return reply,
                 None => "ERR the keys are not listed yet",
             }
         }
-        Ok(call) if call.command.is(flag::SELECTS) => {
+        Ok(call) if call.command.is(Flag::Selects) => {
             let mut out = Writer::new(&mut reply, protocol);
             let chosen = call.database(1).inspect_err(|failure| keyspace.note_failure(failure));
             match chosen.map(|database| script.database.set(database)) {

@@ -6,8 +6,8 @@ use super::pool::{take_turn_for, with_vm};
 use super::source::Script;
 use super::vm::Stop;
 use crate::call::{Call, Outcome};
-use crate::command::flag;
 use crate::execution::keyspace::Keyspace;
+use crate::flag::Flag;
 
 impl<'a> Script<'a> {
     /// Returns the script of an `EVAL`.
@@ -21,7 +21,7 @@ impl<'a> Script<'a> {
         let Some((keys, args)) = given.split_at_checked(count) else {
             return Err("ERR Number of keys can't be greater than number of args".into());
         };
-        let is_read_only = call.command.is(flag::READONLY);
+        let is_read_only = call.command.is(Flag::ReadOnly);
         let sha = call.script.as_ref().map(|script| &*script.sha);
         let (source, database) = (call.source(), call.cx.database.into());
         Ok(Self {

@@ -6,9 +6,9 @@ use resp::{Writer, parse_integer};
 
 use super::is_set;
 use crate::call::{Call, Failure, Outcome};
-use crate::command::flag;
 use crate::commands::strings::{TOO_LONG, parts};
 use crate::execution::change::{Change, Current};
+use crate::flag::Flag;
 
 const BAD_OFFSET: &str = "ERR bit offset is not an integer or out of range";
 const BAD_TYPE: &str = "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.";
@@ -186,7 +186,7 @@ pub(super) fn bitfield(
     out: &mut Writer<'_>,
 ) -> Outcome<Change> {
     let steps = parse_steps(call)?;
-    if call.command.is(flag::READONLY) && !written(&steps).is_empty() {
+    if call.command.is(Flag::ReadOnly) && !written(&steps).is_empty() {
         return Err("ERR BITFIELD_RO only supports the GET subcommand".into());
     }
     let mut draft = Draft::new(call, current, written(&steps))?;

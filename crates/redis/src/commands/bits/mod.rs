@@ -18,16 +18,18 @@ use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
+use crate::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
+use crate::flag::Group;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("bitcount", -2, "readonly", (1, 1, 1), One(bitcount), "bitmap 2.6.0", "Counts the bits that are set"),
-    command("bitfield", -2, "write denyoom", (1, 1, 1), One(fields::bitfield), "bitmap 3.2.0", "Reads and changes numbers within a value").grows_to(fields::bitfield_len),
-    command("bitfield_ro", -2, "readonly fast", (1, 1, 1), One(fields::bitfield), "bitmap 6.0.0", "Reads numbers within a value"),
-    command("bitop", -4, "write denyoom", (2, -1, 1), Keys(bitop), "bitmap 2.6.0", "Combines values bit by bit, and stores the result").key_use(super::members::algebra::store_use),
-    command("bitpos", -3, "readonly", (1, 1, 1), One(bitpos), "bitmap 2.8.7", "Finds the first bit that is set or clear"),
-    command("getbit", 3, "readonly fast", (1, 1, 1), One(fields::getbit), "bitmap 2.2.0", "Returns a bit"),
-    command("setbit", 4, "write denyoom", (1, 1, 1), One(fields::setbit), "bitmap 2.2.0", "Sets or clears a bit").grows_to(fields::setbit_len),
+    command("bitcount", -2, &[ReadOnly], (1, 1, 1), One(bitcount), Group::Bitmap.since("2.6.0"), "Counts the bits that are set"),
+    command("bitfield", -2, &[Write, DenyOom], (1, 1, 1), One(fields::bitfield), Group::Bitmap.since("3.2.0"), "Reads and changes numbers within a value").grows_to(fields::bitfield_len),
+    command("bitfield_ro", -2, &[ReadOnly, Fast], (1, 1, 1), One(fields::bitfield), Group::Bitmap.since("6.0.0"), "Reads numbers within a value"),
+    command("bitop", -4, &[Write, DenyOom], (2, -1, 1), Keys(bitop), Group::Bitmap.since("2.6.0"), "Combines values bit by bit, and stores the result").key_use(super::members::algebra::store_use),
+    command("bitpos", -3, &[ReadOnly], (1, 1, 1), One(bitpos), Group::Bitmap.since("2.8.7"), "Finds the first bit that is set or clear"),
+    command("getbit", 3, &[ReadOnly, Fast], (1, 1, 1), One(fields::getbit), Group::Bitmap.since("2.2.0"), "Returns a bit"),
+    command("setbit", 4, &[Write, DenyOom], (1, 1, 1), One(fields::setbit), Group::Bitmap.since("2.2.0"), "Sets or clears a bit").grows_to(fields::setbit_len),
 ];
 
 /// Returns the number of bits in the unit that an argument names, if it is given.

@@ -21,32 +21,34 @@ mod xinfo;
 use crate::call::{Call, Failure};
 use crate::command::Run::Collections;
 use crate::command::{Command, command};
+use crate::flag::Flag::{Blocking, DenyOom, Fast, MovableKeys, ReadOnly, Write};
+use crate::flag::Group;
 use crate::types::stream::group::NAME_LEN_MAX;
 use crate::types::tree::Order::{Ascending, Descending};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("xack", -4, "write fast", (1, 1, 1), Collections(pending::xack), "stream 5.0.0", "Acknowledges pending entries of a group").only_writes().repeated(|call| (call.args.len() == 4).then_some(b":1\r\n")),
-    command("xadd", -5, "write denyoom fast", (1, 1, 1), Collections(entries::xadd), "stream 5.0.0", "Adds an entry to a stream").only_writes(),
-    command("xautoclaim", -6, "write fast", (1, 1, 1), Collections(pending::xautoclaim), "stream 6.2.0", "Gives a consumer the next pending entries that are idle"),
-    command("xclaim", -6, "write fast", (1, 1, 1), Collections(pending::xclaim), "stream 5.0.0", "Gives a consumer the named pending entries"),
-    command("xdel", -3, "write fast", (1, 1, 1), Collections(entries::xdel), "stream 5.0.0", "Deletes entries of a stream").only_writes().repeated(super::members::counts_one),
-    command("xgroup|create", -5, "write denyoom", (2, 2, 1), Collections(xgroup::create), "stream 5.0.0", "Creates a group").only_writes().confirms_its_change(),
-    command("xgroup|createconsumer", 5, "write denyoom", (2, 2, 1), Collections(xgroup::create_consumer), "stream 6.2.0", "Adds a consumer to a group").only_writes().counts_its_change(),
-    command("xgroup|delconsumer", 5, "write", (2, 2, 1), Collections(xgroup::delete_consumer), "stream 5.0.0", "Deletes a consumer and its pending entries").only_writes(),
-    command("xgroup|destroy", 4, "write", (2, 2, 1), Collections(xgroup::destroy), "stream 5.0.0", "Deletes a group").only_writes().counts_its_change(),
-    command("xgroup|setid", -5, "write", (2, 2, 1), Collections(xgroup::set_id), "stream 5.0.0", "Sets the last id that a group was given").only_writes().confirms_its_change(),
-    command("xinfo|consumers", 4, "readonly", (2, 2, 1), Collections(xinfo::consumers), "stream 5.0.0", "Describes the consumers of a group"),
-    command("xinfo|groups", 3, "readonly", (2, 2, 1), Collections(xinfo::groups), "stream 5.0.0", "Describes the groups of a stream"),
-    command("xinfo|stream", -3, "readonly", (2, 2, 1), Collections(xinfo::stream), "stream 5.0.0", "Describes a stream"),
-    command("xlen", 2, "readonly fast", (1, 1, 1), Collections(entries::xlen), "stream 5.0.0", "Counts the entries of a stream"),
-    command("xpending", -3, "readonly", (1, 1, 1), Collections(pending::xpending), "stream 5.0.0", "Describes the entries that a group has not acknowledged"),
-    command("xrange", -4, "readonly", (1, 1, 1), Collections(|call, db, out| entries::xrange(call, db, out, Ascending)), "stream 5.0.0", "Returns the entries between two ids"),
-    command("xread", -4, "readonly blocking movablekeys", (0, 0, 0), Collections(read::read), "stream 5.0.0", "Returns the entries after an id, or waits for some").more_keys(read::keys).blocks(read::wait).pins(read::pin),
-    command("xreadgroup", -7, "write blocking movablekeys", (0, 0, 0), Collections(read::read), "stream 5.0.0", "Gives a consumer new entries or its pending ones, or waits for some").more_keys(read::keys).blocks(read::wait),
-    command("xrevrange", -4, "readonly", (1, 1, 1), Collections(|call, db, out| entries::xrange(call, db, out, Descending)), "stream 5.0.0", "Returns the entries between two ids, the last one first"),
-    command("xsetid", -3, "write denyoom fast", (1, 1, 1), Collections(entries::xsetid), "stream 5.0.0", "Sets the last id of a stream").only_writes().confirms_its_change(),
-    command("xtrim", -4, "write", (1, 1, 1), Collections(entries::xtrim), "stream 5.0.0", "Deletes the oldest entries of a stream").only_writes(),
+    command("xack", -4, &[Write, Fast], (1, 1, 1), Collections(pending::xack), Group::Stream.since("5.0.0"), "Acknowledges pending entries of a group").only_writes().repeated(|call| (call.args.len() == 4).then_some(b":1\r\n")),
+    command("xadd", -5, &[Write, DenyOom, Fast], (1, 1, 1), Collections(entries::xadd), Group::Stream.since("5.0.0"), "Adds an entry to a stream").only_writes(),
+    command("xautoclaim", -6, &[Write, Fast], (1, 1, 1), Collections(pending::xautoclaim), Group::Stream.since("6.2.0"), "Gives a consumer the next pending entries that are idle"),
+    command("xclaim", -6, &[Write, Fast], (1, 1, 1), Collections(pending::xclaim), Group::Stream.since("5.0.0"), "Gives a consumer the named pending entries"),
+    command("xdel", -3, &[Write, Fast], (1, 1, 1), Collections(entries::xdel), Group::Stream.since("5.0.0"), "Deletes entries of a stream").only_writes().repeated(super::members::counts_one),
+    command("xgroup|create", -5, &[Write, DenyOom], (2, 2, 1), Collections(xgroup::create), Group::Stream.since("5.0.0"), "Creates a group").only_writes().confirms_its_change(),
+    command("xgroup|createconsumer", 5, &[Write, DenyOom], (2, 2, 1), Collections(xgroup::create_consumer), Group::Stream.since("6.2.0"), "Adds a consumer to a group").only_writes().counts_its_change(),
+    command("xgroup|delconsumer", 5, &[Write], (2, 2, 1), Collections(xgroup::delete_consumer), Group::Stream.since("5.0.0"), "Deletes a consumer and its pending entries").only_writes(),
+    command("xgroup|destroy", 4, &[Write], (2, 2, 1), Collections(xgroup::destroy), Group::Stream.since("5.0.0"), "Deletes a group").only_writes().counts_its_change(),
+    command("xgroup|setid", -5, &[Write], (2, 2, 1), Collections(xgroup::set_id), Group::Stream.since("5.0.0"), "Sets the last id that a group was given").only_writes().confirms_its_change(),
+    command("xinfo|consumers", 4, &[ReadOnly], (2, 2, 1), Collections(xinfo::consumers), Group::Stream.since("5.0.0"), "Describes the consumers of a group"),
+    command("xinfo|groups", 3, &[ReadOnly], (2, 2, 1), Collections(xinfo::groups), Group::Stream.since("5.0.0"), "Describes the groups of a stream"),
+    command("xinfo|stream", -3, &[ReadOnly], (2, 2, 1), Collections(xinfo::stream), Group::Stream.since("5.0.0"), "Describes a stream"),
+    command("xlen", 2, &[ReadOnly, Fast], (1, 1, 1), Collections(entries::xlen), Group::Stream.since("5.0.0"), "Counts the entries of a stream"),
+    command("xpending", -3, &[ReadOnly], (1, 1, 1), Collections(pending::xpending), Group::Stream.since("5.0.0"), "Describes the entries that a group has not acknowledged"),
+    command("xrange", -4, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| entries::xrange(call, db, out, Ascending)), Group::Stream.since("5.0.0"), "Returns the entries between two ids"),
+    command("xread", -4, &[ReadOnly, Blocking, MovableKeys], (0, 0, 0), Collections(read::read), Group::Stream.since("5.0.0"), "Returns the entries after an id, or waits for some").more_keys(read::keys).blocks(read::wait).pins(read::pin),
+    command("xreadgroup", -7, &[Write, Blocking, MovableKeys], (0, 0, 0), Collections(read::read), Group::Stream.since("5.0.0"), "Gives a consumer new entries or its pending ones, or waits for some").more_keys(read::keys).blocks(read::wait),
+    command("xrevrange", -4, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| entries::xrange(call, db, out, Descending)), Group::Stream.since("5.0.0"), "Returns the entries between two ids, the last one first"),
+    command("xsetid", -3, &[Write, DenyOom, Fast], (1, 1, 1), Collections(entries::xsetid), Group::Stream.since("5.0.0"), "Sets the last id of a stream").only_writes().confirms_its_change(),
+    command("xtrim", -4, &[Write], (1, 1, 1), Collections(entries::xtrim), Group::Stream.since("5.0.0"), "Deletes the oldest entries of a stream").only_writes(),
 ];
 
 impl Call<'_> {

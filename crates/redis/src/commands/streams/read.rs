@@ -9,9 +9,10 @@ use resp::{Protocol, Reply, Writer, read_reply};
 
 use super::limit;
 use crate::call::{Call, Failure, Outcome};
-use crate::command::{Wait, flag};
+use crate::command::Wait;
 use crate::execution::keyspace::{REPLY_LEN_MAX, too_long};
 use crate::execution::request::Request;
+use crate::flag::Flag;
 use crate::server::Server;
 use crate::types::collection::Database;
 use crate::types::stream::entries::{Stream, first, write_entry};
@@ -44,7 +45,7 @@ struct Options {
 impl Options {
     fn parse(call: &Call<'_>) -> Outcome<Self> {
         let (mut options, mut index) = (Self::default(), 1);
-        let needs_group = call.command.is(flag::WRITE);
+        let needs_group = call.command.is(Flag::Write);
         let check = |option| match needs_group {
             true => Ok(()),
             false => Err(format!(
