@@ -31,7 +31,7 @@ RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))} step cargo test --work
 # Private items are documented too, so a link to one leads somewhere.
 RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" step cargo doc --workspace --no-deps --document-private-items --quiet
 if command -v shellcheck >/dev/null; then
-    step shellcheck scripts/*sh scripts/package/debian/p* tests/*.sh tests/{clients,released}/*.sh tests/clients/applications/*.sh tests/packages/* .ci/run
+    step shellcheck scripts/*sh scripts/package/debian/p* tests/{clients,operations,released}/*.sh tests/clients/applications/*.sh tests/packages/* .ci/run
 else
     skip "shellcheck is not installed"
 fi

@@ -5,7 +5,7 @@
 //! | half of them, by the library | `snapshot` and `txn` | `snapshot` |
 //! | the others, by Redis's protocol | `WATCH`, `MGET` and `MULTI`; or a script | `MGET` |
 //!
-//! All share the same accounts. [`ledger`](crate::ledger) judges what they were told.
+//! All share the same accounts. [`ledger`](harness::workloads::ledger) judges what they were told.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,8 +19,8 @@ use resp::{Reply, read_reply};
 
 use crate::cluster::SLOTS;
 use crate::counters::Caller;
-use crate::ledger::{self, ACCOUNT_COUNT, Ledger, OPENING_BALANCE, Transfer};
 use crate::patience::wait_for;
+use harness::workloads::ledger::{self, ACCOUNT_COUNT, Ledger, OPENING_BALANCE, Transfer};
 
 const CLIENT_COUNT: u32 = 20;
 /// Between two turns of a client.

@@ -11,7 +11,7 @@ use cluster::coordinator::{NodeRole, NodeStatus, ServerStatus, Status, WholeMap}
 use crate::network::{Network, Place};
 use crate::node::Node;
 use crate::patience::wait_for;
-use crate::records::copy_files;
+use harness::records::copy_files;
 
 /// Slots of the ring: few, so that each has many keys, and moves by the dozen.
 pub(crate) const SLOTS: &str = "64";

@@ -1,7 +1,7 @@
 //! Each server's own copy of each slot, read from its own files, and compared.
 //!
 //! A server is paused while its folder is copied, and the engine opens the copy: what it finds is what this one server would have
-//! after a crash, and nobody else has a say. What is compared is said in [`records`](crate::records).
+//! after a crash, and nobody else has a say. What is compared is said in [`records`](harness::records).
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,7 +11,7 @@ use bitcask::{SlotId, Store};
 use cluster::ServerId;
 
 use crate::cluster::{Cluster, number_of};
-use crate::records::{self, copy_files};
+use harness::records::{self, copy_files};
 
 /// Compares all copies; returns how many records were compared.
 ///

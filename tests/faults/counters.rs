@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use resp::{Reply, read_reply};
 
-use crate::connection::Resp;
 use crate::patience::wait_for;
-use crate::tallies::{Count, Grab, Tallies};
+use harness::resp::Resp;
+use harness::workloads::tallies::{Count, Grab, Tallies};
 
 /// Clients.
 const CLIENT_COUNT: u32 = 6;

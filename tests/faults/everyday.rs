@@ -14,8 +14,8 @@ use rustix::process::{Signal, kill_process};
 use crate::cluster::{Cluster, Movement, OWN_DISK, RING_COUNT_MIN};
 use crate::network::Place;
 use crate::node::Node;
-use crate::wait::{eventually, eventually_some};
-use crate::workers::{ACCUSATION, Workers};
+use harness::wait::{eventually, eventually_some};
+use harness::workers::{ACCUSATION, Workers};
 
 /// The release with which the cluster begins.
 pub(crate) const RELEASE: &str = "bac2199";

@@ -5,8 +5,9 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::fault::Kind;
-use crate::history::{Operation, Status, Told};
-use crate::{jobs, ledger};
+use harness::workloads::jobs;
+use harness::workloads::ledger;
+use sim::history::{Operation, Status, Told};
 
 /// Operations that must have been done for each fault, or the history says little about it. This is no speed: a slow machine
 /// does ten times as many.

@@ -23,19 +23,19 @@
 //! | [`relay`] | a machine that passes packets on late and out of order |
 //! | [`node`] | a process on a machine of its own, with a disk of its own |
 //! | [`cluster`] | the ECS and the servers, what the ECS says of them, and what it is asked to do |
-//! | [`load`], [`asks`] | client threads, and what they ask and note |
-//! | [`counters`], [`tallies`] | Redis clients that count up and want locks, and whether what they were told is right |
-//! | [`bank`], [`ledger`] | clients that move money in transactions, and whether it adds up |
-//! | [`queue`], [`jobs`] | Redis clients that push, move and pop jobs, and whether each is popped once |
+//! | [`counters`] | Redis clients that count up and want locks, and whether what they were told is right |
+//! | [`bank`] | clients that move money in transactions, and whether it adds up |
+//! | [`queue`] | Redis clients that push, move and pop jobs, and whether each is popped once |
 //! | [`everyday`] | the first round: an upgrade, restarts, a reload and a backup, which must harm nobody |
 //! | [`fault`] | the faults: how each is made, proven and undone |
 //! | [`halfway`] | kills in the middle of a join or a leave |
 //! | [`elastic`] | rounds in which the ring grows and shrinks by itself |
 //! | [`round`] | the order of it all |
-//! | [`copies`], [`records`] | each server's own copy of each slot, compared |
+//! | [`copies`] | each server's own copy of each slot, compared |
 //! | [`figures`] | what was done, and whether it is enough |
 //!
-//! That the judges can find something is tried in `tests/judges.rs`, on any machine.
+//! The clients of the line protocol and the checkers are in [`harness::workloads`].
+//! That the judges can find something is tried in `tests/self_checks/checkers.rs`, on any machine.
 //!
 //! A run fails also if it did not try what it was to try: a fault that cannot be shown to have been there, a kind of fault that
 //! never came (in runs of two minutes and more), fewer than a hundred operations for each fault, more than two in a hundred
@@ -51,21 +51,12 @@
     clippy::indexing_slicing,
     clippy::print_stdout,
     clippy::print_stderr,
-    unreachable_pub,
-    missing_docs,
-    dead_code,
-    unused_imports,
     reason = "the whole program is a test"
 )]
 
 mod args;
-mod asks;
 mod bank;
-#[path = "../harness/binaries.rs"]
-mod binaries;
 mod cluster;
-#[path = "../harness/resp.rs"]
-mod connection;
 mod copies;
 mod counters;
 mod elastic;
@@ -73,25 +64,14 @@ mod everyday;
 mod fault;
 mod figures;
 mod halfway;
-mod jobs;
-mod ledger;
-mod load;
 mod network;
 mod node;
 mod patience;
 mod queue;
-mod records;
 mod relay;
 mod round;
 mod shelter;
-mod tallies;
-#[path = "../harness/wait.rs"]
-mod wait;
-#[path = "../harness/workers.rs"]
-mod workers;
 
-use connection::Resp;
-use sim::{check, history, wishes};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {

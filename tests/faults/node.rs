@@ -11,7 +11,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::network::Place;
-use crate::wait::eventually;
+use harness::wait::eventually;
 
 /// Length of a machine's disk, in bytes.
 const DISK_LEN: u64 = 384 << 20;

@@ -1,7 +1,7 @@
 //! The queue: Redis clients that push jobs, move them to a second list, and pop them from both.
 //!
 //! Each job takes a page of its own, and the first list begins with enough for two levels of pages below its head.
-//! Reading all of it is therefore a transaction. [`jobs`](crate::jobs) judges what clients were told.
+//! Reading all of it is therefore a transaction. [`jobs`](harness::workloads::jobs) judges what clients were told.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use resp::{Reply, read_reply};
 
 use crate::bank::REFUSALS;
 use crate::counters::Caller;
-use crate::jobs::{self, Jobs};
 use crate::patience::wait_for;
+use harness::workloads::jobs::{self, Jobs};
 
 const CLIENT_COUNT: usize = 6;
 /// Between two turns of a client.

@@ -21,8 +21,6 @@ use fastrand::Rng;
 
 use crate::args::Args;
 use crate::bank::Bank;
-use crate::binaries::scratch;
-use crate::check;
 use crate::cluster::{Cluster, Movement, RING_COUNT_MIN};
 use crate::copies;
 use crate::counters::Counters;
@@ -30,12 +28,14 @@ use crate::elastic::Tide;
 use crate::everyday;
 use crate::fault::{Fault, Kind};
 use crate::figures::Figures;
-use crate::history::{History, Status};
-use crate::load::{Load, Plan};
 use crate::network::Place;
 use crate::patience::wait_for;
 use crate::queue::Queue;
 use crate::shelter;
+use harness::binaries::scratch;
+use harness::workloads::load::{Load, Plan};
+use sim::check;
+use sim::history::{History, Status};
 
 /// How long a run is unless it is said, in minutes.
 const MINUTES_DEFAULT: f64 = 2.0;

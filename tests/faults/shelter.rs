@@ -16,8 +16,8 @@ use std::process::{Command, ExitCode, Stdio};
 use std::thread;
 
 use crate::args::Args;
-use crate::binaries::{binary, released};
-use crate::wait::{has_command, is_root, skip};
+use harness::binaries::{binary, released};
+use harness::wait::{has_command, is_root, skip};
 
 /// Commands that the run stands on.
 const NEEDED: [&str; 5] = ["unshare", "nsenter", "ip", "mount", "strace"];

@@ -1,4 +1,4 @@
-# What the scripts of tests/packages.rs begin with.
+# What the scripts of tests/operations/packages.rs begin with.
 # shellcheck shell=bash
 set -euo pipefail
 cd /tmp

@@ -1,4 +1,4 @@
-# The commands of README.md, docs/OPERATIONS.md and docs/REDIS.md, in an order in which they make sense. tests/packages.rs checks
+# The commands of README.md, docs/OPERATIONS.md and docs/REDIS.md, in an order in which they make sense. tests/operations/packages.rs checks
 # that none is missing here. The addresses are those of this script's own network.
 # shellcheck shell=bash
 tar -xzf /mnt/*.tar.gz --strip-components 1
@@ -70,7 +70,7 @@ stop ecs
 start 'ecs … --elastic on --scale-up-bytes 60000000000 --scale-down-bytes 30000000000' "$rebuilt"
 start 'kvserver … --standby' "-a 10.0.0.8 -d 8 $member"
 until [[ $(kvclient -s 10.0.0.5:5153 cluster status) == *10.0.0.8* ]]; do sleep 0.1; done
-# Nothing is lost here. tests/lost_copies.rs recovers from a real loss.
+# Nothing is lost here. tests/cluster/lost_copies.rs recovers from a real loss.
 run 'kvclient -s 10.0.0.5:5153 cluster recover'
 run 'kvclient -s 10.0.0.5:5153 cluster recover 10.0.0.6:5153 10.0.0.7:5153 10.0.0.8:5153'
 run 'kvclient -s 10.0.0.5:5153 cluster leave 10.0.0.6:5153' 'leaves the ring'

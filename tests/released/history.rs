@@ -1,9 +1,8 @@
 //! The live upgrades need the repository's history: they fetch it, or fail in continuous integration.
 
-use crate::data_in_and_out::folder;
-use crate::harness::binaries::obtain_commit;
-use crate::harness::run;
-use crate::harness::wait::assert_skips_only_outside_ci;
+use harness::binaries::obtain_commit;
+use harness::wait::assert_skips_only_outside_ci;
+use harness::{folder, run};
 use std::process::Command;
 
 #[test]

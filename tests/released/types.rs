@@ -4,13 +4,12 @@
 //! has the bytes that the old servers answered. Today's must answer the same, and go on writing.
 
 use super::{RELEASED, assert_replies, copy_of};
-use crate::data_in_and_out::kvclient;
-use crate::harness::binaries::top;
-use crate::harness::resp::Resp;
-use crate::harness::wait::DEADLINE;
-use crate::harness::{Cluster, Launch, Server, eventually, eventually_some};
 use cluster::Level;
 use cluster::coordinator::Status;
+use harness::binaries::top;
+use harness::resp::Resp;
+use harness::wait::DEADLINE;
+use harness::{Cluster, Launch, Server, eventually, eventually_some, kvclient};
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};

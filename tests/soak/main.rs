@@ -4,18 +4,8 @@
 //! It fails at the first unexpected reply or change of the cluster's map, and if a process logs an error. At the end it fails if memory,
 //! descriptors, threads, disk or the time for a request kept growing.
 //!
-//! | module | |
-//! |---|---|
-//! | [`dialogue`] | the requests and their replies, from `redis.txt` and `lines.txt` |
-//! | [`template`] | text with variables, to fill in or to compare with |
-//! | [`target`] | the cluster, and connections to it |
-//! | [`connection`] | one connection with TLS, of either protocol |
-//! | [`worker`] | a client that repeats one dialogue |
-//! | [`usage`] | what a process uses |
-//! | [`growth`] | whether a series keeps growing |
-//! | [`report`] | the tables at the end |
-//!
-//! `checks.rs` has the quick tests of all this. They are part of `--test integration`.
+//! [`usage`] measures the processes, and [`report`] prints the tables. The clients are in
+//! [`harness::soak`], and their quick tests in `tests/self_checks/soak.rs`.
 
 #![allow(
     clippy::unwrap_used,
@@ -27,17 +17,8 @@
     reason = "the whole program is a test"
 )]
 
-mod connection;
-mod dialogue;
-mod growth;
-#[path = "../harness/mod.rs"]
-#[allow(dead_code, unused_imports, reason = "the other tests use more of it")]
-mod harness;
 mod report;
-mod target;
-mod template;
 mod usage;
-mod worker;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -47,13 +28,13 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 
-use dialogue::Dialogue;
-use growth::Sample;
 use harness::Setup;
+use harness::soak::dialogue::{self, Dialogue};
+use harness::soak::growth::Sample;
+use harness::soak::target::Target;
+use harness::soak::worker::{Worker, wait_out};
 use report::Timings;
-use target::Target;
 use usage::Usage;
-use worker::{Worker, wait_out};
 
 /// Time between two looks at the processes.
 const SAMPLE_EVERY: Duration = Duration::from_secs(1);

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::growth::{self, Levels, SETTLED_AFTER, Sample, Tolerance};
 use super::usage::Usage;
+use harness::soak::growth::{self, Levels, SETTLED_AFTER, Sample, Tolerance};
 
 const MB: f64 = 1e6;
 const MS: f64 = 1e-3;

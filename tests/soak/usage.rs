@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io};
 
-use super::growth::Sample;
-use crate::harness::Server;
+use harness::Server;
+use harness::soak::growth::Sample;
 
 /// Ticks of processor time in a second, as `/proc` counts them.
 const TICK_RATE: f64 = 100.0;

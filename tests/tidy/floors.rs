@@ -1,12 +1,12 @@
 //! Who may know whom: the floors of the house, read from the packages' Cargo.toml files.
 //!
 //! A package depends on packages of lower floors only, in its tests too; and there on itself, to have more of its
-//! features, and on the simulator. The package `integration` drives the binaries from outside and may
+//! features, and on the simulator and the harness. The package `integration` drives the binaries from outside and may
 //! use what it likes; nobody may depend on it. Reading is by line: a section in brackets, then names before
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 21] = [
+const FLOORS: [(&str, i8); 22] = [
     ("mutant", -1),
     ("tls", 0),
     ("hashring", 0),
@@ -28,9 +28,10 @@ const FLOORS: [(&str, i8); 21] = [
     ("kvclient", 4),
     ("kvbench", 4),
     ("ecs", 4),
+    ("harness", 5),
 ];
-/// The package that the tests of all others may use.
-const FOR_TESTS: &str = "sim";
+/// The packages that the tests of all others may use.
+const FOR_TESTS: [&str; 2] = ["sim", "harness"];
 /// The package that stands outside the house.
 const OUTSIDE: &str = "integration";
 
@@ -75,7 +76,7 @@ fn read(text: &str) -> (String, Vec<String>) {
         if section == "package" && key == "name" {
             value.trim().trim_matches('"').clone_into(&mut name);
         } else if section.ends_with("dependencies")
-            && (key, &*section) != (FOR_TESTS, "dev-dependencies")
+            && !(section == "dev-dependencies" && FOR_TESTS.contains(&key))
         {
             needed.push(key.to_owned());
         }

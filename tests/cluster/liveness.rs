@@ -1,0 +1,266 @@
+//! Load slows clients down. Only a lack of progress removes a member.
+
+use harness::http::{get, site_of};
+use harness::oracle::End;
+use harness::resp::Resp;
+use harness::shim::Shim;
+use harness::throttle::Throttle;
+use harness::{Cluster, Launch, Server, Setup, eventually, figure};
+use std::iter::repeat_with;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread;
+use std::time::Duration;
+
+const OK: &[u8] = b"+OK\r\n";
+
+/// What the ECS logs when a primary or a backup loses slots.
+const REMOVALS: [&str; 2] = ["deposed", "removed"];
+
+fn assert_nobody_accused(cluster: &Cluster) {
+    for line in cluster.ecs.log().lines().filter(|line| line.contains("asked:")) {
+        assert!(!REMOVALS.iter().any(|word| line.contains(word)), "{line}");
+    }
+    for server in &cluster.servers {
+        assert!(!server.log().contains("asking the ECS to replace"), "{}", server.address());
+    }
+}
+
+/// Repeats a request until it is done. It may be refused before, but never be unknown.
+fn insist(client: &mut Resp, request: &[&[u8]]) -> Vec<u8> {
+    loop {
+        let reply = client.ask(request);
+        if !reply.starts_with(b"-TRYAGAIN") {
+            assert!(!reply.starts_with(b"-"), "{}", reply.escape_ascii());
+            return reply;
+        }
+    }
+}
+
+/// Runs `work` for so many clients at once, spread over the servers.
+fn crowd(cluster: &Cluster, count: usize, work: impl Fn(usize, &Server) + Sync) {
+    thread::scope(|scope| {
+        for (index, server) in (0..count).zip(cluster.servers.iter().cycle()) {
+            let work = &work;
+            scope.spawn(move || work(index, server));
+        }
+    });
+}
+
+/// Starts a cluster of three with a shim in each server.
+fn shimmed(shims: &[Shim; 3]) -> Cluster {
+    let setup = Setup::of(3).with_servers(&["--metrics-port", "0"]);
+    let with =
+        |setup: Setup, (index, shim): (usize, &Shim)| setup.with_launch(index, shim.launch());
+    shims.iter().enumerate().fold(setup, with).start()
+}
+
+#[test]
+fn a_value_that_needs_longer_than_a_stall_on_a_full_network_removes_nobody_r16() {
+    let throttles = [(); 3].map(|()| Throttle::new(4_000_000));
+    let mut cluster = Setup::of(0).start_only();
+    for throttle in &throttles {
+        let index = cluster.start_server(Launch::new(&[]).with_flags(throttle.flags()));
+        throttle.lead_to(cluster.servers[index].address());
+    }
+    eventually("all copies are there", || cluster.status().slots.complete == 16);
+    let zeros = vec![0; 16_000_000];
+    assert_eq!(
+        insist(&mut Resp::connect(cluster.servers[0].address()), &[b"SET", b"k", &zeros]),
+        OK
+    );
+    assert_nobody_accused(&cluster);
+}
+
+#[test]
+fn fifty_writers_of_4_mb_remove_nobody_and_small_writes_keep_flowing_r26() {
+    let cluster = Setup::of(3).with_many_slots().start();
+    let (value, large_count) = (vec![b'v'; 4_000_000], AtomicU64::new(0));
+    let is_over = AtomicBool::new(false);
+    let small_count = thread::scope(|scope| {
+        let small = scope.spawn(|| {
+            let mut client = Resp::connect(cluster.servers[0].address());
+            let counts = (0_u64..).take_while(|_| !is_over.load(Ordering::Relaxed));
+            let is_among_large = |count: &u64| {
+                assert_eq!(client.words(&format!("SET small{count} 1")).as_bytes(), OK);
+                (10..90).contains(&large_count.load(Ordering::Relaxed))
+            };
+            counts.filter(is_among_large).count()
+        });
+        {
+            let _end = End(&is_over);
+            crowd(&cluster, 50, |index, server| {
+                let key = format!("large{index}");
+                let mut client = Resp::connect(server.address());
+                insist(&mut client, &[b"SET", key.as_bytes(), &value]);
+                large_count.fetch_add(1, Ordering::Relaxed);
+                let mut line = cluster.servers[cluster.primary(&key)].connect();
+                eventually("the line is not refused", || {
+                    line.send([b"put ", key.as_bytes(), b" ", &value, b"\n"].concat());
+                    let reply = line.line();
+                    assert!(
+                        reply.starts_with("put_update") || reply.contains("too many writes"),
+                        "{reply}"
+                    );
+                    reply.starts_with("put_update")
+                });
+                large_count.fetch_add(1, Ordering::Relaxed);
+            });
+        }
+        small.join().unwrap()
+    });
+    // Behind the large writes, one would get through for every fifty of them.
+    assert!(small_count >= 10, "{small_count} small writes beside 80 large ones");
+    assert_nobody_accused(&cluster);
+}
+
+#[test]
+fn fifty_clients_with_long_scripts_and_a_long_transaction_remove_nobody_r16() {
+    const SCRIPT: &[u8] = b"for i = 1, tonumber(ARGV[1]) do end return redis.call('incr', KEYS[1])";
+    let cluster = Setup::of(3).with_servers(&["--max-script-ms", "100"]).start();
+    let mut client = Resp::connect(cluster.servers[0].address());
+    let mut is_in_time = |count: &u64| {
+        client
+            .ask(&[b"EVAL", SCRIPT, b"1", b"probe", count.to_string().as_bytes()])
+            .starts_with(b":")
+    };
+    // A quarter to a half of what the time limit of 100 ms allows.
+    let longest = (16..40).map(|power| 1 << power).take_while(&mut is_in_time).last().unwrap();
+    let count = (longest / 2).to_string();
+    crowd(&cluster, 50, |_, server| {
+        let mut client = Resp::connect(server.address());
+        for _ in 0..3 {
+            insist(&mut client, &[b"EVAL", SCRIPT, b"1", b"counter", count.as_bytes()]);
+        }
+    });
+    assert_eq!(client.words("GET counter"), "$3\r\n150\r\n");
+    let mut requests = vec![format!("APPEND log {}", "x".repeat(1000)); 3000];
+    requests.insert(0, "MULTI".into());
+    client.send_together(&requests);
+    requests.iter().for_each(|_| drop(client.reply()));
+    assert!(client.words("EXEC").ends_with(":3000000\r\n"));
+    assert_nobody_accused(&cluster);
+}
+
+#[test]
+fn many_scripts_that_run_to_their_time_limit_remove_nobody_r16() {
+    let cluster = Setup::of(3).with_servers(&["--max-script-ms", "100"]).start();
+    crowd(&cluster, 48, |_, server| {
+        let mut client = Resp::connect(server.address());
+        let mut replies = repeat_with(|| client.ask(&["EVAL", "while true do end", "1", "k"]));
+        // One that has waited too long for its turn is refused before anything is done.
+        let reply = replies.find(|reply| !reply.starts_with(b"-TRYAGAIN")).unwrap();
+        assert!(reply.starts_with(b"-ERR the script took too long"), "{}", reply.escape_ascii());
+    });
+    assert_nobody_accused(&cluster);
+}
+
+/// Lets thirty clients write and read a few times each.
+fn write_and_read(cluster: &Cluster) {
+    crowd(cluster, 30, |index, server| {
+        let (mut client, key) = (Resp::connect(server.address()), format!("key{index}"));
+        for count in 1..=5 {
+            let sum = insist(&mut client, &[b"INCR", key.as_bytes()]);
+            assert_eq!(sum, format!(":{count}\r\n").as_bytes());
+            let value = insist(&mut client, &[b"GET", key.as_bytes()]);
+            assert_eq!(value, format!("$1\r\n{count}\r\n").as_bytes());
+        }
+    });
+}
+
+#[test]
+fn one_slow_disk_stays_and_is_named_in_log_status_and_metrics_r28() {
+    let shims = [(); 3].map(|()| Shim::new());
+    shims[2].delay_syncs(800);
+    let cluster = shimmed(&shims);
+    write_and_read(&cluster);
+    assert_nobody_accused(&cluster);
+    let slow = format!("the disk of {} is slow", cluster.servers[2].address());
+    eventually("the status names it", || {
+        cluster.status().hints.iter().any(|it| it.contains(&slow))
+    });
+    let server = &cluster.servers[2];
+    assert!(server.log().contains(&format!("the disk of {} is slow", server.dir().display())));
+    let (_, metrics) = get(site_of(server, "monitors"), "/metrics");
+    assert!(metrics.contains("\nringcask_disk_slow 1\n"), "{metrics}");
+    shims[2].delay_syncs(0);
+    eventually("it is fast again", || {
+        Resp::connect(server.address()).words("INCR more");
+        server.log().contains("is no longer slow")
+    });
+}
+
+#[test]
+fn three_slow_disks_remove_nobody_r28() {
+    let shims = [(); 3].map(|()| Shim::new());
+    let cluster = shimmed(&shims);
+    shims.iter().zip([700, 800, 900]).for_each(|(shim, ms)| shim.delay_syncs(ms));
+    write_and_read(&cluster);
+    assert_nobody_accused(&cluster);
+}
+
+/// Stalls the first server, and asserts that its keys and those that it has copies of take writes, and what its peers log.
+fn assert_replaced(stall: fn(&Shim), cause: &str) {
+    let shims = [(); 3].map(|()| Shim::new());
+    let cluster = shimmed(&shims);
+    let (keys, mut client) = (cluster.keys(), cluster.client(Duration::from_secs(60)));
+    keys.iter().for_each(|key| assert!(client.put(key.as_bytes(), b"before").is_done()));
+    stall(&shims[0]);
+    keys.iter().for_each(|key| assert!(client.put(key.as_bytes(), b"after").is_done()));
+    let logs = cluster.servers[1].log() + &cluster.servers[2].log();
+    assert!(logs.contains(&format!("at {}: {cause}", cluster.servers[0].address())), "{logs}");
+}
+
+#[test]
+fn a_server_whose_disk_hangs_is_replaced_r16() {
+    assert_replaced(|shim| shim.delay_syncs(i64::MAX), "a sync of its disk has not returned");
+}
+
+#[test]
+fn a_server_whose_main_lock_is_stuck_is_replaced_r16() {
+    assert_replaced(|shim| shim.hang_writes(true), "it ");
+}
+
+#[test]
+fn a_script_under_which_a_server_stalls_is_not_repeated_at_its_successor() {
+    let shims = [(); 3].map(|()| Shim::new());
+    let cluster = shimmed(&shims);
+    let (key, mut client) = (&cluster.keys()[0], Resp::connect(cluster.servers[1].address()));
+    let script = ["EVAL", "return redis.call('incr', KEYS[1])", "1", key];
+    assert_eq!(client.ask(&script), b":1\r\n");
+    shims[0].hang_writes(true);
+    assert!(client.ask(&script).starts_with(b"-ERR the command may or may not"));
+    assert_eq!(insist(&mut client, &[b"GET", key.as_bytes()]), b"$1\r\n1\r\n");
+}
+
+#[test]
+fn a_killed_server_is_replaced_when_its_leases_end_and_not_after_the_grace_r27() {
+    let times = ["--grace-ms", "5000"].map(String::from).to_vec();
+    let setup = Setup::of(3).with_all(times).with_servers(&["--silence-ms", "5000"]);
+    let mut cluster = setup.start();
+    let (keys, mut client) = (cluster.keys(), cluster.client(Duration::from_secs(60)));
+    // New members wait a full grace.
+    let is_old = |server: &Server| figure(&server.ask("info"), "uptime_s") > 7;
+    eventually("the members are no longer new", || cluster.running().all(is_old));
+    cluster.servers[0].kill();
+    keys.iter().for_each(|key| assert!(client.put(key.as_bytes(), b"after").is_done()));
+    for server in cluster.running() {
+        let log = server.log();
+        let (_, rest) = log.split_once("it refuses connections and has been silent for ").unwrap();
+        let silent_ms: u64 = rest.split(' ').next().unwrap().parse().unwrap();
+        assert!((450..5000).contains(&silent_ms), "{log}");
+    }
+}
+
+#[test]
+#[ignore = "heavy: waits for a minute"]
+fn a_process_whose_main_lock_is_held_for_a_minute_says_why_and_exits() {
+    let shim = Shim::new();
+    let mut server = shim.launch().start();
+    assert_eq!(server.ask("put before 1"), "put_success before");
+    shim.hang_writes(true);
+    let mut line = server.connect();
+    line.send("put never 1\n");
+    line.expect_silence(Duration::from_secs(50));
+    assert_eq!(server.ended().code(), Some(1));
+    assert!(server.log().contains("the main lock has been held for 60 s; no sync is running"));
+}

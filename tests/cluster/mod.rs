@@ -1,0 +1,18 @@
+//! Clusters whose servers and ECS fail, stall, join, leave and restart.
+
+mod clocks;
+mod comings_and_goings;
+mod ecs_group;
+pub(crate) mod elastic;
+mod failing_copies;
+mod forming;
+mod gossip;
+mod growing;
+mod liveness;
+mod lost_copies;
+mod plain_readers;
+mod replication;
+mod restarts;
+mod strangers;
+mod without_the_ecs;
+mod zones;

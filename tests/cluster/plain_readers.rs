@@ -1,0 +1,123 @@
+//! Plain clients, which take the first refusal for an answer, read from the responsible server while servers come, go and stand still.
+
+use client::{Client, Config, Range};
+use harness::{Cluster, Launch, Line, Setup};
+use hashring::Token;
+use rustix::process::Signal;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// How long a server lets a read wait before it refuses it.
+const WAIT: Duration = Duration::from_millis(150);
+/// Readers at once.
+const READER_COUNT: usize = 4;
+/// Keys: some in each slot.
+const KEY_COUNT: usize = 64;
+
+/// Starts a cluster whose leases do not run out because the machine is busy: only changes end them.
+fn patient_cluster() -> Cluster {
+    let flags = ["--lease-ms", "2000", "--read-lease-ms", "2000", "--silence-ms", "3000"];
+    let cluster = Setup::of(3).with_servers(&flags).with_servers(&["--grace-ms", "5000"]).start();
+    let mut client = cluster.client(Duration::from_secs(20));
+    for key in (0..KEY_COUNT).map(|number| format!("k{number}")) {
+        assert!(client.put(key.as_bytes(), key.as_bytes()).is_done());
+    }
+    cluster
+}
+
+/// A reader that knows who is responsible, and asks nobody else.
+struct Reader {
+    asker: Client,
+    ranges: Vec<Range>,
+    lines: BTreeMap<SocketAddr, Line>,
+    /// What it was refused with, and after how long.
+    refused: Vec<(String, Duration)>,
+}
+
+impl Reader {
+    fn new(cluster: &Cluster) -> Self {
+        let asker = cluster.client(Duration::from_secs(20));
+        Self { asker, ranges: Vec::new(), lines: BTreeMap::new(), refused: Vec::new() }
+    }
+
+    /// Reads a key, wherever it is by now.
+    fn read(&mut self, key: &str) {
+        let (token, value) = (Token::of_key(key.as_bytes()), format!("get_success {key} {key}"));
+        loop {
+            let range = self.ranges.iter().find(|range| range.arc.contains(token));
+            let Some(server) = range.map(|range| range.server) else {
+                self.ranges = self.asker.keyrange_read().expect("somebody knows the ring");
+                continue;
+            };
+            let line = self.lines.entry(server).or_insert_with(|| Line::connect(server));
+            let asked_at = Instant::now();
+            let answer = line.try_send(format!("get {key}\n")).ok().and_then(|()| line.next());
+            let answer = String::from_utf8_lossy(&answer.unwrap_or_default()).trim_end().to_owned();
+            match answer.as_str() {
+                found if found == value => return,
+                // It has ended.
+                "" => drop(self.lines.remove(&server)),
+                "server_not_responsible" => {}
+                _ => return self.refused.push((answer, asked_at.elapsed())),
+            }
+            self.ranges.clear();
+        }
+    }
+}
+
+/// Asserts that nobody was refused unless somebody had waited as long as reads wait, as on a machine that is too busy.
+fn assert_patient(refused: &[(String, Duration)]) {
+    let has_waited = refused.iter().any(|(_, after)| *after >= WAIT);
+    assert!(refused.is_empty() || has_waited, "{refused:?}");
+    let is_lock = |(answer, _): &(String, Duration)| answer == "server_write_lock";
+    assert!(!refused.iter().any(is_lock), "a write lock is for writes: {refused:?}");
+}
+
+#[test]
+fn a_read_is_not_refused_while_a_server_joins_and_leaves() {
+    let mut cluster = patient_cluster();
+    cluster.leave_when_told_to_end();
+    let is_over = AtomicBool::new(false);
+    let readers: Vec<Reader> = (0..READER_COUNT).map(|_| Reader::new(&cluster)).collect();
+    let refused = thread::scope(|scope| {
+        let read = |mut reader: Reader| {
+            while !is_over.load(Ordering::Relaxed) {
+                reader.read(&format!("k{}", fastrand::usize(..KEY_COUNT)));
+            }
+            reader.refused
+        };
+        let readers: Vec<_> =
+            readers.into_iter().map(|reader| scope.spawn(move || read(reader))).collect();
+        let index = cluster.start_server(Launch::new(&[]));
+        cluster.wait_until_level();
+        assert_eq!(cluster.servers[index].terminate().code(), Some(0));
+        cluster.wait_until_level();
+        is_over.store(true, Ordering::Relaxed);
+        readers.into_iter().flat_map(|reader| reader.join().expect("it reads")).collect::<Vec<_>>()
+    });
+    assert_patient(&refused);
+}
+
+#[test]
+fn a_read_at_a_server_that_stood_still_waits_until_that_knows_what_is_true_r13() {
+    let cluster = Cluster::of(3);
+    let key = cluster.keys().remove(0);
+    cluster.wait_for(0, &format!("put {key} old"), |said| said.starts_with("put_"));
+    let mut line = cluster.servers[0].connect();
+    cluster.servers[0].pause();
+    line.send(format!("get {key}\n"));
+    let mut client = Client::new(
+        cluster.servers[1..].iter().map(|server| server.address().to_string()).collect(),
+        Config { timeout: Duration::from_secs(20), ..Config::default() },
+    );
+    assert!(client.put(key.as_bytes(), b"new").is_done(), "somebody takes over");
+    let resumed_at = Instant::now();
+    cluster.servers[0].signal(Signal::CONT);
+    let answer = line.line();
+    let is_right = answer == "server_not_responsible" || answer == format!("get_success {key} new");
+    assert!(is_right || resumed_at.elapsed() >= WAIT, "{answer}");
+    assert_ne!(answer, format!("get_success {key} old"), "a stale read");
+}

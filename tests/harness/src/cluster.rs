@@ -1,0 +1,319 @@
+//! A cluster: an `ecs` and several `kvserver`s, each in a folder of its own.
+//!
+//! The ring has few slots, so that all of them have their copies within a moment. Servers stay members when they are told to end
+//! (`--stay`), as in a restart. [`Cluster::wait_until_level`] waits until nothing is left to do: every server that runs has its share,
+//! every slot its copies at the right servers.
+//!
+//! Servers listen at whatever port the system gives them, also when they are started again. The ECS must be found again where it
+//! was, so its port is one of those that the system gives to nobody by itself.
+
+use super::info::figure;
+use super::line::Line;
+use super::server::{Launch, Server};
+use super::wait::eventually;
+use client::{Client, Config, Coordinator};
+use cluster::coordinator::Status;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::path::Path;
+use std::time::Duration;
+
+/// Slots of the ring.
+pub const SLOT_COUNT: u16 = 16;
+/// Ports among which the ECS's is drawn: below those that the system gives to connections.
+const ECS_PORTS: std::ops::Range<u16> = 10_000..32_000;
+
+/// How a cluster is to be started.
+#[derive(Clone, Debug)]
+pub struct Setup {
+    ecs: Launch,
+    node_count: usize,
+    server: Vec<String>,
+    wrappers: Vec<Launch>,
+    config: Config,
+}
+
+impl Setup {
+    /// A cluster of `count` servers.
+    pub fn of(count: usize) -> Self {
+        let ecs = Launch::new(&["--slots", &SLOT_COUNT.to_string()]).of("ecs");
+        Self {
+            ecs,
+            node_count: 1,
+            server: vec!["--stay".to_owned()],
+            wrappers: vec![Launch::new(&[]); count],
+            config: Config::default(),
+        }
+    }
+
+    /// Cuts the ring into so many slots that copying them takes a while.
+    pub fn with_many_slots(mut self) -> Self {
+        self.ecs = Launch::new(&["--slots", "256"]).of("ecs");
+        self
+    }
+
+    /// Cuts the ring into as many slots as a server alone has.
+    pub fn with_whole_ring(mut self) -> Self {
+        self.ecs = Launch::new(&[]).of("ecs");
+        self
+    }
+
+    /// Gives the ECS `flags` besides.
+    pub fn with_ecs(mut self, flags: &[&str]) -> Self {
+        self.ecs = self.ecs.with_flags(flags.iter().map(|&flag| flag.to_owned()));
+        self
+    }
+
+    /// Makes the ECS a group of `node_count` voters.
+    pub fn with_nodes(self, node_count: usize) -> Self {
+        Self { node_count, ..self }
+    }
+
+    /// Keeps the ECS's decisions in `dir`, which may hold a cluster's already.
+    pub fn with_ecs_on(mut self, dir: &Path) -> Self {
+        self.ecs = self.ecs.on(dir);
+        self
+    }
+
+    /// Starts ECS and servers from `binaries`, where another version's are.
+    pub fn of_version(mut self, binaries: &Path) -> Self {
+        self.ecs = self.ecs.of_version(binaries);
+        self.wrappers = self.wrappers.into_iter().map(|one| one.of_version(binaries)).collect();
+        self
+    }
+
+    /// Gives all servers `flags` besides.
+    pub fn with_servers(mut self, flags: &[&str]) -> Self {
+        self.server.extend(flags.iter().map(|&flag| flag.to_owned()));
+        self
+    }
+
+    /// Gives the ECS and all servers `flags` besides.
+    pub fn with_all(mut self, flags: Vec<String>) -> Self {
+        self.server.extend(flags.clone());
+        Self { ecs: self.ecs.with_flags(flags), ..self }
+    }
+
+    /// Gives the cluster's clients these settings.
+    pub fn with_clients(self, config: Config) -> Self {
+        Self { config, ..self }
+    }
+
+    /// Starts server `index` as `launch` says: wrapped, at an address, on a folder. Flags come from here.
+    pub fn with_launch(mut self, index: usize, launch: Launch) -> Self {
+        self.wrappers[index] = launch;
+        self
+    }
+
+    /// Starts the cluster and waits until it is level and serves.
+    pub fn start(self) -> Cluster {
+        let cluster = self.start_only();
+        cluster.wait_until_level();
+        cluster.wait_until_served();
+        cluster
+    }
+
+    /// Starts the cluster and waits for nothing but its processes and the ECS's voters.
+    pub fn start_only(self) -> Cluster {
+        let mut cluster = Cluster {
+            ecs_flags: self.ecs.flags().to_vec(),
+            ecs: self.ecs.at(free_address()).start(),
+            joined: Vec::new(),
+            flags: self.server,
+            servers: Vec::new(),
+            config: self.config,
+        };
+        if self.node_count > 1 {
+            while cluster.start_node() + 1 < self.node_count {}
+            cluster.wait_for_group(self.node_count, 0);
+        }
+        for launch in self.wrappers {
+            cluster.start_server(launch);
+        }
+        cluster
+    }
+}
+
+/// A cluster that runs.
+#[derive(Debug)]
+pub struct Cluster {
+    /// The configuration service, or its first node.
+    pub ecs: Server,
+    /// Its other nodes.
+    pub(super) joined: Vec<Server>,
+    pub(super) ecs_flags: Vec<String>,
+    flags: Vec<String>,
+    /// The servers; some may have been killed.
+    pub servers: Vec<Server>,
+    /// The settings of its clients.
+    pub config: Config,
+}
+
+impl Cluster {
+    /// Starts a cluster of `count` servers and waits until it is level.
+    pub fn of(count: usize) -> Self {
+        Setup::of(count).start()
+    }
+
+    /// Starts one more server, which joins the ring by itself, and returns its index.
+    pub fn start_server(&mut self, launch: Launch) -> usize {
+        self.servers.push(launch.with_flags(self.server_flags()).start());
+        self.servers.len() - 1
+    }
+
+    /// Returns how a server of this cluster is started that has nothing special.
+    pub fn launch(&self) -> Launch {
+        Launch::new(&[]).with_flags(self.server_flags())
+    }
+
+    fn server_flags(&self) -> impl Iterator<Item = String> + use<> {
+        ["--bootstrap".to_owned(), self.node_addresses()].into_iter().chain(self.flags.clone())
+    }
+
+    /// Has servers that are started from now on leave the ring when they are told to end.
+    pub fn leave_when_told_to_end(&mut self) {
+        self.flags.retain(|flag| flag != "--stay");
+    }
+
+    /// Returns the servers that run.
+    pub fn running(&self) -> impl Iterator<Item = &Server> {
+        self.servers.iter().filter(|server| server.is_running())
+    }
+
+    /// Returns the addresses of the servers that run.
+    pub fn addresses(&self) -> Vec<String> {
+        self.running().map(|server| server.address().to_string()).collect()
+    }
+
+    /// Returns a client of the cluster whose operations may take up to `timeout`.
+    pub fn client(&self, timeout: Duration) -> Client {
+        Client::new(self.addresses(), Config { timeout, ..self.config.clone() })
+    }
+
+    /// Sends a line to one of its processes, with the settings of its clients.
+    fn ask(&self, process: &Server, line: &str) -> String {
+        let timeout = super::wait::DEADLINE;
+        let config = Config {
+            timeout,
+            connect_timeout: timeout,
+            attempt_timeout: timeout,
+            ..self.config.clone()
+        };
+        Coordinator::new(process.address().to_string(), config).ask(line).expect("it answers")
+    }
+
+    /// Sends a line to the ECS. A single one must answer at once.
+    fn ask_ecs(&self, line: &str) -> String {
+        if self.joined.is_empty() { self.ask(&self.ecs, line) } else { self.ask_leader(line) }
+    }
+
+    /// Returns what the ECS says of the cluster.
+    pub fn status(&self) -> Status {
+        let reply = self.ask_ecs("status");
+        let json = reply.strip_prefix("status_success ").unwrap_or_else(|| panic!("{reply}"));
+        serde_json::from_str(json).unwrap_or_else(|e| panic!("{e}: {json}"))
+    }
+
+    /// Waits until every server that runs has its share and every slot its copies where they belong, and says so itself.
+    pub fn wait_until_level(&self) {
+        eventually("every slot has its copies", || self.is_level(&self.status()));
+    }
+
+    /// Waits until every server reads all slots that the ECS lists for it: it has the map, and leases
+    /// of its peers.
+    fn wait_until_served(&self) {
+        let serves = |server: &Server, status: &Status| {
+            let info = self.ask(server, "info");
+            // A server that has no map yet holds no slots, and so reads all of them.
+            let listed = listed_slot_count(server, status);
+            ["slots", "slots_readable"].iter().all(|name| Some(figure(&info, name)) == listed)
+        };
+        eventually("servers serve", || {
+            let status = self.status();
+            self.running().all(|server| serves(server, &status))
+        });
+    }
+
+    fn is_level(&self, status: &Status) -> bool {
+        let is_placed = |server: &Server| {
+            let address = server.address().to_string();
+            status.servers.iter().any(|s| s.address == address && s.is_seen && s.owned > 0)
+        };
+        status.slots.complete == usize::from(status.slot_count)
+            && status.moves.is_empty()
+            && self.running().all(is_placed)
+    }
+
+    /// Waits until the cluster is level and every server has dropped what is held elsewhere now, which it does once a second.
+    pub fn wait_until_settled(&self) {
+        let has_its_own_only = |server: &Server, status: &Status| {
+            listed_slot_count(server, status) == Some(figure(&server.ask("info"), "slots"))
+        };
+        eventually("servers hold the slots that are theirs, only", || {
+            let status = self.status();
+            self.is_level(&status) && self.running().all(|server| has_its_own_only(server, &status))
+        });
+    }
+
+    /// Has the ECS take the order `order`, of the server at `index`, which may have ended.
+    pub fn order(&self, order: &str, address: SocketAddr) {
+        let reply = self.ask_ecs(&format!("{order} {address}"));
+        assert!(reply.starts_with(&format!("{order}_success")), "{reply}");
+    }
+
+    /// Returns the indices of the servers that may serve `key`, its primary first.
+    pub fn members(&self, key: &str) -> Vec<usize> {
+        let token = hashring::Token::of_key(key.as_bytes());
+        let nodes = self.nodes().map(|node| node.given_address().to_string());
+        let mut asker = Client::new(nodes.collect::<Vec<_>>(), Config::default());
+        let ranges = asker.keyrange_read().expect("the ECS knows the ring");
+        let found = ranges.iter().filter(|range| range.arc.contains(token));
+        found.filter_map(|range| self.index_of(range.server)).collect()
+    }
+
+    /// Returns the index of the primary of `key`.
+    pub fn primary(&self, key: &str) -> usize {
+        self.members(key).first().copied().unwrap_or_else(|| panic!("nobody serves `{key}`"))
+    }
+
+    fn index_of(&self, address: SocketAddr) -> Option<usize> {
+        self.servers.iter().position(|s| s.is_running() && s.address() == address)
+    }
+
+    /// Returns a key for each of the servers, of which that one is primary.
+    pub fn keys(&self) -> Vec<String> {
+        let own = |index| {
+            let mut names = (0..10_000).map(|n| format!("own{n}"));
+            names.find(|name| self.primary(name) == index).expect("it is primary of something")
+        };
+        (0..self.servers.len()).map(own).collect()
+    }
+
+    /// Waits until the server at `index` answers `request` with what `is_it` accepts.
+    pub fn wait_for(&self, index: usize, request: &str, is_it: impl Fn(&str) -> bool) {
+        let mut line: Line = self.servers[index].connect();
+        let mut said = String::new();
+        eventually(&format!("server {index} answers `{request}` as it shall"), || {
+            said = line.ask(request);
+            is_it(&said)
+        });
+    }
+}
+
+/// Returns an address of this machine with a [`free_port`].
+pub fn free_address() -> SocketAddr {
+    SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()))
+}
+
+/// Returns a port that is free, of those that no connection gets by itself.
+pub fn free_port() -> u16 {
+    let mut ports = std::iter::repeat_with(|| fastrand::u16(ECS_PORTS));
+    let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
+    ports.find(is_free).expect("there are twenty thousand")
+}
+
+/// Returns how many slots the ECS lists for a server.
+fn listed_slot_count(server: &Server, status: &Status) -> Option<u64> {
+    let address = server.address().to_string();
+    let listed = status.servers.iter().find(|listed| listed.address == address)?;
+    Some((listed.primary + listed.backup + listed.learner) as u64)
+}

@@ -1,0 +1,72 @@
+//! What every test of real processes stands on.
+//!
+//! | module | what it gives |
+//! |---|---|
+//! | [`binaries`] | paths of the project's binaries, built once for each run of the tests |
+//! | [`browser`] | a Chromium that shows a page |
+//! | [`cluster`] | an `ecs` and several servers: [`Cluster`] |
+//! | [`copies`] | what servers hold, read from their folders |
+//! | [`crowd`] | clients that know what they must see, while something befalls a cluster: [`Crowd`] |
+//! | [`disk`] | small file systems that can be filled or cut off |
+//! | [`group`] | the nodes of a cluster's ECS |
+//! | [`http`] | what a program shows to monitors and browsers |
+//! | [`info`] | figures out of the reply to `info`: [`figure`] |
+//! | [`keeper`] | the promise that no process is left behind, even by a test run that is killed |
+//! | [`line`](mod@line) | a client that sees bytes: [`Line`] |
+//! | [`oracle`] | writers that remember what was acknowledged |
+//! | [`records`] | the records of a folder, compared with those of others; the fault suite compares so too |
+//! | [`resp`] | a client of Redis's protocol: [`Resp`](resp::Resp) |
+//! | [`secrets`] | certificates and users |
+//! | [`server`] | a `kvserver` or `ecs` in a folder of its own: [`Server`] |
+//! | [`shim`], [`throttle`] | a slow disk, a wrong clock and a slow network for one server |
+//! | [`soak`], [`workloads`] | the clients and checkers of the soak test and the fault suite |
+//! | [`tool`] | a command that is run to its end: [`run`] |
+//! | [`wait`] | [`eventually`], deadlines, and [`skip`] |
+//! | [`workers`] | a job queue that must lose nothing while servers are restarted |
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    clippy::new_without_default,
+    clippy::should_implement_trait,
+    missing_docs,
+    reason = "it is test code, which says what it expects by failing"
+)]
+
+pub mod binaries;
+pub mod browser;
+pub mod cluster;
+pub mod copies;
+pub mod crowd;
+pub mod disk;
+mod group;
+pub mod http;
+mod info;
+pub mod keeper;
+pub mod line;
+pub mod oracle;
+pub mod prometheus;
+pub mod records;
+pub mod resp;
+pub mod secrets;
+pub mod server;
+pub mod shim;
+pub mod soak;
+pub mod throttle;
+pub mod tool;
+pub mod wait;
+pub mod workers;
+pub mod workloads;
+
+pub use binaries::folder;
+pub use cluster::{Cluster, Setup};
+pub use crowd::{Crowd, assert_serves_while};
+pub use info::figure;
+pub use line::Line;
+pub use server::{Launch, Server};
+pub use tool::{Ended, kvclient, run, run_fed};
+pub use wait::{eventually, eventually_some, has_command, is_root, skip};

@@ -1,0 +1,110 @@
+//! A real Prometheus with the rules of `docs/alerts.yml`, which scrapes twice a second.
+
+use super::binaries::{scratch, top};
+use super::cluster::free_port;
+use super::http::site_of;
+use super::server::Server;
+use super::tool::Group;
+use super::wait::{eventually, has_command, skip};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::io::{Read as _, Write as _};
+use std::net::{Ipv4Addr, TcpStream};
+use std::process::{Command, Stdio};
+use tempfile::TempDir;
+
+/// For how many scrapes the expected alerts must be the only ones.
+const STEADY_COUNT: usize = 4;
+
+/// A running Prometheus.
+#[derive(Debug)]
+pub struct Prometheus {
+    _group: Group,
+    _folder: TempDir,
+    port: u16,
+}
+
+impl Prometheus {
+    /// Starts one that scrapes `targets`, by HTTPS if there is an `authority`. Returns `None` if it is not installed.
+    pub fn watch<'s>(
+        targets: impl IntoIterator<Item = &'s Server>,
+        authority: Option<&str>,
+    ) -> Option<Self> {
+        if !has_command("prometheus") {
+            skip("install Debian's prometheus");
+            return None;
+        }
+        let targets: Vec<_> =
+            targets.into_iter().map(|one| site_of(one, "monitors").to_string()).collect();
+        let mut job = json!({ "job_name": "ringcask", "static_configs": [{ "targets": targets }] });
+        if let Some(authority) = authority {
+            (job["scheme"], job["tls_config"]) = (json!("https"), json!({ "ca_file": authority }));
+        }
+        let settings = json!({
+            "global": { "scrape_interval": "500ms", "evaluation_interval": "200ms" },
+            "rule_files": [top().join("docs/alerts.yml")],
+            "scrape_configs": [job],
+        });
+        let (folder, port) =
+            (TempDir::new_in(scratch()).expect("a folder can be made"), free_port());
+        std::fs::write(folder.path().join("prometheus.yml"), settings.to_string())
+            .expect("it is written");
+        let mut command = Command::new("prometheus");
+        command.args([
+            "--config.file=prometheus.yml",
+            "--storage.tsdb.path=data",
+            "--log.level=error",
+        ]);
+        command
+            .arg(format!("--web.listen-address=127.0.0.1:{port}"))
+            .current_dir(&folder)
+            .stdin(Stdio::null());
+        let prometheus = Self { _group: Group::spawn(&mut command), _folder: folder, port };
+        eventually("all targets are scraped", || prometheus.query("up==1").len() == targets.len());
+        Some(prometheus)
+    }
+
+    /// Waits until exactly the `expected` alerts are pending or fire, and stay so. Each is its name without `Ringcask`, with a `!` if
+    /// it is critical.
+    pub fn expect(&self, expected: &[&str]) {
+        let expected: BTreeSet<String> = expected.iter().map(|name| (*name).to_owned()).collect();
+        let (mut since, mut last) = (self.scrapes(), BTreeSet::new());
+        eventually(&format!("the alerts are {expected:?}"), || {
+            let found = self.alerts();
+            if found != last {
+                eprintln!("alerts: {found:?}");
+            }
+            if found != expected {
+                since = self.scrapes();
+            }
+            last = found;
+            self.scrapes() >= since + STEADY_COUNT
+        });
+    }
+
+    fn alerts(&self) -> BTreeSet<String> {
+        let name = |alert: &Value| {
+            let mark = if alert["metric"]["severity"] == "critical" { "!" } else { "" };
+            alert["metric"]["alertname"].as_str().expect("it has a name").replace("Ringcask", "")
+                + mark
+        };
+        self.query("ALERTS").iter().map(name).collect()
+    }
+
+    fn scrapes(&self) -> usize {
+        let found = self.query("min(count_over_time(up[1h]))");
+        found[0]["value"][1].as_str().and_then(|count| count.parse().ok()).expect("it is a number")
+    }
+
+    fn query(&self, expression: &str) -> Vec<Value> {
+        let ask = || {
+            let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).ok()?;
+            write!(stream, "GET /api/v1/query?query={expression} HTTP/1.0\r\n\r\n").ok()?;
+            let mut reply = String::new();
+            stream.read_to_string(&mut reply).ok()?;
+            let reply: Value = serde_json::from_str(reply.split_once("\r\n\r\n")?.1).ok()?;
+            reply["data"]["result"].as_array().cloned()
+        };
+        ask().unwrap_or_default()
+    }
+}

@@ -1,0 +1,56 @@
+//! A library that is preloaded into a server, to make its disk slow or its clock wrong while it runs.
+
+use super::binaries::{scratch, top};
+use super::server::Launch;
+use super::tool::run;
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// The library for one server, with its settings.
+#[derive(Debug)]
+pub struct Shim {
+    folder: TempDir,
+    settings: File,
+}
+
+impl Shim {
+    /// Compiles the library. It changes nothing until it is told to.
+    pub fn new() -> Self {
+        let folder = TempDir::new_in(scratch()).expect("a folder can be made");
+        let mut cc = Command::new("cc");
+        cc.args(["-shared", "-fPIC", "-Wall", "-Werror", "-o"]).arg(folder.path().join("shim.so"));
+        run(cc.arg(top().join("tests/harness/src/shim.c")).arg("-ldl")).succeeded();
+        let settings = File::create(folder.path().join("settings")).expect("a file can be made");
+        settings.set_len(24).expect("there is room");
+        Self { folder, settings }
+    }
+
+    /// Returns how to start a server with the library.
+    pub fn launch(&self) -> Launch {
+        let folder = self.folder.path().display();
+        let variables =
+            [format!("LD_PRELOAD={folder}/shim.so"), format!("RINGCASK_SHIM={folder}/settings")];
+        Launch::new(&[]).wrapped_by(&["env", &variables[0], &variables[1]])
+    }
+
+    /// Makes each sync take so many milliseconds longer.
+    pub fn delay_syncs(&self, ms: i64) {
+        self.set(0, ms);
+    }
+
+    /// Makes writes to files hang, or lets them go on.
+    pub fn hang_writes(&self, are_hung: bool) {
+        self.set(1, are_hung.into());
+    }
+
+    /// Sets the time of day ahead by so many seconds.
+    pub fn set_clock_ahead(&self, seconds: i64) {
+        self.set(2, seconds);
+    }
+
+    fn set(&self, index: u64, value: i64) {
+        self.settings.write_all_at(&value.to_ne_bytes(), index * 8).expect("the file is there");
+    }
+}

@@ -1,0 +1,17 @@
+//! The clients and checks of the soak test.
+//!
+//! | module | |
+//! |---|---|
+//! | [`dialogue`] | the requests and their replies, from `redis.txt` and `lines.txt` |
+//! | [`template`] | text with variables, to fill in or to compare with |
+//! | [`target`] | the cluster, and connections to it |
+//! | [`connection`] | one connection with TLS, of either protocol |
+//! | [`worker`] | a client that repeats one dialogue |
+//! | [`growth`] | whether a series keeps growing |
+
+pub mod connection;
+pub mod dialogue;
+pub mod growth;
+pub mod target;
+pub mod template;
+pub mod worker;

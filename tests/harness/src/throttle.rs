@@ -1,0 +1,65 @@
+//! A slow network in front of a server: a relay whose connections share one limit of bytes a second.
+
+use std::io::{Read as _, Write as _};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The relay. Its threads end with the program.
+#[derive(Debug)]
+pub struct Throttle {
+    address: SocketAddr,
+    target: Arc<OnceLock<SocketAddr>>,
+}
+
+impl Throttle {
+    /// Starts a relay that passes `rate` bytes a second.
+    pub fn new(rate: u32) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+        let address = listener.local_addr().expect("it listens");
+        let (target, free_at) = (Arc::new(OnceLock::new()), Arc::new(Mutex::new(Instant::now())));
+        let of_thread = Arc::clone(&target);
+        thread::spawn(move || {
+            for near in listener.incoming().flatten() {
+                let Ok(far) = TcpStream::connect(of_thread.wait()) else { continue };
+                let ends = [Arc::new(near), Arc::new(far)];
+                for (from, to) in [(0, 1), (1, 0)] {
+                    let (ends, free_at) = (ends.clone(), Arc::clone(&free_at));
+                    thread::spawn(move || pass(&ends[from], &ends[to], rate, &free_at));
+                }
+            }
+        });
+        Self { address, target }
+    }
+
+    /// Returns the flags with which a server is reached through the relay.
+    pub fn flags(&self) -> [String; 2] {
+        ["--advertise".to_owned(), self.address.to_string()]
+    }
+
+    /// Says where the server listens.
+    pub fn lead_to(&self, server: SocketAddr) {
+        self.target.set(server).expect("it leads to one server");
+    }
+}
+
+fn pass(mut from: &TcpStream, mut to: &TcpStream, rate: u32, free_at: &Mutex<Instant>) {
+    to.set_nodelay(true).unwrap_or_default();
+    let mut bytes = vec![0; 64 << 10];
+    while let Ok(len @ 1..) = from.read(&mut bytes) {
+        let mut free = free_at.lock().expect("nobody panics with it");
+        *free = Instant::now().max(*free) + Duration::from_secs(len as u64) / rate;
+        let sent_at = *free;
+        drop(free);
+        wait_out(sent_at);
+        if to.write_all(&bytes[..len]).is_err() {
+            break;
+        }
+    }
+    to.shutdown(Shutdown::Both).unwrap_or_default();
+}
+
+fn wait_out(until: Instant) {
+    thread::sleep(until.saturating_duration_since(Instant::now()));
+}

@@ -1,0 +1,156 @@
+//! Alerts by what happens: a real Prometheus watches real processes, and each fault raises exactly its alerts.
+
+use cluster::Standing;
+use harness::prometheus::Prometheus;
+use harness::resp::Resp;
+use harness::secrets::Secrets;
+use harness::shim::Shim;
+use harness::{Cluster, Launch, Server, Setup, eventually, figure};
+use std::fs;
+
+const METRICS: [&str; 2] = ["--metrics-port", "0"];
+
+fn setup(count: usize) -> Setup {
+    Setup::of(count).with_ecs(&METRICS).with_servers(&METRICS)
+}
+
+fn watch(cluster: &Cluster) -> Option<Prometheus> {
+    let prometheus = Prometheus::watch(cluster.servers.iter().chain(cluster.nodes()), None)?;
+    prometheus.expect(&[]);
+    Some(prometheus)
+}
+
+#[test]
+fn copies_are_missing_for_as_long_as_servers_are_and_the_last_loss_is_critical() {
+    let mut cluster = setup(3).with_ecs(&["--rejoin-grace-ms", "1000"]).start();
+    let Some(prometheus) = watch(&cluster) else { return };
+    cluster.servers[0].kill();
+    eventually("the ring has shrunk", || {
+        let status = cluster.status();
+        status.servers.iter().any(|server| server.standing == Standing::Away)
+            && status.slots.complete == 16
+    });
+    prometheus.expect(&["ProcessDown", "CopiesMissing"]);
+    cluster.servers[1].kill();
+    prometheus.expect(&["ProcessDown", "CopiesMissing"]);
+    cluster.servers[2].kill();
+    prometheus.expect(&["ProcessDown", "CopiesMissing", "SlotsUnserved!"]);
+    cluster.ecs.kill();
+    prometheus.expect(&["ProcessDown", "StoreDown!"]);
+}
+
+#[test]
+fn a_server_that_is_lost_with_the_ecs_is_an_outage_that_the_others_report() {
+    // With one copy the others have nothing to do with its slots.
+    for replicas in ["3", "1"] {
+        let mut cluster = setup(3).with_ecs(&["--replicas", replicas]).start();
+        let Some(prometheus) = watch(&cluster) else { return };
+        cluster.ecs.kill();
+        prometheus.expect(&["ProcessDown"]);
+        cluster.servers[0].kill();
+        prometheus.expect(&["ProcessDown", "WritesFail!"]);
+    }
+}
+
+#[test]
+fn one_lost_node_of_three_is_a_warning_and_two_are_critical() {
+    let mut cluster = setup(3).with_nodes(3).start();
+    let Some(prometheus) = watch(&cluster) else { return };
+    let first = cluster.leader();
+    cluster.node_mut(first).kill();
+    prometheus.expect(&["ProcessDown", "EcsNodeMissing", "EcsNoSpareVoter"]);
+    let second = cluster.follower();
+    cluster.node_mut(second).kill();
+    prometheus.expect(&["ProcessDown", "EcsNoLeader!"]);
+}
+
+#[test]
+fn a_node_with_other_flags_is_a_warning() {
+    let cluster = setup(3).start();
+    let Some(prometheus) = watch(&cluster) else { return };
+    let address = cluster.ecs.address().to_string();
+    let _learner =
+        Launch::new(&["--join", &address, "--rejoin-grace-ms", "1234"]).of("ecs").start();
+    prometheus.expect(&["EcsFlagsDiffer"]);
+}
+
+#[test]
+fn a_dead_standalone_server_is_critical_and_a_burst_of_writes_is_no_full_disk() {
+    let (mut server, other) = (Server::start(&METRICS), Server::start(&METRICS));
+    let Some(prometheus) = Prometheus::watch([&server, &other], None) else { return };
+    let (mut redis, value) = (Resp::connect(other.address()), "v".repeat(1 << 20));
+    (0..64).for_each(|number| {
+        assert_eq!(redis.ask(&["SET", &number.to_string(), &value]), b"+OK\r\n")
+    });
+    prometheus.expect(&[]);
+    server.kill();
+    prometheus.expect(&["ProcessDown", "StoreDown!"]);
+}
+
+#[test]
+fn a_full_disk_is_critical_and_its_refusals_are_counted_in_both_protocols() {
+    let server = Server::start(&[&METRICS[..], &["--reserve-bytes", "1000000GiB"]].concat());
+    let Some(prometheus) = Prometheus::watch([&server], None) else { return };
+    prometheus.expect(&["DiskFull!"]);
+    assert!(server.ask("put k v").starts_with("put_error"));
+    let mut redis = Resp::connect(server.address());
+    for request in ["SET k v", "INCR n", "MSET a 1 b 2"] {
+        assert!(redis.words(request).starts_with("-OOM"), "{request}");
+    }
+    assert!(redis.words("NONSENSE").starts_with("-ERR"));
+    let info = server.ask("info");
+    assert_eq!((figure(&info, "requests_refused"), figure(&info, "requests_unknown")), (4, 0));
+    prometheus.expect(&["DiskFull!", "RequestsFail"]);
+}
+
+#[test]
+fn a_wrong_clock_and_a_slow_disk_are_warnings() {
+    let shim = Shim::new();
+    let cluster = setup(3).with_launch(0, shim.launch()).start();
+    let Some(prometheus) = watch(&cluster) else { return };
+    shim.set_clock_ahead(7200);
+    prometheus.expect(&["ClockWrong"]);
+    shim.set_clock_ahead(0);
+    shim.delay_syncs(600);
+    let mut client = cluster.client(harness::wait::DEADLINE);
+    eventually("the disk counts as slow", || {
+        assert!(client.put(b"k", b"v").is_done());
+        cluster.servers[0].ask("info").contains("disk_slow yes")
+    });
+    prometheus.expect(&["DiskSlow", "Slow"]);
+}
+
+#[test]
+fn a_damaged_file_is_critical() {
+    let mut server = Server::start(&METRICS);
+    (0..100).for_each(|number| drop(server.ask(&format!("put key{number} value"))));
+    server.terminate();
+    for file in fs::read_dir(server.dir()).unwrap().map(|entry| entry.unwrap().path()) {
+        let mut bytes = fs::read(&file).unwrap();
+        match (
+            file.extension().and_then(|end| end.to_str()),
+            bytes.windows(5).position(|five| five == b"key50"),
+        ) {
+            (Some("hint"), _) => fs::remove_file(file).unwrap(),
+            (Some("data"), Some(at)) => {
+                bytes[at] ^= 1;
+                fs::write(file, bytes).unwrap();
+            }
+            _ => {}
+        }
+    }
+    server.start_again();
+    let Some(prometheus) = Prometheus::watch([&server], None) else { return };
+    prometheus.expect(&["DiskFailed!"]);
+}
+
+#[test]
+fn a_certificate_that_expires_in_ten_days_is_a_warning() {
+    let secrets = Secrets::new(&[]);
+    secrets.sign_itself((-1, 10), false);
+    let server = secrets.server("TLS --metrics-port 0");
+    let Some(prometheus) = Prometheus::watch([&server], Some(&secrets.path("certs/ca.pem"))) else {
+        return;
+    };
+    prometheus.expect(&["CertificateExpires"]);
+}

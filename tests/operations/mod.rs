@@ -1,0 +1,19 @@
+//! What operators use: programs, packages, backups, imports, monitoring, TLS and users.
+
+mod alerts;
+mod backups;
+mod backups_of_transactions;
+mod certificates;
+mod client_commands;
+mod cluster_script;
+mod collections_in_and_out;
+mod data_in_and_out;
+mod encryption;
+mod every_command;
+mod monitoring;
+mod packages;
+mod page;
+mod programs;
+mod settings;
+mod three_machines;
+mod users;

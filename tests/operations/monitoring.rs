@@ -1,0 +1,317 @@
+//! What monitors see: metrics, health checks, the dashboard and the alert rules.
+
+use harness::binaries::{scratch, top};
+use harness::http::{get, site_in, site_of};
+use harness::resp::Resp;
+use harness::{
+    Cluster, Ended, Launch, Server, Setup, eventually, eventually_some, has_command, run, run_fed,
+    skip,
+};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::Command;
+use tempfile::TempDir;
+
+const METRICS: [&str; 2] = ["--metrics-port", "0"];
+
+fn cluster() -> Cluster {
+    Setup::of(3).with_ecs(&METRICS).with_servers(&METRICS).start()
+}
+
+fn metrics(server: &Server) -> String {
+    let (status, text) = get(site_of(server, "monitors"), "/metrics");
+    assert_eq!(status, 200, "{text}");
+    text
+}
+
+/// Returns the value of the sample that begins so.
+fn value(metrics: &str, sample: &str) -> f64 {
+    let found = metrics.lines().find_map(|line| line.strip_prefix(&format!("{sample} ")));
+    found.unwrap_or_else(|| panic!("no {sample} in {metrics}")).parse().unwrap()
+}
+
+/// Returns the names of the samples in a text of metrics.
+fn names(metrics: &str) -> impl Iterator<Item = String> {
+    let samples = metrics.lines().filter(|line| !line.starts_with('#'));
+    samples.filter_map(|line| line.split(['{', ' ']).next()).map(str::to_owned)
+}
+
+/// Returns the names of Ringcask's metrics in an expression.
+fn used_in(expression: &str) -> impl Iterator<Item = &str> {
+    let words = expression.split(|c: char| !c.is_alphanumeric() && c != '_');
+    words.filter(|word| word.starts_with("ringcask_") || word.starts_with("process_"))
+}
+
+/// Returns whether Prometheus's own tool is here.
+fn has_promtool() -> bool {
+    let has_it = has_command("promtool");
+    if !has_it {
+        skip("`promtool` is not here: install Debian's prometheus");
+    }
+    has_it
+}
+
+fn promtool(words: &[&str], input: &str) -> Ended {
+    run_fed(Command::new("promtool").args(words).current_dir(top()), input.as_bytes())
+}
+
+#[test]
+fn metrics_keep_to_the_conventions_of_prometheus() {
+    if !has_promtool() {
+        return;
+    }
+    let cluster = cluster();
+    let alone = Server::start(&METRICS);
+    for server in [&cluster.ecs, &cluster.servers[0], &alone] {
+        let checked = promtool(&["check", "metrics"], &metrics(server)).succeeded();
+        assert_eq!(checked.stdout + &checked.stderr, "");
+    }
+}
+
+#[test]
+fn dashboard_and_alerts_use_only_metrics_that_exist() {
+    let cluster = cluster();
+    let mut known: BTreeSet<_> =
+        names(&metrics(&cluster.ecs)).chain(names(&metrics(&cluster.servers[0]))).collect();
+    // Only a process with TLS has it; `alerts.rs` sees its alert.
+    known.insert("ringcask_certificate_expiry_timestamp_seconds".to_owned());
+    let read = |path: &str| fs::read_to_string(top().join(path)).unwrap();
+    let dashboard: Value = serde_json::from_str(&read("docs/grafana.json")).unwrap();
+    let panels = dashboard["panels"].as_array().unwrap().iter();
+    let targets = panels.flat_map(|panel| panel["targets"].as_array().unwrap());
+    let mut expressions: Vec<_> =
+        targets.map(|target| target["expr"].as_str().unwrap().to_owned()).collect();
+    expressions.push(read("docs/alerts.yml"));
+    let used: Vec<_> = expressions.iter().flat_map(|expression| used_in(expression)).collect();
+    assert!(used.len() > 20, "{used:?}");
+    let unknown: Vec<_> = used.iter().filter(|name| !known.contains(**name)).collect();
+    assert!(unknown.is_empty(), "{unknown:?} are not in {known:?}");
+}
+
+#[test]
+fn each_alert_comes_when_it_should_and_not_before() {
+    if !has_promtool() {
+        return;
+    }
+    promtool(&["check", "rules", "docs/alerts.yml"], "").succeeded();
+    let rules = fs::read_to_string(top().join("docs/alerts.yml")).unwrap();
+    let alerts = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
+    let slow = r#"ringcask_request_duration_seconds_bucket{instance="a",verb="put""#;
+    let cases = [
+        ("RingcaskProcessDown", r#"up{job="ringcask",instance="a"}"#, "1x60 0x60"),
+        ("RingcaskStoreDown", r#"up{job="ringcask",instance="a"}"#, "1x60 0x60"),
+        ("RingcaskWritesFail", "ringcask_slots_unavailable", "0x60 7x60"),
+        ("RingcaskSlotsUnserved", "ringcask_cluster_slots_unserved", "0x60 7x60"),
+        ("RingcaskCopiesMissing", "ringcask_cluster_slots_short_of_copies", "0x60 7x60"),
+        ("RingcaskEcsNoLeader", "ringcask_ecs_has_leader", "1x60 0x60"),
+        ("RingcaskSlotsInOneZone", "ringcask_cluster_zone_slots_at_risk", "0x60 7x60"),
+        ("RingcaskEcsInOneZone", "ringcask_cluster_zone_ecs_at_risk", "0x60 1x60"),
+        ("RingcaskEcsNodeMissing", "ringcask_cluster_ecs_node_seen", "1x60 0x60"),
+        ("RingcaskEcsNoSpareVoter", "ringcask_cluster_ecs_spare_voters", "1x60 0x60"),
+        ("RingcaskEcsElectsOften", "ringcask_ecs_elections_total", "0x50 5x9 5+1x60"),
+        ("RingcaskEcsFlagsDiffer", "ringcask_cluster_ecs_differing_flags", "0x60 1x60"),
+        ("RingcaskDiskFailed", "ringcask_disk_failed", "0x60 1x60"),
+        ("RingcaskDiskFull", "ringcask_disk_full", "0x60 1x60"),
+        ("RingcaskDiskFillsUp", "ringcask_disk_free_bytes", "1000000-2000x60 880000-10000x60"),
+        (
+            "RingcaskRequestsFail",
+            r#"ringcask_requests_failed_total{instance="a"}"#,
+            "0+5x60 300+7x60",
+        ),
+        (
+            "RingcaskCertificateExpires",
+            "ringcask_certificate_expiry_timestamp_seconds",
+            "1213200x120",
+        ),
+        ("RingcaskDiskSlow", "ringcask_disk_slow", "0x60 1x60"),
+        ("RingcaskClockWrong", "ringcask_clock_skew_seconds", "0.9x60 -7200x60"),
+        ("RingcaskVotesStuck", "ringcask_votes_stuck", "0x60 1x60"),
+        ("RingcaskSlow", &format!(r#"{slow},le="1"}}"#), "0x60 0+600x60"),
+    ];
+    assert_eq!(alerts.collect::<Vec<_>>(), cases.map(|(alert, ..)| alert));
+    let folder = TempDir::new_in(scratch()).unwrap();
+    for (alert, series, values) in cases {
+        // The first hour is quiet, and the second is not. The quickest bucket stays empty.
+        let test = format!(
+            "rule_files: [{}]\nevaluation_interval: 1m\ntests:\n  - interval: 1m\n    input_series:\n      - series: '{series}'\n        \
+             values: '{values}'\n      - series: '{slow},le=\"+Inf\"}}'\n        values: '0x60 0+600x60'\n      \
+             - series: 'ringcask_cluster_ecs_voters'\n        values: '3x120'\n      \
+             - series: 'ringcask_requests_total{{instance=\"a\"}}'\n        values: '0+600x120'\n    promql_expr_test:\n      \
+             - expr: count(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}}) or vector(0)\n        eval_time: 59m\n        \
+             exp_samples: [{{value: 0}}]\n      - expr: count(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}}) or vector(0)\n        \
+             eval_time: 110m\n        exp_samples: [{{value: 1}}]\n",
+            top().join("docs/alerts.yml").display()
+        );
+        let path = folder.path().join(format!("{alert}.yml"));
+        fs::write(&path, test).unwrap();
+        promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();
+    }
+}
+
+#[test]
+fn an_alert_about_the_cluster_outlasts_a_change_of_leader() {
+    if !has_promtool() {
+        return;
+    }
+    let series = |instance: &str, values: &str| {
+        let name = format!("ringcask_cluster_slots_short_of_copies{{instance='{instance}'}}");
+        json!({ "series": name, "values": values })
+    };
+    let firing = "count(ALERTS{alertname='RingcaskCopiesMissing',alertstate='firing'})";
+    let test = json!({
+        "rule_files": [top().join("docs/alerts.yml")],
+        "tests": [{
+            "interval": "1m",
+            "input_series": [series("a", "7x9 stale"), series("b", "_x10 7x9")],
+            "promql_expr_test": [{ "expr": firing, "eval_time": "16m", "exp_samples": [{ "value": 1 }] }],
+        }],
+    });
+    let folder = TempDir::new_in(scratch()).unwrap();
+    let path = folder.path().join("test.yml");
+    fs::write(&path, test.to_string()).unwrap();
+    promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();
+}
+
+#[test]
+fn a_server_is_ready_while_it_serves_its_slots() {
+    let mut cluster = cluster();
+    let ready = |server: &Server| get(site_of(server, "monitors"), "/readyz");
+    assert_eq!(ready(&cluster.servers[0]), (200, "ok\n".to_owned()));
+    assert_eq!(ready(&cluster.ecs), (200, "ok\n".to_owned()));
+    // Without the ECS nobody removes the others, whose leases it needs.
+    cluster.ecs.kill();
+    cluster.servers[1].kill();
+    cluster.servers[2].kill();
+    let why = "it serves 0 of its 16 slots; the cluster lists it as serving\n";
+    eventually("it is not ready", || ready(&cluster.servers[0]) == (503, why.to_owned()));
+    assert_eq!(get(site_of(&cluster.servers[0], "monitors"), "/healthz").0, 200);
+}
+
+#[test]
+fn a_server_that_starts_is_healthy_and_not_ready() {
+    // Nobody listens there, so it waits for its ECS.
+    let mut waiting = Launch::new(&[&METRICS[..], &["-b", "127.0.0.1:1"]].concat()).start_refused();
+    let site = eventually_some("it has a port", || site_in(&waiting.log(), "monitors"));
+    assert_eq!(get(site, "/healthz"), (200, "ok\n".to_owned()));
+    for path in ["/readyz", "/metrics"] {
+        assert_eq!(get(site, path), (503, "the server is starting\n".to_owned()));
+    }
+    waiting.terminate();
+}
+
+#[test]
+fn requests_are_counted_and_timed_whoever_sends_them() {
+    let alone = Server::start(&[&METRICS[..], &["--redis-port", "0"]].concat());
+    let cluster = cluster();
+    for server in [&alone, &cluster.servers[0]] {
+        let mut line = server.connect();
+        line.send("put a 1\nput b 2\nget a\ndelete b\n");
+        (0..4).for_each(|_| drop(line.next()));
+        let mut redis = Resp::connect(server.address());
+        for command in [&["SET", "c", "3"][..], &["GET", "c"], &["DEL", "c"], &["PING"]] {
+            redis.ask(command);
+        }
+        let metrics = metrics(server);
+        for (verb, count) in [("get", 2.0), ("put", 3.0), ("delete", 2.0)] {
+            let of_verb = format!("{{verb=\"{verb}\"}}");
+            for name in ["ringcask_requests_total", "ringcask_request_duration_seconds_count"] {
+                assert_eq!(value(&metrics, &format!("{name}{of_verb}")), count, "{name} {verb}");
+            }
+            let sum = value(&metrics, &format!("ringcask_request_duration_seconds_sum{of_verb}"));
+            assert!(sum > 0.0, "{verb}");
+        }
+    }
+}
+
+#[test]
+fn a_folder_with_a_strange_name_stays_one_label() {
+    let folder = TempDir::new_in(scratch()).unwrap();
+    let dir = folder.path().join("a \"b\"\\ é\n} 1");
+    let server = Launch::new(&METRICS).on(&dir).start();
+    let metrics = metrics(&server);
+    let line = metrics.lines().find(|line| line.starts_with("ringcask_server_info{")).unwrap();
+    assert!(line.contains(r#"/a \"b\"\\ é\n} 1",sync="always"} 1"#), "{line}");
+}
+
+#[test]
+fn a_port_that_is_taken_is_named_with_its_flag() {
+    let server = Server::start(&METRICS);
+    let port = site_of(&server, "monitors").port().to_string();
+    for program in ["kvserver", "ecs"] {
+        let folder = TempDir::new_in(scratch()).unwrap();
+        let mut command = Command::new(harness::binaries::binary(program));
+        command.args(["-p", "0", "-ll", "OFF", "--metrics-port", &port, "-d"]);
+        let ended = run(command.arg(folder.path().join("data")));
+        assert_eq!(ended.code(), 1);
+        assert!(
+            ended.stderr.contains(&port) && ended.stderr.contains("--metrics-port"),
+            "{ended:?}"
+        );
+    }
+}
+
+#[test]
+fn a_web_page_cannot_have_a_browser_give_orders() {
+    let cluster = cluster();
+    let victim = cluster.servers[0].address();
+    let order = format!("leave {victim}\n");
+    for (address, text) in [(cluster.ecs.address(), &*order), (victim, "put planted 1\n")] {
+        for first in ["POST / HTTP/1.1", "GET / HTTP/1.1", "Host: localhost"] {
+            let mut line = harness::Line::connect(address);
+            line.send(format!(
+                "{first}\r\nHost: {address}\r\nContent-Length: 99\r\n\r\n{text}ping\n"
+            ));
+            let mut said = Vec::new();
+            while let Some(bytes) = line.next() {
+                said.extend(bytes);
+            }
+            let said = String::from_utf8(said).unwrap();
+            assert!(said.contains("400 Bad Request") && !said.contains("success"), "{said}");
+            assert!(!said.contains("pong"), "{said}");
+        }
+    }
+    assert!(cluster.servers[0].ask("get planted").starts_with("get_error"));
+    assert!(cluster.status().servers.iter().all(|server| server.owned > 0));
+}
+
+#[test]
+fn the_commands_of_the_document_work() {
+    if !["curl", "promtool"].into_iter().all(has_command) {
+        return skip("`curl` and `promtool` are needed");
+    }
+    let document = fs::read_to_string(top().join("docs/MONITORING.md")).unwrap();
+    let commands: Vec<_> = document.lines().filter_map(|line| line.strip_prefix("$ ")).collect();
+    let flags = |program: &str| {
+        let command = commands.iter().find_map(|line| line.strip_prefix(program)).unwrap();
+        let flags = command.split_whitespace().filter(|word| !word.contains("127.0.0.1"));
+        // Every port is the system's choice here, and the cluster gives the ECS's address.
+        let flags = flags.filter(|flag| *flag != "--bootstrap");
+        flags.map(|flag| if flag.starts_with("--") { flag } else { "0" }).collect::<Vec<_>>()
+    };
+    let cluster = Setup::of(1).with_ecs(&flags("ecs ")).with_servers(&flags("kvserver ")).start();
+    let ports = [
+        ("127.0.0.1:8152", site_of(&cluster.ecs, "browsers")),
+        ("127.0.0.1:9152", site_of(&cluster.ecs, "monitors")),
+        ("127.0.0.1:9153", site_of(&cluster.servers[0], "monitors")),
+    ];
+    let others =
+        commands.iter().filter(|line| !line.starts_with("ecs") && !line.starts_with("kvserver"));
+    let mut run_count = 0;
+    for command in others {
+        let command = ports.iter().fold((*command).to_owned(), |command, (documented, real)| {
+            command.replace(documented, &real.to_string())
+        });
+        let ended = run(Command::new("sh").args(["-c", &command]).current_dir(top())).succeeded();
+        assert!(!ended.stdout.is_empty(), "{command}");
+        run_count += 1;
+    }
+    assert_eq!(run_count, 5);
+
+    let folder = TempDir::new_in(scratch()).unwrap();
+    let settings = document.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next());
+    fs::write(folder.path().join("prometheus.yml"), settings.unwrap()).unwrap();
+    fs::copy(top().join("docs/alerts.yml"), folder.path().join("alerts.yml")).unwrap();
+    let check = ["check", "config", "prometheus.yml"];
+    run(Command::new("promtool").args(check).current_dir(folder.path())).succeeded();
+}

@@ -1,0 +1,386 @@
+//! Packages: what `scripts/package.sh` makes works as docs/INSTALL.md says, by the commands that stand there.
+//!
+//! ```text
+//! scripts/package.sh ──.deb, tarball──▶ a root folder of its own ◀── commands of docs/INSTALL.md, Dockerfile, compose.yaml
+//! ```
+//!
+//! `packages/root.sh` makes that folder from this system's files. Changes there are in memory, and processes, network and mounts
+//! are its own. No systemd runs there: `packages/systemctl` does what the units say. No containers run either: programs are started
+//! in a folder with the files that the `Dockerfile` names, by the commands of `compose.yaml`. The image's own command gets a network
+//! namespace, and is reached from outside it.
+
+use harness::binaries::{binary, scratch, top};
+use harness::tool::Group;
+use harness::{eventually_some, has_command, is_root, run, skip};
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// What the root folder and the packages are made with.
+const NEEDED: [&str; 8] =
+    ["apt-get", "curl", "dpkg-deb", "adduser", "ip", "setpriv", "strip", "unshare"];
+
+/// Settings of a cluster on one machine, where docs/INSTALL.md has a machine for each.
+const CLUSTER: &str = r#"
+run 'sudo systemctl stop ringcask-server@main'
+rm -r /var/lib/ringcask/main
+secret='--secret-file /etc/ringcask/secret'
+echo "FLAGS='--slots 64 $secret'" >/etc/ringcask/ecs.conf
+port=5153
+for name in main b c; do
+    echo "FLAGS='--port $port --bootstrap 127.0.0.1:5152 $secret'" >/etc/ringcask/server-$name.conf
+    port=$((port + 1))
+done
+"#;
+
+/// Two more nodes, with the flags of the example in `ecs.conf`, join the service and leave again.
+const NODES: &str = r#"
+example=$(dpkg-deb --fsys-tarfile ringcask_VERSION-1_amd64.deb | tar -xO ./etc/ringcask/ecs.conf | grep '^# FLAGS=.*--join')
+for host in 127.0.0.2 127.0.0.3; do
+    flags=$(cut -d '"' -f 2 <<<"$example" | sed "s/10.0.0.4/127.0.0.1/; s/10.0.0.5/$host/")
+    ecs --dir "/run/$host" $flags >"/var/log/ringcask-$host.log" 2>&1 &
+done
+run 'until kvclient cluster nodes | grep "leads 3 voters"; do sleep 0.1; done'
+run 'sudo systemctl restart ringcask-ecs'
+run 'until kvclient cluster status | grep "can lose 1"; do sleep 0.1; done'
+run 'kvclient cluster remove-node 127.0.0.3:5152'
+run 'kvclient cluster remove-node 127.0.0.2:5152'
+run 'until [ "$(pgrep -cx ecs)" = 1 ]; do sleep 0.1; done'
+"#;
+
+/// What must hold after the installation.
+const INSTALLED: &str = r#"
+same 'owner and mode of the data' "$(stat -c '%U %G %a' /var/lib/ringcask/main)" 'ringcask ringcask 750'
+same 'owner and mode of a file' "$(stat -c '%U %G %a' /var/lib/ringcask/main/data/*.data | sort -u)" 'ringcask ringcask 640'
+for page in /usr/share/doc/ringcask/{,docs/}*.md; do
+    for link in $(grep -oP '\]\(\K[^)#:]+(?=[)#])' "$page" || true); do
+        [ -e "$(dirname "$page")/$link" ] || fail "$page has a dead link: $link"
+    done
+done
+for name in $(zcat /usr/share/man/man1/{ecs,kv}*.1.gz | sed 's/\\-/-/g' | grep -oP '^[a-z_-]+(?=\(1\)$)'); do
+    [ -e "/usr/share/man/man1/$name.1.gz" ] || fail "a man page names $name(1)"
+done
+same 'where it listens' "$(ss -Hltn | awk '{ print $4 }')" 127.0.0.1:5153
+run 'man -l /usr/share/man/man1/kvserver.1.gz | cat' '--max-value-bytes'
+run 'man -l /usr/share/man/man1/kvclient-put.1.gz | cat' 'Store a value'
+run 'bash -n /usr/share/bash-completion/completions/kvclient'
+run 'dpkg --verify ringcask'
+"#;
+
+/// A backup by hard links, an upgrade that restarts nothing and keeps the settings, and a restart.
+const UPGRADED: &str = r#"
+run 'kvclient cluster health --wait 50' 'all 64 slots have their 3 copies'
+run 'kvclient put greeting Hello, ring!'
+run 'kvclient backup /var/lib/ringcask/main/monday'
+before=$(cat /run/units/*)
+run 'sudo apt install ./ringcask_VERSION-2_amd64.deb' 'systemctl restart ringcask-server@b.service'
+same 'the processes' "$(cat /run/units/*)" "$before"
+same 'the settings' "$(grep -c bootstrap /etc/ringcask/server-main.conf)" 1
+run 'sudo systemctl restart ringcask-server@main'
+run 'kvclient cluster health --wait 50' 'all 64 slots have their 3 copies'
+run 'sudo apt remove ringcask'
+"#;
+
+/// Removal and purge keep the data, and a new installation finds it.
+const REMOVED: &str = r#"
+same 'what still runs' "$(pgrep -c 'kvserver|ecs' || true)" 0
+[ -e /etc/ringcask/server-main.conf ] || fail 'the settings are gone'
+run 'sudo apt install ./ringcask_VERSION-2_amd64.deb'
+run 'sudo systemctl start ringcask-ecs ringcask-server@main ringcask-server@b ringcask-server@c'
+run 'kvclient get greeting' 'Hello, ring!'
+run 'sudo systemctl disable ringcask-server@main'
+run 'sudo pkill -u ringcask -f /var/lib/ringcask-ecs/spawned/ || true'
+same 'the services after that' "$(pgrep -cx kvserver)" 3
+run 'sudo apt purge ringcask' 'The data in /var/lib/ringcask is kept.'
+[ ! -e /etc/ringcask/ecs.conf ] || fail 'the settings are still there'
+run 'ls /var/lib/ringcask/main/data /var/lib/ringcask-ecs' log
+"#;
+
+/// Returns whether this machine can do it, and says so if not.
+fn is_possible() -> bool {
+    let missing: Vec<_> = NEEDED.into_iter().filter(|name| !has_command(name)).collect();
+    if !is_root() || !missing.is_empty() {
+        skip(&format!("packages are tried as root on Debian; missing: {missing:?}"));
+        return false;
+    }
+    let home = home();
+    let overlay = "cd \"$1\" && mount -t tmpfs tmpfs . && cd \"$1\" && mkdir a b c && \
+        mount -t overlay -o lowerdir=/,upperdir=a,workdir=b overlay c";
+    let mut probe = Command::new("unshare");
+    probe.args(["--mount", "sh", "-c", overlay, "sh"]).arg(home.path());
+    let can_mount = run(&mut probe).code() == 0;
+    if !can_mount {
+        skip("this system cannot lay a changed root folder over its own");
+    }
+    can_mount
+}
+
+/// Makes packages of the binaries of this test run in `folder`.
+fn package(folder: &Path, words: &[&str]) {
+    let mut script = Command::new(top().join("scripts/package.sh"));
+    script.args(words).arg("--out").arg(folder).current_dir("/");
+    script.env("RINGCASK_BINARIES", binary("kvserver").parent().expect("it is in a folder"));
+    // The binaries are large, and nobody downloads them.
+    run(script.env("DPKG_DEB_COMPRESSOR_TYPE", "none").env("GZIP", "-1")).succeeded();
+}
+
+/// Returns a section of docs/INSTALL.md.
+fn section(heading: &str) -> String {
+    let text = fs::read_to_string(top().join("docs/INSTALL.md")).expect("it can be read");
+    let mut parts = text.split("\n#").map(|part| part.trim_start_matches('#').trim_start());
+    let section = parts.find(|part| part.starts_with(&format!("{heading}\n")));
+    section.unwrap_or_else(|| panic!("no section {heading}")).to_owned()
+}
+
+/// Returns lines that run the commands of a section of docs/INSTALL.md, and expect what it says that they print.
+fn documented(heading: &str) -> String {
+    let section = section(heading);
+    let blocks = section.split("```").skip(1).step_by(2);
+    let commands = blocks.flat_map(|block| block.split("$ ").skip(1)).map(|command| {
+        let (command, said) = command.split_once('\n').expect("a line ends");
+        // The tests' cluster has fewer slots.
+        format!("run {} {}\n", quoted(command), quoted(&said.trim().replace("4,096", "64")))
+    });
+    commands.collect()
+}
+
+fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+/// Runs `script` in a root folder of its own, where `home` is `/mnt`. Each of its commands has the usual deadline.
+fn run_in_root(home: &TempDir, script: &str) {
+    let (path, said) = (home.path().join("script"), home.path().join("said"));
+    fs::write(&path, script.replace("_VERSION-", concat!("_", env!("CARGO_PKG_VERSION"), "-")))
+        .expect("a file can be made");
+    let output = File::create(&said).expect("a file can be made");
+    let mut unshare = Command::new("unshare");
+    unshare.args(["--mount", "--net", "--pid", "--ipc", "--fork", "--kill-child"]);
+    unshare.arg(top().join("tests/packages/root.sh")).arg(home.path()).arg(path);
+    unshare.stdout(output.try_clone().expect("a file can be opened twice")).stderr(output);
+    let mut group = Group::spawn(&mut unshare);
+    let mut said_len = 0;
+    let status = loop {
+        let ended = eventually_some("the next command ends", || {
+            let len = fs::metadata(&said).expect("it is there").len();
+            let ended = group.ended();
+            (ended.is_some() || len > said_len).then(|| {
+                said_len = len;
+                ended
+            })
+        });
+        if let Some(status) = ended {
+            break status;
+        }
+    };
+    assert!(status.success(), "{status}\n{}", fs::read_to_string(&said).unwrap_or_default());
+}
+
+fn home() -> TempDir {
+    TempDir::new_in(scratch()).expect("a folder can be made")
+}
+
+#[test]
+fn the_debian_package_serves_alone_and_in_a_cluster_and_keeps_data_when_it_is_upgraded_and_removed()
+{
+    if !is_possible() {
+        return;
+    }
+    let home = home();
+    package(home.path(), &["deb"]);
+    package(home.path(), &["deb", "--revision", "2"]);
+    let script = [
+        "cd /mnt\n",
+        &documented("Debian and Ubuntu"),
+        INSTALLED,
+        CLUSTER,
+        &documented("A cluster"),
+        "run 'sudo systemctl start ringcask-server@b ringcask-server@c'\n",
+        NODES,
+        UPGRADED,
+        REMOVED,
+    ];
+    let script = script.concat();
+    let table = section("Stop, upgrade, remove");
+    let commands = table.split('`').skip(1).step_by(2).filter(|text| text.starts_with("sudo "));
+    for command in commands {
+        assert!(script.contains(&format!("run '{command}")), "{command} is not tried");
+    }
+    run_in_root(&home, &script);
+}
+
+#[test]
+fn the_tarball_starts_a_cluster_where_it_is_unpacked() {
+    if !is_possible() {
+        return;
+    }
+    let home = home();
+    package(home.path(), &["tar"]);
+    run_in_root(&home, &format!("ln -s /mnt/*.tar.gz .\n{}", documented("Any Linux")));
+}
+
+#[test]
+fn the_commands_of_the_readme_and_the_manual_work_as_they_stand() {
+    let script = include_str!("../packages/operations.sh");
+    for name in ["README.md", "docs/OPERATIONS.md", "docs/REDIS.md"] {
+        let text = fs::read_to_string(top().join(name)).unwrap().replace("\\\n", "");
+        let in_blocks = text.split("```").skip(1).step_by(2).flat_map(str::lines);
+        let in_sentences = text.split('`').filter(|words| words.starts_with("kvclient "));
+        for line in in_blocks.chain(in_sentences) {
+            let words = line.trim_start_matches("$ ").split_whitespace();
+            let command = words.take_while(|word| *word != "#").collect::<Vec<_>>().join(" ");
+            // Other lines are output, or the command that runs this test.
+            let is_command = ["kv", "ecs", "redis", "scripts", "target"]
+                .iter()
+                .any(|start| command.starts_with(start));
+            assert!(!is_command || script.contains(&command), "{name}: {command} is not tried");
+        }
+    }
+    if !has_command("redis-cli") {
+        return skip("`redis-cli` is needed");
+    }
+    if is_possible() {
+        let home = home();
+        package(home.path(), &["tar"]);
+        fs::copy(top().join("scripts/cluster.sh"), home.path().join("cluster.sh")).unwrap();
+        run_in_root(&home, script);
+    }
+}
+
+/// Returns lines that make the folder `/image` as the `Dockerfile` in the current folder says.
+fn image(dockerfile: &str) -> String {
+    let copy = |line: &str| {
+        let words: Vec<_> = line.strip_prefix("COPY ")?.split(' ').collect();
+        let (owner, words) = match words[0].strip_prefix("--chown=") {
+            Some(owner) => (owner, &words[1..]),
+            None => ("0:0", &words[..]),
+        };
+        let [from, to] = words else { panic!("`{line}` copies more than a folder") };
+        Some(format!("mkdir -p /image{to}\nchown -R {owner} {from}*\ncp -a {from}. /image{to}\n"))
+    };
+    assert!(dockerfile.contains("\nFROM scratch\n"), "nothing is fetched");
+    dockerfile.lines().filter_map(copy).collect()
+}
+
+/// Returns the services of a `compose.yaml` with their commands.
+fn services(compose: &str) -> Vec<(&str, Vec<String>)> {
+    let (_, services) = compose.split_once("\nservices:\n").expect("it has services");
+    let mut found = Vec::new();
+    let mut name = "";
+    for line in services.lines().take_while(|line| line.starts_with(' ')) {
+        if let Some(service) = line.strip_prefix("  ").filter(|rest| !rest.starts_with(' ')) {
+            name = service.trim_end_matches(':');
+        } else if let Some(words) = line.trim().strip_prefix("command: ") {
+            found.push((name, serde_json::from_str(words).expect("words in quotes")));
+        }
+    }
+    found
+}
+
+#[test]
+fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has() {
+    if !is_possible() {
+        return;
+    }
+    let home = home();
+    package(home.path(), &["tar"]);
+    let file = |name| fs::read_to_string(top().join("scripts/package/container").join(name));
+    let (dockerfile, compose) = (file("Dockerfile").unwrap(), file("compose.yaml").unwrap());
+    let setting = |word| dockerfile.lines().filter_map(move |line| line.strip_prefix(word));
+    let user = setting("USER ").next().expect("no root");
+    let variables = setting("ENV ").collect::<Vec<_>>().join(" ");
+    let mut script = format!("tar -xzf /mnt/*.tar.gz\ncd ringcask-*\n{}", image(&dockerfile));
+    // These binaries are not static; names, /dev and /proc are the engine's business.
+    script += "mkdir -p /image/etc /image/proc
+        for folder in lib lib64 usr/lib; do mkdir -p /image/$folder; mount --bind /$folder /image/$folder; done
+        mkdir -p /image/dev
+        mount --bind /dev /image/dev
+        mount -t proc proc /image/proc\n";
+    let services = services(&compose);
+    assert_eq!(services.len(), 6, "{services:?}");
+    for (index, (name, _)) in services.iter().enumerate() {
+        script += &format!("echo 127.0.0.{} {name} >>/image/etc/hosts\n", index + 2);
+    }
+    let run_as_user = format!("env -i {variables} /usr/sbin/chroot --userspec={user} /image");
+    let usual = serde_json::from_str(setting("CMD ").next().expect("it has one")).unwrap();
+    script += "ip netns add alone
+        ip link add outer type veth peer name inner netns alone
+        ip address add 10.9.0.1/24 dev outer && ip link set outer up
+        ip -n alone address add 10.9.0.2/24 dev inner && ip -n alone link set inner up\n";
+    for (name, mut words) in services.into_iter().chain([("alone", usual)]) {
+        let network = if name == "alone" { "nsenter --net=/run/netns/alone" } else { "" };
+        if words[0] == "ecs" {
+            words.extend(["--slots", "64"].map(str::to_owned));
+        }
+        let command: Vec<_> = words.iter().map(|word| quoted(word)).collect();
+        // A volume begins as a copy of the image's folder.
+        script += &format!(
+            "cp -a /image/data /run/{name}
+            {network} unshare --mount sh -c 'mount --bind /run/{name} /image/data && exec \"$@\"' sh \
+                {run_as_user} {} >/var/log/ringcask-{name}.log 2>&1 &\n",
+            command.join(" "),
+        );
+    }
+    // `docker compose exec` runs in the container of server 1, with its volume and variables.
+    let exec = run_as_user.replace("env -i", "env -i RINGCASK_SERVERS=server1:5153");
+    script += "mount --bind /run/server1 /image/data\n";
+    for asked in documented("Containers").lines().filter(|line| line.contains("compose exec")) {
+        script += &(asked.replace("docker compose exec server1", &exec) + "\n");
+    }
+    assert!(
+        compose.contains(r#"test: ["CMD", "kvclient", "ping"]"#)
+            && compose.matches("build:").count() == 1
+    );
+    script += &format!(
+        "for checked in ecs:5152 ecs3:5152 server2:5153; do run \"{run_as_user} kvclient -s $checked ping\" pong; done
+        run 'until {exec} kvclient cluster nodes | grep \"leads 3 voters\"; do sleep 0.1; done'
+        run 'curl --fail -H Host:127.0.0.1:8152 127.0.0.{{2,3,4}}:8152/status.json' replica_count
+        run 'curl --fail 127.0.0.2:9152/metrics 127.0.0.5:9153/metrics' ringcask_keys
+        run '{run_as_user} kvclient -a 10.9.0.2 cluster health --wait 50' standalone
+        run '{run_as_user} kvclient -a 10.9.0.2 put from outside' stored\n"
+    );
+    run_in_root(&home, &script);
+}
+
+#[test]
+fn every_package_of_the_workspace_can_be_packaged() {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["package", "--workspace", "--no-verify", "--allow-dirty", "--offline", "--quiet"]);
+    // The harness needs the simulator, which is not published.
+    cargo.args(["--exclude", "harness"]);
+    cargo.arg("--target-dir").arg(scratch().join("package")).current_dir(top());
+    run(&mut cargo).succeeded();
+    // Building them would take minutes. It fails if one of ours is taken for its namesake on crates.io, which a checksum shows.
+    let read = |line: &str| {
+        run(Command::new("sh").args(["-c", line]).current_dir(scratch().join("package/package")))
+            .succeeded()
+            .stdout
+    };
+    let version = env!("CARGO_PKG_VERSION");
+    let locks = read(&format!(
+        "for one in ecs-{version}.crate kv*-{version}.crate; do tar -xOf $one --wildcards '*/Cargo.lock'; done"
+    ));
+    let libraries = fs::read_dir(top().join("crates")).unwrap().map(|it| it.unwrap().file_name());
+    // Only tests use the simulator.
+    for library in libraries.filter(|name| name != "sim") {
+        let sum = read(&format!("sha256sum {}-{version}.crate", library.display()));
+        assert!(locks.contains(&sum[..64]), "no program uses {sum}");
+    }
+}
+
+#[test]
+fn packages_that_cannot_be_made_are_refused_with_the_reason() {
+    let empty = home();
+    for (words, binaries, code, text) in [
+        (&["rpm"][..], "", 2, "unknown argument rpm"),
+        (&["--revision", "one"], "", 2, "--revision must be a number"),
+        (&["--out"], "", 2, "--out needs a value"),
+        (&["deb"], empty.path().to_str().unwrap(), 1, "there is no program"),
+    ] {
+        let mut script = Command::new(top().join("scripts/package.sh"));
+        script.args(words).env("RINGCASK_BINARIES", binaries);
+        let ended = run(&mut script);
+        assert!(ended.code() == code && ended.stderr.contains(text), "{words:?}: {ended:?}");
+    }
+}

@@ -1,0 +1,316 @@
+//! Real applications on three servers: job queues, caches and message layers, unmodified, from their
+//! registries. `clients/applications/run.sh` drives them, and says what all queues do alike.
+//!
+//! All of them take many minutes, so a run draws some. `RINGCASK_APPLICATIONS` chooses instead:
+//! `all`, or names with commas between them, such as `celery,rq/own`. `RINGCASK_BINARIES` names a
+//! folder with other programs than those of this build, such as optimized ones.
+
+use crate::redis::clients::install_clients;
+use harness::binaries::scratch;
+use harness::cluster::free_address;
+use harness::resp::Resp;
+use harness::tool::Group;
+use harness::{Launch, Setup, has_command, skip};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, PipeWriter, Write as _};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+use std::{env, thread};
+use tempfile::TempDir;
+
+const QUEUES: [&str; 7] = ["arq", "bullmq", "celery", "dramatiq", "huey", "rq", "sidekiq"];
+const OTHERS: [&str; 4] = ["channels_redis", "django_redis", "flask_limiter", "socket_io"];
+/// A queue, and which server is killed: one that its clients do not use, or their own.
+const KILLS: [&str; 7] = [
+    "bullmq/other",
+    "bullmq/own",
+    "celery/other",
+    "dramatiq/other",
+    "rq/other",
+    "rq/own",
+    "sidekiq/other",
+];
+/// Applications that a run draws.
+const DRAWN_COUNT: usize = 3;
+/// Jobs that run while a server is killed.
+const JOB_COUNT: usize = 2000;
+/// The same for RQ on unoptimized servers, which need minutes for its 66 commands a job.
+const SLOW_JOB_COUNT: usize = 400;
+/// How long an application may make no progress. RQ finds an abandoned job after 70 seconds.
+const PATIENCE: Duration = Duration::from_secs(180);
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// Lines of a program's output that are shown when a test fails: its last.
+const SHOWN_COUNT: usize = 60;
+
+/// Returns those of `names` that this run tests, and prints them.
+fn draw(names: &[&'static str], count: usize) -> Vec<&'static str> {
+    if !["python3", "npm", "sidekiq"].into_iter().all(has_command) {
+        skip("real applications need python3, npm and ruby-sidekiq");
+        return Vec::new();
+    }
+    if !install_clients() {
+        return Vec::new();
+    }
+    let drawn = match env::var("RINGCASK_APPLICATIONS").as_deref() {
+        Err(_) => fastrand::choose_multiple(names.iter().copied(), count),
+        Ok("all") => names.to_vec(),
+        Ok(chosen) => chosen.split(',').flat_map(|one| named(names, one)).collect(),
+    };
+    // Past the capture of test output, so that a run that passes shows it too.
+    writeln!(io::stderr(), "RINGCASK_APPLICATIONS={}", drawn.join(",")).unwrap();
+    drawn
+}
+
+/// Returns those of `names` that `chosen` means: `rq` means `rq` and `rq/own`.
+fn named(names: &[&'static str], chosen: &str) -> Vec<&'static str> {
+    let known = [&QUEUES[..], &OTHERS, &KILLS].concat();
+    assert!(known.contains(&chosen), "RINGCASK_APPLICATIONS: `{chosen}` is none of {known:?}");
+    let is_meant = |name: &&str| *name == chosen || name.split('/').next() == Some(chosen);
+    names.iter().copied().filter(is_meant).collect()
+}
+
+/// Waits until `is_done`.
+///
+/// # Panics
+/// After [`PATIENCE`].
+fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
+    let begun_at = Instant::now();
+    while !is_done() {
+        assert!(begun_at.elapsed() < PATIENCE, "waited {PATIENCE:?} in vain: {what}");
+        thread::sleep(LOOK_EVERY);
+    }
+}
+
+fn given_binaries() -> Option<PathBuf> {
+    env::var_os("RINGCASK_BINARIES").map(PathBuf::from)
+}
+
+fn launch() -> Launch {
+    given_binaries().iter().fold(Launch::new(&[]), |launch, folder| launch.of_version(folder))
+}
+
+fn three_servers() -> Setup {
+    given_binaries().iter().fold(Setup::of(3), |setup, folder| setup.of_version(folder))
+}
+
+/// An application, with a folder for what its programs write.
+struct Application {
+    name: &'static str,
+    home: TempDir,
+}
+
+/// The times at which each job was sent, or ran.
+type Times = BTreeMap<String, Vec<f64>>;
+
+impl Application {
+    fn new(name: &'static str) -> Self {
+        Self { name, home: TempDir::new_in(scratch()).unwrap() }
+    }
+
+    fn start(&self, action: &str, addresses: &[SocketAddr], input: impl Into<Stdio>) -> Group {
+        let file = |suffix| {
+            let path = self.home.path().join(format!("{action}.{suffix}"));
+            File::options().append(true).create(true).open(path).unwrap()
+        };
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/applications/run.sh");
+        let mut command = Command::new(script);
+        command.args([self.name, action]).args(addresses.iter().map(SocketAddr::to_string));
+        command.env("JOB_LOG", self.home.path().join("runs")).current_dir(self.home.path());
+        Group::spawn(command.stdin(input).stdout(file("out")).stderr(file("err")))
+    }
+
+    /// Starts a producer, and returns it with its input.
+    fn start_producer(&self, action: &str, address: SocketAddr) -> (Group, PipeWriter) {
+        let (reader, writer) = io::pipe().unwrap();
+        (self.start(action, &[address], reader), writer)
+    }
+
+    fn wait_for_success(&self, mut program: Group) {
+        wait_until("the program ends", || program.ended().is_some());
+        assert!(program.ended().unwrap().success(), "{} failed", self.name);
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.home.path().join(file)).unwrap_or_default()
+    }
+
+    fn times(&self, file: &str) -> Times {
+        let mut times = Times::new();
+        for line in self.read(file).split_inclusive('\n').filter(|line| line.ends_with('\n')) {
+            let (job, time) = line.trim_end().split_once(' ').unwrap();
+            times.entry(job.to_owned()).or_default().push(time.parse().unwrap());
+        }
+        times
+    }
+}
+
+impl Drop for Application {
+    fn drop(&mut self) {
+        if !thread::panicking() {
+            return;
+        }
+        for file in ["check.err", "call.err", "send.err", "work.err", "work.out"] {
+            let text = self.read(file);
+            let lines: Vec<_> = text.lines().collect();
+            let shown = lines[lines.len().saturating_sub(SHOWN_COUNT)..].join("\n");
+            eprintln!("{} of {}:\n{shown}", file, self.name);
+        }
+    }
+}
+
+/// Runs a plain job, a delayed one and one that fails once. The worker uses another server than
+/// the producer.
+fn check_queue(queue: &Application, [one, other]: [SocketAddr; 2]) {
+    let _worker = queue.start("work", &[one], Stdio::null());
+    let (producer, mut input) = queue.start_producer("call", other);
+    // A worker that is still starting would delay any job.
+    writeln!(input, "plain").unwrap();
+    wait_until("a job runs", || !queue.times("runs").is_empty());
+    writeln!(input, "delayed\nflaky").unwrap();
+    drop(input);
+    queue.wait_for_success(producer);
+
+    wait_until("all jobs run", || queue.times("runs").values().flatten().count() >= 4);
+    let (sent, runs) = (queue.times("call.out"), queue.times("runs"));
+    let counts: Vec<_> = runs.iter().map(|(job, times)| (job.as_str(), times.len())).collect();
+    assert_eq!(counts, [("delayed", 1), ("flaky", 2), ("plain", 1)]);
+    // The delay is three seconds, and RQ rounds down to whole ones.
+    assert!(runs["delayed"][0] >= sent["delayed"][0] + 2.0, "sent: {sent:?}, run: {runs:?}");
+}
+
+#[test]
+#[ignore = "heavy: installs applications from their registries"]
+fn real_applications_work_unmodified_on_three_servers() {
+    for name in draw(&[&QUEUES[..], &OTHERS].concat(), DRAWN_COUNT) {
+        let cluster = three_servers().start();
+        let addresses = [0, 1].map(|index| cluster.servers[index].address());
+        let application = Application::new(name);
+        if QUEUES.contains(&name) {
+            check_queue(&application, addresses);
+        } else {
+            application.wait_for_success(application.start("check", &addresses, Stdio::null()));
+        }
+    }
+}
+
+/// A worker and a producer of jobs that are named by their numbers.
+struct Workload {
+    worker: Group,
+    producer: Group,
+    input: PipeWriter,
+    /// The servers of the worker and of the producer.
+    addresses: [SocketAddr; 2],
+    job_count: usize,
+    /// Jobs that the producer was given.
+    given_count: usize,
+    /// Whether a program that ends is started again, as a supervisor would do. If not, none may end.
+    is_supervised: bool,
+    queue: Application,
+}
+
+impl Workload {
+    fn start(name: &'static str, addresses: [SocketAddr; 2], is_supervised: bool) -> Self {
+        let queue = Application::new(name);
+        let worker = queue.start("work", &addresses[..1], Stdio::null());
+        let (producer, input) = queue.start_producer("send", addresses[1]);
+        let is_slow = name == "rq" && cfg!(debug_assertions) && given_binaries().is_none();
+        let job_count = if is_slow { SLOW_JOB_COUNT } else { JOB_COUNT };
+        Self { worker, producer, input, addresses, job_count, given_count: 0, is_supervised, queue }
+    }
+
+    /// Runs jobs until so many percent of them have run.
+    fn run_percent(&mut self, percent: usize) {
+        self.run_until(self.job_count * percent / 100);
+    }
+
+    /// Waits until `count` different jobs have run. The producer may be a tenth of all jobs ahead,
+    /// so that it is busy, like the worker, when a server is killed.
+    fn run_until(&mut self, count: usize) {
+        let mut run_count = 0;
+        while run_count < count {
+            self.give(self.job_count.min(run_count + self.job_count / 10));
+            wait_until(&format!("more than {run_count} jobs of {} run", self.queue.name), || {
+                self.supervise();
+                let before = std::mem::replace(&mut run_count, self.queue.times("runs").len());
+                run_count > before
+            });
+        }
+    }
+
+    /// Gives the producer the jobs below `count` that it does not have yet.
+    fn give(&mut self, count: usize) {
+        for job in self.given_count..count {
+            // A producer that has ended is for `supervise` to notice.
+            writeln!(self.input, "{job}").unwrap_or_default();
+        }
+        self.given_count = self.given_count.max(count);
+    }
+
+    fn supervise(&mut self) {
+        if let Some(status) = self.worker.ended() {
+            assert!(self.is_supervised, "the worker ended: {status}");
+            self.worker = self.queue.start("work", &self.addresses[..1], Stdio::null());
+        }
+        if let Some(status) = self.producer.ended() {
+            assert!(self.is_supervised, "the producer ended: {status}");
+            (self.producer, self.input) = self.queue.start_producer("send", self.addresses[1]);
+            // A job that was acknowledged is never sent again.
+            let acknowledged_count = self.queue.times("send.out").len();
+            let count = std::mem::replace(&mut self.given_count, acknowledged_count);
+            self.give(count);
+        }
+    }
+
+    /// Runs the remaining jobs, and returns those that ran more than once.
+    fn finish(&mut self) -> Times {
+        self.run_percent(100);
+        // A second copy of a job would be in the queue before this one.
+        self.give(self.job_count + 1);
+        self.run_until(self.job_count + 1);
+        let mut runs = self.queue.times("runs");
+        assert!((0..=self.job_count).all(|job| runs.contains_key(&job.to_string())));
+        runs.retain(|_, times| times.len() > 1);
+        runs
+    }
+}
+
+fn kill_another_server(name: &'static str) {
+    let mut cluster = three_servers().with_ecs(&["--rejoin-grace-ms", "3000"]).start();
+    let addresses = [0, 1].map(|index| cluster.servers[index].address());
+    let mut workload = Workload::start(name, addresses, false);
+    workload.run_percent(25);
+    cluster.servers[2].kill();
+    workload.run_percent(50);
+    cluster.start_server(launch());
+    workload.run_percent(80);
+    cluster.wait_until_level();
+    assert_eq!(workload.finish(), Times::new(), "jobs of {name} ran twice");
+}
+
+fn kill_own_server(name: &'static str) {
+    let address = free_address();
+    let mut cluster = three_servers().with_launch(0, launch().at(address)).start();
+    let mut workload = Workload::start(name, [address; 2], true);
+    workload.run_percent(10);
+    cluster.servers[0].kill();
+    cluster.servers[0].start_again();
+    // If RQ was looking for abandoned jobs, this lock keeps it from doing so for 15 minutes.
+    let mut connection = Resp::connect(cluster.servers[1].address());
+    wait_until("it is unlocked", || connection.number("DEL rq:clean_registries:default").is_some());
+    // A job may run twice here: its acknowledgement may have been on the way.
+    workload.finish();
+}
+
+#[test]
+#[ignore = "heavy: installs applications from their registries"]
+fn queues_lose_no_job_when_a_server_is_killed() {
+    for kill in draw(&KILLS, 1) {
+        match kill.split_once('/').unwrap() {
+            (name, "own") => kill_own_server(name),
+            (name, _) => kill_another_server(name),
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Blocking commands with many clients, clients that go, and failures. `replies/blocking.txt` has the replies.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+
+use harness::resp::Resp;
+use harness::{Server, Setup, eventually};
+
+const NO_SYNC: [&str; 2] = ["--sync", "never"];
+
+fn await_blocked(server: &Server, count: usize) {
+    let (mut client, line) =
+        (Resp::connect(server.address()), format!("blocked_clients:{count}\r"));
+    eventually(&line, || client.words("INFO clients").contains(&line));
+}
+
+/// Returns a client that is blocked as number `count` of its server, and its id.
+fn blocked(server: &Server, request: &str, count: usize) -> (Resp, i64) {
+    let mut client = Resp::connect(server.address());
+    client.send_together(&["CLIENT ID".into(), request.into()]);
+    // The reply before it must not wait.
+    let id = client.gist()[1..].parse().unwrap();
+    await_blocked(server, count);
+    (client, id)
+}
+
+/// Has clients at all servers pop what is pushed to two lists, and checks that each element is
+/// popped once. `RINGCASK_BLOCKED=300,100000` sets the numbers of clients and elements.
+fn pop_all(servers: &[Server]) {
+    let sizes = std::env::var("RINGCASK_BLOCKED").unwrap_or_else(|_| "60,2000".into());
+    let sizes: Vec<usize> = sizes.split(',').map(|it| it.parse().unwrap()).collect();
+    let (client_count, element_count, popped_count) = (sizes[0], sizes[1], AtomicUsize::new(0));
+    let pop = |server: &Server| {
+        let (mut client, mut popped) = (Resp::connect(server.address()), Vec::new());
+        while let Some(number) = client.last_of("BRPOP a b end 0").strip_suffix('.') {
+            popped.push(number[2..].parse::<usize>().unwrap());
+            popped_count.fetch_add(1, Ordering::Relaxed);
+        }
+        popped
+    };
+    let mut popped: Vec<_> = thread::scope(|scope| {
+        let spread = servers.iter().cycle().take(client_count);
+        let clients: Vec<_> = spread.map(|server| scope.spawn(|| pop(server))).collect();
+        servers.iter().for_each(|server| await_blocked(server, client_count / servers.len()));
+        let mut client = Resp::connect(servers[0].address());
+        for (round, numbers) in (0..element_count).collect::<Vec<_>>().chunks(25).enumerate() {
+            let elements: String = numbers.iter().map(|number| format!(" {number}.")).collect();
+            assert!(client.number(&format!("LPUSH {}{elements}", ["a", "b"][round % 2])).is_some());
+            // The lists run empty again and again.
+            eventually("most are popped", || {
+                popped_count.load(Ordering::Relaxed) + 40 > numbers[0]
+            });
+        }
+        eventually("all are popped", || popped_count.load(Ordering::Relaxed) >= element_count);
+        client.words(&format!("LPUSH end{}", " now".repeat(client_count)));
+        clients.into_iter().flat_map(|client| client.join().unwrap()).collect()
+    });
+    popped.sort_unstable();
+    assert!(popped.into_iter().eq(0..element_count));
+}
+
+#[test]
+fn each_element_is_popped_once_at_a_standalone_server() {
+    pop_all(&[Server::start(&NO_SYNC)]);
+}
+
+#[test]
+fn each_element_is_popped_once_in_a_cluster() {
+    pop_all(&Setup::of(3).with_servers(&NO_SYNC).start().servers);
+}
+
+#[test]
+fn the_oldest_client_is_served_first_and_one_that_has_gone_takes_nothing_r57() {
+    let server = Server::start(&NO_SYNC);
+    let [gone, first, second] = [1, 2, 3].map(|count| blocked(&server, "BLPOP q 0", count).0);
+    drop(gone);
+    let mut client = Resp::connect(server.address());
+    assert_eq!(client.last_of("RPUSH q 1 2 3"), ":3");
+    assert_eq!([first, second].map(|mut it| it.gist()), ["q 1", "q 2"]);
+    await_blocked(&server, 0);
+    assert_eq!(client.last_of("LRANGE q 0 -1"), "3");
+}
+
+#[test]
+fn a_write_at_any_server_wakes_a_client_before_its_first_poll() {
+    let cluster = Setup::of(3).with_servers(&NO_SYNC).start();
+    let own = &cluster.servers[0];
+    for (server, (wait, write)) in cluster.running().zip([
+        ("BLPOP other l 0.9", "RPUSH l element"),
+        ("BZPOPMIN z 0.9", "MULTI,ZADD z 1 element,SET k v,EXEC"),
+        ("XREAD BLOCK 900 STREAMS s $", "XADD s * f element"),
+    ]) {
+        let [mut waiting, mut writer] = [own, server].map(|it| Resp::connect(it.address()));
+        let mut observer = Resp::connect(own.address());
+        eventually(wait, || {
+            writer.words("DEL l z");
+            waiting.send_together(&[wait.into()]);
+            let mut looks = (0..100).map(|_| observer.words("INFO clients"));
+            let was_blocked = looks.any(|info| info.contains("blocked_clients:1"));
+            writer.last_of(write);
+            waiting.gist().contains("element") && was_blocked
+        });
+    }
+}
+
+#[test]
+fn a_client_waits_in_its_database_and_through_the_death_of_the_primary() {
+    let mut cluster = Setup::of(3).with_servers(&NO_SYNC).start();
+    let primary = cluster.primary("q");
+    let [own, other] = [1, 2].map(|step| (primary + step) % 3);
+    let mut elsewhere = Resp::connect(cluster.servers[own].address());
+    assert_eq!(elsewhere.last_of("SELECT 1"), "+OK");
+    elsewhere.send(&["BLPOP", "q", "0"]);
+    let (mut waiting, _) = blocked(&cluster.servers[own], "BLMOVE q done LEFT LEFT 0", 2);
+    cluster.servers[primary].kill();
+    let mut client = Resp::connect(cluster.servers[other].address());
+    eventually("the slot has a primary", || client.last_of("RPUSH q job") == ":1");
+    assert_eq!(waiting.gist(), "job");
+    assert_eq!(client.last_of("SELECT 1,RPUSH q other"), ":1");
+    assert_eq!(elsewhere.gist(), "q other");
+}
+
+#[test]
+fn a_wait_is_neither_idle_nor_slow_and_ends_on_request_or_with_the_server() {
+    let mut server = Server::start(&["--sync", "never", "--idle-timeout-s", "1"]);
+    let [timed_out, failed, killed, last] =
+        [1, 2, 3, 4].map(|it| blocked(&server, "BLPOP q 0", it));
+    let mut client = Resp::connect(server.address());
+    assert_eq!(client.last_of("BLPOP other 1.5"), "*-1");
+    let slow_log = client.last_of("SLOWLOG GET -1");
+    let took_us = slow_log.split(' ').filter_map(|it| it.strip_prefix(':')?.parse::<u64>().ok());
+    assert!(took_us.skip(2).step_by(3).all(|us| us < 1_500_000), "{slow_log}");
+    assert_eq!(client.words("CLIENT LIST").matches(" flags=b ").count(), 4);
+    for ((mut waiting, id), request, reply) in [
+        (timed_out, "CLIENT UNBLOCK #", Some("*-1\r\n")),
+        (
+            failed,
+            "CLIENT UNBLOCK # ERROR",
+            Some("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"),
+        ),
+        (killed, "CLIENT KILL ID #", None),
+    ] {
+        assert_eq!(client.last_of(&request.replace('#', &id.to_string())), ":1");
+        assert_eq!(waiting.try_reply().ok().as_deref(), reply.map(str::as_bytes));
+    }
+    await_blocked(&server, 1);
+    assert!(server.terminate().success() && !server.log().contains("did not end"));
+    assert!({ last.0 }.try_reply().is_err());
+}
+
+#[test]
+fn a_reader_of_new_entries_waits_through_an_outage_and_a_failed_watch_aborts_its_transaction() {
+    let mut cluster = Setup::of(2).with_ecs(&["--replicas", "1"]).start();
+    let primary = cluster.primary("s");
+    let own = 1 - primary;
+    let [mut reader, mut hasty, mut watcher, mut repeater] =
+        [(); 4].map(|()| Resp::connect(cluster.servers[own].address()));
+    assert_eq!(reader.last_of("XADD s * f old,XLEN s"), ":1");
+    cluster.servers[primary].kill();
+    reader.send_together(&["XREAD BLOCK 0 STREAMS s $".into()]);
+    hasty.send_together(&["XREAD BLOCK 10 STREAMS s $".into()]);
+    repeater.send(&["WATCH", "s"]);
+    assert!(watcher.last_of("WATCH s").starts_with('-') && repeater.gist().starts_with('-'));
+    assert_eq!(hasty.gist(), "*-1");
+    await_blocked(&cluster.servers[own], 1);
+    cluster.servers[primary].start_again();
+    eventually("the slot is back", || !hasty.last_of("XADD s * f new").starts_with('-'));
+    let entries = reader.gist();
+    assert!(entries.ends_with("f new") && !entries.contains("old"), "{entries}");
+    assert_eq!(watcher.last_of("MULTI,DEL s,EXEC"), "*-1");
+    assert_eq!(repeater.last_of("WATCH s,MULTI,DEL s,EXEC"), ":1");
+}

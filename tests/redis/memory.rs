@@ -1,0 +1,122 @@
+//! A short request of a Redis client can ask for a large value. The servers' memory must not grow with the number of such requests.
+
+use std::fs;
+
+use harness::resp::Resp;
+use harness::{Server, Setup, eventually, figure};
+
+const MIB: usize = 1 << 20;
+
+/// Flags that leave memory for one large reply.
+const LITTLE_MEMORY: [&str; 2] = ["--buffer-bytes", "1MiB"];
+
+/// Calls `check` with a server alone, and with the primary of `k`, a backup and a server without a copy. It also gets all servers
+/// that take part.
+fn at_each_kind_of_server(check: impl Fn(&str, &Server, &[Server])) {
+    let alone = [Server::start(&LITTLE_MEMORY)];
+    check("alone", &alone[0], &alone);
+    let cluster = Setup::of(4).with_servers(&LITTLE_MEMORY).start();
+    cluster.wait_until_settled();
+    let members = cluster.members("k");
+    let other = (0..4).find(|index| !members.contains(index)).unwrap();
+    for (place, index) in [("primary", members[0]), ("backup", members[1]), ("no copy", other)] {
+        check(place, &cluster.servers[index], &cluster.servers);
+    }
+}
+
+/// Gives `k` a value of `len` bytes, and returns the reply to `GET k`.
+fn store(server: &Server, len: usize) -> Vec<u8> {
+    let value = "v".repeat(len);
+    assert_eq!(Resp::connect(server.address()).ask(&["SET", "k", &value]), b"+OK\r\n");
+    format!("${len}\r\n{value}\r\n").into_bytes()
+}
+
+/// Returns the most memory that the process has had.
+fn peak_len(server: &Server) -> usize {
+    let path = format!("/proc/{}/status", server.pid().as_raw_nonzero());
+    let status = fs::read_to_string(path).unwrap();
+    let kib = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1).unwrap();
+    kib.parse::<usize>().unwrap() * 1024
+}
+
+#[test]
+fn a_pipeline_does_not_hold_all_its_large_values_in_memory() {
+    const COUNT: usize = 100;
+    at_each_kind_of_server(|place, server, all| {
+        let expected = store(server, MIB);
+        let mut connection = Resp::connect(server.address());
+        for request in ["GET k", "GETEX k", "SET k other NX GET"] {
+            let before: Vec<_> = all.iter().map(peak_len).collect();
+            // In a cluster, all that follows a write is routed.
+            let mut requests = vec![request.to_owned(); COUNT];
+            requests.insert(0, "SET first 1".to_owned());
+            connection.send_together(&requests);
+            assert_eq!(connection.reply(), b"+OK\r\n");
+            assert!((0..COUNT).all(|_| connection.reply() == expected), "{place}: {request}");
+            for (server, before) in all.iter().zip(before) {
+                let grown_mib = peak_len(server).saturating_sub(before) / MIB;
+                assert!(grown_mib < COUNT / 2, "{place}: {request} took {grown_mib} MiB");
+            }
+        }
+    });
+}
+
+#[test]
+fn a_pipeline_rewrites_large_values_in_order() {
+    const LEN: usize = 300_000;
+    const COUNT: usize = 100;
+    at_each_kind_of_server(|place, server, _| {
+        store(server, LEN);
+        let mut connection = Resp::connect(server.address());
+        let mut requests = vec!["APPEND k x".to_owned(); COUNT];
+        requests.extend(["SET k 1", "INCR k"].map(str::to_owned));
+        connection.send_together(&requests);
+        let lens = (1..=COUNT).map(|count| format!(":{}\r\n", LEN + count));
+        for expected in lens.chain(["+OK\r\n", ":2\r\n"].map(str::to_owned)) {
+            assert_eq!(String::from_utf8_lossy(&connection.reply()), expected, "{place}");
+        }
+    });
+}
+
+#[test]
+fn a_long_mget_in_a_cluster_ends_when_its_client_is_gone() {
+    let cluster = Setup::of(2).start();
+    let server = &cluster.servers[0];
+    store(server, MIB);
+    let (mut gone, mut other) = (Resp::connect(server.address()), Resp::connect(server.address()));
+    gone.send_together(&[format!("MGET{}", " k".repeat(500_000))]);
+    eventually("the reply has begun", || figure(&server.ask("info"), "reply_bytes") > 0);
+    drop(gone);
+    eventually("one client is left", || other.words("CLIENT LIST").matches(" addr=").count() == 1);
+}
+
+#[test]
+fn large_replies_wait_for_memory_while_small_ones_pass() {
+    let requests: [(&[&str], &str); 4] = [
+        (&["GET", "k"], ""),
+        (&["GETEX", "k"], ""),
+        (&["MGET", "k"], "*1\r\n"),
+        (&["EVAL", "return redis.call('get', KEYS[1])", "1", "k"], ""),
+    ];
+    at_each_kind_of_server(|place, server, _| {
+        let value = store(server, MIB);
+        let waiting_count = || figure(&server.ask("info"), "reply_waiting");
+        for (request, head) in requests {
+            // They ask for more than their sockets hold, and do not read.
+            let mut slow = [(); 2].map(|()| Resp::connect(server.address()));
+            slow.iter_mut().for_each(|connection| (0..64).for_each(|_| connection.send(request)));
+            eventually(&format!("{place}: {request:?} waits"), || waiting_count() == 1);
+            let mut other = Resp::connect(server.address());
+            assert_eq!(other.words("GET none"), "$-1\r\n");
+            eventually("one of them still waits", || waiting_count() == 1);
+            drop(slow);
+            assert!(
+                other.ask(request) == [head.as_bytes(), &value].concat(),
+                "{place}: {request:?}"
+            );
+            eventually("all memory is given back", || {
+                waiting_count() == 0 && figure(&server.ask("info"), "reply_bytes") == 0
+            });
+        }
+    });
+}

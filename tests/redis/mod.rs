@@ -1,0 +1,15 @@
+//! Redis's protocol in whole servers: replies, real clients and applications.
+
+mod applications;
+mod blocking;
+mod clients;
+mod collections;
+mod keyspace;
+mod memory;
+mod pipelines;
+mod pubsub;
+pub(crate) mod replies;
+mod routing;
+mod scripts;
+mod sweeps;
+mod transactions;

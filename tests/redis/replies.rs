@@ -1,0 +1,244 @@
+//! Redis itself is the reference: the same requests go to Debian's `redis-server` 7 and to a server of ours, and the replies must be the same,
+//! byte for byte. The requests, and the intended differences, are in `replies/*.txt`.
+//!
+//! | line | |
+//! |---|---|
+//! | `== title` | begins a case: no keys, new connections |
+//! | `REQUEST` | words, quoted as for `redis-cli` |
+//! | `2> REQUEST` | on another connection |
+//! | `send REQUEST`, `read` | only sends; only takes the next reply or message |
+//! | `raw "BYTES"` | these bytes, and all that comes back |
+//! | `~ REQUEST` | only the type and the number of elements are compared |
+//! | `% REQUEST` | arrays are compared as sets |
+//! | `! REQUEST`, `= REPLY` | an intended difference: what our server replies |
+//! | `sleep 30` | waits for 30 ms |
+
+use crate::redis::scripts::SHORT_SCRIPTS;
+use harness::binaries::scratch;
+use harness::cluster::free_port;
+use harness::resp::Resp;
+use harness::tool::Group;
+use harness::{Server, Setup, eventually, eventually_some, has_command, skip};
+use resp::{Reply, read_reply, split_words};
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+use std::{fs, iter, thread};
+
+const FLAGS: [&str; 4] = ["--sync", "never", "--redis-port", "0"];
+
+/// A server under comparison, and the connections of the present case.
+struct Side {
+    address: SocketAddr,
+    connections: BTreeMap<char, Resp>,
+}
+
+impl Side {
+    fn begin_case(&mut self) {
+        self.connections.clear();
+        assert_eq!(Resp::connect(self.address).ask(&["FLUSHALL"]), b"+OK\r\n");
+    }
+
+    fn connection(&mut self, name: char) -> &mut Resp {
+        self.connections.entry(name).or_insert_with(|| Resp::connect(self.address))
+    }
+}
+
+/// How two replies are compared.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Exact,
+    Shape,
+    Sets,
+    Ours,
+}
+
+/// Returns a reply in a form in which equal ones are the same.
+fn comparable(reply: &[u8], mode: Mode) -> String {
+    let Ok(Some((parsed, _))) = read_reply(reply) else { panic!("{}", reply.escape_ascii()) };
+    match (mode, &parsed) {
+        (Mode::Shape, Reply::Array(items)) => format!("{} of {}", reply[0], items.len()),
+        (Mode::Shape, _) => reply[0].to_string(),
+        (Mode::Sets, _) => sorted(&parsed),
+        _ => reply.escape_ascii().to_string(),
+    }
+}
+
+fn sorted(reply: &Reply<'_>) -> String {
+    let Reply::Array(items) = reply else { return format!("{reply:?}") };
+    let mut items: Vec<_> = items.iter().map(sorted).collect();
+    items.sort();
+    format!("{items:?}")
+}
+
+/// Runs the requests of a file, and returns the differences.
+fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
+    let text = fs::read_to_string(file).expect("the requests can be read");
+    let mut lines = text
+        .lines()
+        .enumerate()
+        .filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'));
+    let mut found = Vec::new();
+    while let Some((index, line)) = lines.next() {
+        if line.starts_with("== ") {
+            sides.iter_mut().for_each(Side::begin_case);
+            continue;
+        }
+        if let Some(millis) = line.strip_prefix("sleep ") {
+            let over_at = Instant::now() + Duration::from_millis(millis.parse().expect("a number"));
+            eventually("values end", || Instant::now() >= over_at);
+            continue;
+        }
+        let words = |text: &str| split_words(text.as_bytes()).expect("quotes are balanced");
+        let place = format!("{}:{}: {line}", file.display(), index + 1);
+        if let Some(bytes) = line.strip_prefix("raw ") {
+            let bytes = words(bytes).concat();
+            let [theirs, ours] = sides.each_mut().map(|side| side.connection('1').raw(&bytes));
+            if theirs != ours {
+                found.push(format!(
+                    "{place}\n  {}\n  {}",
+                    theirs.escape_ascii(),
+                    ours.escape_ascii()
+                ));
+            }
+            continue;
+        }
+        let (mode, request) = match line.split_at_checked(2) {
+            Some(("~ ", rest)) => (Mode::Shape, rest),
+            Some(("% ", rest)) => (Mode::Sets, rest),
+            Some(("! ", rest)) => (Mode::Ours, rest),
+            _ => (Mode::Exact, line),
+        };
+        let (name, request) = match request.split_once("> ") {
+            Some((name @ ("2" | "3" | "4" | "5"), rest)) => (name, rest),
+            _ => ("1", request),
+        };
+        let name = name.chars().next().expect("a digit");
+        if let Some(request) = request.strip_prefix("send ") {
+            sides.iter_mut().for_each(|side| side.connection(name).send(&words(request)));
+            continue;
+        }
+        let [theirs, ours] = sides.each_mut().map(|side| match request {
+            "read" => side.connection(name).reply(),
+            _ => side.connection(name).ask(&words(request)),
+        });
+        let theirs = match mode {
+            Mode::Ours => {
+                let (_, expected) = lines.next().expect("a line with our reply follows");
+                words(expected.strip_prefix("= ").expect("a line with our reply follows")).concat()
+            }
+            _ => theirs,
+        };
+        let [theirs, ours] = [theirs, ours].map(|reply| comparable(&reply, mode));
+        if theirs != ours {
+            found.push(format!("{place}\n  {theirs}\n  {ours}"));
+        }
+    }
+    found
+}
+
+/// Starts Redis in a folder of its own.
+pub(crate) fn start_redis() -> (Group, SocketAddr, tempfile::TempDir) {
+    start_redis_with("16")
+}
+
+/// Like [`start_redis`], with so many databases.
+pub(crate) fn start_redis_with(databases: &str) -> (Group, SocketAddr, tempfile::TempDir) {
+    let folder = tempfile::TempDir::new_in(scratch()).expect("a folder can be made");
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
+    let mut command = Command::new("redis-server");
+    command.args(["--port", &address.port().to_string(), "--bind", "127.0.0.1", "--save", ""]);
+    command.args(["--appendonly", "no", "--databases", databases, "--dir"]).arg(folder.path());
+    let group = Group::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()));
+    eventually("Redis listens", || TcpStream::connect(address).is_ok());
+    (group, address, folder)
+}
+
+/// Returns the port on which every connection is that of a Redis client.
+pub(crate) fn redis_address(server: &Server) -> SocketAddr {
+    eventually_some("the server names its port for Redis clients", || {
+        let log = server.log();
+        let (_, rest) = log.rsplit_once("listening for Redis clients on ")?;
+        rest.split_once('\n')?.0.parse().ok()
+    })
+}
+
+#[test]
+fn every_reply_is_that_of_redis_or_a_listed_difference() {
+    compare_all(&[], |compare| compare(&Server::start(&FLAGS)));
+}
+
+#[test]
+fn a_cluster_gives_the_same_replies_as_a_standalone_server() {
+    // This Redis has no replicas, and each of these servers has two.
+    let waits = ["0 0", "0 100", "1 10"].map(|it| format!("WAIT {it}\n  :0\\r\\n\n  :2\\r\\n"));
+    compare_all(&waits, |compare| compare(&Setup::of(3).with_servers(&FLAGS).start().servers[0]));
+}
+
+/// Returns the differences between a server and Redis.
+type Compare<'a> = &'a dyn Fn(&Server) -> Vec<String>;
+
+/// Compares the replies to all files. `with_server` starts a server for each. The differences must end
+/// as `expected`.
+fn compare_all(expected: &[String], with_server: fn(Compare<'_>) -> Vec<String>) {
+    if !has_command("redis-server") {
+        return skip("the reference is Debian's package redis-server");
+    }
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("redis/replies");
+    let files = Mutex::new(fs::read_dir(folder).expect("the requests are there"));
+    let compare = |file: fs::DirEntry| {
+        let (_redis, theirs, _folder) = start_redis();
+        with_server(&|server| {
+            let sides = [theirs, redis_address(server)];
+            let sides = sides.map(|address| Side { address, connections: BTreeMap::new() });
+            differences(&file.path(), sides)
+        })
+    };
+    let found: Vec<String> = thread::scope(|scope| {
+        // Each file has its own servers, and all of them at once would starve each other.
+        let next = || files.lock().unwrap().next().map(|file| file.expect("a folder can be read"));
+        let work = move || iter::from_fn(next).flat_map(compare).collect::<Vec<_>>();
+        let running: Vec<_> = (0..4).map(|_| scope.spawn(work)).collect();
+        running.into_iter().flat_map(|one| one.join().expect("it compares")).collect()
+    });
+    let are_expected = found.len() == expected.len()
+        && found.iter().zip(expected).all(|(it, end)| it.ends_with(end));
+    assert!(are_expected, "{} differences\n{}", found.len(), found.join("\n"));
+}
+
+#[test]
+fn the_libraries_of_scripts_keep_to_the_limits_of_scripts() {
+    let server = Server::start(&SHORT_SCRIPTS);
+    let mut connection = Resp::connect(server.address());
+    let undone = "so nothing of it was done";
+    for (script, reply) in [
+        ("local t = 1 for n = 1, 40 do t = {t, t} end return cjson.encode(t)", undone),
+        (
+            "local t = {1, 1, 1, 1, 1, 1, 1, 1} for n = 1, 8 do t[n] = t end cmsgpack.pack(t)",
+            undone,
+        ),
+        (
+            "local t, x = {}, string.rep('x', 1e7) for n = 1, 40 do t[n] = x end return cjson.encode(t)",
+            undone,
+        ),
+        ("return #cjson.decode('[' .. string.rep('1,', 2e6) .. '1]')", undone),
+        ("return #cmsgpack.unpack('\\221\\0\\64\\0\\0' .. string.rep('1', 2^22))", undone),
+        ("local x = string.rep('x', 1e7) while true do cjson.encode(x) end", undone),
+        (
+            "local t, x = {}, string.rep('x', 1e6) for n = 1, 7000 do t[n] = x end \
+             return struct.pack(string.rep('s', 7000), unpack(t))",
+            undone,
+        ),
+        ("return cjson.encode({1})", "[1]"),
+    ] {
+        let found = connection.ask(&["EVAL", script, "0"]);
+        assert!(
+            String::from_utf8_lossy(&found).contains(reply),
+            "{script}: {}",
+            found.escape_ascii()
+        );
+    }
+}

@@ -1,0 +1,246 @@
+//! Lua scripts as applications use them: very often, from many clients, and at their limits.
+
+use std::{fs, thread};
+
+use harness::resp::Resp;
+use harness::{Cluster, Server};
+
+#[test]
+fn a_connection_runs_thousands_of_scripts_standalone_and_at_every_server_of_a_cluster() {
+    let (standalone, cluster) = (Server::start(&[]), Cluster::of(3));
+    for server in cluster.servers.iter().chain([&standalone]) {
+        let mut client = Resp::connect(server.address());
+        for request in [&["EVAL", "return 1", "0"][..], &["EVAL", "return 1", "1", "key"]] {
+            for count in 1..=2_000 {
+                let reply = String::from_utf8(client.ask(request)).unwrap();
+                assert_eq!(reply, ":1\r\n", "script number {count}");
+            }
+        }
+    }
+}
+
+const TOO_LONG: &str = "-ERR the script took too long, so nothing of it was done\r\n";
+
+/// Flags with which a script ends after 100 ms.
+pub(crate) const SHORT_SCRIPTS: [&str; 4] = ["--sync", "never", "--max-script-ms", "100"];
+
+/// How the errors of all limits end.
+const UNDONE: &str = "so nothing of it was done\r\n";
+
+/// Makes `s` a text of 1 MiB from one byte, and `all` a table with 6,000 times that text.
+const LARGE: &str = "local function large(byte) \
+    local s, all = byte:rep(2^20), {} for n = 1, 6000 do all[n] = s end return s, all end ";
+
+/// Makes `holes` a table of 31 items whose length is 2^29.
+const HOLES: &str = "local keys = {} for n = 2, 29 do keys[n - 1] = '[' .. 2^n .. '] = 1' end \
+    local holes = loadstring('return {1, 1, 1, ' .. table.concat(keys, ',') .. '}')() \
+    assert(#holes == 2^29) ";
+
+/// Scripts that would run for many seconds or for ever, or would take gigabytes.
+const ENDLESS: &[&str] = &[
+    "xpcall(function() while true do end end, function() while true do end end)",
+    "local function f() while true do pcall(f) end end f()",
+    "error(setmetatable({}, {__tostring = function() while true do end end}))",
+    // Replies.
+    "local t = {} t[1], t[2], t[3] = t, t, t return t",
+    "local t = {} t.map = {[t] = t, a = t} return t",
+    "local s, all = large('x') return all",
+    // Patterns.
+    "string.find(('a'):rep(40), ('a*'):rep(20) .. 'b')",
+    "local s = ('a'):rep(40) s:match(('a?'):rep(40) .. s .. 'b')",
+    "for _ in string.gfind(large('a'), '.-b') do end",
+    "large('('):gsub('%b()', '')",
+    "large('a'):find('(a*)%1b')",
+    "large('a'):find('[' .. large('b') .. 'a]*c')",
+    "large('a'):gsub('', ('%0'):rep(1e5))",
+    "large('a'):gsub('', (large('b')))",
+    "local s = large('a') while true do (s .. s):find(s .. 'b', 1, true) end",
+    // Single instructions that take long.
+    "local s = large('\\0') for _ = 1, 3 do s = s .. s end while true do local _ = s < s end",
+    "local s = ('\\0'):rep(16) s = s..s..s..s s = s..s..s..s s = s..s..s..s s = s..s..s..s s = s..s..s..s \
+     s = s..s..s..s s = s..s..s..s s = s..s..s..s s = s..s..s..s repeat until s < s or s < s or s < s",
+    "local t = {} for n = 1, 2e5 do t[n] = {} end while true do collectgarbage() end",
+    "local t = {} for n = 1, 5e5 do t[n] = n end while true do table.maxn(t) end",
+    "local s, t = large('x'), {} for n = 1e6, 2e6 do t[#t + 1] = n .. s end",
+    // Single calls that take long.
+    "while true do string.rep('', 2^31 - 1) end",
+    "string.rep('x', 2^31 - 1)",
+    "local s, all = large('x') table.concat(all)",
+    "local s, all = large('\\0') table.sort(all)",
+    "local s, all = large('\\0') string.format(('%q'):rep(6000), unpack(all))",
+    "local s, all = large('0') string.format(('%d'):rep(6000), unpack(all))",
+    "local s, all = large('0') string.char(unpack(all))",
+    "local s, all = large('0') math.max(unpack(all))",
+    "local s, all = large('0') bit.bor(unpack(all))",
+    "table.insert({}, -2^31, 1)",
+    "table.insert(holes, 1, 1)",
+    "table.remove(holes, 1)",
+    "table.sort(holes, rawequal)",
+    "table.foreachi(holes, math.randomseed)",
+    "loadstring('local a return ' .. ('a or '):rep(1e5) .. 'a')",
+    // Redis's libraries.
+    "local t = {[large('x')] = 1} t[1] = t cjson.encode_max_depth(5000) cjson.encode(t)",
+    "local t = {} for n = 1, 16000 do t[n] = t end cjson.encode(t)",
+    "local s = large('x') struct.size(s .. s .. s .. s .. s .. s .. s .. s .. s .. s .. s .. s)",
+    "local s, all = large('x') redis.call('mset', unpack(all))",
+    "local s, all = large('x') redis.call('set', 'k', s) for n = 1, #all do all[n] = 'k' end \
+     redis.call('mget', unpack(all))",
+    "redis.call('set', 'k', (large('x'))) for n = 1, 1e6 do redis.pcall('copy', 'k', n) end",
+];
+
+fn ask(client: &mut Resp, request: &[&str]) -> String {
+    String::from_utf8_lossy(&client.ask(request)).into_owned()
+}
+
+/// Returns the number behind a word in a file about a server's process.
+fn process_figure(server: &Server, file: &str, word: &str) -> usize {
+    let text =
+        fs::read_to_string(format!("/proc/{}/{file}", server.pid().as_raw_nonzero())).unwrap();
+    text.split_whitespace().skip_while(|own| *own != word).nth(1).unwrap().parse().unwrap()
+}
+
+/// Returns the hundredths of a second for which a server has had a processor. Unlike the time that
+/// has passed, they do not grow with the load of the machine.
+pub(crate) fn tick_count(server: &Server) -> u64 {
+    let text = fs::read_to_string(format!("/proc/{}/stat", server.pid().as_raw_nonzero())).unwrap();
+    let fields = text.rsplit_once(')').unwrap().1.split_whitespace();
+    fields.skip(11).take(2).map(|field| field.parse::<u64>().unwrap()).sum()
+}
+
+/// Sends a transaction, and returns the reply to `EXEC`.
+fn exec(client: &mut Resp, requests: &[String]) -> String {
+    assert_eq!(client.words("MULTI"), "+OK\r\n");
+    for requests in requests.chunks(500) {
+        client.send_together(requests);
+        assert!(requests.iter().all(|_| client.reply() == b"+QUEUED\r\n"));
+    }
+    client.words("EXEC")
+}
+
+/// Loads a script, and returns its hash.
+fn load(client: &mut Resp, source: &str) -> String {
+    let reply = ask(client, &["SCRIPT", "LOAD", source]);
+    reply.strip_prefix("$40\r\n").unwrap_or_else(|| panic!("{reply}")).trim_end().to_owned()
+}
+
+#[test]
+fn twelve_clients_that_recurse_through_gsub_abort_no_server() {
+    let script = "local n = 0 \
+        local function f() n = n + 1 if n < 150 then string.gsub('x', 'x', f) end end f() \
+        redis.call('set', KEYS[1], n) return n";
+    let cluster = Cluster::of(3);
+    thread::scope(|scope| {
+        for (number, server) in cluster.servers.iter().cycle().take(12).enumerate() {
+            let mut client = Resp::connect(server.address());
+            scope.spawn(move || {
+                for round in 0..40 {
+                    let key = format!("key-{number}-{round}");
+                    assert_eq!(ask(&mut client, &["EVAL", script, "1", &key]), ":150\r\n");
+                }
+            });
+        }
+    });
+}
+
+#[test]
+fn no_script_escapes_its_limits_and_none_that_reaches_them_changes_anything() {
+    let server = Server::start(&SHORT_SCRIPTS);
+    let mut client = Resp::connect(server.address());
+    let slow_to_compile = format!("local a return {}a", "a or ".repeat(100_000));
+    for script in ENDLESS.iter().copied().chain([&*slow_to_compile]) {
+        let source = format!("{LARGE}{HOLES}redis.call('set', 'changed', 1); {script}");
+        let before = tick_count(&server);
+        let reply = ask(&mut client, &["EVAL", &source, "0"]);
+        let used = tick_count(&server) - before;
+        assert!(reply.ends_with(UNDONE), "{script:.200}: {reply:.200}");
+        assert!(used < 100, "{script:.200}: ten times its processor time, {used} ticks");
+        assert_eq!(client.words("DBSIZE"), ":0\r\n", "{script:.200}");
+    }
+    assert_eq!(ask(&mut client, &["SCRIPT", "LOAD", &slow_to_compile]), TOO_LONG);
+    for range in ["0, 2^31 - 1", "-2^31, 2^31 - 1", "2^32, 2^31 - 1"] {
+        let reply = ask(&mut client, &["EVAL", &format!("unpack({{1}}, {range})"), "0"]);
+        assert!(reply.starts_with("-ERR user_script:1: too many results to unpack"), "{reply}");
+    }
+    assert!(process_figure(&server, "status", "VmHWM:") < 1 << 20, "more than a GiB");
+}
+
+#[test]
+fn the_scripts_of_a_transaction_share_their_limits_and_only_the_late_ones_are_undone() {
+    const COUNT: usize = 20_000;
+    let server = Server::start(&SHORT_SCRIPTS);
+    let mut client = Resp::connect(server.address());
+    let edit = "redis.call('append', 'k', 'b') redis.call('rename', 'k', 'other') ";
+    let endless = load(&mut client, &format!("{edit} while true do end"));
+    let mut requests = vec!["SET k a".to_owned()];
+    requests.extend(vec![format!("EVALSHA {endless} 0"); COUNT]);
+    requests.push("MGET k other".to_owned());
+    let before = tick_count(&server);
+    let expected = format!("+OK\r\n{}*2\r\n$1\r\na\r\n$-1\r\n", TOO_LONG.repeat(COUNT));
+    assert!(exec(&mut client, &requests).ends_with(&expected));
+    assert!(tick_count(&server) - before < 500, "each late script has cost time");
+
+    // A short request must not copy a long source without limit.
+    let long = load(&mut client, &" ".repeat(1 << 18));
+    let reply = exec(&mut client, &vec![format!("EVALSHA {long} 0"); 513]);
+    assert_eq!(reply.matches("too long together").count(), 1);
+}
+
+#[test]
+fn connections_that_have_run_scripts_keep_no_memory_for_them() {
+    let server = Server::start(&["--sync", "never"]);
+    let mut clients: Vec<_> = (0..200).map(|_| Resp::connect(server.address())).collect();
+    clients.iter_mut().for_each(|client| assert_eq!(client.words("PING"), "+PONG\r\n"));
+    let before = process_figure(&server, "status", "VmRSS:");
+    for client in &mut clients {
+        let script = "rawset(_G, 'kept', string.rep('x', 2^20)) return 1";
+        assert_eq!(ask(client, &["EVAL", script, "0"]), ":1\r\n");
+    }
+    let grown_mib = process_figure(&server, "status", "VmRSS:").saturating_sub(before) / 1024;
+    assert!(grown_mib < 100, "{grown_mib} MiB");
+}
+
+#[test]
+fn loaded_scripts_are_never_evicted_and_one_too_many_is_refused() {
+    let server = Server::start(&["--sync", "never"]);
+    let mut client = Resp::connect(server.address());
+    // With what the server keeps besides the source, it takes 256 KiB.
+    let source = |number: usize| format!("return {number:<9}--") + &" ".repeat((1 << 18) - 218);
+    let hashes: Vec<_> = (0..256).map(|number| load(&mut client, &source(number))).collect();
+    let refused = ask(&mut client, &["SCRIPT", "LOAD", "return 'more'"]);
+    assert!(refused.starts_with("-ERR the scripts of SCRIPT LOAD have at most"), "{refused}");
+    assert_eq!(load(&mut client, &source(0)), hashes[0]);
+    for number in 1000..1080 {
+        assert_eq!(ask(&mut client, &["EVAL", &source(number), "0"]), format!(":{number}\r\n"));
+    }
+    let known = client.words(&format!("SCRIPT EXISTS {}", hashes.join(" ")));
+    assert_eq!(known, format!("*256\r\n{}", ":1\r\n".repeat(256)));
+    assert_eq!(ask(&mut client, &["EVAL", "return 1", "0"]), ":1\r\n");
+    assert_eq!(client.words("EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0"), ":1\r\n");
+    assert_eq!(client.words("SCRIPT FLUSH"), "+OK\r\n");
+    load(&mut client, "return 'more'");
+}
+
+#[test]
+fn a_transaction_or_script_reads_a_large_value_from_disk_a_few_times_however_often_it_uses_it() {
+    const LEN: usize = 1 << 20;
+    let (standalone, cluster) = (Server::start(&[]), Cluster::of(3));
+    for server in [&standalone, &cluster.servers[cluster.primary("k")]] {
+        let mut client = Resp::connect(server.address());
+        let looks =
+            load(&mut client, "for _ = 1, 200 do redis.call('strlen', KEYS[1]) end return 1");
+        let edits = ["APPEND k tail", "SETRANGE k 0 head", "EXPIRE k 100", "PERSIST k"];
+        let script = format!("EVALSHA {looks} 1 k");
+        for (round, count, last) in [
+            (&["TTL k", "GETRANGE k 0 1", "STRLEN k"][..], 200, format!(":{LEN}\r\n")),
+            (&[&*script], 1, ":1\r\n".to_owned()),
+            (&edits, 200, format!(":{}\r\n:1\r\n:1\r\n", LEN + 800)),
+        ] {
+            assert_eq!(ask(&mut client, &["SET", "k", &"v".repeat(LEN)]), "+OK\r\n");
+            let requests: Vec<_> = round.repeat(count).into_iter().map(str::to_owned).collect();
+            let before = process_figure(server, "io", "rchar:");
+            assert!(exec(&mut client, &requests).ends_with(&last), "{round:?}");
+            let read_count = (process_figure(server, "io", "rchar:") - before) / LEN;
+            assert!(read_count < 10, "{round:?}: read {read_count} times");
+        }
+    }
+}

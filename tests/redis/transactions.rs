@@ -1,0 +1,328 @@
+//! Transactions and scripts of Redis clients over keys of any servers.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread;
+
+use crate::redis::scripts::tick_count;
+use harness::resp::Resp;
+use harness::shim::Shim;
+use harness::{Cluster, Server, Setup, eventually, figure};
+
+const NO_SYNC: [&str; 2] = ["--sync", "never"];
+
+/// Moves one unit from the first key to the second, and returns their sum.
+const TRANSFER: &str = "return redis.call('decr', KEYS[1]) + redis.call('incr', KEYS[2])";
+
+fn ask(client: &mut Resp, request: &[impl AsRef<[u8]>]) -> String {
+    String::from_utf8_lossy(&client.ask(request)).into_owned()
+}
+
+/// Returns a command with the keys `<prefix>0` and so on, each followed by `value` if there is one.
+fn command(name: &str, prefix: &str, count: usize, value: Option<&str>) -> Vec<String> {
+    let pair = |n| [Some(format!("{prefix}{n}")), value.map(str::to_owned)];
+    [name.to_owned()].into_iter().chain((0..count).flat_map(pair).flatten()).collect()
+}
+
+/// Returns the numbers in the reply to `MGET`.
+fn numbers(reply: &str) -> Vec<i64> {
+    let values = reply.lines().skip(1).filter(|line| !line.starts_with('$'));
+    values.map(|line| line.parse().unwrap_or_else(|_| panic!("{reply}"))).collect()
+}
+
+/// Returns the sum of a field of `info` over all servers.
+fn total(cluster: &Cluster, field: &str) -> u64 {
+    cluster.running().map(|server| figure(&server.ask("info"), field)).sum()
+}
+
+#[test]
+fn a_script_uses_keys_that_it_does_not_declare_at_every_server_r46() {
+    // With four servers and three copies, each server lacks some slots.
+    let cluster = Setup::of(4).with_servers(&NO_SYNC).start();
+    for (round, server) in (1..).zip(&cluster.servers) {
+        let mut client = Resp::connect(server.address());
+        for (script, declared, reply) in [
+            // A key that is named by a counter.
+            (
+                "local id = redis.call('incr', KEYS[1]) redis.call('set', 'job' .. id, id) return id",
+                1,
+                round,
+            ),
+            // Each key names the next.
+            ("for n = 1, 40 do redis.call('set', 'link' .. n, n + 1) end return 0", 0, 0),
+            (
+                "local at = 1 while redis.call('exists', 'link' .. at) == 1 do at = redis.call('get', 'link' .. at) end \
+                 return tonumber(at)",
+                1,
+                41,
+            ),
+            // It would not end if missing keys were taken for absent ones.
+            (
+                "local n = 0 repeat n = n + 1 until redis.call('get', 'link' .. (n + 39)) return n",
+                0,
+                1,
+            ),
+            // Each run of it must draw the same keys.
+            ("return redis.call('incr', 'random' .. math.random(1e9))", 0, 1),
+        ] {
+            let request = ["EVAL", script, &declared.to_string(), "last"].map(str::to_owned);
+            assert_eq!(ask(&mut client, &request), format!(":{reply}\r\n"), "{script}");
+        }
+        assert_eq!(client.number(&format!("INCRBY job{round} 0")), Some(round));
+        assert_eq!(client.number("DBSIZE"), Some(41 + 2 * round));
+    }
+}
+
+#[test]
+fn a_pipeline_keeps_its_order_when_only_some_of_its_scripts_need_other_keys_r46() {
+    let cluster = Setup::of(3).with_servers(&NO_SYNC).start();
+    let script = "if\tARGV[1]%3==0\tthen\tredis.call('incr','other'..ARGV[1])end\treturn(redis.call('incr',KEYS[1]))";
+    for (number, server) in cluster.servers.iter().enumerate() {
+        let (mut client, key) = (Resp::connect(server.address()), format!("counter{number}"));
+        let pair = |n| [format!("EVAL {script} 1 {key} {n}"), format!("INCR {key}")];
+        client.send_together(&(1..=150).flat_map(pair).collect::<Vec<_>>());
+        (1..=300).for_each(|n| assert_eq!(client.reply(), format!(":{n}\r\n").as_bytes()));
+    }
+    assert_eq!(Resp::connect(cluster.servers[0].address()).number("INCRBY other3 0"), Some(3));
+}
+
+#[test]
+fn lists_and_counts_of_keys_include_a_transaction_as_soon_as_it_is_answered() {
+    let cluster = Cluster::of(3);
+    let mut clients: Vec<_> = cluster.running().map(|it| Resp::connect(it.address())).collect();
+    for round in 0..60 {
+        assert_eq!(ask(&mut clients[round % 3], &command("MSET", "key", 20, Some("1"))), "+OK\r\n");
+        let other = &mut clients[(round + 1) % 3];
+        match round % 2 {
+            0 => assert_eq!(other.number("DBSIZE"), Some(20)),
+            _ => assert!(other.words("KEYS *").starts_with("*20\r\n")),
+        }
+        assert_eq!(ask(other, &command("DEL", "key", 21, None)), ":20\r\n");
+        assert_eq!(other.number("DBSIZE"), Some(0));
+    }
+    eventually("all votes are resolved", || total(&cluster, "votes_open") == 0);
+    assert_eq!(total(&cluster, "transactions_committed"), 120);
+}
+
+#[test]
+fn a_transaction_beyond_a_limit_is_refused_whole_and_long_reads_and_deletes_go_in_parts() {
+    const KEYS: &str = "-ERR in a cluster at most 1024 keys at once\r\n";
+    const BYTES: &str = "-ERR too many bytes change together: in a cluster at most 15 MiB\r\n";
+    const FILL: &str = "for n = 1, ARGV[1] do redis.call('incr', 'filled' .. n) end return 1";
+    let cluster = Setup::of(3).with_servers(&NO_SYNC).start();
+    let mut client = Resp::connect(cluster.servers[0].address());
+    // Each change counts 64 bytes more than its key and value.
+    let value = "v".repeat((3 << 20) - 64 - "large0".len());
+    for (request, reply, key_count) in [
+        (command("MSET", "key", 1025, Some("1")), KEYS, 0),
+        (command("MSET", "key", 1024, Some("1")), "+OK\r\n", 1024),
+        (["EVAL", FILL, "0", "1025"].map(str::to_owned).to_vec(), KEYS, 1024),
+        (["EVAL", FILL, "0", "1024"].map(str::to_owned).to_vec(), ":1\r\n", 2048),
+        (command("MSET", "large", 5, Some(&format!("{value}v"))), BYTES, 2048),
+        (command("MSET", "large", 5, Some(&value)), "+OK\r\n", 2053),
+        (command("EXISTS", "key", 3000, None), ":1024\r\n", 2053),
+        (command("DEL", "key", 3000, None), ":1024\r\n", 1029),
+    ] {
+        assert_eq!(ask(&mut client, &request), reply, "{} {}", request[0], request.len());
+        assert_eq!(client.number("DBSIZE"), Some(key_count));
+    }
+    assert_eq!(ask(&mut client, &command("MGET", "large", 5, None)).matches(&value).count(), 5);
+    let reserved = [&bitcask::reserved::PREFIX[..], b"v\0"].concat();
+    let refused = client.ask(&[&b"MSET"[..], b"a", b"1", &reserved, b"2"]);
+    assert_eq!(refused, b"-ERR this key is reserved for the servers\r\n");
+}
+
+#[test]
+fn three_hundred_clients_move_units_between_few_keys_and_every_read_has_the_same_sum_r45() {
+    let cluster = Cluster::of(3);
+    let (all, is_over) = (command("MGET", "account", 12, None), AtomicBool::new(false));
+    let mut first = Resp::connect(cluster.servers[0].address());
+    assert_eq!(ask(&mut first, &command("MSET", "account", 12, Some("0"))), "+OK\r\n");
+    let mut expected = [0; 12];
+    let pairs: Vec<_> = (0..300).map(|n| (n % 12, (n + 1 + n / 12 % 11) % 12)).collect();
+    thread::scope(|scope| {
+        let move_units = |(&(from, to), server): (&(usize, usize), &Server)| {
+            (expected[from], expected[to]) = (expected[from] - 3, expected[to] + 3);
+            let mut client = Resp::connect(server.address());
+            scope.spawn(move || {
+                let request =
+                    ["EVAL", TRANSFER, "2", &format!("account{from}"), &format!("account{to}")];
+                for _ in 0..3 {
+                    // A busy machine may let a request wait longer than it may.
+                    let mut replies = std::iter::repeat_with(|| ask(&mut client, &request));
+                    let reply = replies.find(|reply| !reply.starts_with("-TRYAGAIN")).unwrap();
+                    assert!(reply.starts_with(':'), "{reply}");
+                }
+            })
+        };
+        let movers: Vec<_> =
+            pairs.iter().zip(cluster.servers.iter().cycle()).map(move_units).collect();
+        for server in &cluster.servers {
+            scope.spawn(|| {
+                let mut client = Resp::connect(server.address());
+                while !is_over.load(Ordering::Relaxed) {
+                    let reply = ask(&mut client, &all);
+                    assert!(
+                        reply.starts_with("-TRYAGAIN") || numbers(&reply).iter().sum::<i64>() == 0,
+                        "{reply}"
+                    );
+                }
+            });
+        }
+        let ends: Vec<_> = movers.into_iter().map(|mover| mover.join()).collect();
+        is_over.store(true, Ordering::Relaxed);
+        assert!(ends.iter().all(Result::is_ok));
+    });
+    assert_eq!(numbers(&ask(&mut first, &all)), expected);
+}
+
+#[test]
+fn keys_that_are_written_all_the_time_starve_neither_scripts_nor_reads_r44() {
+    let (cluster, is_over) = (Cluster::of(3), AtomicBool::new(false));
+    let keys = cluster.keys();
+    thread::scope(|scope| {
+        for (key, server) in keys.iter().cycle().zip(cluster.servers.iter().rev().cycle()).take(6) {
+            let (mut client, is_over) = (Resp::connect(server.address()), &is_over);
+            scope.spawn(move || {
+                while !is_over.load(Ordering::Relaxed) {
+                    client.words(&format!("INCR {key}"));
+                }
+            });
+        }
+        let mut client = Resp::connect(cluster.servers[0].address());
+        let copy =
+            "return redis.call('set', 'copy', table.concat(redis.call('mget', unpack(KEYS)), ' '))";
+        let requests = [
+            (vec!["EVAL", copy, "3", &keys[0], &keys[1], &keys[2]], "+OK"),
+            (vec!["MGET", &keys[0], &keys[1], &keys[2]], "*3"),
+        ];
+        eventually("all are written", || {
+            client.number(&format!("EXISTS {}", keys.join(" "))) == Some(3)
+        });
+        let replies =
+            requests.iter().cycle().take(100).map(|(request, it)| (ask(&mut client, request), it));
+        let wrong: Vec<_> = replies.filter(|(reply, begin)| !reply.starts_with(**begin)).collect();
+        is_over.store(true, Ordering::Relaxed);
+        assert_eq!(wrong, []);
+    });
+}
+
+#[test]
+fn a_long_script_holds_up_only_the_writes_to_its_keys_and_its_own_pipeline() {
+    let flags = ["--sync", "never", "--max-script-ms", "2000"];
+    let (standalone, cluster) = (Server::start(&flags), Setup::of(3).with_servers(&flags).start());
+    for server in [&standalone, &cluster.servers[cluster.primary("k")]] {
+        let [mut client, mut other] = [(); 2].map(|()| Resp::connect(server.address()));
+        assert_eq!(client.words("SET k 1"), "+OK\r\n");
+        let before = tick_count(server);
+        thread::scope(|scope| {
+            let endless = "redis.call('incr', KEYS[1]) while true do end";
+            let running = scope.spawn(|| ask(&mut client, &["EVAL", endless, "1", "k"]));
+            eventually("it has left the server's lock", || tick_count(server) > before + 50);
+            (1..=20).for_each(|n| assert_eq!(other.number("INCR free"), Some(n)));
+            assert_eq!(
+                (other.words("GET k").as_str(), running.is_finished()),
+                ("$1\r\n1\r\n", false)
+            );
+            let refusal = if std::ptr::eq(server, &standalone) {
+                let put_count = || figure(&server.ask("info"), "puts");
+                let before = put_count();
+                other.send_together(&["INCR k".to_owned(), "INCR behind".to_owned()]);
+                eventually("the pipeline has arrived", || put_count() == before + 2);
+                let mut third = Resp::connect(server.address());
+                assert_eq!(third.number("INCR free"), Some(21));
+                assert_eq!(third.number("LPUSH list a"), Some(1));
+                assert_eq!(server.ask("put line 1"), "put_success line");
+                assert_eq!(third.number("EXISTS behind"), Some(0));
+                "-ERR the command was not executed:"
+            } else {
+                other.send(&["INCR", "k"]);
+                "-TRYAGAIN"
+            };
+            assert!(running.join().unwrap().starts_with("-ERR the script took too long"));
+            // The limit counts processor time, so on a busy machine the script outlasts the write's wait.
+            let reply = String::from_utf8(other.reply()).unwrap();
+            let expected = match Resp::connect(server.address()).words("GET k").as_str() {
+                "$1\r\n1\r\n" => format!("{refusal} a transaction keeps a key locked\r\n"),
+                "$1\r\n2\r\n" => ":2\r\n".to_owned(),
+                value => panic!("k is {value:?}"),
+            };
+            assert_eq!(reply, expected);
+        });
+        // Each try is half as long again, so one passes 100 ms and stays within the limit.
+        let busy = "for\t_=1,ARGV[1]\tdo\tend\treturn(redis.call('append',KEYS[1],'b'))";
+        let mut counts =
+            std::iter::successors(Some(1_000_000_u64), |count| Some(count + count / 2));
+        counts.find(|count| {
+            let before = tick_count(server);
+            let requests =
+                ["SET k a".to_owned(), format!("EVAL {busy} 1 k {count}"), "APPEND k c".to_owned()];
+            client.send_together(&requests);
+            assert_eq!([(); 3].map(|()| client.reply()).concat(), b"+OK\r\n:2\r\n:3\r\n");
+            tick_count(server) > before + 40
+        });
+        assert_eq!(client.words("GET k"), "$3\r\nabc\r\n");
+    }
+}
+
+#[test]
+fn every_reply_survives_the_death_of_another_server_r47() {
+    let mut cluster = Cluster::of(3);
+    let address = cluster.servers[0].address();
+    let (is_over, round_count) = (AtomicBool::new(false), AtomicU64::new(0));
+    let work = |number: usize| {
+        let (mut client, key) = (Resp::connect(address), format!("key{number}"));
+        let incr = "return(redis.call('incr',KEYS[1]))";
+        let both = "redis.call('incr',KEYS[2])return(redis.call('incr',KEYS[1]))";
+        let requests = match number % 4 {
+            0 => vec![format!("INCR {key}"); 5],
+            1 => vec![format!("EVAL {incr} 1 {key}")],
+            2 => vec![format!("EVAL {both} 2 {key} other{number}")],
+            _ => vec![format!(
+                "EVAL {} 1 {key}",
+                both.replace("KEYS[2]", &format!("'other{number}'"))
+            )],
+        };
+        let mut count = 0;
+        while !is_over.load(Ordering::Relaxed) {
+            client.send_together(&requests);
+            for _ in &requests {
+                count += 1;
+                let reply = String::from_utf8(client.reply()).unwrap();
+                if reply != format!(":{count}\r\n") {
+                    is_over.store(true, Ordering::Relaxed);
+                    panic!("{key}: {reply} in place of {count}");
+                }
+            }
+            round_count.fetch_add(1, Ordering::Relaxed);
+        }
+        let other_count = if number % 4 >= 2 { count } else { 0 };
+        assert_eq!(client.number(&format!("INCRBY other{number} 0")), Some(other_count));
+    };
+    let go_on = || {
+        let before = round_count.load(Ordering::Relaxed);
+        let has_gone_on = || round_count.load(Ordering::Relaxed) > before + 200;
+        eventually("clients go on", || is_over.load(Ordering::Relaxed) || has_gone_on());
+    };
+    thread::scope(|scope| {
+        (0..24).for_each(|number| _ = scope.spawn(move || work(number)));
+        for index in [1, 2] {
+            go_on();
+            cluster.servers[index].kill();
+            go_on();
+            cluster.servers[index].start_again();
+            cluster.wait_until_level();
+        }
+        is_over.store(true, Ordering::Relaxed);
+    });
+}
+
+#[test]
+fn commands_at_a_new_server_wait_for_its_first_map_r48() {
+    let mut cluster = Setup::of(1).with_ecs(&["--replicas", "1"]).start();
+    // A server stores a map before it uses it.
+    let shim = Shim::new();
+    shim.delay_syncs(100);
+    let new = cluster.start_server(shim.launch().with_flags(["--standby".to_owned()]));
+    let mut client = Resp::connect(cluster.servers[new].address());
+    assert_eq!(client.last_of("MULTI,SET a 1,RPUSH q x,EXEC"), "+OK :1");
+}

@@ -1,0 +1,6 @@
+//! Tests of the tests: the checkers can fail, and the harness leaves nothing behind.
+
+mod checkers;
+mod nothing_is_left_behind;
+mod plants;
+mod soak;

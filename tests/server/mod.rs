@@ -1,0 +1,11 @@
+//! A server by itself: its connections, its disk and the line protocol.
+
+mod connections;
+mod crowds;
+mod durability;
+mod failing_disks;
+mod life;
+mod line_collections;
+mod line_transactions;
+mod memory;
+mod streams;

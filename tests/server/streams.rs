@@ -1,0 +1,110 @@
+//! What arrives in odd pieces, or in great amounts, or never.
+
+use harness::{Cluster, Server, Setup, eventually, figure};
+use std::io::Write as _;
+use std::time::Duration;
+
+/// Requests sent in one go.
+const PIPELINED_COUNT: usize = 10_000;
+
+#[test]
+fn ten_thousand_pipelined_reads_are_answered_by_one_of_a_cluster() {
+    let cluster = Cluster::of(3);
+    let key = cluster.keys().swap_remove(0);
+    let primary = cluster.primary(&key);
+    cluster.wait_for(primary, &format!("put {key} v"), |said| said.starts_with("put_"));
+    let mut line = cluster.servers[primary].connect();
+    let mut sender = line.stream().try_clone().expect("a socket can be shared");
+    let requests = format!("get {key}\n").repeat(PIPELINED_COUNT);
+    std::thread::scope(|scope| {
+        scope.spawn(move || sender.write_all(requests.as_bytes()).expect("all is taken"));
+        for _ in 0..PIPELINED_COUNT {
+            assert_eq!(line.line(), format!("get_success {key} v"));
+        }
+    });
+}
+
+#[test]
+fn a_client_that_never_reads_is_closed_and_hurts_nobody() {
+    let server = Server::start(&["--sync", "never", "--write-timeout-s", "0.3"]);
+    let value = "v".repeat(64 * 1024);
+    assert_eq!(server.ask(&format!("put k {value}")), "put_success k");
+
+    let mut deaf = server.connect();
+    let connections = |server: &Server| figure(&server.ask("info"), "connections");
+    eventually("the deaf client's connection is counted", || connections(&server) == 2);
+    // The server stops reading once it owes enough, so the requests may not all be taken.
+    deaf.stream().set_write_timeout(Some(Duration::from_millis(200))).expect("it takes options");
+    let requests = "get k\n".repeat(4_000);
+    deaf.try_send(&requests).unwrap_or_default();
+
+    assert_eq!(server.ask("get other"), "get_error other not found");
+    eventually("the deaf client is closed", || connections(&server) == 1);
+    let memory = figure(&server.ask("info"), "memory_bytes");
+    assert!(memory < 200 << 20, "{memory} bytes held");
+}
+
+#[test]
+fn large_requests_share_little_memory_in_a_cluster_and_servers_do_not_wait_for_it() {
+    let cluster = Setup::of(3).with_servers(&["--buffer-bytes", "64KiB"]).start();
+    let key = &cluster.keys()[0];
+    let value = "v".repeat(1 << 20);
+    let done = [format!("put_success {key}"), format!("put_update {key}")];
+    std::thread::scope(|scope| {
+        for _ in 0..8 {
+            scope.spawn(|| {
+                let mut line = cluster.servers[0].connect();
+                assert!(done.contains(&line.ask(&format!("put {key} {value}"))));
+            });
+        }
+    });
+
+    // Each value is behind a write whose outcome is awaited; they do not all wait in memory for it.
+    let mut line = cluster.servers[0].connect();
+    let count = 50;
+    let mut names = (0..).map(|n| format!("other{n}"));
+    let other = names.find(|name| cluster.primary(name) == 0).expect("it is primary of some");
+    let asked = format!("put {other} w\nget {key}\n").repeat(count);
+    std::thread::scope(|scope| {
+        let mut sender = line.stream().try_clone().expect("a socket can be had twice");
+        scope.spawn(move || sender.write_all(asked.as_bytes()).expect("it is read"));
+        for _ in 0..count {
+            let reply = line.line();
+            assert!(reply.starts_with("put_"), "{reply}");
+            assert_eq!(line.line(), format!("get_success {key} {value}"));
+        }
+    });
+    let info = line.ask("info");
+    assert_eq!(figure(&info, "connections_starved"), 0);
+    assert!(figure(&info, "memory_bytes") < 400 << 20, "{info}");
+}
+
+#[test]
+fn a_request_that_drips_in_is_cut_off_after_its_time() {
+    let server = Server::start(&["--request-timeout-s", "0.2", "--idle-timeout-s", "0"]);
+    let mut line = server.connect();
+    line.send("put k half");
+    assert!(line.line().starts_with("error request not finished in time"));
+    line.expect_end();
+}
+
+#[test]
+fn a_connection_that_asks_nothing_is_closed_after_its_time() {
+    let server = Server::start(&["--idle-timeout-s", "2"]);
+    let mut line = server.connect();
+    assert_eq!(line.ask("put k v"), "put_success k");
+    line.expect_end();
+}
+
+#[test]
+fn a_request_that_was_answered_starts_the_time_anew() {
+    let server = Server::start(&["--request-timeout-s", "3", "--idle-timeout-s", "0"]);
+    let mut line = server.connect();
+    for n in 0..3 {
+        line.send("put k ");
+        // Three times this is more than the time allowed.
+        line.expect_silence(Duration::from_millis(1_200));
+        line.send(format!("{n}\n"));
+        assert!(line.line().starts_with("put_"));
+    }
+}
