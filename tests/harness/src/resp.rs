@@ -5,6 +5,7 @@ use resp::{Reply, read_reply, write_request};
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
+use tls::{Connector, Socket};
 
 /// Bytes asked for in one read.
 const READ_LEN: usize = 64 * 1024;
@@ -18,7 +19,7 @@ const FIRST_SILENCE: Duration = Duration::from_secs(2);
 /// A connection to a server.
 #[derive(Debug)]
 pub struct Resp {
-    stream: TcpStream,
+    socket: Socket,
     unread: Vec<u8>,
 }
 
@@ -33,12 +34,21 @@ impl Resp {
         let stream = TcpStream::connect_timeout(&address, limit)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(limit))?;
-        Ok(Self { stream, unread: Vec::new() })
+        Ok(Self { socket: stream.into(), unread: Vec::new() })
+    }
+
+    /// Connects to `address` with TLS.
+    pub fn open_encrypted(address: SocketAddr, tls: &Connector) -> io::Result<Self> {
+        let connection = Self::open(address, DEADLINE)?;
+        tls.connect(&connection.socket, &address.to_string(), DEADLINE)?;
+        connection.set_read_timeout(DEADLINE);
+        connection.socket.tcp().set_write_timeout(Some(DEADLINE))?;
+        Ok(connection)
     }
 
     /// Returns the address that the server sees.
     pub fn own_address(&self) -> SocketAddr {
-        self.stream.local_addr().expect("it is connected")
+        self.socket.tcp().local_addr().expect("it is connected")
     }
 
     /// Sends a request, and returns the whole reply as it came.
@@ -96,13 +106,18 @@ impl Resp {
 
     /// Sends these bytes.
     pub fn send_bytes(&mut self, bytes: &[u8]) {
-        self.stream.write_all(bytes).expect("the server reads what is sent to it");
+        self.try_send_bytes(bytes).expect("the server reads what is sent to it");
+    }
+
+    /// Sends these bytes to a server that may have closed the connection.
+    pub fn try_send_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.socket.write_all(bytes)
     }
 
     fn try_send(&mut self, args: &[impl AsRef<[u8]>]) -> io::Result<()> {
         let mut request = Vec::new();
         write_request(&mut request, args.iter().map(AsRef::as_ref).collect::<Vec<_>>());
-        self.stream.write_all(&request)
+        self.try_send_bytes(&request)
     }
 
     /// Returns the next whole reply.
@@ -112,16 +127,25 @@ impl Resp {
 
     /// Returns the next whole reply, if one comes.
     pub fn try_reply(&mut self) -> io::Result<Vec<u8>> {
+        self.next_frame(reply_len)?.ok_or_else(|| ErrorKind::UnexpectedEof.into())
+    }
+
+    /// Reads until `frame_len` finds a whole frame, and returns that. Returns `None` if the server
+    /// has closed the connection between two frames.
+    pub fn next_frame(
+        &mut self,
+        frame_len: fn(&[u8]) -> Option<usize>,
+    ) -> io::Result<Option<Vec<u8>>> {
         loop {
-            let found = read_reply(&self.unread);
-            let found = found.unwrap_or_else(|e| panic!("{e}: {}", self.unread.escape_ascii()));
-            if let Some((_, len)) = found {
-                return Ok(self.unread.drain(..len).collect());
+            if let Some(len) = frame_len(&self.unread) {
+                let frame = self.unread[..len].to_vec();
+                self.unread.drain(..len);
+                return Ok(Some(frame));
             }
-            let mut bytes = vec![0; READ_LEN];
-            match self.stream.read(&mut bytes)? {
+            match self.read_more()? {
+                0 if self.unread.is_empty() => return Ok(None),
                 0 => return Err(ErrorKind::UnexpectedEof.into()),
-                len => self.unread.extend_from_slice(&bytes[..len]),
+                _ => {}
             }
         }
     }
@@ -129,27 +153,43 @@ impl Resp {
     /// Sends these bytes, and returns all that comes until the server is silent, and `<closed>` if it closes the connection.
     pub fn raw(&mut self, bytes: &[u8]) -> Vec<u8> {
         self.send_bytes(bytes);
-        self.stream.set_read_timeout(Some(FIRST_SILENCE)).expect("a socket takes options");
-        while self.read_more() {
-            self.stream.set_read_timeout(Some(SILENCE)).expect("a socket takes options");
+        self.set_read_timeout(FIRST_SILENCE);
+        loop {
+            match self.read_more() {
+                Ok(1..) => self.set_read_timeout(SILENCE),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
+                _ => {
+                    self.unread.extend_from_slice(b"<closed>");
+                    break;
+                }
+            }
         }
-        self.stream.set_read_timeout(Some(DEADLINE)).expect("a socket takes options");
+        self.set_read_timeout(DEADLINE);
         std::mem::take(&mut self.unread)
     }
 
-    /// Returns whether more may come.
-    fn read_more(&mut self) -> bool {
-        let mut bytes = vec![0; READ_LEN];
-        match self.stream.read(&mut bytes) {
-            Ok(len @ 1..) => {
-                self.unread.extend_from_slice(&bytes[..len]);
-                true
-            }
-            Err(error) if error.kind() == ErrorKind::WouldBlock => false,
-            _ => {
-                self.unread.extend_from_slice(b"<closed>");
-                false
-            }
-        }
+    fn set_read_timeout(&self, timeout: Duration) {
+        self.socket.tcp().set_read_timeout(Some(timeout)).expect("a socket takes options");
     }
+
+    /// Reads once, and returns how many bytes have come.
+    fn read_more(&mut self) -> io::Result<usize> {
+        let mut bytes = vec![0; READ_LEN];
+        let len = loop {
+            match self.socket.read(&mut bytes) {
+                // Only a part of a TLS record has come.
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                read => break read?,
+            }
+        };
+        self.unread.extend_from_slice(&bytes[..len]);
+        Ok(len)
+    }
+}
+
+/// Returns the length of the reply with which `bytes` begin, if it is whole.
+pub fn reply_len(bytes: &[u8]) -> Option<usize> {
+    let found =
+        read_reply(bytes).unwrap_or_else(|error| panic!("{error}: {}", bytes.escape_ascii()));
+    found.map(|(_, len)| len)
 }

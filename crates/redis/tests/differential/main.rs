@@ -23,8 +23,9 @@ use std::env;
 use std::ops::Range;
 
 use compare::{Side as _, compare_sequence};
+use harness::resp::Resp;
 use local::Local;
-use remote::{Reference, Remote};
+use remote::Reference;
 use templates::Templates;
 
 const SEED_COUNT: u64 = 48;
@@ -40,7 +41,7 @@ fn random_commands_get_the_replies_of_redis() {
     let Some(mut reference) = Reference::start() else { return };
     let (templates, family) = (Templates::load(), env::var("DIFFERENTIAL_FAMILY").ok());
     let address = env::var("DIFFERENTIAL_ADDRESS").ok();
-    let mut remote = address.map(|it| Remote::connect(it.parse().expect("an address and a port")));
+    let mut remote = address.map(|it| Resp::connect(it.parse().expect("an address and a port")));
     let mut differences = Vec::new();
     for seed in seeds() {
         let steps = templates.sequence(seed, family.as_deref());

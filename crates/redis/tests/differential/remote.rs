@@ -1,14 +1,13 @@
 //! A side behind a socket, its replies, and the `redis-server` of a test.
 
 use std::io::{BufRead, BufReader, ErrorKind, Write as _, stderr};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpListener};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 use std::{env, fmt};
 
-use super::compare::Side;
+use harness::resp::Resp;
 
-const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
+use super::compare::Side;
 
 /// A reply. Unlike [`resp::Reply`], it keeps all that tells two replies apart.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,23 +60,9 @@ impl fmt::Debug for Value {
     }
 }
 
-/// A connection.
-pub(crate) struct Remote(BufReader<TcpStream>);
-
-impl Remote {
-    pub(crate) fn connect(address: SocketAddr) -> Self {
-        let stream = TcpStream::connect(address).expect("the server listens");
-        stream.set_read_timeout(Some(REPLY_TIMEOUT)).unwrap();
-        Self(BufReader::new(stream))
-    }
-}
-
-impl Side for Remote {
+impl Side for Resp {
     fn say(&mut self, args: &[&[u8]]) -> Value {
-        let mut request = Vec::new();
-        resp::write_request(&mut request, args.iter().copied());
-        self.0.get_mut().write_all(&request).unwrap();
-        Value::read(&mut self.0)
+        Value::read(&mut &self.ask(args)[..])
     }
 
     fn say_without_waiting(&mut self, args: &[&[u8]]) -> Value {
@@ -89,7 +74,7 @@ impl Side for Remote {
 
 /// A `redis-server`, which ends with it.
 pub(crate) struct Reference {
-    pub(crate) remote: Remote,
+    pub(crate) remote: Resp,
     process: Child,
 }
 
@@ -113,7 +98,7 @@ impl Reference {
             // If another process has taken the port meanwhile, the log ends without this line.
             let mut log = BufReader::new(process.stdout.as_mut().unwrap()).lines();
             if log.any(|line| line.unwrap().contains("Ready to accept connections")) {
-                return Some(Self { remote: Remote::connect(address), process });
+                return Some(Self { remote: Resp::connect(address), process });
             }
             process.wait().unwrap();
         }
