@@ -1,0 +1,405 @@
+//! The connections to the nodes of the ECS. [`LeaderSearch`] decides which to make and which to use.
+//!
+//! ```text
+//! dial ─▶ `follow 1 <me> [<secret>]` ─▶ ◀─ `welcome …` ◀─ `group …` ─▶ EcsConnected ─▶ register or request …
+//! ```
+//!
+//! The search is stepped under the server's lock, so no message of a former leader gets in after a
+//! change (R35). Reads and writes continue without the ECS (P4). A server that has a map ignores the
+//! ECS of another cluster; a server without a map stops.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use cluster::leader_search::{Action, Event as SearchEvent, KnownGroup, LeaderSearch, LinkId};
+use cluster::lines::{
+    Announcement, Fault, read_from_ecs, read_welcome, write_level, write_refusal, write_zone,
+};
+use cluster::{Event, Level, Version, Zone};
+use net::{Next, Peer, Refusal, Replies};
+
+use crate::clock;
+use crate::ecs::address::EcsAddress;
+use crate::ecs::outage::EcsOutage;
+use crate::ecs::welcome::{dial, send_opening};
+use crate::host::machine::Core;
+use crate::node::{End, Node};
+use crate::peer::replication::refusal_line;
+use crate::storage::metadata::{lock_metadata, with_freed_space};
+
+/// How long the reply to a promise waits for the disk: less than `ecs rebuild` waits for the reply.
+const PROMISE_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// The ECS, as this server knows it.
+#[derive(Debug)]
+pub(crate) struct EcsConnector {
+    pub(crate) address: EcsAddress,
+    pub(crate) outage: EcsOutage,
+}
+
+impl EcsConnector {
+    pub(crate) fn new(address: EcsAddress) -> Arc<Self> {
+        Arc::new(Self { address, outage: EcsOutage::default() })
+    }
+}
+
+/// The search, and the connections that stand.
+#[derive(Debug)]
+pub(crate) struct EcsLinks {
+    search: LeaderSearch,
+    open: BTreeMap<LinkId, OpenLink>,
+    /// The zone that this server states to each leader.
+    zone: Option<Zone>,
+}
+
+#[derive(Debug)]
+struct OpenLink {
+    sender: net::Sender,
+    address: String,
+    remote: SocketAddr,
+    /// The format level that the node has announced. `None` before its first announcement.
+    level: Option<Level>,
+}
+
+/// What remains to be done after the lock is released.
+enum Chore {
+    Dial(LinkId, String, bool),
+    Close(OpenLink),
+    Dismiss(OpenLink, u64),
+    Store,
+}
+
+impl EcsLinks {
+    pub(crate) fn new(address: &EcsAddress, known: KnownGroup, zone: Option<Zone>) -> Self {
+        let given = address.nodes().map(str::to_owned).collect();
+        Self { search: LeaderSearch::new(given, known), open: BTreeMap::new(), zone }
+    }
+
+    /// Returns the generation below which groups are ignored.
+    pub(crate) fn generation(&self) -> u64 {
+        self.search.known().generation
+    }
+
+    /// Returns the nodes that the leader has named, with commas; `-` for a single ECS.
+    pub(crate) fn nodes(&self) -> String {
+        let addresses = &self.search.known().addresses;
+        if addresses.is_empty() { "-".to_owned() } else { addresses.join(",") }
+    }
+
+    /// Returns whether a node has accepted a connection, and has not said whether it leads.
+    pub(crate) fn is_awaiting_welcome(&self) -> bool {
+        self.open.values().any(|link| link.level.is_none())
+    }
+
+    /// Returns the senders of all connections.
+    pub(crate) fn into_senders(self) -> impl Iterator<Item = net::Sender> {
+        self.open.into_values().map(|link| link.sender)
+    }
+}
+
+impl Core {
+    /// Steps the search, and tells the state machine of a change of leader.
+    fn search_leader(&mut self, event: SearchEvent, address: &EcsAddress) -> Vec<Chore> {
+        let Some(mut links) = self.ecs_links.take() else { return Vec::new() };
+        let (mut actions, mut chores) = (Vec::new(), Vec::new());
+        match &event {
+            SearchEvent::Announced(id, announcement) => {
+                links.open.entry(*id).and_modify(|link| link.level = Some(announcement.level));
+            }
+            SearchEvent::Closed(id) | SearchEvent::Refused(id) | SearchEvent::Misunderstood(id) => {
+                drop(links.open.remove(id))
+            }
+            SearchEvent::Tick | SearchEvent::Promise(_) => {}
+        }
+        links.search.step(clock::now(), event, &mut actions);
+        for action in actions {
+            let generation = links.generation();
+            match action {
+                Action::Dial { link, address, is_legacy } => {
+                    chores.push(Chore::Dial(link, address, is_legacy));
+                }
+                Action::Close(id) => chores.extend(links.open.remove(&id).map(Chore::Close)),
+                Action::Dismiss(id) => {
+                    chores.extend(links.open.remove(&id).map(|it| Chore::Dismiss(it, generation)));
+                }
+                Action::Store => chores.push(Chore::Store),
+                Action::Follow(id) => {
+                    let link = links.open.get(&id).inspect(|link| address.note(link.remote));
+                    // An older ECS would refuse these lines.
+                    if let Some(link) = link.filter(|link| link.level > Some(Level::BASE)) {
+                        link.sender.queue(|line| write_level(line, Level::OWN));
+                    }
+                    if let Some(link) = link.filter(|link| link.level >= Some(Level::ZONES))
+                        && let Some(zone) = &links.zone
+                    {
+                        link.sender.queue(|line| write_zone(line, zone));
+                    }
+                    self.ecs = link.map(|link| link.sender.clone());
+                    self.step(Event::EcsConnected);
+                }
+                Action::Unfollow => {
+                    self.ecs = None;
+                    self.step(Event::EcsClosed);
+                }
+            }
+        }
+        self.ecs_links = Some(links);
+        chores
+    }
+}
+
+impl Node {
+    /// Makes and replaces the connections that are due.
+    pub(crate) fn tick_ecs(self: &Arc<Self>) {
+        self.tell_search(SearchEvent::Tick);
+    }
+
+    /// Promises to ignore every group of the ECS below this generation (R39), and returns whether that
+    /// is on the disk. A disk that fails or hangs must not prevent a rebuild.
+    pub fn promise(self: &Arc<Self>, generation: u64) -> bool {
+        self.step_search(SearchEvent::Promise(generation));
+        let (node, (done, stored)) = (Arc::clone(self), crossbeam_channel::bounded(1));
+        let store = move || done.send(node.store_known_group()).unwrap_or_default();
+        thread::Builder::new().name("promise".into()).spawn(store).is_ok()
+            && stored.recv_timeout(PROMISE_WAIT_MAX).unwrap_or(false)
+    }
+
+    fn tell_search(self: &Arc<Self>, event: SearchEvent) {
+        if self.step_search(event) {
+            self.store_known_group();
+        }
+    }
+
+    /// Steps the search and does its chores. Returns whether it has something to store.
+    fn step_search(self: &Arc<Self>, event: SearchEvent) -> bool {
+        let Some(ecs) = &self.ecs else { return false };
+        let (mut chores, mut must_store) = (Vec::new(), false);
+        self.run_without_sync(|core| chores = core.search_leader(event, &ecs.address));
+        for chore in chores {
+            match chore {
+                Chore::Dial(link, address, is_legacy) => {
+                    self.dial_ecs(ecs, link, address, is_legacy)
+                }
+                Chore::Close(link) => {
+                    if link.level.is_none() {
+                        ecs.outage.log_silent(&link.address);
+                    }
+                    link.sender.close();
+                }
+                Chore::Dismiss(link, generation) => {
+                    let why =
+                        format!("`ecs rebuild` has replaced this ECS by generation {generation}");
+                    refuse(&link.sender, &why);
+                    ecs.outage.log_replaced(&link.address);
+                }
+                Chore::Store => must_store = true,
+            }
+        }
+        must_store
+    }
+
+    /// Stores the generation and the nodes. Returns whether it could.
+    fn store_known_group(&self) -> bool {
+        let Some(metadata) = &self.metadata else { return false };
+        while let Some(known) = self.known_group() {
+            let stored =
+                with_freed_space(&self.store, || lock_metadata(metadata).store_group(&known));
+            if let Err(error) = stored {
+                log::warn!("{error}");
+                break;
+            }
+            // Another thread may have stored a newer one in between.
+            if self.known_group().is_none_or(|newest| newest == known) {
+                return true;
+            }
+        }
+        false
+    }
+
+    fn known_group(&self) -> Option<KnownGroup> {
+        self.inspect(|core| core.ecs_links.as_ref().map(|links| links.search.known().clone()))
+    }
+
+    fn dial_ecs(
+        self: &Arc<Self>,
+        ecs: &Arc<EcsConnector>,
+        id: LinkId,
+        address: String,
+        is_legacy: bool,
+    ) {
+        let (node, ecs) = (Arc::clone(self), Arc::clone(ecs));
+        let link = Link { node, ecs, id, address, is_legacy };
+        let of_failure = link.clone();
+        dial(&link.address.clone(), self.tls.clone(), link, move |error| {
+            of_failure.ecs.outage.log_unreachable(&of_failure.address, &error);
+            of_failure.node.tell_search(SearchEvent::Closed(id));
+        });
+    }
+}
+
+/// Tells a node why this server does not use it. The node closes the connection, and its status shows the reason.
+fn refuse(sender: &net::Sender, why: &str) {
+    sender.queue(|line| write_refusal(line, why));
+    sender.flush();
+}
+
+/// A connection that was asked for.
+#[derive(Clone, Debug)]
+struct Link {
+    node: Arc<Node>,
+    ecs: Arc<EcsConnector>,
+    id: LinkId,
+    address: String,
+    is_legacy: bool,
+}
+
+#[derive(Debug)]
+struct EcsSession {
+    link: Link,
+    sender: net::Sender,
+    has_welcome: bool,
+    /// Whether it sent anything after its welcome.
+    has_message: bool,
+    /// Makes the event that tells how the connection has ended.
+    ending: fn(LinkId) -> SearchEvent,
+}
+
+impl net::Service for Link {
+    type Session = EcsSession;
+
+    fn open(&self, peer: &Peer, replies: &mut Replies) -> EcsSession {
+        let (sender, address) = (replies.sender(), self.address.clone());
+        let open = OpenLink { sender: sender.clone(), address, remote: peer.remote, level: None };
+        let mut is_wanted = false;
+        self.node.run_without_sync(|core| {
+            if let Some(links) = core.ecs_links.as_mut().filter(|it| it.search.has_link(self.id)) {
+                is_wanted = links.open.insert(self.id, open).is_none();
+            }
+        });
+        match is_wanted {
+            true => send_opening(&sender, self.node.id, self.node.secret.clone(), self.is_legacy),
+            false => sender.close(),
+        }
+        EcsSession {
+            link: self.clone(),
+            sender,
+            has_welcome: false,
+            has_message: false,
+            ending: SearchEvent::Closed,
+        }
+    }
+
+    fn refusal(&self, refusal: Refusal) -> Vec<u8> {
+        refusal_line(&refusal.to_string())
+    }
+}
+
+impl net::Session for EcsSession {
+    fn handle(&mut self, lines: &[u8], _: &mut Replies) -> Next {
+        for line in lines.split_inclusive(|byte| *byte == b'\n') {
+            let line = line.strip_suffix(b"\n").unwrap_or(line);
+            let next = match self.has_welcome {
+                true => self.handle_message(line),
+                false => self.handle_welcome(line),
+            };
+            if next == Next::Close {
+                return next;
+            }
+        }
+        Next::Continue
+    }
+}
+
+impl EcsSession {
+    fn handle_welcome(&mut self, line: &[u8]) -> Next {
+        let Link { node, ecs, address, is_legacy, .. } = &self.link;
+        match read_welcome(line) {
+            Ok(welcome) if welcome == node.welcome => {
+                self.has_welcome = true;
+                return if *is_legacy { self.hear(Announcement::LEGACY) } else { Next::Continue };
+            }
+            // The first refusal may only mean that the ECS is older than the opening.
+            Err(_) if !is_legacy => {
+                self.ending = SearchEvent::Misunderstood;
+                return Next::Close;
+            }
+            Ok(_) => self.refuse_other_cluster(),
+            Err(error) => ecs.outage.log_refused(address, &error),
+        }
+        self.ending = SearchEvent::Refused;
+        Next::Close
+    }
+
+    /// Handles an ECS of another cluster. A server without a map stops. A server with a map continues without an ECS
+    /// (P4: reads and writes do not need it), because the ECS's folder may only be missing a mount.
+    fn refuse_other_cluster(&self) {
+        let Link { node, ecs, address, .. } = &self.link;
+        let version = node.inspect(|core| core.machine.map().version());
+        if version == Version(0) {
+            return node.ends.send(End::OtherCluster).unwrap_or_default();
+        }
+        let cluster = node.welcome.cluster;
+        let why = format!("the server belongs to cluster {cluster:032x} and has its map {version}");
+        refuse(&self.sender, &why);
+        ecs.outage.log_other_cluster(address);
+    }
+
+    /// Handles an announcement. A node that does not know the map's level would admit older servers,
+    /// so it is refused (R48).
+    fn hear(&mut self, announcement: Announcement) -> Next {
+        let Link { node, ecs, id, address, .. } = &self.link;
+        let level = node.inspect(|core| core.machine.map().level());
+        if announcement.level < level {
+            refuse(&self.sender, &format!("the server's map has {level}"));
+            ecs.outage.log_old_program(address);
+            (self.ending, self.has_message) = (SearchEvent::Refused, true);
+            return Next::Close;
+        }
+        if !announcement.is_leader {
+            ecs.outage.log_connected(address);
+        }
+        node.tell_search(SearchEvent::Announced(*id, announcement));
+        Next::Continue
+    }
+
+    fn handle_message(&mut self, line: &[u8]) -> Next {
+        let Link { node, ecs, id, address, .. } = &self.link;
+        self.has_message = true;
+        if let Some(announcement) = Announcement::read(line) {
+            return self.hear(announcement);
+        }
+        match read_from_ecs(line) {
+            Ok(message) => {
+                ecs.outage.log_connected(address);
+                node.run(|core| {
+                    let followed = core.ecs_links.as_ref().and_then(|it| it.search.followed());
+                    if followed == Some(*id) {
+                        core.step(Event::FromEcs(message));
+                    }
+                });
+                return Next::Continue;
+            }
+            Err(error) if matches!(error.fault, Fault::Refused { .. }) => {
+                self.ending = SearchEvent::Refused;
+                ecs.outage.log_refused(address, &error);
+            }
+            Err(error) => log::warn!("invalid message from the ECS: {error}"),
+        }
+        Next::Close
+    }
+}
+
+impl Drop for EcsSession {
+    fn drop(&mut self) {
+        let Link { node, ecs, id, address, is_legacy } = &self.link;
+        let is_unanswered = self.has_welcome && !self.has_message && !node.is_ending();
+        if *is_legacy && is_unanswered {
+            ecs.outage.log_refused(address, &"it closes the connection without an answer");
+            self.ending = SearchEvent::Refused;
+        }
+        node.tell_search((self.ending)(*id));
+    }
+}

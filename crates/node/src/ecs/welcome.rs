@@ -1,0 +1,129 @@
+//! Opens connections to the ECS, and asks it which cluster this is when the server has no map yet.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use cluster::ServerId;
+use cluster::leader_search::OPENING_MAX;
+use cluster::lines::{
+    FROM_ECS_LEN_MAX, GroupOpening, Opening, Secret, Welcome, read_welcome, write_opening,
+};
+use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use net::{Next, Peer, Refusal, Replies};
+
+use crate::ecs::address::EcsAddress;
+use crate::ecs::outage::EcsOutage;
+use crate::peer::replication::refusal_line;
+
+/// Time limit for connecting to a node.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Connects to a node on a thread of its own, or calls `failed`.
+pub(crate) fn dial(
+    address: &str,
+    tls: Option<tls::Connector>,
+    service: impl net::Service,
+    failed: impl Fn(io::Error) + Clone + Send + 'static,
+) {
+    let config = net::Config { line_len_max: FROM_ECS_LEN_MAX, ..net::Config::default() };
+    let dialled =
+        net::dial(address, tls, &config, CONNECT_TIMEOUT, Arc::new(service), failed.clone());
+    dialled.unwrap_or_else(|error| failed(io::Error::other(error)));
+}
+
+/// Sends the first line. `is_legacy`: the one that an ECS before version 0.1.4 knows.
+pub(crate) fn send_opening(
+    to: &net::Sender,
+    from: ServerId,
+    secret: Option<Secret>,
+    is_legacy: bool,
+) {
+    to.queue(|line| match is_legacy {
+        true => write_opening(line, &Opening::Server { from, secret }),
+        false => GroupOpening::Follow { from, secret }.write(line),
+    });
+    to.flush();
+}
+
+/// Asks all nodes for their welcome, and returns the first. `None` if there is none; `outage` logs the reasons.
+pub(crate) fn ask_welcome(
+    ecs: &EcsAddress,
+    from: ServerId,
+    secret: Option<&Secret>,
+    tls: Option<&tls::Connector>,
+    outage: &Arc<EcsOutage>,
+) -> Option<Welcome> {
+    let (answer, answers) = bounded(1);
+    let is_reached = Arc::new(AtomicBool::new(false));
+    for address in ecs.nodes() {
+        let question = Question {
+            address: address.to_owned(),
+            from,
+            secret: secret.cloned(),
+            tls: tls.cloned(),
+            is_legacy: false,
+            answer: answer.clone(),
+            outage: Arc::clone(outage),
+            is_reached: Arc::clone(&is_reached),
+        };
+        question.ask();
+    }
+    drop(answer);
+    let answer = answers.recv_timeout(OPENING_MAX);
+    if answer == Err(RecvTimeoutError::Timeout) {
+        match is_reached.load(Ordering::Relaxed) {
+            true => outage.log_silent(ecs.as_given()),
+            false => outage.log_unreachable(ecs.as_given(), &"its name is still being looked up"),
+        }
+    }
+    answer.ok()
+}
+
+/// Requests one node's welcome, and passes it on.
+#[derive(Clone, Debug)]
+struct Question {
+    address: String,
+    from: ServerId,
+    secret: Option<Secret>,
+    tls: Option<tls::Connector>,
+    is_legacy: bool,
+    answer: Sender<Welcome>,
+    outage: Arc<EcsOutage>,
+    is_reached: Arc<AtomicBool>,
+}
+
+impl Question {
+    fn ask(self) {
+        let (address, outage) = (self.address.clone(), Arc::clone(&self.outage));
+        let failed = move |error| outage.log_unreachable(&address, &error);
+        dial(&self.address.clone(), self.tls.clone(), self, failed);
+    }
+}
+
+impl net::Service for Question {
+    type Session = Self;
+
+    fn open(&self, _: &Peer, replies: &mut Replies) -> Self {
+        self.is_reached.store(true, Ordering::Relaxed);
+        send_opening(&replies.sender(), self.from, self.secret.clone(), self.is_legacy);
+        self.clone()
+    }
+
+    fn refusal(&self, refusal: Refusal) -> Vec<u8> {
+        refusal_line(&refusal.to_string())
+    }
+}
+
+impl net::Session for Question {
+    fn handle(&mut self, lines: &[u8], _: &mut Replies) -> Next {
+        let line = lines.split(|byte| *byte == b'\n').next().unwrap_or_default();
+        match read_welcome(line) {
+            Ok(welcome) => self.answer.try_send(welcome).unwrap_or_default(),
+            Err(_) if !self.is_legacy => Self { is_legacy: true, ..self.clone() }.ask(),
+            Err(error) => self.outage.log_refused(&self.address, &error),
+        }
+        Next::Close
+    }
+}

@@ -1,0 +1,84 @@
+//! The lock around the state machine, and how threads wait for it.
+//!
+//! Its holder keeps it for a few microseconds only. So a thread first tries again for a short time, then yields the
+//! processor if it can afford that, and sleeps last.
+
+use std::sync::{MutexGuard, TryLockError};
+
+use crate::host::machine::Core;
+use crate::node::Node;
+
+/// Attempts to take the lock before this thread yields. Together they last as long as a batch.
+const TRY_COUNT: u32 = 100;
+
+/// Pauses between two attempts, because each one slows the lock's holder.
+const PAUSE_COUNT: u32 = 10;
+
+/// How often a thread that can wait yields the processor before it sleeps.
+const YIELD_COUNT: u32 = 20;
+
+/// A thread yields once more for each so many operations, which it would have to copy otherwise. More yields would raise
+/// throughput a little, and make the slowest writes several times slower.
+const OPERATIONS_PER_YIELD: u32 = 16;
+
+impl Node {
+    /// Takes the lock. It is held for a few microseconds, less than a thread needs to fall asleep and wake, so this
+    /// thread first waits awake for a short time.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Core> {
+        self.lock_yielding(0)
+    }
+
+    /// Takes the lock for bulk work that may wait for the processor.
+    pub(crate) fn lock_for_bulk_work(&self) -> MutexGuard<'_, Core> {
+        self.lock_yielding(YIELD_COUNT)
+    }
+
+    /// Takes the lock. Yields the processor before it sleeps, because the lock's holder may have been preempted. This
+    /// makes many concurrent writes faster. But a thread that yields runs after all others, which takes a tenth of a
+    /// second with fifty threads. So the ticker must not yield, because leases depend on it.
+    fn lock_yielding(&self, yield_count: u32) -> MutexGuard<'_, Core> {
+        let sleep = || self.core.lock().unwrap_or_else(|_| abort_after_panic());
+        self.spin_for_lock(yield_count).unwrap_or_else(|| self.turns.sleep_in(sleep))
+    }
+
+    /// Takes the lock if it is released soon: in the time of a few batches of `operation_count` operations.
+    pub(crate) fn lock_soon(&self, operation_count: usize) -> Option<MutexGuard<'_, Core>> {
+        self.spin_for_lock(
+            1 + u32::try_from(operation_count).unwrap_or(u32::MAX) / OPERATIONS_PER_YIELD,
+        )
+    }
+
+    /// Tries to take the lock, and yields up to `yield_count` times between the attempts.
+    fn spin_for_lock(&self, yield_count: u32) -> Option<MutexGuard<'_, Core>> {
+        for round in 0..=yield_count {
+            if round > 0 {
+                std::thread::yield_now();
+            }
+            for _ in 0..TRY_COUNT {
+                if let Some(core) = self.try_lock() {
+                    return Some(core);
+                }
+                (0..PAUSE_COUNT).for_each(|_| std::hint::spin_loop());
+            }
+        }
+        None
+    }
+
+    /// Takes the lock if it is free, and if no sleeping thread goes first.
+    pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, Core>> {
+        if self.turns.are_owed() {
+            return None;
+        }
+        match self.core.try_lock() {
+            Ok(core) => Some(core),
+            Err(TryLockError::WouldBlock) => None,
+            Err(TryLockError::Poisoned(_)) => abort_after_panic(),
+        }
+    }
+}
+
+/// Ends the process, because a panic under the lock may have left the state machine in an invalid state.
+fn abort_after_panic() -> ! {
+    log::error!("stopping this process after a panic in the server's state machine");
+    std::process::abort()
+}

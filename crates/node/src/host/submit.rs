@@ -1,0 +1,139 @@
+//! Gives clients' requests to the state machine, without making threads queue for its lock.
+//!
+//! ```text
+//! batch ─▶ is the lock free soon? ─ yes ─▶ the thread gives the state machine all batches of the inbox, then its own
+//!                                 └ no ──▶ it leaves its batch in the inbox, and reads its socket again
+//! the lock is released ─▶ is there a batch in the inbox? ─▶ the thread takes the lock again, or wakes the helper thread
+//! ```
+//!
+//! So many batches become one append, and a write does not wake its connection's thread a second time. A thread serves the inbox for
+//! at most [`ROUND_COUNT_MAX`] rounds or [`TURN_MAX`], because its own client or the next sync may be waiting for it. Then the helper
+//! thread continues.
+//!
+//! Writes also wait in the inbox while this server syncs, at most until the next tick. They could not be durable before the next sync,
+//! so they lose no time, and they become one append and one message to each other server.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread;
+use std::time::Instant;
+
+use bitcask::Intent;
+use cluster::SlotId;
+use crossbeam_channel::Receiver;
+
+use crate::host::inbox::TURN_MAX;
+use crate::host::machine::Core;
+use crate::node::Node;
+use crate::request::batch::Batch;
+use crate::request::operations::{Operation, Queued};
+use crate::storage::adapter::engine_slot;
+
+/// Rounds in a row in which a thread serves the inbox.
+const ROUND_COUNT_MAX: usize = 8;
+
+/// Bytes that may wait in the inbox. Above it a thread waits for the lock, and does not read its connection.
+const LEN_MAX: usize = 16 << 20;
+
+impl Node {
+    /// Makes the processor fetch what these keys need, so that their cache misses overlap.
+    pub fn prefetch<'k>(&self, keys: impl Iterator<Item = (SlotId, &'k [u8])>, intent: Intent) {
+        self.store.prefetch(keys.map(|(slot, key)| (engine_slot(slot), key)), intent);
+    }
+
+    /// Gives operations to the state machine in order, or leaves them to the thread that has it.
+    /// Their outcomes go to `batch`. Writes that need no other server are executed without a copy.
+    pub fn submit<'a>(
+        self: &Arc<Self>,
+        operations: impl ExactSizeIterator<Item = Operation<'a>> + Clone,
+        batch: &Arc<Batch>,
+    ) {
+        let is_write = operations.clone().any(|operation| operation.needs_sync());
+        // These operations must wait anyway, so copy them before taking the lock.
+        let has_sole_copies = self.has_sole_copies.load(Ordering::Relaxed);
+        let copied = (!has_sole_copies).then(|| Queued::copy(batch, operations.clone()));
+        let must_wait = is_write && self.inbox.is_paused();
+        // Waiting for the lock pays only if it saves a copy that costs about as much as the work.
+        let is_quick =
+            copied.is_none() && !operations.clone().next().is_some_and(|it| it.is_script());
+        let core = match (must_wait, is_quick) {
+            (true, _) => None,
+            (false, true) => self.lock_soon(operations.len()),
+            (false, false) => self.try_lock(),
+        };
+        let core = match core {
+            Some(core) => core,
+            None if self.inbox.len() > LEN_MAX => self.lock(),
+            None => {
+                self.inbox.push(copied.unwrap_or_else(|| Queued::copy(batch, operations)));
+                if !is_write {
+                    // Reads do not wait for a sync.
+                    self.inbox.resume();
+                }
+                return self.serve_inbox();
+            }
+        };
+        let effects = Self::step(core, |core| {
+            // The inbox may hold earlier operations of this connection.
+            let is_next = self.inbox.deliver_some_to(core);
+            let mut steps = copied.unwrap_or_else(|| {
+                let done_count =
+                    if is_next { core.commit_first(operations.clone(), batch) } else { 0 };
+                Queued::copy(batch, operations.skip(done_count))
+            });
+            match steps.len() {
+                0 => {}
+                1 if is_next => steps.drain(..).for_each(|queued| core.submit(queued)),
+                _ => self.inbox.push(steps),
+            }
+        });
+        self.execute_effects(effects);
+        self.serve_inbox();
+    }
+
+    /// Handles the batches that other threads left in the inbox while this one had the state machine.
+    pub(crate) fn serve_inbox(self: &Arc<Self>) {
+        let mut begun_at = None;
+        for _ in 0..ROUND_COUNT_MAX {
+            if !self.inbox.has_more() {
+                return;
+            }
+            if begun_at.get_or_insert_with(Instant::now).elapsed() >= TURN_MAX {
+                break;
+            }
+            // The thread that has the lock will handle the inbox next.
+            let Some(core) = self.try_lock() else { return };
+            let effects = Self::step(core, |core| {
+                self.inbox.deliver_some_to(core);
+            });
+            self.execute_effects(effects);
+        }
+        self.inbox.wake_helper();
+    }
+
+    /// Handles the inbox once, unless another thread does, and leaves the sync to the helper thread.
+    pub(crate) fn serve_inbox_without_sync(self: &Arc<Self>) {
+        if let Some(core) = self.inbox.has_more().then(|| self.try_lock()).flatten() {
+            self.execute(Self::step(core, |core| _ = self.inbox.deliver_some_to(core)), false);
+            self.inbox.wake_helper();
+        }
+    }
+
+    /// Returns the result of `inspect` for the state machine, which it cannot change.
+    pub(crate) fn inspect<T>(&self, inspect: impl FnOnce(&Core) -> T) -> T {
+        let found = inspect(&self.lock());
+        self.inbox.wake_helper();
+        found
+    }
+
+    /// Runs the helper thread.
+    pub(crate) fn run_inbox_helper(self: &Arc<Self>, calls: &Receiver<()>, stopped: &Receiver<()>) {
+        loop {
+            crossbeam_channel::select! {
+                recv(stopped) -> _ => return,
+                recv(calls) -> _ => self.serve_inbox(),
+            }
+            thread::yield_now();
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Connections that other servers open. They come to the clients' port, and their first line says
+//! what they are for.
+
+use std::sync::Arc;
+
+use cluster::ServerId;
+use cluster::lines::{Opening, read_opening};
+use net::{Next, Replies};
+
+use crate::node::Node;
+use crate::peer::gossip::GossipSession;
+use crate::peer::heartbeats::HeartbeatSession;
+use crate::peer::replication::{PeerSession, refusal_line};
+use crate::peer::step_link::StepSession;
+
+/// What a connection is, by its first line.
+#[derive(Debug)]
+pub enum Accepted {
+    /// A client's. The line is its first request.
+    Client,
+    /// A server's, on which it forwards requests of its clients.
+    Forwarder,
+    /// Another connection of a server.
+    Peer(Box<PeerConnection>),
+    /// A server's that is refused. The reply says why.
+    Refused,
+}
+
+/// A connection for records, heartbeats, gossip or transactions.
+#[derive(Debug)]
+pub struct PeerConnection(Kind);
+
+#[derive(Debug)]
+enum Kind {
+    Records(PeerSession),
+    Gossip(GossipSession),
+    Heartbeats(HeartbeatSession),
+    Steps(StepSession),
+}
+
+impl net::Session for PeerConnection {
+    fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
+        match &mut self.0 {
+            Kind::Records(session) => session.handle(input, replies),
+            Kind::Gossip(session) => session.handle(input, replies),
+            Kind::Heartbeats(session) => session.handle(input, replies),
+            Kind::Steps(session) => session.handle(input, replies),
+        }
+    }
+}
+
+impl Node {
+    /// Returns whether a connection with this first line is that of a server of this cluster.
+    #[must_use]
+    pub fn is_of_peer(&self, line: &[u8]) -> bool {
+        matches!(self.admit(line), Some(Ok(_)))
+    }
+
+    /// Takes the first line of a connection.
+    pub fn accept(self: &Arc<Self>, line: &[u8], replies: &mut Replies) -> Accepted {
+        let (handshake, from) = match self.admit(line) {
+            None => return Accepted::Client,
+            Some(Ok(admitted)) => admitted,
+            Some(Err(why)) => {
+                log::warn!("refused a connection from a server: {why}");
+                replies.buffer().extend_from_slice(&refusal_line(&why));
+                return Accepted::Refused;
+            }
+        };
+        replies.limit_stranger(false);
+        replies.mark_privileged();
+        Accepted::Peer(Box::new(PeerConnection(match handshake {
+            Opening::Peer { .. } => {
+                Kind::Records(PeerSession::new(Arc::clone(self), from, None, replies))
+            }
+            Opening::Gossip { .. } => Kind::Gossip(GossipSession::accepted(self, from, replies)),
+            Opening::Heartbeats { .. } => {
+                Kind::Heartbeats(HeartbeatSession::accepted(self, from, replies))
+            }
+            Opening::Steps { .. } => Kind::Steps(StepSession::accepted(self, replies)),
+            Opening::Redis { .. } | Opening::Server { .. } => return Accepted::Forwarder,
+        })))
+    }
+
+    /// Returns a server's handshake and its id, or why it is refused; `None` if it is a client's line.
+    fn admit(&self, line: &[u8]) -> Option<Result<(Opening, ServerId), String>> {
+        // A standalone server has no peers, so this is an invalid line of a client.
+        let line = Some(line).filter(|_| !self.is_standalone())?;
+        let handshake = read_opening(line.strip_suffix(b"\n").unwrap_or(line))?;
+        Some(handshake.map_err(|error| error.to_string()).and_then(|handshake| {
+            let (Opening::Peer { from, to, secret }
+            | Opening::Gossip { from, to, secret }
+            | Opening::Heartbeats { from, to, secret }
+            | Opening::Steps { from, to, secret }
+            | Opening::Redis { from, to, secret }) = &handshake
+            else {
+                return Err("this is no ECS but a server".into());
+            };
+            if *to != self.id {
+                return Err("another server listens here now".into());
+            }
+            let (from, is_known) = (*from, self.secret.is_none() || *secret == self.secret);
+            if is_known {
+                Ok((handshake, from))
+            } else {
+                Err("the secret is not this cluster's".into())
+            }
+        }))
+    }
+}

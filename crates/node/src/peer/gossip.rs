@@ -1,0 +1,494 @@
+//! Gossip with the other servers: the host of [`cluster::gossip::Gossip`].
+//!
+//! ```text
+//! tick (50 ms) ─▶ gossip  (a lock of its own) ─▶ Send ─▶ a line on the connection to that server, dialled if there is none
+//! lines ─────────▶                             ─▶ Pull ─▶ `pull <version>` ─▶ `push <json>` ─▶ the server's state machine
+//! ```
+//!
+//! A connection is opened with `gossip 1 <me> <to> [<secret>]` and carries lines both ways. Any line may be lost. Lines for a server
+//! that cannot be reached are dropped.
+//!
+//! Gossip decides nothing. The server's state machine gets the new maps that it brings, and the servers that every peer suspects. The ECS uses
+//! these suspicions when a server asks for another one to be removed (R15: an accuser that every peer suspects is not believed). The
+//! request `members` shows how this server sees the others, also while the ECS is down.
+//!
+//! There is at most one connection with each other server, opened by either side. When [`CONNECTION_COUNT_MAX`]
+//! were opened from here, the least recently used one is closed for the next.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use cluster::gossip::{
+    Action, Event as GossipEvent, Gossip, Identity, Load, Message, Seen, Settings,
+};
+use cluster::lines::{
+    DELTA_LEN_MAX, GossipLine, Opening, read_gossip, write_gossip, write_opening,
+};
+use cluster::{Event, Incarnation, ServerId, Version};
+use crossbeam_channel::Receiver;
+use net::{Next, Peer, Refusal, Replies};
+use serde::Serialize;
+
+use crate::clock;
+use crate::node::Node;
+use crate::peer::replication::{TUM_GREETING, refusal_line};
+
+/// Interval of the ticks that the state machine requires.
+const TICK: Duration = Duration::from_millis(50);
+
+/// Interval between two measurements of this server's load.
+const LOAD_EVERY: Duration = Duration::from_secs(1);
+
+/// Time limit for connecting to another server. Probes do not wait longer either.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How long a peer may read nothing.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Bytes that may wait while a connection is being made: a few messages.
+const WAITING_LEN_MAX: usize = 16 << 10;
+
+/// Longest line in bytes, for a change of the map.
+const LINE_LEN_MAX: usize = DELTA_LEN_MAX + 64;
+
+/// A server in the answer to `members`.
+#[derive(Debug, Serialize)]
+struct MemberView {
+    server: String,
+    address: String,
+    seen: &'static str,
+    incarnation: Incarnation,
+    version: Version,
+    keys: Option<u64>,
+    bytes: Option<u64>,
+    operations_a_second: Option<u64>,
+    told_ms_ago: u64,
+}
+
+/// Most connections that this server opens for gossip. This suffices for all in a small cluster; in a large one they
+/// alternate.
+const CONNECTION_COUNT_MAX: usize = 64;
+
+/// A cluster server's gossip state.
+#[derive(Debug, Default)]
+pub(crate) struct GossipState {
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    /// `None` until the ECS has numbered this run of the server.
+    pub(crate) machine: Option<Gossip>,
+    pub(crate) connections: BTreeMap<ServerId, Connection>,
+    pub(crate) version: Version,
+    pub(crate) load_at: Option<Instant>,
+    pub(crate) last_operation_count: u64,
+    pub(crate) next_connection_id: u64,
+    /// The servers that every peer suspects, and how often this set has changed.
+    pub(crate) unanimous_suspects: (u64, BTreeSet<ServerId>),
+    pub(crate) has_ended: bool,
+}
+
+/// A connection to a server, or one being made.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    pub(crate) id: u64,
+    /// `None` while it is being made.
+    pub(crate) sender: Option<net::Sender>,
+    pub(crate) waiting: Vec<u8>,
+    pub(crate) is_outgoing: bool,
+    pub(crate) used_at: Instant,
+}
+
+impl GossipState {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    /// Gives the state machine an event, if it exists.
+    pub(crate) fn step(&mut self, event: GossipEvent<'_>) -> Vec<Action> {
+        let mut actions = Vec::new();
+        if let Some(machine) = &mut self.machine {
+            machine.step(clock::now(), event, &mut actions);
+        }
+        for action in &actions {
+            if let Action::UnanimousSuspects(servers) = action {
+                self.unanimous_suspects = (self.unanimous_suspects.0 + 1, servers.clone());
+            }
+        }
+        actions
+    }
+
+    /// Adds a connection, and returns its number.
+    pub(crate) fn open(
+        &mut self,
+        to: ServerId,
+        sender: net::Sender,
+        is_outgoing: bool,
+    ) -> Option<u64> {
+        if self.has_ended {
+            return None;
+        }
+        match self.connections.get_mut(&to) {
+            Some(connection)
+                if connection.is_outgoing == is_outgoing && connection.sender.is_none() =>
+            {
+                sender.queue(|out| out.extend_from_slice(&connection.waiting));
+                connection.waiting = Vec::new();
+                connection.sender = Some(sender);
+                Some(connection.id)
+            }
+            // One connection is enough. The other side sends on its own.
+            Some(_) => None,
+            None => {
+                self.next_connection_id += 1;
+                let connection_id = self.next_connection_id;
+                let connection = Connection {
+                    id: connection_id,
+                    sender: Some(sender),
+                    waiting: Vec::new(),
+                    is_outgoing,
+                    used_at: Instant::now(),
+                };
+                self.connections.insert(to, connection);
+                Some(connection_id)
+            }
+        }
+    }
+
+    pub(crate) fn close(&mut self, to: ServerId, connection_id: u64) {
+        if self.connections.get(&to).is_some_and(|connection| connection.id == connection_id) {
+            self.connections.remove(&to);
+        }
+    }
+
+    /// Closes the least recently used connection if the limit allows no other.
+    pub(crate) fn close_oldest_if_full(&mut self) {
+        let outgoing = || self.connections.iter().filter(|(_, connection)| connection.is_outgoing);
+        if outgoing().count() < CONNECTION_COUNT_MAX {
+            return;
+        }
+        let oldest = outgoing().min_by_key(|(_, connection)| connection.used_at).map(|(id, _)| *id);
+        if let Some(connection) = oldest.and_then(|id| self.connections.remove(&id))
+            && let Some(sender) = connection.sender
+        {
+            sender.close();
+        }
+    }
+}
+
+impl Node {
+    /// Runs the gossip thread.
+    pub(crate) fn gossip(self: &Arc<Self>, stopped: &Receiver<()>) {
+        let ticks = crossbeam_channel::tick(TICK);
+        loop {
+            crossbeam_channel::select! {
+                recv(stopped) -> _ => return,
+                recv(ticks) -> _ => self.gossip_tick(),
+            }
+        }
+    }
+
+    fn gossip_tick(self: &Arc<Self>) {
+        let known = self.gossip.lock().version;
+        let (incarnation, address, map, operation_count) = self.inspect(|core| {
+            let map = core.machine.map();
+            let is_news = map.version() > known;
+            let address = map.servers().get(&self.id).map(|server| server.address.clone());
+            let operation_count = core.ops.submitted_count();
+            (
+                core.machine.incarnation(),
+                address,
+                is_news.then(|| core.machine.shared_map()),
+                operation_count,
+            )
+        });
+        let Some(address) = address.filter(|_| incarnation > Incarnation(0)) else { return };
+        let mut actions = Vec::new();
+        {
+            let mut state = self.gossip.lock();
+            if state.has_ended {
+                return;
+            }
+            state.machine.get_or_insert_with(|| {
+                let me = Identity { server: self.id, incarnation, address: address.into() };
+                Gossip::new(Settings::default(), me, self.run_id)
+            });
+            if let Some(map) = map {
+                state.version = map.version();
+                actions.extend(state.step(GossipEvent::Map(&map)));
+            }
+            if let Some(load) = self.load(&mut state, operation_count) {
+                actions.extend(state.step(GossipEvent::Load(load)));
+            }
+            actions.extend(state.step(GossipEvent::Tick));
+        }
+        self.run_gossip_actions(actions);
+    }
+
+    /// Returns this server's load every [`LOAD_EVERY`].
+    fn load(&self, state: &mut State, operation_count: u64) -> Option<Load> {
+        let since = state.load_at.map(|at| at.elapsed());
+        if since.is_some_and(|since| since < LOAD_EVERY) {
+            return None;
+        }
+        let millis = since.map_or(1000, |since| since.as_millis().max(1));
+        let rate =
+            u128::from(operation_count.saturating_sub(state.last_operation_count)) * 1000 / millis;
+        (state.load_at, state.last_operation_count) = (Some(Instant::now()), operation_count);
+        let stats = self.store.stats();
+        Some(Load {
+            key_count: u64::try_from(stats.key_count).unwrap_or(u64::MAX),
+            stored_len: stats.live_len,
+            op_rate: u64::try_from(rate).unwrap_or(u64::MAX),
+        })
+    }
+
+    fn run_gossip_actions(self: &Arc<Self>, actions: Vec<Action>) {
+        let version = self.gossip.lock().version;
+        for action in actions {
+            match action {
+                Action::Send { to, address, message } => {
+                    self.send_gossip(to, &address, &GossipLine::Message(message));
+                }
+                Action::Pull { from, address } => {
+                    self.send_gossip(from, &address, &GossipLine::Pull { version });
+                }
+                Action::UnanimousSuspects(_) => {
+                    let (number, servers) = self.gossip.lock().unanimous_suspects.clone();
+                    self.run(|core| {
+                        // Another thread may have been faster. The state machine gets changes only.
+                        if core.unanimous_suspects.is_news(number) {
+                            core.step(Event::UnanimousSuspects(servers));
+                        }
+                    });
+                }
+                Action::Changed { server, before, after } => {
+                    log::debug!("server {server} was seen {before:?}, and is now seen {after:?}");
+                }
+            }
+        }
+    }
+
+    /// Sends a line, and connects first if necessary.
+    fn send_gossip(self: &Arc<Self>, to: ServerId, address: &str, line: &GossipLine) {
+        let mut state = self.gossip.lock();
+        if let Some(Connection { sender, waiting, used_at, .. }) = state.connections.get_mut(&to) {
+            *used_at = Instant::now();
+            if let Some(sender) = sender {
+                let sender = sender.clone();
+                drop(state);
+                sender.queue(|out| write_gossip(out, line));
+                sender.flush();
+            } else if waiting.len() < WAITING_LEN_MAX {
+                write_gossip(waiting, line);
+            }
+            return;
+        }
+        if address.is_empty() || state.has_ended {
+            return;
+        }
+        state.close_oldest_if_full();
+        state.next_connection_id += 1;
+        let connection_id = state.next_connection_id;
+        let mut waiting = Vec::new();
+        write_gossip(&mut waiting, line);
+        let used_at = Instant::now();
+        state.connections.insert(
+            to,
+            Connection { id: connection_id, sender: None, waiting, is_outgoing: true, used_at },
+        );
+        drop(state);
+        self.dial_gossip(to, connection_id, address);
+    }
+
+    fn dial_gossip(self: &Arc<Self>, to: ServerId, connection_id: u64, address: &str) {
+        let service = Arc::new(GossipDialer { node: Arc::clone(self), to });
+        let of_failure = Arc::clone(self);
+        let failed = move |error: std::io::Error| {
+            log::debug!("cannot reach server {to} for gossip: {error}");
+            of_failure.gossip_unreachable(to, connection_id);
+        };
+        let config = net::Config {
+            line_len_max: LINE_LEN_MAX,
+            write_timeout: WRITE_TIMEOUT,
+            idle_timeout: None,
+            ..net::Config::default()
+        };
+        let tls = self.tls.clone();
+        if let Err(error) = net::dial(address, tls, &config, CONNECT_TIMEOUT, service, failed) {
+            log::warn!("cannot connect to server {to} for gossip: {error}");
+            self.gossip_unreachable(to, connection_id);
+        }
+    }
+
+    fn gossip_unreachable(self: &Arc<Self>, to: ServerId, connection_id: u64) {
+        let actions = {
+            let mut state = self.gossip.lock();
+            state.close(to, connection_id);
+            state.step(GossipEvent::Unreachable(to))
+        };
+        self.run_gossip_actions(actions);
+    }
+
+    fn receive_gossip(self: &Arc<Self>, from: ServerId, message: Message) {
+        let actions = self.gossip.lock().step(GossipEvent::Received { from, message });
+        self.run_gossip_actions(actions);
+    }
+
+    /// Tells other servers that this one stops on purpose, and ends gossip.
+    pub(crate) fn end_gossip(self: &Arc<Self>) {
+        let actions = self.gossip.lock().step(GossipEvent::Leave);
+        self.run_gossip_actions(actions);
+        let lines = {
+            let mut state = self.gossip.lock();
+            state.has_ended = true;
+            std::mem::take(&mut state.connections)
+        };
+        for sender in lines.into_values().filter_map(|line| line.sender) {
+            sender.close();
+        }
+    }
+
+    /// Returns the servers that gossip takes for dead.
+    pub(crate) fn dead_servers(&self) -> std::collections::BTreeSet<ServerId> {
+        let views = self.gossip.lock().machine.as_ref().map(|machine| machine.views(clock::now()));
+        let dead =
+            views.into_iter().flatten().filter(|view| matches!(view.seen, Seen::Dead | Seen::Left));
+        dead.map(|view| view.server).collect()
+    }
+
+    /// Appends this server's view of all servers, as one line.
+    pub fn write_members(&self, out: &mut Vec<u8>) {
+        let state = self.gossip.lock();
+        let views = state.machine.as_ref().map(|machine| machine.views(clock::now()));
+        let shown: Vec<MemberView> = views
+            .unwrap_or_default()
+            .into_iter()
+            .map(|view| MemberView {
+                server: view.server.to_string(),
+                address: view.address.to_string(),
+                seen: match view.seen {
+                    Seen::Alive => "alive",
+                    Seen::Suspect => "suspect",
+                    Seen::Dead => "dead",
+                    Seen::Left => "left",
+                },
+                incarnation: view.life.incarnation,
+                version: view.version,
+                keys: view.load.map(|load| load.key_count),
+                bytes: view.load.map(|load| load.stored_len),
+                operations_a_second: view.load.map(|load| load.op_rate),
+                told_ms_ago: u64::try_from(view.load_age.as_millis()).unwrap_or(u64::MAX),
+            })
+            .collect();
+        drop(state);
+        out.extend_from_slice(b"members_success ");
+        // Our own types can always be written as JSON.
+        out.extend_from_slice(&serde_json::to_vec(&shown).unwrap_or_default());
+        out.extend_from_slice(b"\r\n");
+    }
+}
+
+/// Makes the session of a connection that this server opened.
+#[derive(Debug)]
+struct GossipDialer {
+    node: Arc<Node>,
+    to: ServerId,
+}
+
+impl net::Service for GossipDialer {
+    type Session = GossipSession;
+
+    fn open(&self, _: &Peer, replies: &mut Replies) -> GossipSession {
+        let sender = replies.sender();
+        let (from, to, secret) = (self.node.id, self.to, self.node.secret.clone());
+        sender.queue(|line| write_opening(line, &Opening::Gossip { from, to, secret }));
+        let connection_id = self.node.gossip.lock().open(to, sender.clone(), true);
+        sender.flush();
+        GossipSession {
+            node: Arc::clone(&self.node),
+            peer: to,
+            connection_id,
+            sender,
+            may_get_greeting: true,
+        }
+    }
+
+    fn refusal(&self, refusal: Refusal) -> Vec<u8> {
+        refusal_line(&refusal.to_string())
+    }
+}
+
+/// A gossip connection.
+#[derive(Debug)]
+pub(crate) struct GossipSession {
+    node: Arc<Node>,
+    peer: ServerId,
+    /// `None` if lines are sent on another connection.
+    connection_id: Option<u64>,
+    sender: net::Sender,
+    /// Whether the next line may be the greeting that a server of the dialect `tum` sends on every connection.
+    may_get_greeting: bool,
+}
+
+impl net::Session for GossipSession {
+    fn handle(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
+        self.handle_lines(lines, replies)
+    }
+}
+
+impl GossipSession {
+    /// Returns the session of a connection that the peer opened.
+    pub(crate) fn accepted(node: &Arc<Node>, peer: ServerId, replies: &mut Replies) -> Self {
+        replies.limit_lines(LINE_LEN_MAX);
+        replies.limit_idle(None);
+        let sender = replies.sender();
+        let connection_id = node.gossip.lock().open(peer, sender.clone(), false);
+        Self { node: Arc::clone(node), peer, connection_id, sender, may_get_greeting: false }
+    }
+
+    /// Handles whole lines.
+    pub(crate) fn handle_lines(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
+        for line in lines.split_inclusive(|byte| *byte == b'\n') {
+            if std::mem::take(&mut self.may_get_greeting) && line.starts_with(TUM_GREETING) {
+                continue;
+            }
+            match read_gossip(line.strip_suffix(b"\n").unwrap_or(line)) {
+                Ok(GossipLine::Message(message)) => self.node.receive_gossip(self.peer, message),
+                Ok(GossipLine::Pull { version }) => self.push_map(version),
+                Ok(GossipLine::Push(delta)) => self.node.handle(Event::GossipedDelta(delta)),
+                Err(error) => {
+                    log::debug!("invalid gossip from server {}: {error}", self.peer);
+                    replies.buffer().extend_from_slice(&refusal_line(&error.to_string()));
+                    return Next::Close;
+                }
+            }
+        }
+        Next::Continue
+    }
+
+    /// Sends the peer the changes of the map since a version.
+    fn push_map(&self, version: Version) {
+        let delta = {
+            let core = self.node.lock();
+            let map = core.machine.map();
+            (map.version() > version).then(|| map.since(version))
+        };
+        if let Some(delta) = delta {
+            self.sender.queue(|out| write_gossip(out, &GossipLine::Push(delta)));
+            self.sender.flush();
+        }
+    }
+}
+
+impl Drop for GossipSession {
+    fn drop(&mut self) {
+        if let Some(connection_id) = self.connection_id {
+            self.node.gossip.lock().close(self.peer, connection_id);
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! Heartbeat connections, and the thread that sends heartbeats on them (R16: they show that a server
+//! is alive, however busy it is).
+//!
+//! ```text
+//! opened here:   `heartbeats 1 <me> <peer> [<secret>]` ─▶ the peer's terms ─▶ own terms, heartbeats, lease renewals
+//! opened there:  that line ─▶ own terms ─▶ the peer's terms ─▶ heartbeats
+//! ```
+//!
+//! An older server answers the first line with an error, and is sent nothing more. The same thread
+//! ends the process if the state machine's lock is never released.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use cluster::lines::{Opening, Reader, message_len_max, write_message, write_opening};
+use cluster::{Event, Heartbeats, Link, Message, ServerId, Session, Terms, Vitals};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
+use net::{Next, Peer, Refusal, Replies};
+
+use crate::metrics::sync_times;
+use crate::node::Node;
+use crate::peer::replication::{TUM_GREETING, refusal_line};
+use crate::{clock, wall_clock};
+
+/// How long the state machine may make no step before the process ends.
+const IDLE_MAX: Duration = Duration::from_secs(60);
+
+/// How long the last line may take to reach the log, whose disk may be what hangs.
+const LAST_LINE_MAX: Duration = Duration::from_secs(1);
+
+/// The state that the threads of heartbeats share with the state machine.
+#[derive(Debug)]
+pub(crate) struct HeartbeatState {
+    /// What this server states on each connection.
+    pub(crate) terms: Terms,
+    pub(crate) every: Duration,
+    state: Mutex<State>,
+    /// Wakes the ticker.
+    ticker: Sender<()>,
+}
+
+/// What the lock guards. Its holder does not sync, parse values or take the state machine's lock.
+#[derive(Debug)]
+pub(crate) struct State {
+    pub(crate) heartbeats: Heartbeats,
+    pub(crate) senders: BTreeMap<Link, net::Sender>,
+    /// The last number given to a connection that a peer opened.
+    pub(crate) accepted_count: u64,
+}
+
+impl HeartbeatState {
+    /// Returns the state without connections, and the channel that tells the ticker of lease renewals.
+    pub(crate) fn new(terms: Terms, every: Duration) -> (Self, Receiver<()>) {
+        let (ticker, calls) = bounded(1);
+        let (heartbeats, senders) = (Heartbeats::new(every), BTreeMap::new());
+        let state = Mutex::new(State { heartbeats, senders, accepted_count: 0 });
+        (Self { terms, every, state, ticker }, calls)
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Has the ticker give the state machine what has arrived.
+    pub(crate) fn wake_ticker(&self) {
+        // If the ticker was woken already, or has ended, nothing more is needed.
+        self.ticker.try_send(()).unwrap_or_default();
+    }
+}
+
+impl State {
+    /// Queues a message on a connection, and returns its sender, which the caller must flush.
+    pub(crate) fn queue(&self, link: Link, message: &Message) -> Option<net::Sender> {
+        let sender = self.senders.get(&link)?;
+        sender.queue(|line| write_message(line, message));
+        Some(sender.clone())
+    }
+}
+
+impl Node {
+    /// Returns what this server reports about itself.
+    pub(crate) fn vitals(&self) -> Vitals {
+        let (syncs, wall_ms) = (sync_times::times(), wall_clock::own_ms());
+        Vitals { step_count: self.turns.step_count(), syncs, wall_ms }
+    }
+
+    /// Runs the thread.
+    pub(crate) fn send_heartbeats(&self, stopped: &Receiver<()>) {
+        while stopped.recv_timeout(self.heartbeats.every) == Err(RecvTimeoutError::Timeout) {
+            let mut state = self.heartbeats.lock();
+            let vitals = self.vitals();
+            let due = state.heartbeats.beat(clock::now(), vitals);
+            let senders: Vec<_> = due.iter().filter_map(|(to, it)| state.queue(*to, it)).collect();
+            let idle_for = state.heartbeats.idle_for();
+            drop(state);
+            senders.iter().for_each(net::Sender::flush);
+            if idle_for >= IDLE_MAX {
+                end_stuck_process(vitals.syncs.running);
+            }
+        }
+    }
+
+    /// Opens a heartbeat connection to a peer.
+    pub(crate) fn dial_heartbeats(self: &Arc<Self>, link: Link, address: &str) {
+        self.dial(link, address, Arc::new(HeartbeatDialer { node: Arc::clone(self), link }));
+    }
+}
+
+/// Ends the process, so that its supervisor starts a new one.
+fn end_stuck_process(sync_running: Duration) -> ! {
+    let why = match sync_running.as_secs() {
+        0 => "no sync is running, so a write hangs or this is a bug".to_owned(),
+        seconds => format!("a sync of the disk has not returned for {seconds} s"),
+    };
+    let seconds = IDLE_MAX.as_secs();
+    let say = move || log::error!("stopping: the main lock has been held for {seconds} s; {why}");
+    if thread::Builder::new().spawn(say).is_ok() {
+        thread::sleep(LAST_LINE_MAX);
+    }
+    std::process::exit(1)
+}
+
+/// Makes the session of a connection that this server opened.
+#[derive(Debug)]
+struct HeartbeatDialer {
+    node: Arc<Node>,
+    link: Link,
+}
+
+impl net::Service for HeartbeatDialer {
+    type Session = HeartbeatSession;
+
+    fn open(&self, _: &Peer, replies: &mut Replies) -> HeartbeatSession {
+        let (from, to, secret) = (self.node.id, self.link.peer(), self.node.secret.clone());
+        let handshake = Opening::Heartbeats { from, to, secret };
+        replies.sender().queue(|line| write_opening(line, &handshake));
+        HeartbeatSession::new(&self.node, self.link, replies)
+    }
+
+    fn refusal(&self, refusal: Refusal) -> Vec<u8> {
+        refusal_line(&refusal.to_string())
+    }
+}
+
+/// A heartbeat connection.
+#[derive(Debug)]
+pub(crate) struct HeartbeatSession {
+    node: Arc<Node>,
+    link: Link,
+    reader: Reader,
+    has_terms: bool,
+}
+
+impl HeartbeatSession {
+    fn new(node: &Arc<Node>, link: Link, replies: &mut Replies) -> Self {
+        replies
+            .limit_lines(message_len_max(&protocol::Limits { key_len_max: 0, value_len_max: 0 }));
+        replies.limit_idle(None);
+        replies.exempt_input();
+        node.heartbeats.lock().senders.insert(link, replies.sender());
+        Self { node: Arc::clone(node), link, reader: Reader::new(node.limits), has_terms: false }
+    }
+
+    /// Returns the session of a connection that a peer has opened.
+    pub(crate) fn accepted(node: &Arc<Node>, from: ServerId, replies: &mut Replies) -> Self {
+        let mut state = node.heartbeats.lock();
+        state.accepted_count += 1;
+        let link = Link::In(from, Session { number: state.accepted_count, ..Session::default() });
+        drop(state);
+        replies.sender().queue(|line| write_message(line, &Message::Terms(node.heartbeats.terms)));
+        Self::new(node, link, replies)
+    }
+
+    /// Notes the messages in these lines for the state machine.
+    pub(crate) fn handle_lines(&mut self, lines: &[u8]) -> Next {
+        for line in lines.split_inclusive(|byte| *byte == b'\n') {
+            if !self.has_terms && line.starts_with(TUM_GREETING) {
+                continue;
+            }
+            match self.reader.read(line.strip_suffix(b"\n").unwrap_or(line)) {
+                Ok(Some(Message::Terms(terms))) if !self.has_terms => self.begin(terms),
+                Ok(Some(message @ (Message::Heartbeat(_) | Message::Beacon(_)))) => {
+                    let is_lease_renewal = matches!(message, Message::Beacon(_));
+                    self.node.heartbeats.lock().heartbeats.receive(
+                        clock::now(),
+                        self.link,
+                        message,
+                    );
+                    if is_lease_renewal {
+                        self.node.heartbeats.wake_ticker();
+                    }
+                }
+                // The data connection meets the same refusal, and logs it.
+                other => {
+                    log::debug!("no heartbeats with server {}: {other:?}", self.link.peer());
+                    return Next::Close;
+                }
+            }
+        }
+        Next::Continue
+    }
+
+    /// Begins to send heartbeats, because the peer has stated its terms.
+    fn begin(&mut self, terms: Terms) {
+        self.has_terms = true;
+        let (shared, link) = (&self.node.heartbeats, self.link);
+        let mut state = shared.lock();
+        if let Link::Out(..) = link {
+            state.queue(link, &Message::Terms(shared.terms));
+            shared.wake_ticker();
+        }
+        if let Some(first) = state.heartbeats.open(clock::now(), link, terms, self.node.vitals()) {
+            state.queue(link, &first);
+        }
+    }
+}
+
+impl net::Session for HeartbeatSession {
+    fn handle(&mut self, lines: &[u8], _: &mut Replies) -> Next {
+        self.handle_lines(lines)
+    }
+}
+
+impl Drop for HeartbeatSession {
+    fn drop(&mut self) {
+        let mut state = self.node.heartbeats.lock();
+        state.senders.remove(&self.link);
+        state.heartbeats.close(self.link);
+        drop(state);
+        if let Link::Out(..) = self.link {
+            self.node.handle(Event::Closed(self.link));
+        }
+    }
+}

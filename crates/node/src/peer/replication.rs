@@ -1,0 +1,231 @@
+//! Data connections with other servers: for each pair one in each direction, opened by the server that is the primary on it.
+//!
+//! ```text
+//! opened here:   dial ─▶ `peer 1 <me> <peer> [<secret>]` ─▶ Connected(Out) ─▶ the state machine's Hello …
+//! opened there:  the session recognises that line ─▶ its first message is a Hello ─▶ In(peer, session)
+//! ```
+//!
+//! The thread that queues messages for a server also sends them, in one write (`net::Sender`). The state machine gets all lines of one read
+//! under one lock. Messages are numbered and none may be skipped, so an invalid line ends the connection.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::lines::{
+    Fault, LineError, Opening, Reader, message_len_max, write_opening, write_refusal,
+};
+use cluster::{Event, Link, Message, ServerId};
+use net::{Next, Peer, Refusal, Replies};
+
+use crate::host::machine::Core;
+use crate::node::Node;
+
+/// Time limit for connecting to a peer. It is short, because leases expire meanwhile and another attempt follows.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How long a peer may read nothing before the connection is closed: longer than a slow disk needs for a new data file.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Bytes that may wait for a peer. Clients' writes wait for credit long before this. It must hold everything that is sent
+/// again on a new connection.
+const QUEUE_LEN_MAX: usize = 1 << 30;
+
+/// Messages for which a connection keeps memory: those of an ordinary read.
+const KEPT_MESSAGE_COUNT_MAX: usize = 512;
+
+/// Beginning of the greeting in the dialect `tum`. It is sent before the server knows that a peer has connected.
+pub(crate) const TUM_GREETING: &[u8] = b"Connection to KVServer established";
+
+impl Node {
+    /// Opens a data connection to a peer.
+    pub(crate) fn dial_peer(self: &Arc<Self>, link: Link, address: &str) {
+        self.dial(link, address, Arc::new(PeerDialer { node: Arc::clone(self), link }));
+    }
+
+    /// Opens a connection that the state machine has asked for, and tells the state machine if that fails.
+    pub(crate) fn dial(
+        self: &Arc<Self>,
+        link: Link,
+        address: &str,
+        service: Arc<impl net::Service>,
+    ) {
+        let (of_failure, tried) = (Arc::clone(self), address.to_owned());
+        let failed = move |error: std::io::Error| {
+            of_failure.unreachable_peers.note_failure(link.peer(), &tried, &error);
+            let is_refused = error.kind() == std::io::ErrorKind::ConnectionRefused;
+            of_failure.handle(if is_refused { Event::Refused(link) } else { Event::Closed(link) });
+        };
+        let config = net::Config {
+            line_len_max: message_len_max(&self.limits),
+            write_timeout: WRITE_TIMEOUT,
+            queue_len_max: QUEUE_LEN_MAX,
+            // An idle cluster keeps its connections. A peer that is gone is noticed by missing acknowledgements.
+            idle_timeout: None,
+            ..net::Config::default()
+        };
+        if self.is_ending() {
+            return;
+        }
+        let tls = self.tls.clone();
+        if let Err(error) = net::dial(address, tls, &config, CONNECT_TIMEOUT, service, failed) {
+            log::warn!("cannot connect to server {}: {error}", link.peer());
+            self.link_closed(link);
+        }
+    }
+}
+
+/// Makes the session of a connection that this server opened.
+#[derive(Debug)]
+struct PeerDialer {
+    node: Arc<Node>,
+    link: Link,
+}
+
+impl net::Service for PeerDialer {
+    type Session = PeerSession;
+
+    fn open(&self, _: &Peer, replies: &mut Replies) -> PeerSession {
+        let to = self.link.peer();
+        self.node.unreachable_peers.note_connected(to);
+        let sender = replies.sender();
+        let (from, secret) = (self.node.id, self.node.secret.clone());
+        sender.queue(|line| write_opening(line, &Opening::Peer { from, to, secret }));
+        self.node.run(|core| {
+            core.links.insert(self.link, sender.clone());
+            core.step(Event::Connected(self.link));
+        });
+        PeerSession::new(Arc::clone(&self.node), to, Some(self.link), replies)
+    }
+
+    fn refusal(&self, refusal: Refusal) -> Vec<u8> {
+        refusal_line(&refusal.to_string())
+    }
+}
+
+/// Returns the line that tells a peer why its connection is closed.
+pub(crate) fn refusal_line(why: &str) -> Vec<u8> {
+    let mut line = Vec::new();
+    write_refusal(&mut line, why);
+    line
+}
+
+/// A connection with a peer.
+#[derive(Debug)]
+pub(crate) struct PeerSession {
+    node: Arc<Node>,
+    peer: ServerId,
+    /// `None` before the Hello, if the peer opened the connection.
+    link: Option<Link>,
+    reader: Reader,
+    /// The messages of one read. The memory is reused.
+    messages: Vec<Message>,
+    /// Whether the next line may be the greeting that a server of the dialect `tum` sends on every connection.
+    may_get_greeting: bool,
+}
+
+impl net::Session for PeerSession {
+    fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
+        self.handle_input(input, replies)
+    }
+}
+
+impl PeerSession {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        peer: ServerId,
+        link: Option<Link>,
+        replies: &mut Replies,
+    ) -> Self {
+        replies.frame_by_session();
+        replies.limit_lines(message_len_max(&node.limits));
+        // Without writes nothing is sent here. The kernel's keepalive finds a peer that is gone.
+        replies.limit_idle(None);
+        // Other servers' writes depend on these messages, so clients must not delay them.
+        replies.exempt_input();
+        let reader = Reader::new(node.limits);
+        Self { node, peer, link, reader, messages: Vec::new(), may_get_greeting: link.is_some() }
+    }
+
+    /// Parses what has arrived, and returns how many bytes at its end begin a line.
+    fn read(&mut self, mut input: &[u8], messages: &mut Vec<Message>) -> Result<usize, LineError> {
+        if self.may_get_greeting {
+            let Some(len) = memchr::memchr(b'\n', input) else { return Ok(input.len()) };
+            self.may_get_greeting = false;
+            if input.starts_with(TUM_GREETING) {
+                input = input.get(len + 1..).unwrap_or_default();
+            }
+        }
+        let consumed = self.reader.read_bytes(input, messages)?;
+        if let Some(link) = self.link.filter(|_| consumed.value_len > 0) {
+            self.node.heartbeats.lock().heartbeats.count_received(link, consumed.value_len as u64);
+        }
+        Ok(input.len() - consumed.len)
+    }
+
+    /// Gives the messages that these bytes complete to the state machine.
+    pub(crate) fn handle_input(&mut self, input: &[u8], replies: &mut Replies) -> Next {
+        let mut messages = std::mem::take(&mut self.messages);
+        let outcome = self.read(input, &mut messages).map(|rest_len| replies.keep_rest(rest_len));
+        if let Some(Err(why)) = messages.first().map(|first| self.learn_link(first, replies)) {
+            replies.buffer().extend_from_slice(&refusal_line(why));
+            return Next::Close;
+        }
+        if let Some(link) = self.link.filter(|_| !messages.is_empty()) {
+            // Leases depend on lease renewals, so lease renewals do not wait behind writes.
+            let has_lease_renewal =
+                messages.iter().any(|message| matches!(message, Message::Beacon(_)));
+            let give = |core: &mut Core| {
+                core.step_all(messages.drain(..).map(|message| Event::Received(link, message)));
+            };
+            match has_lease_renewal {
+                true => self.node.run(give),
+                false => self.node.run_bulk_work(give),
+            }
+        }
+        messages.clear();
+        messages.shrink_to(KEPT_MESSAGE_COUNT_MAX);
+        self.messages = messages;
+        match outcome {
+            Ok(()) => Next::Continue,
+            Err(error) => self.refuse(&error, replies),
+        }
+    }
+
+    /// Identifies a connection that the peer opened by its first message.
+    fn learn_link(&mut self, first: &Message, replies: &mut Replies) -> Result<(), &'static str> {
+        if self.link.is_some() {
+            return Ok(());
+        }
+        let Message::Hello { session, .. } = first else {
+            return Err("a connection of a server begins with a hello");
+        };
+        let link = Link::In(self.peer, *session);
+        let (sender, mut is_new) = (replies.sender(), false);
+        self.node.run(|core| {
+            is_new = !core.links.contains_key(&link);
+            if is_new {
+                core.links.insert(link, sender);
+            }
+        });
+        self.link = Some(link).filter(|_| is_new);
+        if is_new { Ok(()) } else { Err("this session has a connection already") }
+    }
+
+    fn refuse(&self, error: &LineError, replies: &mut Replies) -> Next {
+        if matches!(error.fault, Fault::Refused { .. }) {
+            log::warn!("server {} refuses this one: {error}", self.peer);
+        } else {
+            log::warn!("invalid message from server {}: {error}", self.peer);
+            replies.buffer().extend_from_slice(&refusal_line(&error.to_string()));
+        }
+        Next::Close
+    }
+}
+
+impl Drop for PeerSession {
+    fn drop(&mut self) {
+        if let Some(link) = self.link {
+            self.node.link_closed(link);
+        }
+    }
+}

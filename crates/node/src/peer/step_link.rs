@@ -1,0 +1,108 @@
+//! The link on which a server sends the steps of transactions to another.
+//!
+//! ```text
+//! opened by the sender:  `steps 1 <me> <peer> [<secret>]`, and the reply `+OK`
+//! request:               a bulk string of Redis's protocol: a number, and steps with their slots
+//! reply:                 the same with that number, and the steps' replies
+//! ```
+//!
+//! Replies come in any order, because a request for locks may wait for a step that was sent after it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use cluster::txn::Wire;
+use cluster::{Map, Reply, ServerId};
+use net::{Next, Replies, Sender};
+use resp::{Protocol, Writer, read_reply};
+
+use crate::node::Node;
+use crate::peer::forwarding::Lane;
+use crate::request::batch::Batch;
+use crate::request::transactions::{Steps, batch_of, reply_of};
+
+/// The longest request: far more than the changes and keys of a transaction.
+const REQUEST_LEN_MAX: usize = 256 << 20;
+
+fn write_frame(message: &impl Wire, out: &mut Vec<u8>) {
+    Writer::new(out, Protocol::Resp2).bulk(message.to_bytes());
+}
+
+/// Returns the message in a whole frame.
+pub(crate) fn read_frame<T: Wire>(frame: &[u8]) -> Option<(u64, T)> {
+    let Ok(Some((resp::Reply::Bulk(bytes), _))) = read_reply(frame) else { return None };
+    Wire::from_bytes(bytes)
+}
+
+impl Node {
+    /// Sends steps to another server. Their replies go to a batch, from position `first` on.
+    pub(crate) fn forward_steps(
+        self: &Arc<Self>,
+        to: (ServerId, &Map),
+        steps: Steps,
+        (batch, first): (&Arc<Batch>, usize),
+    ) {
+        let (tag, indexes) =
+            (self.last_tag.fetch_add(1, Ordering::Relaxed), first..first + steps.len());
+        let mut request = Vec::new();
+        write_frame(&(tag, steps), &mut request);
+        self.forward(to, (tag, Lane::Steps), &request, (batch, indexes));
+    }
+}
+
+/// A link on which another server's steps arrive.
+#[derive(Debug)]
+pub(crate) struct StepSession {
+    node: Arc<Node>,
+    sender: Sender,
+}
+
+impl StepSession {
+    pub(crate) fn accepted(node: &Arc<Node>, replies: &mut Replies) -> Self {
+        replies.frame_by_session();
+        replies.limit_idle(None);
+        replies.limit_lines(REQUEST_LEN_MAX);
+        // Locks are held until these arrive, so clients must not delay them.
+        replies.exempt_input();
+        let sender = replies.sender();
+        sender.queue(|out| out.extend_from_slice(b"+OK\r\n"));
+        Self { node: Arc::clone(node), sender }
+    }
+
+    /// Leaves a request in the inbox. The thread that ends its last step sends the reply.
+    fn begin(&self, tag: u64, steps: &Steps) {
+        let (batch, sender) = (batch_of(steps.len()), self.sender.clone());
+        batch.then(Box::new(move |outcomes, _| {
+            let replies: Vec<Reply> = outcomes.into_iter().map(reply_of).collect();
+            let mut frame = Vec::new();
+            write_frame(&(tag, replies), &mut frame);
+            sender.queue(|out| out.append(&mut frame));
+            sender.flush();
+        }));
+        self.node.fetch_for(steps);
+        self.node.queue_steps(steps, (&batch, 0));
+    }
+}
+
+impl net::Session for StepSession {
+    fn handle(&mut self, mut input: &[u8], replies: &mut Replies) -> Next {
+        let next = loop {
+            let request = match read_reply(input) {
+                Ok(None) => break Next::Continue,
+                Ok(Some((_, len))) => input.split_off(..len).and_then(read_frame::<Steps>),
+                Err(_) => None,
+            };
+            let Some((tag, steps)) = request else {
+                log::warn!(
+                    "closed a connection on which a server sent invalid steps of transactions"
+                );
+                break Next::Close;
+            };
+            self.begin(tag, &steps);
+        };
+        replies.keep_rest(input.len());
+        // This thread must not sync, because requests for locks would wait behind that.
+        self.node.serve_inbox_without_sync();
+        next
+    }
+}

@@ -1,0 +1,114 @@
+//! Lists and counts keys, from the keydir alone.
+//!
+//! A cursor is the first 52 bits of a key's token, its place on the ring. So it means the same
+//! at every server and after a restart. A page has whole slots, and a part of a slot only if the slot is
+//! very large. Each slot's keys come from its primary, which knows every acknowledged write.
+
+use bitcask::KeyCounts;
+use bitcask::reserved::DATABASE_PREFIX_LEN;
+use cluster::SlotId;
+use names::token_of;
+
+use crate::node::Node;
+use crate::storage::adapter::engine_slot;
+
+/// Bits of a cursor.
+const CURSOR_BITS: u32 = 52;
+
+/// The cursor after the last key.
+pub const CURSOR_END: u64 = 1 << CURSOR_BITS;
+
+/// A slot with more keys is returned in several pages.
+const SLOT_COUNT_MAX: usize = 10_000;
+
+/// Each page looks at all keys of its slot, so a slot has only this many pages (R55), unless their
+/// keys would have more than [`PAGE_LEN_MAX`] bytes.
+const PAGE_COUNT_MAX: usize = 16;
+const PAGE_LEN_MAX: usize = 8 << 20;
+
+fn cursor_of(key: &[u8]) -> u64 {
+    u64::try_from(token_of(key).0 >> (u128::BITS - CURSOR_BITS)).unwrap_or_default()
+}
+
+impl Node {
+    /// Returns about `count` keys of a database from a cursor on, as far as this server is their primary, and the
+    /// next cursor, which is zero at the end. `None`: it is not the primary of the first slot.
+    pub fn key_page(&self, database: u8, from: u64, count: usize) -> Option<(Vec<Vec<u8>>, u64)> {
+        let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
+        let (mut keys, mut cursor) = (Vec::new(), from);
+        self.await_votes();
+        while let Some(slot) = self.slot_at(cursor).filter(|_| keys.len() < count) {
+            if !self.lists(slot) {
+                return (cursor > from).then_some((keys, cursor));
+            }
+            let mut found = self.store.keys_in(database, engine_slot(slot));
+            let (begin, end) = (cursor, (cursor / slot_len + 1) * slot_len);
+            cursor = end;
+            if found.len() > SLOT_COUNT_MAX || begin % slot_len > 0 {
+                cursor = cut(&mut found, begin).unwrap_or(end);
+            }
+            // If the slot was lost meanwhile, the keys may be old.
+            let is_synced = self.unsynced_replies.as_ref().is_none_or(|it| it.wait_for_slot(slot));
+            if !found.is_empty() && !self.lists(slot) || !is_synced {
+                return None;
+            }
+            if database > 0 {
+                found.iter_mut().for_each(|name| drop(name.drain(..DATABASE_PREFIX_LEN)));
+            }
+            keys.append(&mut found);
+        }
+        Some((keys, if cursor >= CURSOR_END { 0 } else { cursor }))
+    }
+
+    /// Returns whether this server is the slot's primary, and may read it.
+    fn lists(&self, slot: SlotId) -> bool {
+        self.is_standalone()
+            || self.is_primary(engine_slot(slot)) && self.may_read(engine_slot(slot))
+    }
+
+    /// Returns the slot at a cursor, unless that is the end.
+    pub fn slot_at(&self, cursor: u64) -> Option<SlotId> {
+        let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
+        u16::try_from(cursor / slot_len).ok().filter(|_| cursor < CURSOR_END).and_then(SlotId::new)
+    }
+
+    /// Counts the keys of a database in the slots whose primary this server is.
+    pub fn own_key_counts(&self, database: u8) -> KeyCounts {
+        let map = self.map();
+        let own = map.slots().filter(|(_, slot)| slot.primary_id() == Some(self.id));
+        self.store.key_counts_in(database, own.map(|(id, _)| engine_slot(id)))
+    }
+}
+
+/// Keeps one page of a slot's keys from a cursor on. Returns the next cursor if there are more.
+fn cut(keys: &mut Vec<Vec<u8>>, from: u64) -> Option<u64> {
+    let mean_len = keys.iter().map(Vec::len).sum::<usize>() / keys.len().max(1);
+    let part_count = keys.len().div_ceil(PAGE_COUNT_MAX).min(PAGE_LEN_MAX / mean_len.max(1));
+    let placed = keys.drain(..).map(|key| (cursor_of(&key), key));
+    let mut found: Vec<_> = placed.filter(|(at, _)| *at >= from).collect();
+    found.sort_unstable_by_key(|(at, _)| *at);
+    let next = found.get(part_count.max(SLOT_COUNT_MAX)).map(|(at, _)| *at).map(|next| {
+        // Keys with the same cursor stay together.
+        found.retain(|(at, _)| *at < next);
+        // A cursor must not show the hash of a key that its user may not read, so it is as round as possible.
+        let spare_bits = found.last().map_or(0, |(last, _)| (last ^ next).ilog2());
+        next >> spare_bits << spare_bits
+    });
+    keys.extend(found.into_iter().map(|(_, key)| key));
+    next
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slot_with_many_tagged_keys_has_few_pages_r55() {
+        let count = PAGE_COUNT_MAX * (SLOT_COUNT_MAX + 1);
+        let name = |index| names::of_key(1, format!("{{tag}}{index}").as_bytes()).into_owned();
+        let mut keys: Vec<_> = (0..count).map(name).collect();
+        let next = cut(&mut keys, 0).unwrap();
+        assert_eq!(keys.len(), count / PAGE_COUNT_MAX);
+        assert!(keys.iter().all(|key| cursor_of(key) < next));
+    }
+}

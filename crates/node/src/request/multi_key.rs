@@ -1,0 +1,286 @@
+//! Executes `txn` and `snapshot` of the line protocol, and answers them.
+//!
+//! Both always run as [transactions](cluster::txn) of this server. So they are never forwarded, and
+//! many keys do not hold up the state machine.
+
+use std::collections::BTreeSet;
+
+use cluster::router::{self, Access};
+use cluster::txn::{Plan, READ_LEN_MAX};
+use cluster::{Compute, Current, NewState, Records, Refusal, Reply, SlotId, Update};
+use hashring::Token;
+use net::Replies;
+use protocol::{Change, Dialect, MultiKeyReply, Snapshot, Transaction};
+
+use crate::metrics::failed_requests;
+use crate::node::Node;
+use crate::request::batch::Outcome;
+use crate::request::local::{Attempt, Routable};
+use crate::request::operations::{Program, Task};
+use crate::request::pipeline::{Client, Pipeline};
+use crate::request::transactions::reply_of;
+use crate::wall_clock;
+
+/// How long the reply to a transaction with an id is kept for a repetition (R47).
+const REPLY_KEPT_MS: u64 = 120_000;
+
+/// Why the line protocol cannot read a key whose value is a head.
+pub const COLLECTION_REASON: &str = "the key holds a collection, which only Redis clients can read";
+
+/// A request of the line protocol for several keys.
+#[derive(Debug)]
+pub enum MultiKey<'a> {
+    /// `txn`.
+    Transaction(Transaction<'a>),
+    /// `snapshot`.
+    Snapshot(Snapshot<'a>),
+}
+
+/// A request on its way.
+#[derive(Debug)]
+struct Job<'a> {
+    request: MultiKey<'a>,
+    slot: SlotId,
+    now_ms: u64,
+}
+
+/// Takes a request's reply, when it is as durable as `--sync` says.
+struct Receiver<'r> {
+    node: &'r Node,
+    replies: &'r mut Replies,
+    is_synced: bool,
+    reply: Option<Reply>,
+}
+
+impl MultiKey<'_> {
+    /// Returns its keys.
+    #[must_use]
+    pub fn keys(&self) -> Box<dyn Iterator<Item = &[u8]> + '_> {
+        match self {
+            Self::Transaction(transaction) => Box::new(transaction.keys()),
+            Self::Snapshot(snapshot) => Box::new(snapshot.keys.iter().map(|key| &**key)),
+        }
+    }
+
+    /// Returns whether it would store a value that passes for the head of a collection.
+    #[must_use]
+    pub fn has_reserved_value(&self) -> bool {
+        let Self::Transaction(transaction) = self else { return false };
+        transaction.changes.iter().filter_map(|it| it.value.as_deref()).any(names::is_head)
+    }
+
+    /// Returns the reply that refuses it.
+    fn refusal<'r>(&self, reason: &'r str) -> MultiKeyReply<'r> {
+        match self {
+            Self::Transaction(_) => MultiKeyReply::TxnError(reason.into()),
+            Self::Snapshot(_) => MultiKeyReply::SnapshotError(reason.into()),
+        }
+    }
+
+    /// Executes it, waits for its outcome, and appends its reply.
+    pub fn answer(mut self, node: &Node, pipeline: &mut Pipeline, replies: &mut Replies) {
+        if let Self::Snapshot(Snapshot { keys, .. }) = &mut self {
+            // Otherwise a short line could ask for one large value thousands of times.
+            let mut seen = BTreeSet::new();
+            keys.retain(|key| seen.insert(key.clone()));
+        }
+        let slot = node.slot_of(Token::of_key(self.keys().next().unwrap_or_default()));
+        let mut job = Job { request: self, slot, now_ms: wall_clock::now_ms() };
+        let mut receiver = Receiver { node, replies, is_synced: true, reply: None };
+        pipeline.run(std::slice::from_mut(&mut job), &mut receiver);
+        let Some(reply) = receiver.reply else { return };
+        failed_requests::note(&reply);
+        match reply {
+            Reply::Updated { reply, .. } => replies.push_value(&reply, b""),
+            Reply::Refused(refusal) => match reason(refusal) {
+                Some(reason) => job.request.refusal(reason).encode_into(replies.buffer()),
+                None => protocol::Reply::Stopped.encode_into(Dialect::Native, replies.buffer()),
+            },
+            _ => {
+                MultiKeyReply::TxnUnknown("servers failed, or its reply is no longer known".into())
+                    .encode_into(replies.buffer())
+            }
+        }
+    }
+}
+
+/// Returns why a request is refused; `None` if it may succeed soon, or at another server.
+fn reason(refusal: Refusal) -> Option<&'static str> {
+    Some(match refusal {
+        Refusal::NotResponsible | Refusal::WriteLock | Refusal::Stopped | Refusal::Failed => {
+            return None;
+        }
+        Refusal::Locked | Refusal::NeedsLocks => return None,
+        Refusal::Busy => "too many writes wait; try again",
+        Refusal::FewCopies => "fewer servers have a complete copy than --min-copies asks for",
+        Refusal::Full => "disk full at a server that has one of the keys",
+        Refusal::Broken => "the disk failed or cannot be read; the server's log says more",
+        Refusal::OldRequest => "a later request of this client was done",
+        Refusal::CrossSlot => {
+            "transactions begin to work when all servers and the ECS are upgraded"
+        }
+        Refusal::TooManyKeys => "too many keys: in a cluster the limit is 1024",
+        Refusal::TooManyBytes => "too many bytes change together: in a cluster the limit is 15 MiB",
+        Refusal::TooLarge => "the values have too many bytes together: the limit is 64 MiB",
+    })
+}
+
+/// Returns a key's version, if it has a value.
+fn version(records: &mut dyn Records, key: &[u8], now_ms: u64) -> Result<Option<u64>, Refusal> {
+    let newest = records.newest(records.slot_of(key), key, now_ms)?;
+    Ok(newest.filter(|entry| entry.is_live).map(|entry| entry.lsn.0))
+}
+
+/// Checks the conditions, and makes the changes if all hold.
+fn transact(
+    transaction: &Transaction<'_>,
+    now_ms: u64,
+    records: &mut dyn Records,
+    out: &mut Vec<u8>,
+) -> Result<(), Refusal> {
+    for (key, expected) in &transaction.conditions {
+        let found = version(records, key, now_ms)?;
+        if !expected.is_met_by(found) {
+            MultiKeyReply::ConditionFailed { key: (&**key).into(), found }.encode_into(out);
+            return Ok(());
+        }
+    }
+    let mut changed = BTreeSet::new();
+    let last_changes = transaction.changes.iter().rev().filter(|it| changed.insert(&it.key));
+    for Change { key, value, ttl_ms, .. } in last_changes {
+        let expires_at_ms = ttl_ms.map(|ttl_ms| now_ms.saturating_add(ttl_ms));
+        let state = match value {
+            Some(value) => NewState::Value { value: value.to_vec(), expires_at_ms },
+            None if version(records, key, now_ms)?.is_some() => NewState::Absent,
+            None => NewState::Same,
+        };
+        records.write(records.slot_of(key), key, state);
+    }
+    MultiKeyReply::TxnSuccess.encode_into(out);
+    Ok(())
+}
+
+/// Appends the state of each key, or an error if one is a collection.
+fn read(
+    snapshot: &Snapshot<'_>,
+    records: &mut dyn Records,
+    out: &mut Vec<u8>,
+) -> Result<(), Refusal> {
+    for key in &snapshot.keys {
+        let mut is_head = false;
+        records.read(records.slot_of(key), key, &mut |current: Option<Current<'_>>| {
+            is_head = current.is_some_and(|it| names::is_head(it.value));
+            let found = current.map(|it| (it.version.0, it.value.into()));
+            MultiKeyReply::SnapshotItem { key: (&**key).into(), found }.encode_into(out);
+        })?;
+        if is_head {
+            out.clear();
+            let reason = format!("{}: {COLLECTION_REASON}", key.escape_ascii());
+            MultiKeyReply::SnapshotError(reason.into()).encode_into(out);
+            return Ok(());
+        }
+    }
+    MultiKeyReply::SnapshotSuccess(snapshot.keys.len() as u64).encode_into(out);
+    Ok(())
+}
+
+impl Job<'_> {
+    /// Returns the transaction, if it may change keys.
+    fn as_write(&self) -> Option<&Transaction<'_>> {
+        let MultiKey::Transaction(transaction) = &self.request else { return None };
+        Some(transaction).filter(|it| !it.changes.is_empty())
+    }
+}
+
+impl Routable for Job<'_> {
+    fn command(&self) -> router::Command {
+        let access = if self.as_write().is_some() { Access::Write } else { Access::Inspect };
+        let slot = self.slot;
+        router::Command { slot, key: None, shape: 0, access, is_script: false, is_spanning: true }
+    }
+
+    fn key(&self) -> &[u8] {
+        self.request.keys().next().unwrap_or_default()
+    }
+
+    fn visit_read_keys(&self, _: &mut dyn FnMut(&[u8])) {
+        unreachable!("a transaction fetches its keys itself")
+    }
+
+    fn task(&self, Attempt { request, is_retry, .. }: Attempt) -> Task<'_> {
+        Task::Run { key: self.key(), program: self, request, is_retry }
+    }
+
+    fn read(&self, _: &Node) -> Option<Vec<u8>> {
+        unreachable!("it is no read of one key")
+    }
+
+    fn write_forwarded(&self, _: Attempt, _: &mut Vec<u8>) {
+        unreachable!("a transaction runs at its client's server")
+    }
+
+    fn understand(&self, outcome: Outcome) -> router::Outcome {
+        match outcome {
+            // The coordinator has no such limit on a standalone server, and the reply is in one piece.
+            Outcome::Large(len) if len > READ_LEN_MAX => {
+                router::Outcome::Replied(Reply::Refused(Refusal::TooLarge))
+            }
+            Outcome::Large(len) => router::Outcome::Large(len),
+            outcome => router::Outcome::Replied(reply_of(outcome)),
+        }
+    }
+
+    fn set_time(&mut self, now_ms: u64) {
+        self.now_ms = now_ms;
+    }
+
+    fn plan(&self) -> Plan {
+        let request = self.as_write().and_then(|transaction| transaction.id);
+        Plan {
+            keys: self.request.keys().map(Into::into).collect(),
+            is_blind: matches!(self.request, MultiKey::Transaction(_)),
+            is_write: self.as_write().is_some(),
+            request,
+            reply_until_ms: request.map(|_| self.now_ms + REPLY_KEPT_MS),
+            ..Plan::default()
+        }
+    }
+}
+
+impl Program for Job<'_> {
+    fn to_update(&self, _: bool) -> Update {
+        unreachable!("a transaction does not wait in the state machine")
+    }
+}
+
+impl Compute for Job<'_> {
+    fn byte_len(&self) -> usize {
+        let changes = self.as_write().into_iter().flat_map(|transaction| &transaction.changes);
+        let values = changes.filter_map(|change| change.value.as_deref());
+        self.request.keys().chain(values).map(<[u8]>::len).sum()
+    }
+
+    fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        let mut reply = Vec::new();
+        let ran = match &self.request {
+            MultiKey::Transaction(it) => transact(it, self.now_ms, records, &mut reply),
+            MultiKey::Snapshot(it) => read(it, records, &mut reply),
+        };
+        // After an error the request is refused, whatever it replies.
+        ran.map(|()| reply).unwrap_or_default()
+    }
+}
+
+impl Client<Job<'_>> for Receiver<'_> {
+    fn reply(&mut self, _: &Job<'_>, reply: Reply, _: bool) {
+        self.reply = Some(if self.is_synced { reply } else { reply.given_up() });
+    }
+
+    fn hold(&mut self, position: u64) {
+        self.is_synced &= self.node.await_sync(position);
+    }
+
+    fn claim(&mut self, len: usize) -> bool {
+        self.replies.claim(len)
+    }
+}

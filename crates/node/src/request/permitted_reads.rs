@@ -1,0 +1,73 @@
+//! Reads keys without the state machine's lock, in slots for which the state machine has given a permit.
+
+use bitcask::{Found, Intent};
+use cluster::{SlotId, Time};
+
+use crate::clock;
+use crate::node::Node;
+use crate::storage::adapter::engine_slot;
+
+/// A read of one key.
+#[derive(Clone, Copy, Debug)]
+pub struct KeyRead<'a> {
+    /// The key's slot.
+    pub slot: SlotId,
+    /// The key.
+    pub key: &'a [u8],
+    /// A time after the request arrived. Several reads may share it, because the lease is checked again after each (R13).
+    pub begun_at: Time,
+}
+
+impl Node {
+    /// Returns the bytes that a read of the key would need now, or 0 if this server has no record of it.
+    pub fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
+        self.store.entry(engine_slot(slot), key).map_or(0, |entry| entry.record_len as usize)
+    }
+
+    /// Prepares reads of these keys that follow each other, and returns when they begin.
+    pub fn begin_reads<'k>(&self, keys: impl ExactSizeIterator<Item = (SlotId, &'k [u8])>) -> Time {
+        let now = clock::now();
+        if keys.len() > 1 {
+            let permitted = keys.filter(|(slot, _)| self.permits.snapshot(*slot, now).is_some());
+            self.prefetch(permitted, Intent::Read);
+        }
+        now
+    }
+
+    /// Reads a key without the state machine's lock, if the state machine has permitted reads of the slot and the record has at most `len_max`
+    /// bytes, and gives the result to `answer`. Returns whether it could.
+    pub fn read_by_permit(
+        &self,
+        read: KeyRead<'_>,
+        buf: &mut Vec<u8>,
+        len_max: usize,
+        answer: impl FnOnce(Option<Found<'_>>),
+    ) -> bool {
+        // Read errors are left to the state machine.
+        let slot = engine_slot(read.slot);
+        let found = self.by_permit(read.slot, read.begun_at, move || {
+            self.store.get_up_to(slot, read.key, len_max, buf).ok()
+        });
+        found.map(answer).is_some()
+    }
+
+    /// Returns whether a key has a value, if the slot may be read. It does not read the value.
+    pub fn contains_by_permit(&self, read: KeyRead<'_>) -> Option<bool> {
+        self.by_permit(read.slot, read.begun_at, || {
+            self.store.contains(engine_slot(read.slot), read.key).ok()
+        })
+    }
+
+    /// Returns what `look` finds, if the permit stands before and after it.
+    pub(crate) fn by_permit<T>(
+        &self,
+        slot: SlotId,
+        begun_at: Time,
+        look: impl FnOnce() -> Option<T>,
+    ) -> Option<T> {
+        let permit = self.permits.snapshot(slot, begun_at)?;
+        let found = look()?;
+        let is_synced = self.unsynced_replies.as_ref().is_none_or(|it| it.wait_for_slot(slot));
+        (is_synced && self.permits.confirm(permit, clock::now())).then_some(found)
+    }
+}

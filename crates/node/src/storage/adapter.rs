@@ -1,0 +1,679 @@
+//! Implements the state machine's storage interface ([`cluster::Storage`]) with the storage engine.
+//!
+//! ```text
+//! append ──▶ staged ──flush──▶ one write of the log ──▶ pending ──publish──▶ visible
+//!              │                                          ▲
+//!              └ reading pending records flushes first, except those of collections
+//! ```
+//!
+//! The state machine appends one record at a time. The records are *staged*, and written with one system call when the lock is about to be
+//! released, or earlier if something must read them. Each record has a position, and so has each commit point that must be stored. A
+//! sync makes durable whatever was flushed before it began.
+//!
+//! **Full disk.** When only the reserve is free, the state machine takes no more puts ([`Storage::is_full`]). Puts that it took before, or that
+//! another server has in its log, are still written, from the reserve. When half of the reserve is used, these are refused too, as
+//! are copies for learners, because merges need the rest.
+//!
+//! When the reserve is used up, or no file can be opened, staged records *wait*. The state machine knows them as appended, but not as
+//! durable. The storage takes no more records, and tries again every [`SPACE_RETRY`]. Then it publishes the records, notes commit points
+//! and stores commit points, in this order.
+//!
+//! **Failed disk.** After any other error the storage takes nothing more (R3: after a failed sync the store refuses writes until a restart
+//! has read everything back), and the host tells the state machine. The same happens if a call fails that must be durable when it returns.
+//! For such calls the engine keeps a last mebibyte free.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bitcask::{Error, Found, Op, Store, Write};
+use cluster::{
+    Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, RequestEntry, SlotId,
+    Storage,
+};
+
+use crate::storage::immediate_commits::ImmediateCommits;
+use crate::storage::pending_pages::PendingPages;
+use crate::storage::unsynced_replies::UnsyncedReplies;
+
+/// Most bytes that are staged before they are written: one large write is as fast as two.
+const STAGED_LEN_MAX: usize = 1 << 20;
+
+/// Pause between two attempts to write records that wait for free space.
+const SPACE_RETRY: Duration = Duration::from_millis(250);
+
+/// Buffer for reading values that is kept.
+const READ_LEN_KEPT: usize = 64 * 1024;
+
+/// Most records that are read for one page.
+const PAGE_COUNT_MAX: usize = 4096;
+
+/// The store of one server, as its state machine sees it.
+#[derive(Debug)]
+pub struct NodeStorage {
+    store: Store,
+    slot_count: u16,
+    /// In a cell, because reading pending records first writes the staged ones.
+    stage: RefCell<Stage>,
+    /// Number of appended records and of commit points that must be stored.
+    appended: u64,
+    /// Number of records that are committed as soon as they are written.
+    committed: u64,
+    unsynced_replies: Option<Arc<UnsyncedReplies>>,
+    pending_pages: PendingPages,
+    /// A buffer for reading values.
+    buf: Vec<u8>,
+}
+
+/// Staged records, and the errors so far.
+#[derive(Debug, Default)]
+struct Stage {
+    /// Records that are committed as soon as they are written.
+    commits: ImmediateCommits,
+    records: Vec<Staged>,
+    len: usize,
+    /// Number of positions given to staged items.
+    count: u64,
+    /// If records wait for free space, the time of the next attempt.
+    retry_at: Option<Instant>,
+    /// Records that were published while they waited.
+    published: Vec<(SlotId, Lsn, Bytes)>,
+    /// Raised commit points, to be noted after the records.
+    points: BTreeMap<SlotId, Lsn>,
+    /// Slots whose commit points must then be stored durably.
+    points_to_persist: Vec<SlotId>,
+    /// The error, until the host takes it.
+    failure: Option<Error>,
+    has_failed: bool,
+    /// Whether no other server has copies. Then slots need no commit points, and the next start publishes all whole
+    /// records in the log.
+    is_standalone: bool,
+}
+
+/// A staged record.
+#[derive(Debug)]
+struct Staged {
+    slot: SlotId,
+    record: Record,
+    /// Whether it is in one atomic batch with the record before it.
+    is_batched: bool,
+}
+
+/// Returns the engine's number of a slot.
+#[must_use]
+pub fn engine_slot(slot: SlotId) -> bitcask::SlotId {
+    let Some(id) = bitcask::SlotId::new(slot.index()) else {
+        unreachable!("the ring and the engine have the same number of slots")
+    };
+    id
+}
+
+/// Returns whether an error says that this write cannot be taken, and nothing of the disk's health.
+fn is_refusal(error: &Error) -> bool {
+    error.is_passing() || matches!(error, Error::Limit { .. })
+}
+
+/// Converts floors for the engine.
+fn engine_floors(floors: &[(SlotId, Lsn)]) -> Vec<(bitcask::SlotId, Lsn)> {
+    floors.iter().map(|(slot, floor)| (engine_slot(*slot), *floor)).collect()
+}
+
+/// Converts a record of the engine for the state machine.
+fn record(from: bitcask::Record) -> Record {
+    let bitcask::Record { key, lsn, value, expires_at_ms, request } = from;
+    Record { lsn, key: key.into(), value: value.map(Into::into), expires_at_ms, request }
+}
+
+/// Converts a record for the engine.
+fn write(slot: SlotId, record: &Record) -> Write<'_> {
+    let op = match &record.value {
+        Some(value) => Op::Put(value),
+        None if record.is_request_only() => Op::Request,
+        None => Op::Delete,
+    };
+    let Record { lsn, ref key, expires_at_ms, request, .. } = *record;
+    Write { slot: engine_slot(slot), lsn, key, op, expires_at_ms, request }
+}
+
+/// Converts a write that is committed at once for the engine.
+fn commit_write<'a>(
+    slot: SlotId,
+    lsn: Lsn,
+    write: &cluster::Write<'a>,
+    request: Option<cluster::Request>,
+) -> Write<'a> {
+    let cluster::Write { key, value, expires_at_ms, .. } = *write;
+    let op = value.map_or(Op::Delete, Op::Put);
+    Write { slot: engine_slot(slot), lsn, key, op, expires_at_ms, request }
+}
+
+/// Converts what a read found for the state machine.
+fn current(found: Found<'_>) -> Current<'_> {
+    Current { value: found.value, expires_at_ms: found.expires_at_ms, version: found.lsn }
+}
+
+impl Stage {
+    /// Writes the staged records, unless they wait for free space.
+    fn flush(&mut self, store: &Store) {
+        self.flush_commits(store);
+        if !self.records.is_empty() && !self.write(store) {
+            return;
+        }
+        for (slot, lsn, key) in self.published.drain(..) {
+            store.publish_pending(engine_slot(slot), lsn, &key);
+        }
+        if !self.points.is_empty() {
+            let points = std::mem::take(&mut self.points).into_iter();
+            let points = points.map(|(slot, lsn)| (engine_slot(slot), lsn));
+            let is_persisted =
+                |(slot, _): &_| !self.is_standalone || store.commit_point(*slot).is_some();
+            let points: Vec<_> = points.filter(is_persisted).collect();
+            // The commit points may include records that a failed write has lost.
+            if !self.has_failed {
+                store.set_commit_points(&points);
+            }
+        }
+        for slot in self.points_to_persist.drain(..) {
+            if !self.has_failed {
+                store.keep_commit_point(engine_slot(slot));
+            }
+        }
+        self.count = 0;
+    }
+
+    /// Writes records that are thereby committed. If the disk is full, none is written, and later ones may succeed.
+    fn flush_commits(&mut self, store: &Store) {
+        match self.commits.flush(store) {
+            Err(error) if error.is_passing() => log::warn!("no room for writes: {error}"),
+            done => drop(self.check(done)),
+        }
+    }
+
+    /// Writes the records. Returns `false` if they must wait.
+    fn write(&mut self, store: &Store) -> bool {
+        if self.retry_at.is_some_and(|at| Instant::now() < at) {
+            return false;
+        }
+        if !self.has_failed {
+            match self.append(store) {
+                Err(error) if error.is_passing() => {
+                    if self.retry_at.is_none() {
+                        log::warn!("writes are waiting for room: {error}");
+                    }
+                    self.retry_at = Some(Instant::now() + SPACE_RETRY);
+                    return false;
+                }
+                done => self.check(done),
+            };
+        }
+        if self.retry_at.take().is_some() && !self.has_failed {
+            log::info!("the waiting writes have been written");
+        }
+        self.records.clear();
+        self.len = 0;
+        true
+    }
+
+    /// Appends the records in one piece, from the reserve if need be: they were accepted while there was free space.
+    fn append(&self, store: &Store) -> Result<(), Error> {
+        let writes: Vec<Write<'_>> =
+            self.records.iter().map(|staged| write(staged.slot, &staged.record)).collect();
+        let mut prepared = store.prepare(&writes)?;
+        let mut begin = 0;
+        for batch in self.records.chunk_by(|_, next| next.is_batched) {
+            prepared.group(begin..begin + batch.len());
+            begin += batch.len();
+        }
+        prepared.use_reserve();
+        store.keep_pending(store.append_prepared(prepared)?);
+        Ok(())
+    }
+
+    /// Returns whether staged records wait for free space.
+    fn is_waiting(&self) -> bool {
+        self.retry_at.is_some()
+    }
+
+    /// Discards staged records of dropped slots, because they must not appear when the server takes the slots again.
+    fn forget(&mut self, slots: &[SlotId]) {
+        self.records.retain(|staged| !slots.contains(&staged.slot));
+        self.published.retain(|(slot, ..)| !slots.contains(slot));
+        self.points.retain(|slot, _| !slots.contains(slot));
+        self.points_to_persist.retain(|slot| !slots.contains(slot));
+    }
+
+    /// Stores a failure. After it, the storage accepts nothing more.
+    fn check<T>(&mut self, done: Result<T, Error>) -> Option<T> {
+        match done {
+            Ok(done) => Some(done),
+            Err(error) => {
+                if !self.has_failed {
+                    self.has_failed = true;
+                    self.failure = Some(error);
+                }
+                None
+            }
+        }
+    }
+}
+
+impl NodeStorage {
+    /// Returns the storage of a server in a cluster whose ring has `slot_count` slots.
+    #[must_use]
+    pub fn of_member(store: Store, slot_count: u16) -> Self {
+        Self::new(store, slot_count, false, None)
+    }
+
+    /// Returns the storage of a server whose ring has `slot_count` slots.
+    pub(crate) fn new(
+        store: Store,
+        slot_count: u16,
+        is_standalone: bool,
+        unsynced_replies: Option<Arc<UnsyncedReplies>>,
+    ) -> Self {
+        let stage = RefCell::new(Stage { is_standalone, ..Stage::default() });
+        Self {
+            store,
+            slot_count,
+            stage,
+            appended: 0,
+            committed: 0,
+            unsynced_replies,
+            pending_pages: PendingPages::default(),
+            buf: Vec::new(),
+        }
+    }
+
+    /// Returns the position after everything written, as [`UnsyncedReplies`] counts it.
+    pub(crate) fn position(&self) -> u64 {
+        self.written().0 + self.committed
+    }
+
+    /// Tells [`UnsyncedReplies`] that a write of the slot follows.
+    fn note(&self, slot: SlotId) {
+        if let Some(unsynced_replies) = &self.unsynced_replies {
+            unsynced_replies.note_write(slot, self.appended + self.committed);
+        }
+    }
+
+    /// Writes the staged records.
+    pub fn flush(&self) {
+        self.stage.borrow_mut().flush(&self.store);
+    }
+
+    /// Returns the position up to which all appended records are written.
+    pub fn written(&self) -> Position {
+        Position(self.appended - self.stage.borrow().count)
+    }
+
+    /// Returns the error since the last call, if there was one.
+    pub fn take_failure(&self) -> Option<Error> {
+        self.stage.borrow_mut().failure.take()
+    }
+
+    /// Returns whether records that counted as committed could not be written since the last call.
+    pub(crate) fn take_loss(&self) -> bool {
+        self.stage.borrow_mut().commits.take_loss()
+    }
+
+    /// Returns whether a write or sync failed. Nothing appended after that counts as durable.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.stage.borrow().has_failed
+    }
+
+    /// Stores that a sync failed.
+    pub fn fail(&self) {
+        self.stage.borrow_mut().has_failed = true;
+    }
+
+    /// Returns the value of a key, or that it has none, if no file must be read for it.
+    pub(crate) fn get_from_memory(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+    ) -> Option<Option<(Bytes, Lsn)>> {
+        let found = self.store.get_from_memory(engine_slot(slot), key, &mut self.buf)?;
+        Some(found.map(|found| (Bytes::from(found.value), found.lsn)))
+    }
+
+    /// Writes staged records that are thereby committed, if some belong to the slot.
+    fn flush_commits_of(&self, slot: bitcask::SlotId) {
+        let mut stage = self.stage.borrow_mut();
+        if stage.commits.has(slot) {
+            stage.flush_commits(&self.store);
+        }
+    }
+
+    /// Checks the result of a call that must be durable when it returns.
+    fn require<T>(&self, done: Result<T, Error>) -> Option<T> {
+        self.stage.borrow_mut().check(done)
+    }
+}
+
+impl Storage for NodeStorage {
+    fn slots(&self) -> Vec<SlotId> {
+        let all = SlotId::all().take(usize::from(self.slot_count));
+        all.filter(|slot| self.store.has_slot(engine_slot(*slot))).collect()
+    }
+
+    fn create(&mut self, slots: &[SlotId]) {
+        let slots: Vec<_> = slots.iter().copied().map(engine_slot).collect();
+        let is_standalone = self.stage.borrow().is_standalone;
+        self.require(match is_standalone {
+            true => self.store.create_slots(&slots),
+            false => self.store.create_copies(&slots),
+        });
+    }
+
+    fn drop_slots(&mut self, slots: &[SlotId]) {
+        self.flush();
+        self.stage.borrow_mut().forget(slots);
+        self.pending_pages = PendingPages::default();
+        let slots = slots.iter().copied().map(engine_slot);
+        let here: Vec<_> = slots.filter(|slot| self.store.has_slot(*slot)).collect();
+        self.require(self.store.drop_slots_later(&here));
+    }
+
+    fn is_empty(&self, slot: SlotId) -> bool {
+        self.flush();
+        let is_staged = self.stage.borrow().records.iter().any(|staged| staged.slot == slot);
+        let is_empty = self.store.slot_stats(engine_slot(slot)).is_none_or(|stats| {
+            // Bytes, because reserved keys are not counted as keys.
+            stats.live_len == 0 && stats.pending_count + stats.request_count == 0
+        });
+        is_empty && !is_staged
+    }
+
+    fn slot_len(&self, slot: SlotId) -> u64 {
+        self.store.slot_stats(engine_slot(slot)).map_or(0, |stats| stats.live_len)
+    }
+
+    fn commit_point(&self, slot: SlotId) -> Lsn {
+        let staged = self.stage.borrow().points.get(&slot).copied();
+        staged.or_else(|| self.store.commit_point(engine_slot(slot))).unwrap_or_default()
+    }
+
+    fn set_commit_point(&mut self, slot: SlotId, commit: Lsn) {
+        self.stage.borrow_mut().points.insert(slot, commit);
+    }
+
+    fn keep_commit_point(&mut self, slot: SlotId) {
+        let mut stage = self.stage.borrow_mut();
+        stage.points_to_persist.push(slot);
+        stage.count += 1;
+        self.appended += 1;
+        stage.flush(&self.store);
+    }
+
+    fn tombstone_floor(&self, slot: SlotId) -> Lsn {
+        let stats = self.store.slot_stats(engine_slot(slot));
+        stats.map(|stats| stats.tombstone_floor).unwrap_or_default()
+    }
+
+    fn horizon(&self, slot: SlotId) -> Lsn {
+        self.store.horizon(engine_slot(slot))
+    }
+
+    fn raise_tombstone_floors(&mut self, floors: &[(SlotId, Lsn)]) {
+        self.flush();
+        self.require(self.store.set_tombstone_floors_later(&engine_floors(floors)));
+    }
+
+    fn keep_tombstone_floor(&mut self, slot: SlotId, floor: Lsn) {
+        self.flush();
+        self.require(self.store.set_tombstone_floors(&[(engine_slot(slot), floor)]));
+    }
+
+    fn raise_request_floors(&mut self, floors: &[(SlotId, Lsn)]) {
+        self.flush();
+        self.require(self.store.set_request_floors_later(&engine_floors(floors)));
+    }
+
+    fn append(&mut self, slot: SlotId, record: &Record) -> Result<Position, Refused> {
+        self.append_group(slot, std::slice::from_ref(record))
+    }
+
+    fn append_group(&mut self, slot: SlotId, records: &[Record]) -> Result<Position, Refused> {
+        let mut stage = self.stage.borrow_mut();
+        if stage.has_failed {
+            return Err(Refused::Failed);
+        }
+        // The state machine checks for free space before it accepts a put. Records that a primary has in its log are accepted
+        // while there is any.
+        let has_put = records.iter().any(|record| record.value.is_some());
+        if stage.is_waiting() || has_put && self.store.is_scarce() {
+            return Err(Refused::Full);
+        }
+        for (index, record) in records.iter().enumerate() {
+            stage.len += record.byte_len();
+            self.pending_pages.keep(slot, record);
+            let record = record.clone();
+            stage.records.push(Staged { slot, record, is_batched: index > 0 });
+            stage.count += 1;
+            self.appended += 1;
+        }
+        if stage.len >= STAGED_LEN_MAX {
+            stage.flush(&self.store);
+        }
+        drop(stage);
+        self.note(slot);
+        Ok(Position(self.appended))
+    }
+
+    fn commit_group(
+        &mut self,
+        writes: &[(SlotId, Lsn, cluster::Write<'_>)],
+    ) -> Result<(), Refused> {
+        let stage = self.stage.get_mut();
+        if stage.has_failed {
+            return Err(Refused::Failed);
+        }
+        let engine_writes: Vec<_> = writes
+            .iter()
+            .map(|(slot, lsn, write)| commit_write(*slot, *lsn, write, None))
+            .collect();
+        match stage.commits.commit_atomic_batch(&self.store, &engine_writes) {
+            Err(error) if is_refusal(&error) => {
+                log::warn!("a change of several keys was refused: {error}");
+                return Err(Refused::Full);
+            }
+            done => stage.check(done).ok_or(Refused::Failed)?,
+        }
+        for (slot, ..) in writes {
+            self.committed += 1;
+            self.note(*slot);
+        }
+        Ok(())
+    }
+
+    fn look_at(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> bool {
+        let id = engine_slot(slot);
+        if self.unsynced_replies.as_ref().is_some_and(|unsynced| unsynced.has_lost_write(slot)) {
+            return false;
+        }
+        if let Some(staged) = self.stage.get_mut().commits.get(id, key) {
+            look(staged.map(current));
+            return true;
+        }
+        let found = self.store.get(id, key, &mut self.buf);
+        match &found {
+            Ok(found) => look(found.map(current)),
+            Err(error) => log::error!("slot {}: a value cannot be read: {error}", slot.index()),
+        }
+        let is_read = found.is_ok();
+        if self.buf.capacity() > READ_LEN_KEPT {
+            self.buf = Vec::new();
+        }
+        is_read
+    }
+
+    fn commit(
+        &mut self,
+        slot: SlotId,
+        lsn: Lsn,
+        write: &cluster::Write<'_>,
+        request: Option<cluster::Request>,
+    ) -> Result<(), Refused> {
+        let stage = self.stage.get_mut();
+        if stage.has_failed {
+            return Err(Refused::Failed);
+        }
+        let write = commit_write(slot, lsn, write, request);
+        let staged = stage.commits.add(&self.store, &write);
+        if let Err(error @ Error::Limit { .. }) = &staged {
+            log::warn!("a write was refused: {error}");
+            return Err(Refused::Full);
+        }
+        match stage.check(staged) {
+            None => Err(Refused::Failed),
+            Some(is_enough) => {
+                self.committed += 1;
+                self.note(slot);
+                if is_enough {
+                    self.stage.get_mut().flush_commits(&self.store);
+                }
+                Ok(())
+            }
+        }
+    }
+
+    fn appended(&self) -> Position {
+        Position(self.appended)
+    }
+
+    fn is_full(&self) -> bool {
+        self.store.is_full() || self.stage.borrow().is_waiting()
+    }
+
+    fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {
+        let id = engine_slot(slot);
+        self.pending_pages.forget(slot, lsn, key);
+        if !self.store.publish_pending(id, lsn, key) {
+            let mut stage = self.stage.borrow_mut();
+            stage.flush(&self.store);
+            match stage.is_waiting() {
+                true => stage.published.push((slot, lsn, key.into())),
+                false => drop(self.store.publish_pending(id, lsn, key)),
+            }
+        }
+    }
+
+    fn pending(&self, slot: SlotId) -> Vec<PendingInfo> {
+        self.flush();
+        let info = |info: bitcask::PendingInfo| PendingInfo {
+            lsn: info.lsn,
+            key: info.key.into(),
+            is_live: !info.is_tombstone && !info.is_request_only,
+            request: info.request,
+            record_len: usize::try_from(info.record_len).unwrap_or(usize::MAX),
+        };
+        let mut all: Vec<_> = self.store.pending(engine_slot(slot)).into_iter().map(info).collect();
+        let stage = self.stage.borrow();
+        let staged = stage.records.iter().filter(|staged| staged.slot == slot);
+        all.extend(staged.map(|Staged { record, .. }| PendingInfo {
+            lsn: record.lsn,
+            key: record.key.clone(),
+            is_live: record.value.is_some(),
+            request: record.request,
+            record_len: record.byte_len(),
+        }));
+        all.sort_by_key(|info| info.lsn);
+        all
+    }
+
+    fn read_pending(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
+        if let Some(record) = self.pending_pages.get(slot, lsn, key) {
+            return Some(record.clone());
+        }
+        self.flush();
+        let is_it = |Staged { slot: of, record, .. }: &&Staged| {
+            *of == slot && record.lsn == lsn && *record.key == *key
+        };
+        if let Some(staged) = self.stage.borrow().records.iter().find(is_it) {
+            return Some(staged.record.clone());
+        }
+        match self.store.read_pending(engine_slot(slot), lsn, key) {
+            Ok(found) => found.map(record),
+            Err(error) => {
+                log::error!("slot {}: a pending record cannot be read: {error}", slot.index());
+                None
+            }
+        }
+    }
+
+    fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
+        self.store.entry(engine_slot(slot), key).map_or(0, |entry| entry.record_len as usize)
+    }
+
+    fn newest(&self, slot: SlotId, key: &[u8]) -> Option<Entry> {
+        let id = engine_slot(slot);
+        let staged = self.stage.borrow().commits.newest(id, key);
+        if staged.is_some_and(|entry| entry.has_expiry) {
+            self.flush_commits_of(id);
+        }
+        let staged = staged.filter(|entry| !entry.has_expiry);
+        let entry = staged.or_else(|| self.store.entry(id, key))?;
+        let has_expired = entry.has_expiry && !self.store.contains(id, key).unwrap_or(true);
+        Some(Entry { lsn: entry.lsn, is_live: !entry.is_tombstone && !has_expired })
+    }
+
+    fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
+        self.flush_commits_of(engine_slot(slot));
+        self.store.expires_at_ms(engine_slot(slot), key)
+    }
+
+    fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {
+        self.flush_commits_of(engine_slot(slot));
+        match self.store.record(engine_slot(slot), key) {
+            Ok(found) => found.map(record),
+            Err(error) => {
+                log::error!("slot {}: a record cannot be read: {error}", slot.index());
+                None
+            }
+        }
+    }
+
+    fn page(&self, slot: SlotId, above: Lsn, len_max: usize) -> Page {
+        self.flush_commits_of(engine_slot(slot));
+        page(&self.store, slot, above, len_max)
+    }
+
+    fn request(&self, slot: SlotId, client: u64) -> Option<RequestEntry> {
+        self.flush_commits_of(engine_slot(slot));
+        let (request, lsn) = self.store.request(engine_slot(slot), client)?;
+        Some(RequestEntry { request, lsn })
+    }
+
+    fn requests(&self, slot: SlotId, above: Lsn) -> Vec<RequestEntry> {
+        self.flush_commits_of(engine_slot(slot));
+        let all = self.store.requests(engine_slot(slot)).into_iter();
+        let entries = all.map(|(request, lsn)| RequestEntry { request, lsn });
+        let mut found: Vec<_> = entries.filter(|entry| entry.lsn > above).collect();
+        found.sort_unstable_by_key(|entry| entry.lsn);
+        found
+    }
+}
+
+/// Reads a page of a slot's published records without the state machine's lock.
+pub(crate) fn page(store: &Store, slot: SlotId, above: Lsn, len_max: usize) -> Page {
+    match store.page(engine_slot(slot), above, PAGE_COUNT_MAX, len_max) {
+        Ok(page) => {
+            for error in &page.unreadable {
+                log::error!("slot {}: a record cannot be read: {error}", slot.index());
+            }
+            let has_unreadable = !page.unreadable.is_empty();
+            let records = page.records.into_iter().map(record).collect();
+            Page { records, next: page.next, has_unreadable }
+        }
+        Err(error) => {
+            log::error!("slot {} cannot be read: {error}", slot.index());
+            Page { has_unreadable: true, ..Page::default() }
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Backups of this server: the store's files, and a label that says which slots are complete in them.
+//!
+//! A cluster's backup is a [`Cut`], whose steps a client takes at all servers together (R49):
+//!
+//! ```text
+//! prepare ─▶ pause ─▶ mark ─▶ seal ─▶ check ─▶ link
+//! waits for    ▲ └── votes wait ──────┘ │
+//! a merge      └────── another try ─────┘
+//! ```
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread;
+use std::time::Duration;
+
+use bitcask::BackupReport;
+use cluster::{BackupLabel, Role, SlotId, Time};
+use crossbeam_channel::{Receiver, Sender, bounded};
+
+use crate::clock;
+use crate::node::Node;
+use crate::wall_clock::now_ms;
+
+/// The longest pause of votes. A request for locks may wait more than twice as long.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// How much of that a server waits for open votes, which usually take two syncs.
+const RESOLVE_MAX: Duration = Duration::from_secs(1);
+
+/// Pause between two checks whether they are resolved. A check looks at all slots.
+const CHECK_EVERY: Duration = Duration::from_millis(5);
+
+/// The result of a step of a cut.
+#[derive(Debug)]
+pub enum CutProgress {
+    /// The step is done.
+    Done,
+    /// The slots, of 4,096, that are whole in the sealed files.
+    Whole(Vec<u16>),
+    /// The backup is made in this folder.
+    Linked(PathBuf, BackupReport),
+}
+
+type Answer = Result<CutProgress, String>;
+
+/// This server's part of a cluster's backup. Its pause and its hold on merges end when it is dropped.
+#[derive(Debug)]
+pub struct Cut {
+    steps: Sender<Vec<u8>>,
+    answers: Receiver<Answer>,
+}
+
+/// The thread of a cut, which keeps merges from running.
+struct Cutter {
+    node: Arc<Node>,
+    steps: Receiver<Vec<u8>>,
+    answers: Sender<Answer>,
+}
+
+/// A pause of votes, which ends when it is dropped.
+struct Pause<'n>(&'n Arc<Node>);
+
+impl Cut {
+    /// Waits for a running merge, and prepares a backup in `folder` of the server at `address`.
+    ///
+    /// # Errors
+    /// The cause, in words.
+    pub fn prepare(node: &Arc<Node>, folder: PathBuf, address: String) -> Result<Self, String> {
+        // Two backups that wait for each other's hold on merges would never end.
+        if node.is_cutting.swap(true, Ordering::Relaxed) {
+            return Err("another backup of the cluster is under way".into());
+        }
+        let ((steps, asked), (answer, answers)) = (bounded(1), bounded(1));
+        let cutter = Cutter { node: Arc::clone(node), steps: asked, answers: answer };
+        let run = move || {
+            let end = cutter.run(&folder, address).map(|it| CutProgress::Linked(folder, it));
+            let answer = cutter.answers.clone();
+            drop(cutter);
+            answer.send(end).unwrap_or_default();
+        };
+        thread::Builder::new().name("cut".into()).spawn(run).map_err(|error| error.to_string())?;
+        let cut = Self { steps, answers };
+        cut.answer().map(|_| cut)
+    }
+
+    /// Takes the step with this name.
+    ///
+    /// # Errors
+    /// The cause, in words. The cut has ended then.
+    pub fn step(&self, name: &[u8]) -> Answer {
+        self.steps.send(name.to_vec()).unwrap_or_default();
+        self.answer()
+    }
+
+    fn answer(&self) -> Answer {
+        self.answers.recv().unwrap_or_else(|_| Err("the backup has ended".into()))
+    }
+}
+
+impl Cutter {
+    fn run(&self, folder: &Path, address: String) -> Result<BackupReport, String> {
+        let (node, explained) = (&self.node, |error| explain(&error, folder));
+        let backup = node.store.begin_backup();
+        // Little is left to sync in the pause.
+        node.store.sync().map_err(explained)?;
+        self.next(CutProgress::Done, &["pause"])?;
+        loop {
+            let pause = Pause::begin(node);
+            self.next(CutProgress::Done, &["mark"])?;
+            let began_at_ms = now_ms();
+            let marks = node.inspect(|core| core.machine.mark_slots(clock::now(), &core.storage));
+            self.next(CutProgress::Done, &["seal"])?;
+            let files = node.store.persist_commit_points().and_then(|()| backup.seal());
+            let files = files.map_err(explained)?;
+            self.next(CutProgress::Done, &["check"])?;
+            let whole: BTreeSet<SlotId> = node.inspect(|core| {
+                let is_whole = |mark: &_| core.machine.is_whole(*mark, clock::now(), &core.storage);
+                marks.into_iter().filter(is_whole).map(|(slot, ..)| slot).collect()
+            });
+            drop(pause);
+            let all = SlotId::all().filter(|it| whole.contains(&node.slot_of(it.first_token())));
+            let slots: Vec<u16> = all.map(SlotId::index).collect();
+            if self.next(CutProgress::Whole(slots.clone()), &["link", "pause"])? == "link" {
+                let report = files.link(folder).map_err(explained)?;
+                write_label(&node.label(address, began_at_ms, slots), folder)?;
+                return Ok(report);
+            }
+        }
+    }
+
+    /// Answers a step, and waits for the next, which must be one of `allowed`.
+    fn next(&self, done: CutProgress, allowed: &[&'static str]) -> Result<&'static str, String> {
+        self.answers.send(Ok(done)).unwrap_or_default();
+        let asked = self.steps.recv().unwrap_or_default();
+        let found = allowed.iter().find(|name| name.as_bytes() == asked).copied();
+        found.ok_or_else(|| format!("the next step was {}", allowed.join(" or ")))
+    }
+}
+
+impl Drop for Cutter {
+    fn drop(&mut self) {
+        self.node.is_cutting.store(false, Ordering::Relaxed);
+    }
+}
+
+impl<'n> Pause<'n> {
+    /// Pauses votes, and waits until the open ones are resolved, or for [`RESOLVE_MAX`].
+    fn begin(node: &'n Arc<Node>) -> Self {
+        let began_at = clock::now();
+        node.run(|core| core.machine.pause_votes(began_at + PAUSE_MAX));
+        while node.inspect(|core| core.machine.awaits_resolutions(&core.storage))
+            && clock::now().since(began_at) < RESOLVE_MAX
+        {
+            thread::sleep(CHECK_EVERY);
+        }
+        Self(node)
+    }
+}
+
+impl Drop for Pause<'_> {
+    fn drop(&mut self) {
+        self.0.run(|core| core.machine.pause_votes(Time(0)));
+    }
+}
+
+impl Node {
+    /// Makes a backup of this server alone, which is at `address`.
+    ///
+    /// # Errors
+    /// The cause, in words.
+    pub fn back_up(&self, folder: &Path, address: String) -> Result<BackupReport, String> {
+        // A member that may read has every acknowledged write (R13, R14), and keeps them while it is a member.
+        let (began_at_ms, mut slots) = (now_ms(), self.slots_where(|status| status.can_read));
+        let report = self.store.backup(folder).map_err(|error| explain(&error, folder))?;
+        let held = self.slots_where(|status| matches!(status.role, Role::Primary | Role::Backup));
+        slots.retain(|slot| held.binary_search(slot).is_ok());
+        let may_split_transactions = self.cluster().is_some() && self.map().has_transactions();
+        let label = self.label(address, began_at_ms, slots);
+        write_label(&BackupLabel { may_split_transactions, ..label }, folder).map(|()| report)
+    }
+
+    fn label(&self, server: String, began_at_ms: u64, slots: Vec<u16>) -> BackupLabel {
+        let cluster = self.cluster().map(|cluster| format!("{cluster:032x}")).unwrap_or_default();
+        let keys = self.store.stats().key_count as u64;
+        BackupLabel { cluster, server, began_at_ms, keys, slots, may_split_transactions: false }
+    }
+}
+
+fn write_label(label: &BackupLabel, folder: &Path) -> Result<(), String> {
+    let write = || -> io::Result<()> {
+        let mut file = File::create_new(folder.join(BackupLabel::NAME))?;
+        file.write_all(&serde_json::to_vec(label)?)?;
+        file.sync_all()?;
+        File::open(folder)?.sync_all()
+    };
+    write().map_err(|error| format!("cannot write {}: {error}", BackupLabel::NAME))
+}
+
+/// Returns the cause of a failed backup, the usual ones in plain words.
+fn explain(error: &bitcask::Error, folder: &Path) -> String {
+    let bitcask::Error::Io { source, .. } = error else { return error.to_string() };
+    match source.kind() {
+        io::ErrorKind::AlreadyExists => {
+            format!("{} exists and is not empty; choose a new folder", folder.display())
+        }
+        io::ErrorKind::CrossesDevices => format!(
+            "{} is on another file system than the data, and a backup consists of hard links; make it beside the data, and copy it from there",
+            folder.display()
+        ),
+        _ => error.to_string(),
+    }
+}

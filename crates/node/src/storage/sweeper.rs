@@ -1,0 +1,236 @@
+//! Finds the collections that are gone, and has their pages deleted (R54).
+//!
+//! One thread goes round the slots whose primary this server is, and looks at their anchors without
+//! the state machine's lock. What it sees is only a hint: each [`Sweep`] decides for itself. Whatever
+//! is refused is found again in the next round.
+//!
+//! It remembers the owner of each live collection, so it reads a head only when that has changed. It
+//! limits its rate by a pause for each piece of work.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bitcask::Store;
+use cluster::{Epoch, Lsn, Owner, SlotId, Sweep, Update};
+use crossbeam_channel::{Receiver, RecvTimeoutError};
+use names::PagesId;
+
+use crate::node::Node;
+use crate::request::batch::Outcome;
+use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
+use crate::request::transactions::batch_of;
+use crate::storage::adapter::engine_slot;
+use crate::wall_clock;
+
+/// The pause between two rounds.
+const ROUND_PAUSE: Duration = Duration::from_secs(2);
+
+/// The pause for an anchor whose owner is known: 100,000 a second.
+const CHECK_PAUSE: Duration = Duration::from_micros(10);
+
+/// The pause for a live collection whose anchor and head were read: 5,000 a second.
+const READ_PAUSE: Duration = Duration::from_micros(200);
+
+/// The pause for walking over [`PAGE_COUNT_MAX`] entries of a slot: 4 million entries a second.
+const WALK_PAUSE: Duration = Duration::from_micros(50);
+
+/// The pause for a tombstone: 50,000 a second.
+const TOMBSTONE_PAUSE: Duration = Duration::from_micros(20);
+
+/// The same when half of the disk's reserve is used, so that merges get the rest first (R8). The sweep
+/// does not stop, because its garbage may be all that they can win.
+const SCARCE_TOMBSTONE_PAUSE: Duration = Duration::from_millis(2);
+
+/// Shorter pauses are added up.
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+
+/// Most pages that one step of the state machine deletes, so that clients do not wait for it.
+const PAGE_COUNT_MAX: usize = 200;
+
+/// A collection that was seen alive.
+struct Live {
+    owner: Vec<u8>,
+    version: Lsn,
+    until_ms: u64,
+}
+
+/// The thread's state. A method that returns `None` was interrupted, because the server stops.
+struct Sweeper<'a> {
+    node: &'a Arc<Node>,
+    stopped: &'a Receiver<()>,
+    owed_pause: Duration,
+    live: BTreeMap<SlotId, BTreeMap<PagesId, Live>>,
+}
+
+impl Program for Sweep {
+    fn to_update(&self, _: bool) -> Update {
+        Update(Arc::new(self.clone()))
+    }
+}
+
+/// Sweeps until the server stops.
+pub(crate) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
+    let mut sweeper = Sweeper { node, stopped, owed_pause: Duration::ZERO, live: BTreeMap::new() };
+    while sweeper.pause(ROUND_PAUSE).and_then(|()| sweeper.round()).is_some() {}
+}
+
+/// Returns how long a sweep pauses after it has written so many tombstones.
+#[doc(hidden)]
+pub fn sweep_pause(store: &Store, tombstone_count: usize) -> Duration {
+    let is_scarce = store.is_scarce() && !mutant!("a sweep that takes the whole reserve");
+    let each = if is_scarce { SCARCE_TOMBSTONE_PAUSE } else { TOMBSTONE_PAUSE };
+    each * u32::try_from(tombstone_count).unwrap_or(1)
+}
+
+fn sweep_of(id: PagesId, pages: Vec<Vec<u8>>, is_last: bool) -> Sweep {
+    Sweep { id, pages, is_last, now_ms: wall_clock::now_ms() }
+}
+
+impl Sweeper<'_> {
+    fn pause(&mut self, time: Duration) -> Option<()> {
+        self.owed_pause += time;
+        if self.owed_pause < PAUSE_MIN {
+            return Some(());
+        }
+        let waited = self.stopped.recv_timeout(std::mem::take(&mut self.owed_pause));
+        (waited == Err(RecvTimeoutError::Timeout)).then_some(())
+    }
+
+    /// Returns the slot's epoch, if this server is its primary.
+    fn own_epoch(&self, slot: SlotId) -> Option<Epoch> {
+        let map = self.node.map();
+        (map.slot(slot).primary_id() == Some(self.node.id)).then(|| map.slot(slot).epoch)
+    }
+
+    fn round(&mut self) -> Option<()> {
+        for slot in SlotId::all().take(self.node.welcome.slot_count.into()) {
+            let known = self.live.remove(&slot).unwrap_or_default();
+            let Some(epoch) = self.own_epoch(slot) else { continue };
+            let suspects = self.find_suspects(slot, known)?;
+            let checks = suspects.iter().map(|id| sweep_of(*id, Vec::new(), false)).collect();
+            let kept = self.execute(slot, checks)?;
+            let gone = suspects.into_iter().filter(|id| !kept.contains(id));
+            self.delete_pages(slot, epoch, gone.map(|id| (id, Vec::new())).collect())?;
+        }
+        Some(())
+    }
+
+    /// Returns the slot's collections that seem to be gone, and remembers the others.
+    fn find_suspects(
+        &mut self,
+        slot: SlotId,
+        mut known: BTreeMap<PagesId, Live>,
+    ) -> Option<Vec<PagesId>> {
+        let (store, mut suspects) = (&self.node.store, Vec::new());
+        for id in store.anchors(engine_slot(slot)).into_iter().map(PagesId) {
+            let is_unchanged = |live: &Live| {
+                let newest = store.entry(engine_slot(slot), &live.owner);
+                newest.is_some_and(|it| it.lsn == live.version)
+                    && live.until_ms > wall_clock::now_ms()
+            };
+            let (found, pause) = match known.remove(&id).filter(is_unchanged) {
+                Some(live) => (Ok(Some(live)), CHECK_PAUSE),
+                None => (self.read_owner(slot, id), READ_PAUSE),
+            };
+            match found {
+                Ok(Some(live)) => _ = self.live.entry(slot).or_default().insert(id, live),
+                Ok(None) => {
+                    suspects.push(id);
+                    continue;
+                }
+                // Its readers report the damage.
+                Err(_) => {}
+            }
+            self.pause(pause)?;
+        }
+        Some(suspects)
+    }
+
+    /// Returns the owner of these pages, if it is their live head.
+    fn read_owner(&self, slot: SlotId, id: PagesId) -> bitcask::Result<Option<Live>> {
+        let read = |key: &[u8]| self.node.store.record(engine_slot(slot), key);
+        let Some(owner) = read(&id.anchor())?.and_then(|anchor| anchor.value) else {
+            return Ok(None);
+        };
+        let Some(head) = read(&owner)? else { return Ok(None) };
+        Ok(match Owner::of(id, head.value.as_deref(), head.expires_at_ms, wall_clock::now_ms()) {
+            Owner::Live { until_ms } => Some(Live { owner, version: head.lsn, until_ms }),
+            Owner::Expired | Owner::Gone => None,
+        })
+    }
+
+    /// Deletes the pages of collections whose end is committed, in one walk over the slot, and then
+    /// their anchors. `gone` collects the pages that are listed and not deleted yet.
+    fn delete_pages(
+        &mut self,
+        slot: SlotId,
+        epoch: Epoch,
+        mut gone: BTreeMap<PagesId, Vec<Vec<u8>>>,
+    ) -> Option<()> {
+        let walk = (!gone.is_empty()).then(|| self.node.store.records(engine_slot(slot), Lsn(0)));
+        let Some(Ok(mut walk)) = walk else { return Some(()) };
+        let mut has_more = true;
+        while has_more && !gone.is_empty() {
+            let mut full = Vec::new();
+            has_more = walk.visit_pages(PAGE_COUNT_MAX, |name| {
+                let Some(id) = PagesId::in_name(name) else { return };
+                let Some(pages) = gone.get_mut(&id) else { return };
+                pages.push(name.to_vec());
+                if pages.len() == PAGE_COUNT_MAX {
+                    full.push(sweep_of(id, std::mem::take(pages), false));
+                }
+            });
+            self.execute(slot, full)?.iter().for_each(|id| _ = gone.remove(id));
+            self.pause(WALK_PAUSE)?;
+        }
+        drop(walk);
+        // Otherwise the walk may have been over an incomplete copy.
+        if self.own_epoch(slot) == Some(epoch) {
+            self.execute(slot, gone.into_iter().map(|(id, it)| sweep_of(id, it, true)).collect())?;
+        }
+        Some(())
+    }
+
+    /// Executes updates, a few at a time. Returns the ids of those that were not done.
+    fn execute(&mut self, slot: SlotId, sweeps: Vec<Sweep>) -> Option<BTreeSet<PagesId>> {
+        let (mut rest, mut failed) = (&sweeps[..], BTreeSet::new());
+        while !rest.is_empty() {
+            let mut page_count = 0;
+            let fitting = rest.iter().take(BATCH_COUNT_MAX).take_while(|sweep| {
+                page_count += sweep.pages.len();
+                page_count <= PAGE_COUNT_MAX
+            });
+            let some = rest.split_off(..fitting.count())?;
+            for (sweep, is_done) in some.iter().zip(self.submit(slot, some)?) {
+                if is_done {
+                    let count = sweep.pages.len() + usize::from(sweep.is_last);
+                    self.node.swept_count.fetch_add(count as u64, Ordering::Relaxed);
+                } else {
+                    failed.insert(sweep.id);
+                }
+                self.pause(sweep_pause(&self.node.store, sweep.pages.len() + 1))?;
+            }
+        }
+        Some(failed)
+    }
+
+    /// Gives updates to the state machine, and returns for each whether it was done.
+    fn submit(&mut self, slot: SlotId, sweeps: &[Sweep]) -> Option<Vec<bool>> {
+        let (batch, mut done) = (batch_of(sweeps.len()), Vec::new());
+        let anchors: Vec<_> = sweeps.iter().map(|sweep| sweep.id.anchor()).collect();
+        let operations = sweeps.iter().zip(&anchors).enumerate().map(|(index, (program, key))| {
+            let task = Task::Run { key, program, request: None, is_retry: false };
+            Operation { index, slot, task }
+        });
+        self.node.submit(operations, &batch);
+        while !batch.wait(PAUSE_MIN) {
+            self.stopped.try_recv().err().filter(|error| error.is_empty())?;
+        }
+        batch.take(|_, it| {
+            done.push(matches!(it, Outcome::Replied(reply) if Sweep::is_done(&reply)))
+        });
+        Some(done)
+    }
+}
