@@ -10,7 +10,6 @@
 //! | later | terms | unescaped values, and what it states |
 
 use crate::message::Message;
-use crate::peer::Peer;
 use crate::types::Version;
 
 /// How version 0.1.1 says that it knows atomic batches: it accepts a data connection with a pull of
@@ -37,27 +36,5 @@ impl Capabilities {
     /// Adds a word of the handshake.
     pub(crate) fn add(&mut self, word: &[u8]) {
         self.has_groups |= word == b"groups";
-    }
-}
-
-impl Peer {
-    /// Returns what its present life has stated.
-    fn stated(&self) -> Capabilities {
-        self.health.terms.map(|terms| terms.capabilities).unwrap_or_default()
-    }
-
-    /// Returns whether it reads unescaped values.
-    pub(crate) fn reads_unescaped(&self) -> bool {
-        self.health.terms.is_some()
-    }
-
-    /// Returns whether atomic batches can be sent to it now.
-    pub(crate) fn knows_groups(&self) -> bool {
-        self.outward.as_ref().is_some_and(|it| it.has_legacy_groups || self.stated().has_groups)
-    }
-
-    /// Returns what it must be sent on a data connection that it has opened, if it may be old.
-    pub(crate) fn legacy_greeting(&self) -> Option<Message> {
-        (!self.stated().has_groups).then_some(LEGACY_GROUPS)
     }
 }

@@ -10,12 +10,12 @@ use std::time::Duration;
 use smallvec::SmallVec;
 
 use crate::clocks::AgreedTime;
-use crate::codec::{Wire, wire};
 use crate::map::Delta;
 use crate::message::{Beacon, FromEcs, Message, Terms, ToEcs, Vitals};
-use crate::settlement::Settlement;
-use crate::steps::{Answer, Step};
 use crate::storage_types::{Page, Position};
+use crate::txn::codec::{Wire, wire};
+use crate::txn::settlement::Settlement;
+use crate::txn::steps::{Answer, Step};
 use crate::types::{Bytes, Lsn, Request, ServerId, Session, SlotId, Time, Version};
 use crate::update::Update;
 

@@ -33,52 +33,31 @@ extern crate mutant;
 mod backup_label;
 mod capabilities;
 mod clocks;
-mod codec;
 mod config;
 pub mod coordinator;
 mod event;
-mod followers;
 pub mod gossip;
-mod gossip_message;
-mod gossip_settings;
 mod heartbeats;
-mod json_ids;
-mod json_map;
 pub mod leader_search;
-mod lease;
-mod ledger;
-mod level;
 pub mod lines;
-mod listed;
-mod lock_table;
 mod map;
 mod message;
 #[cfg(feature = "mutants")]
 mod mutants;
-mod packed_reply;
 mod pauses;
-mod peer;
-mod peer_health;
-mod pending;
 mod permit;
-mod replica;
 pub mod router;
 mod rules;
 pub mod server;
-mod settlement;
 mod signs_of_life;
 mod slot_copies;
-mod slot_set;
-mod steps;
 mod storage;
 mod storage_types;
 mod sweep;
 pub mod txn;
 mod types;
 mod update;
-mod window;
 mod write;
-mod zone;
 
 pub use backup_label::BackupLabel;
 pub use capabilities::Capabilities;
@@ -89,8 +68,9 @@ pub use event::{
     Reply, StopReason,
 };
 pub use heartbeats::Heartbeats;
-pub use level::{Guarded, Level};
-pub use listed::{Server as ServerInfo, Slot, Standing};
+pub use map::level::{Guarded, Level};
+pub use map::listed::{Server as ServerInfo, Slot, Standing};
+pub use map::zone::{Zone, ZoneError};
 pub use map::{Delta, DeltaError, Map};
 pub use message::{
     Beacon, Change, CommitPoint, FromEcs, Heartbeat, Message, RequestEntry, SlotMessage, State,
@@ -115,4 +95,3 @@ pub use types::{
 };
 pub use update::{Compute, Current, NewState, Records, Update, Updated};
 pub use write::Write;
-pub use zone::{Zone, ZoneError};

@@ -5,8 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::replica::Replica;
 use crate::server::Server;
+use crate::server::replica::Replica;
 use crate::storage::Storage;
 use crate::types::{Lsn, SlotId};
 

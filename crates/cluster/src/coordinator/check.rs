@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::listed::Slot;
+use crate::map::listed::Slot;
 use crate::map::{Delta, Map};
 use crate::types::{Epoch, SlotId};
 

@@ -15,7 +15,7 @@ use super::elastic::By;
 use super::event::{Action, Answer, Command};
 use super::register::set_standing;
 use super::slot_changes;
-use crate::listed::Standing;
+use crate::map::listed::Standing;
 use crate::types::{ServerId, Time};
 
 impl Coordinator {

@@ -11,9 +11,9 @@ use super::peers::Peers;
 use super::ring_planner::RingPlanner;
 use super::slot_changes::Life;
 use super::{check, journal};
-use crate::level::Level;
-use crate::listed::Slot;
 use crate::map::Map;
+use crate::map::level::Level;
+use crate::map::listed::Slot;
 use crate::message::{Change, ToEcs};
 use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad, Time, Version};
 

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use hashring::Ring;
 
 use super::event::Entry;
-use crate::level::Level;
-use crate::listed::{Server, Slot};
+use crate::map::level::Level;
+use crate::map::listed::{Server, Slot};
 use crate::map::{Delta, Map};
 use crate::types::{ServerId, SlotId};
 

@@ -9,13 +9,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::elastic::{By, Elastic};
-use crate::json_ids;
-use crate::level::Level;
 use crate::map::Delta;
+use crate::map::json_ids;
+use crate::map::level::Level;
+use crate::map::zone::Zone;
 use crate::message::{FromEcs, ToEcs};
 use crate::slot_copies::SlotCopy;
 use crate::types::ServerId;
-use crate::zone::Zone;
 
 /// Settings of the ECS.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,7 +157,7 @@ pub enum Action {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
     /// The changes to the map. Its `to` is the entry's number.
-    #[serde(with = "crate::level::guarded")]
+    #[serde(with = "crate::map::level::guarded")]
     pub delta: Delta,
     /// The reason, for people who read the log.
     pub why: String,

@@ -15,7 +15,7 @@ use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
 use super::event::Action;
 use super::slot_changes;
-use crate::listed::Slot;
+use crate::map::listed::Slot;
 use crate::types::{Epoch, ServerId, SlotId, Time};
 
 impl Coordinator {

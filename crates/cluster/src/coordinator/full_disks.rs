@@ -17,7 +17,7 @@ use hashring::Ring;
 use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
 use super::event::{Action, Entry};
-use crate::listed::Standing;
+use crate::map::listed::Standing;
 use crate::types::{ServerId, Time};
 
 /// How long a disk may be full before its slots move. A shorter shortage costs less than the copying.

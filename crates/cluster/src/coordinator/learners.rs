@@ -31,7 +31,7 @@ use super::copy_quota::CopyQuota;
 use super::draft::Draft;
 use super::event::{Action, Entry};
 use super::slot_changes::{self, Life};
-use crate::listed::{Server, Slot, Standing};
+use crate::map::listed::{Server, Slot, Standing};
 use crate::signs_of_life::patience;
 use crate::types::{ServerId, SlotId, Time};
 

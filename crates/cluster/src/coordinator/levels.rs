@@ -7,8 +7,8 @@ use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
 use super::event::{Action, ConnectionId};
 use super::register::Objection;
-use crate::level::Level;
-use crate::listed::{Server, Standing};
+use crate::map::level::Level;
+use crate::map::listed::{Server, Standing};
 use crate::types::{ServerId, Time};
 
 impl Coordinator {

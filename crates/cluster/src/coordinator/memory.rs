@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::coordinator_machine::Coordinator;
 use super::event::Settings;
-use crate::json_ids;
 use crate::map::Map;
+use crate::map::json_ids;
 use crate::types::{ServerId, SlotId, Time};
 
 /// The facts that an election or a restart must not lose.

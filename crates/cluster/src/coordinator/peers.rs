@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::event::ConnectionId;
-use crate::level::Level;
+use crate::map::level::Level;
+use crate::map::zone::Zone;
 use crate::rules::old_messages;
 use crate::types::{Incarnation, Number, ServerId, Time, Version};
-use crate::zone::Zone;
 
 /// The state of one server's connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -19,9 +19,9 @@ use super::coordinator_machine::{Coordinator, PendingReply, Registration};
 use super::draft::Draft;
 use super::event::{Action, ConnectionId, Entry};
 use super::slot_changes::{self, Life};
-use crate::level::Level;
-use crate::listed::{Server, Slot, Standing};
 use crate::map::SERVER_COUNT_KEPT;
+use crate::map::level::Level;
+use crate::map::listed::{Server, Slot, Standing};
 use crate::message::ToEcs;
 use crate::types::{Epoch, Incarnation, ServerId, SlotId, Time, Version};
 

@@ -26,7 +26,7 @@ use super::coordinator_machine::{Coordinator, PendingReply, Request};
 use super::draft::Draft;
 use super::event::{Action, ConnectionId, Entry};
 use super::slot_changes::{self, Life};
-use crate::listed::{Server, Slot, Standing};
+use crate::map::listed::{Server, Slot, Standing};
 use crate::message::{Change, FromEcs};
 use crate::rules::accusations;
 use crate::types::{Epoch, ServerId, SlotId, Time};

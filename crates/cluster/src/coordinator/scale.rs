@@ -15,7 +15,7 @@ use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
 use super::elastic::{self, Mode, NoStep, RingFacts, RingServer, Step, StepTimer};
 use super::event::{Action, Entry};
-use crate::listed::Standing;
+use crate::map::listed::Standing;
 use crate::rules::scaling;
 use crate::types::{ServerId, Time, millis};
 

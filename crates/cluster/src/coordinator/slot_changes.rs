@@ -20,7 +20,7 @@
 //! An epoch has 24 bits, because it is part of each lsn. Changes of learners could use them all up. They stop [`EPOCH_RESERVE`]
 //! before the end, so that restarts and accusations can still get an epoch.
 
-use crate::listed::Slot;
+use crate::map::listed::Slot;
 use crate::types::{Epoch, Incarnation, ServerId};
 
 pub(super) type Life = (ServerId, Incarnation);

@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
 
 use super::coordinator_machine::Coordinator;
 use super::elastic::Mode;
-use crate::listed::Standing;
+use crate::map::listed::Standing;
 use crate::rules::scaling;
 use crate::types::{ServerId, Time, millis};
 

@@ -24,9 +24,9 @@ use super::group_status::GroupStatus;
 use super::scale::{Decided, Next};
 use super::spawn::Spawned;
 use super::zone_status::{self, ZoneStatus};
-use crate::json_ids;
-use crate::level::Level;
-use crate::listed::{Server, Standing};
+use crate::map::json_ids;
+use crate::map::level::Level;
+use crate::map::listed::{Server, Standing};
 use crate::map::{Delta, Map};
 use crate::types::{Incarnation, ServerId, Time, Version, millis};
 

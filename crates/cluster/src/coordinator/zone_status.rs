@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::coordinator_machine::Coordinator;
 use super::group_status::{GroupStatus, NodeRole, NodeStatus};
 use super::status::{ServerStatus, Status};
-use crate::listed::Standing;
-use crate::zone::host_of;
+use crate::map::listed::Standing;
+use crate::map::zone::host_of;
 
 /// A zone of servers or of the ECS's nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,10 +18,10 @@ use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
 use super::elastic::By;
 use super::event::{Action, Answer};
-use crate::level::Level;
-use crate::listed::Server;
+use crate::map::level::Level;
+use crate::map::listed::Server;
+use crate::map::zone::Zone;
 use crate::types::{ServerId, Time};
-use crate::zone::Zone;
 
 impl Coordinator {
     /// Returns the zone that a server is in. Below format level 3 the map has only its host.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::gossip_message::{Load, Message};
+use crate::gossip::message::{Load, Message};
 use crate::map::Map;
 use crate::types::ServerId;
 

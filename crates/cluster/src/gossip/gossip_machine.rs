@@ -8,8 +8,8 @@ use super::event::{Action, Event};
 use super::members::Members;
 use super::queue::Queue;
 use super::random::Random;
-use crate::gossip_message::{Life, Load};
-use crate::gossip_settings::{HEALTH_MAX, Settings};
+use crate::gossip::message::{Life, Load};
+use crate::gossip::settings::{HEALTH_MAX, Settings};
 use crate::rules::swim;
 use crate::types::{Incarnation, ServerId, Time, Version};
 

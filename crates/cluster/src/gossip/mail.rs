@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::event::{Action, Seen};
 use super::gossip_machine::Gossip;
-use crate::gossip_message::{Kind, Message, Report, Rumor, Status};
-use crate::gossip_settings::{MESSAGE_LEN_MAX, REPORT_COUNT_MAX, RUMOR_COUNT_MAX};
+use crate::gossip::message::{Kind, Message, Report, Rumor, Status};
+use crate::gossip::settings::{MESSAGE_LEN_MAX, REPORT_COUNT_MAX, RUMOR_COUNT_MAX};
 use crate::lines::gossip_lines::{GOSSIP_HEAD_LEN_MAX, report_len, rumor_len};
 use crate::rules::swim;
 use crate::types::{ServerId, Time};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::event::Seen;
 use super::random::Random;
-use crate::gossip_message::{Life, Load};
+use crate::gossip::message::{Life, Load};
 use crate::types::{ServerId, Time, Version};
 
 /// What this server knows of a member.

@@ -56,15 +56,17 @@ mod gossip_machine;
 mod mail;
 mod map_exchange;
 mod members;
+pub(crate) mod message;
 mod probe;
 mod queue;
 mod random;
 mod rumors;
+pub(crate) mod settings;
 mod unanimous_suspects;
 mod views;
 
-pub use crate::gossip_message::{Kind, Life, Load, Message, Report, Rumor, Status};
-pub use crate::gossip_settings::{
+pub use crate::gossip::message::{Kind, Life, Load, Message, Report, Rumor, Status};
+pub use crate::gossip::settings::{
     ACCUSER_COUNT_MAX, CONFIRMATION_COUNT_MAX, HEALTH_MAX, MEMBER_COUNT_MAX, MESSAGE_LEN_MAX,
     RELAY_COUNT_MAX, REPORT_COUNT_MAX, RUMOR_COUNT_MAX, Settings, UNANIMOUS_SUSPECT_COUNT_MAX,
     URGENT_COUNT_MAX,

@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use super::event::Action;
 use super::gossip_machine::{Gossip, Probe, Relay};
-use crate::gossip_message::Kind;
-use crate::gossip_settings::RELAY_COUNT_MAX;
+use crate::gossip::message::Kind;
+use crate::gossip::settings::RELAY_COUNT_MAX;
 use crate::rules::swim;
 use crate::types::{ServerId, Time};
 

@@ -15,8 +15,8 @@ use std::sync::Arc;
 use super::event::{Action, Seen};
 use super::gossip_machine::Gossip;
 use super::members::{Member, Suspicion};
-use crate::gossip_message::{Kind, Life, Rumor, Status};
-use crate::gossip_settings::{
+use crate::gossip::message::{Kind, Life, Rumor, Status};
+use crate::gossip::settings::{
     ACCUSER_COUNT_MAX, CONFIRMATION_COUNT_MAX, MEMBER_COUNT_MAX, URGENT_COUNT_MAX,
 };
 use crate::rules::swim;

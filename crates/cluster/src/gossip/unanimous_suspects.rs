@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use super::event::{Action, Seen};
 use super::gossip_machine::Gossip;
 use super::members::Member;
-use crate::gossip_settings::{CONFIRMATION_COUNT_MAX, UNANIMOUS_SUSPECT_COUNT_MAX};
+use crate::gossip::settings::{CONFIRMATION_COUNT_MAX, UNANIMOUS_SUSPECT_COUNT_MAX};
 use crate::types::ServerId;
 
 impl Gossip {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::event::Seen;
 use super::gossip_machine::Gossip;
 use super::members::Member;
-use crate::gossip_message::{Life, Load};
+use crate::gossip::message::{Life, Load};
 use crate::types::{ServerId, Time, Version};
 
 /// A server as another one sees it.

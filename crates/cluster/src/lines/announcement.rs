@@ -10,8 +10,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::limits::ADDRESS_LEN_MAX;
-use crate::level::Level;
-use crate::zone::Zone;
+use crate::map::level::Level;
+use crate::map::zone::Zone;
 
 /// The most nodes of an ECS: five voters, and two learners that are to replace some.
 pub const NODE_COUNT_MAX: usize = 7;

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::error::{Fault, LineError};
 use super::limits::DELTA_LEN_MAX;
 use super::words::Words;
-use crate::level::Guarded;
 use crate::map::Delta;
+use crate::map::level::Guarded;
 use crate::types::Lsn;
 
 const PART: &str = "change of the map";

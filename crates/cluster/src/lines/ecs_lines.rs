@@ -7,7 +7,7 @@ use super::limits::{ADDRESS_LEN_MAX, CHANGE_COUNT_MAX, LOAD_COUNT_MAX};
 use super::peer_lines::refusal;
 use super::words::Words;
 use super::{delta, text};
-use crate::gossip_settings::UNANIMOUS_SUSPECT_COUNT_MAX;
+use crate::gossip::settings::UNANIMOUS_SUSPECT_COUNT_MAX;
 use crate::message::{Change, FromEcs, ToEcs};
 use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad};
 

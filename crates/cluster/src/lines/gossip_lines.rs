@@ -25,8 +25,8 @@ use super::limits::{ADDRESS_LEN_MAX, GOSSIP_LEN_MAX};
 use super::peer_lines::refusal;
 use super::words::Words;
 use super::{delta, text};
-use crate::gossip_message::{Kind, Life, Load, Message, Report, Rumor, Status};
-use crate::gossip_settings::{ACCUSER_COUNT_MAX, REPORT_COUNT_MAX, RUMOR_COUNT_MAX};
+use crate::gossip::message::{Kind, Life, Load, Message, Report, Rumor, Status};
+use crate::gossip::settings::{ACCUSER_COUNT_MAX, REPORT_COUNT_MAX, RUMOR_COUNT_MAX};
 use crate::map::Delta;
 use crate::types::{ServerId, Version};
 

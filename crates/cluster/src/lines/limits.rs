@@ -37,7 +37,7 @@ pub const LOAD_COUNT_MAX: usize = 4096;
 pub const DELTA_LEN_MAX: usize = 8 << 20;
 
 /// The longest gossip line except `push`, in bytes without its end. (For `push` see [`DELTA_LEN_MAX`].) The state machine sends at
-/// most [`MESSAGE_LEN_MAX`](crate::gossip_settings::MESSAGE_LEN_MAX), and later versions may send more.
+/// most [`MESSAGE_LEN_MAX`](crate::gossip::settings::MESSAGE_LEN_MAX), and later versions may send more.
 pub const GOSSIP_LEN_MAX: usize = 4096;
 
 /// How many bytes of the other side's refusal are kept for an error's text.

@@ -9,8 +9,8 @@ use std::time::Duration;
 use super::event::{Access, Action, Command, Event, Outcome, Place, Settings, Try, TryId, View};
 use super::runs::Runs;
 use crate::event::{Refusal, Reply};
-use crate::ledger::REPLY_COUNT;
 use crate::rules::pipelines;
+use crate::txn::ledger::REPLY_COUNT;
 use crate::types::Time;
 
 /// The longest wait of all, in case a server that is no peer has failed. Hardly any client waits longer.

@@ -30,41 +30,19 @@
 //! | `damage` | copies that cannot be read as a whole |
 //! | `slot_status` | the state of a slot, for tests and people |
 
-mod beacons;
-mod catch_up;
-mod clients;
-mod credit;
-mod credit_queue;
-mod cuts;
-mod damage;
-mod defer;
-mod ecs_requests;
-mod execute;
-mod failure_detection;
-mod floors;
-mod follower;
-mod groups;
-mod heartbeat_links;
-mod lease_waits;
-mod load_report;
-mod loads;
-mod locks;
-mod map_changes;
-mod member_changes;
-mod primary;
+pub(crate) mod liveness;
+pub(crate) mod membership;
+pub(crate) mod peer;
+pub(crate) mod replica;
+pub(crate) mod replication;
+pub(crate) mod requests;
 mod server_machine;
-mod sessions;
+pub(crate) mod slot_set;
 mod slot_status;
-mod stalls;
-mod standstill;
-mod stopping;
-mod transfer;
-mod unreplicated;
-mod votes;
-mod wait_queue;
+pub(crate) mod txn;
 
-pub use cuts::Mark;
-pub use locks::TransactionCounts;
+pub use crate::server::requests::wait_queue::Waits;
+pub use crate::server::txn::backup_cuts::Mark;
+pub use crate::server::txn::locks::TransactionCounts;
 pub use server_machine::{Identity, Server};
 pub use slot_status::{Role, SlotStatus};
-pub use wait_queue::Waits;

@@ -1,6 +1,6 @@
 //! The state of a slot on one server, for tests and people.
 
-use crate::replica::RoleState;
+use crate::server::replica::RoleState;
 use crate::server::server_machine::Server;
 use crate::types::{Bytes, Epoch, Lsn, SlotId, Time};
 
@@ -45,7 +45,7 @@ impl Server {
     }
 
     /// Returns a slot that is in this server's storage, whatever the server's role.
-    pub(crate) fn stored(&self, slot: SlotId) -> Option<&crate::replica::Replica> {
+    pub(crate) fn stored(&self, slot: SlotId) -> Option<&crate::server::replica::Replica> {
         self.replica(slot).filter(|replica| replica.is_stored)
     }
 

@@ -6,8 +6,8 @@ use super::fetched::Ran;
 use crate::event::Reply;
 use crate::map::Map;
 use crate::router::Outcome;
-use crate::settlement::Settlement;
-use crate::steps::{Name, Step};
+use crate::txn::settlement::Settlement;
+use crate::txn::steps::{Name, Step};
 use crate::types::{Bytes, ServerId, SlotId, Time};
 
 /// What must be known of a request before it runs.

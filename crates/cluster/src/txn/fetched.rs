@@ -10,8 +10,8 @@ use names::token_of;
 
 use crate::event::Refusal;
 use crate::rules::pages::stands_for_itself;
-use crate::steps::{Edit, Found};
 use crate::storage_types::Entry;
+use crate::txn::steps::{Edit, Found};
 use crate::types::{Bytes, SlotId};
 use crate::update::{Compute, Current, NewState, Records};
 

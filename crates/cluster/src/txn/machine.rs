@@ -15,8 +15,8 @@ use crate::event::{Refusal, Reply};
 use crate::map::Map;
 use crate::router::{Outcome, Router};
 use crate::rules::pages::{needs_second_look, stands_for_itself};
-use crate::settlement::Settlement;
-use crate::steps::{
+use crate::txn::settlement::Settlement;
+use crate::txn::steps::{
     Answer, CHANGES_LEN_MAX, Commit, Edit, Found, KEY_COUNT_MAX, LONG_AGE, Lock, Name,
     READ_LEN_MAX, Read, Step,
 };

@@ -22,16 +22,20 @@
 //! | `machine` | the coordinator: rounds of steps, attempts and time limits |
 //! | `fetched` | runs the update on the keys that have been read |
 //!
-//! The primaries' side is in `server/locks.rs` and `server/votes.rs`, and the end in [`Settlement`].
+//! The primaries' side is in `server/txn/`, and the end in [`Settlement`].
 
+pub(crate) mod codec;
 mod event;
 mod fetched;
+pub(crate) mod ledger;
 mod machine;
+pub(crate) mod settlement;
+pub(crate) mod steps;
 
-pub use crate::codec::Wire;
-pub use crate::ledger::FIRST_VOTE;
-pub use crate::settlement::Settlement;
-pub use crate::steps::{
+pub use crate::txn::codec::Wire;
+pub use crate::txn::ledger::FIRST_VOTE;
+pub use crate::txn::settlement::Settlement;
+pub use crate::txn::steps::{
     Answer, CHANGES_LEN_MAX, Commit, Edit, Found, KEY_COUNT_MAX, Lock, Name, READ_LEN_MAX, Read,
     Step,
 };

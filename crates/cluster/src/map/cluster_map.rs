@@ -1,0 +1,580 @@
+//! The map: which servers are on the ring, and which hold each slot. It is sent as a whole, or as the changes since a version.
+//!
+//! ```text
+//! Map { version 41 }
+//!  ├─ level     which messages and records the servers may use (R48)
+//!  ├─ servers   id → address, zone, incarnation, standing
+//!  ├─ ring      token → id, and the zones that count (R59): which members each slot *should* have
+//!  └─ slots     epoch, term, primary, backups, learner: which members it *has*
+//! ```
+//!
+//! Only the ECS changes the map. Each decision is one [`Delta`] and makes one new version, which is durable before any server
+//! learns of it. Every part of the map carries the version that last changed it. So the changes since any older version can be
+//! computed from the map itself, without a history. A server applies a delta only if it continues the server's own map, and never
+//! goes back to an older one.
+//!
+//! A slot's *epoch* rises when its members change or its primary restarts. Its *term* is the epoch in which the present primary
+//! began. Within a term the primary does not have to reconcile again (R18, R19).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hashring::Ring;
+use serde::{Deserialize, Serialize};
+
+use crate::map::json_map;
+use crate::map::level::Level;
+use crate::map::listed::{Server, Slot, Standing};
+use crate::types::{Epoch, ServerId, SlotId, Version};
+
+/// How many servers the map keeps. Above that, it forgets absent and left servers that hold nothing, the longest gone first. A
+/// container that starts with an empty folder is a new server each time.
+pub(crate) const SERVER_COUNT_KEPT: usize = 2048;
+
+/// The servers, the ring, and the members of each slot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Map {
+    version: Version,
+    level: Level,
+    replica_count: usize,
+    servers: BTreeMap<ServerId, Server>,
+    ring: Ring,
+    ring_changed: Version,
+    slots: Vec<Slot>,
+    /// The members that the ring asks for, for each slot.
+    ideal: Vec<Vec<ServerId>>,
+}
+
+/// The changes from one version of the map to another.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Delta {
+    /// The oldest version that it fits.
+    pub from: Version,
+    /// The resulting version.
+    pub to: Version,
+    /// Servers that changed.
+    #[serde(with = "json_map::servers", default, skip_serializing_if = "Vec::is_empty")]
+    pub servers: Vec<(ServerId, Server)>,
+    /// The whole ring, if it changed, and the version that changed it last.
+    #[serde(with = "json_map::ring", default, skip_serializing_if = "Option::is_none")]
+    pub ring: Option<(Version, Ring)>,
+    /// Slots that changed.
+    #[serde(with = "json_map::slots", default, skip_serializing_if = "Vec::is_empty")]
+    pub slots: Vec<(SlotId, Slot)>,
+    /// The format level of the resulting version.
+    #[serde(default, skip_serializing_if = "Level::is_base")]
+    pub level: Level,
+}
+
+/// Why a change of the map is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeltaError {
+    /// It begins after the current version.
+    Gap {
+        /// The current version.
+        at: Version,
+    },
+    /// It names a slot that this cluster does not have, or a ring with another number of slots.
+    Shape,
+    /// Its versions and epochs are impossible.
+    Nonsense,
+}
+
+/// The highest version that is accepted: one decision in each microsecond for eight years.
+pub(crate) const VERSION_MAX: Version = Version(1 << 48);
+
+/// The highest epoch that is accepted, because a higher one does not fit into an lsn.
+const EPOCH_MAX: Epoch = Epoch(crate::types::Lsn::EPOCH_MAX);
+
+impl Delta {
+    /// Returns the versions of all changes in it.
+    fn changes(&self) -> impl Iterator<Item = Version> + '_ {
+        let servers = self.servers.iter().map(|(_, server)| server.changed);
+        let slots = self.slots.iter().map(|(_, slot)| slot.changed);
+        servers.chain(slots).chain(self.ring.iter().map(|(changed, _)| *changed))
+    }
+
+    /// Returns whether its versions are possible: everything in it was changed after `from`, and something at `to`.
+    fn is_possible(&self) -> bool {
+        let is_epoch =
+            |(_, slot): &(SlotId, Slot)| slot.term <= slot.epoch && slot.epoch <= EPOCH_MAX;
+        let is_after = |changed| self.from < changed && changed <= self.to;
+        self.to <= VERSION_MAX
+            && self.level <= Level::OWN
+            && self.changes().all(is_after)
+            && self.changes().max().is_none_or(|last| last == self.to)
+            && (self.from <= self.to && (self.from == self.to || self.changes().next().is_some()))
+            && self.slots.iter().all(is_epoch)
+    }
+
+    /// Adds a later change that continues this one. Any other is ignored.
+    pub(crate) fn join(&mut self, next: Self) {
+        if next.from > self.to || next.to <= self.to {
+            return;
+        }
+        // If a part is in both, the later one is newer.
+        let mut servers: BTreeMap<_, _> = std::mem::take(&mut self.servers).into_iter().collect();
+        servers.extend(next.servers);
+        let mut slots: BTreeMap<_, _> = std::mem::take(&mut self.slots).into_iter().collect();
+        slots.extend(next.slots);
+        *self = Self {
+            from: self.from.min(next.from),
+            to: next.to,
+            servers: servers.into_iter().collect(),
+            ring: next.ring.or(self.ring.take()),
+            slots: slots.into_iter().collect(),
+            level: self.level.max(next.level),
+        };
+    }
+}
+
+impl Map {
+    /// Returns the map of a cluster that has no servers yet.
+    #[must_use]
+    pub fn new(slot_count: u16, replica_count: usize) -> Self {
+        Self {
+            version: Version(0),
+            level: Level::BASE,
+            replica_count,
+            servers: BTreeMap::new(),
+            ring: Ring::new(slot_count),
+            ring_changed: Version(0),
+            slots: vec![Slot::default(); usize::from(slot_count)],
+            ideal: vec![Vec::new(); usize::from(slot_count)],
+        }
+    }
+
+    /// Returns its version.
+    #[must_use]
+    pub fn version(&self) -> Version {
+        self.version
+    }
+
+    /// Returns its format level, which never falls.
+    #[must_use]
+    pub fn level(&self) -> Level {
+        self.level
+    }
+
+    /// Returns whether all servers know transactions, and no older one is admitted (R48).
+    #[must_use]
+    pub fn has_transactions(&self) -> bool {
+        self.level >= Level::TRANSACTIONS
+    }
+
+    /// Returns whether all servers know databases, collections and pub/sub (R48).
+    #[must_use]
+    pub fn has_collections(&self) -> bool {
+        self.level >= Level::COLLECTIONS
+    }
+
+    /// Returns whether all servers know the mark of one that is stopping (R48).
+    pub(crate) fn has_stop_marks(&self) -> bool {
+        self.level >= Level::ZONES
+    }
+
+    /// Returns whether a server is marked as stopping.
+    #[must_use]
+    pub fn is_stopping(&self, server: ServerId) -> bool {
+        self.servers.get(&server).is_some_and(|server| server.is_stopping)
+    }
+
+    /// Returns how many members each slot should have.
+    #[must_use]
+    pub fn replica_count(&self) -> usize {
+        self.replica_count
+    }
+
+    /// Returns the servers, by id.
+    #[must_use]
+    pub fn servers(&self) -> &BTreeMap<ServerId, Server> {
+        &self.servers
+    }
+
+    /// Returns the ring.
+    #[must_use]
+    pub fn ring(&self) -> &Ring {
+        &self.ring
+    }
+
+    /// Returns a slot. One beyond the end of the map has no members.
+    #[must_use]
+    pub fn slot(&self, slot: SlotId) -> &Slot {
+        static NONE: Slot = Slot {
+            epoch: Epoch(0),
+            term: Epoch(0),
+            changed: Version(0),
+            primary: None,
+            backups: Vec::new(),
+            learner: None,
+            former: Vec::new(),
+        };
+        self.slots.get(usize::from(slot.index())).unwrap_or(&NONE)
+    }
+
+    /// Returns every slot with its members.
+    pub fn slots(&self) -> impl Iterator<Item = (SlotId, &Slot)> {
+        (0..).map_while(SlotId::new).zip(&self.slots)
+    }
+
+    /// Returns how many slots there are.
+    #[must_use]
+    pub fn slot_count(&self) -> u16 {
+        self.ring.slot_count()
+    }
+
+    /// Returns the members that the ring asks for, with the future primary first.
+    #[must_use]
+    pub fn ideal(&self, slot: SlotId) -> &[ServerId] {
+        self.ideal.get(usize::from(slot.index())).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns whether the slot has the primary and the members that the ring asks for.
+    #[must_use]
+    pub fn is_ideal(&self, slot: SlotId) -> bool {
+        let (actual, ideal) = (self.slot(slot), self.ideal(slot));
+        actual.learner.is_none()
+            && actual.primary_id() == ideal.first().copied()
+            && actual.members().count() == ideal.len()
+            && ideal.iter().all(|server| actual.is_member(*server))
+    }
+
+    /// Returns the changes since `from`, or the whole map if `from` is zero.
+    #[must_use]
+    pub fn since(&self, from: Version) -> Delta {
+        let servers = self.servers.iter().filter(|(_, server)| server.changed > from);
+        let slots = self.slots().filter(|(_, slot)| slot.changed > from);
+        Delta {
+            from: from.min(self.version),
+            to: self.version,
+            servers: servers.map(|(id, server)| (*id, server.clone())).collect(),
+            ring: (self.ring_changed > from).then(|| (self.ring_changed, self.ring.clone())),
+            slots: slots.map(|(id, slot)| (id, slot.clone())).collect(),
+            level: self.level,
+        }
+    }
+
+    /// Applies a change. One that leads to the current version or an older one has no effect.
+    ///
+    /// # Errors
+    /// `Gap` if the delta begins after this map's version; `Shape` and `Nonsense` as for [`check`](Self::check). Nothing is changed
+    /// then.
+    pub fn apply(&mut self, delta: &Delta) -> Result<(), DeltaError> {
+        if delta.to <= self.version {
+            return Ok(());
+        }
+        if delta.from > self.version {
+            return Err(DeltaError::Gap { at: self.version });
+        }
+        self.check(delta)?;
+        for (id, server) in &delta.servers {
+            self.servers.insert(*id, server.clone());
+        }
+        for (id, slot) in &delta.slots {
+            if let Some(held) = self.slots.get_mut(usize::from(id.index())) {
+                // A delta that begins earlier may contain slots that have not changed since. None is older than this map's.
+                *held = slot.clone();
+            }
+        }
+        if let Some((changed, ring)) = &delta.ring
+            && *changed > self.ring_changed
+        {
+            self.set_ring(*changed, ring);
+        }
+        self.version = delta.to;
+        self.level = self.level.max(delta.level);
+        self.forget_gone();
+        Ok(())
+    }
+
+    /// Forgets servers that are not needed, if there are too many. Servers that this version changed stay, because the changes to
+    /// this version must contain them.
+    fn forget_gone(&mut self) {
+        let surplus = self.servers.len().saturating_sub(SERVER_COUNT_KEPT);
+        if surplus == 0 {
+            return;
+        }
+        let named =
+            self.slots.iter().flat_map(|slot| slot.holders().chain(slot.former.iter().copied()));
+        let needed: BTreeSet<_> = named.chain(self.ring.servers()).collect();
+        let is_gone = |(id, server): &(&ServerId, &Server)| {
+            matches!(server.standing, Standing::Leaving | Standing::Away)
+                && server.changed < self.version
+                && !needed.contains(id)
+        };
+        let mut gone: Vec<_> =
+            self.servers.iter().filter(is_gone).map(|(id, server)| (server.changed, *id)).collect();
+        gone.sort_unstable();
+        for (_, id) in gone.into_iter().take(surplus) {
+            self.servers.remove(&id);
+        }
+    }
+
+    /// Checks whether a change can belong to this cluster, whatever version it begins with.
+    ///
+    /// # Errors
+    /// `Shape` if it does not fit this cluster; `Nonsense` if no map can contain it, or if it would lower a slot's epoch.
+    pub fn check(&self, delta: &Delta) -> Result<(), DeltaError> {
+        let is_known = |slot: SlotId| usize::from(slot.index()) < self.slots.len();
+        let is_cut_alike = |ring: &Ring| ring.slot_count() == self.slot_count();
+        if !delta.slots.iter().all(|(slot, _)| is_known(*slot))
+            || !delta.ring.as_ref().is_none_or(|(_, ring)| is_cut_alike(ring))
+        {
+            return Err(DeltaError::Shape);
+        }
+        let goes_back = |(id, slot): &(SlotId, Slot)| {
+            let here = self.slot(*id);
+            slot.changed > here.changed && slot.epoch < here.epoch
+        };
+        if !delta.is_possible() || delta.slots.iter().any(goes_back) {
+            return Err(DeltaError::Nonsense);
+        }
+        Ok(())
+    }
+
+    /// Applies a ring, and with it the members that it asks for.
+    fn set_ring(&mut self, changed: Version, ring: &Ring) {
+        self.ring = ring.clone();
+        self.ring_changed = changed;
+        self.ideal = (0..self.slot_count())
+            .map_while(SlotId::new)
+            .map(|slot| ring.ideal(slot, self.replica_count))
+            .collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Incarnation;
+
+    const A: ServerId = ServerId(0xa);
+    const B: ServerId = ServerId(0xb);
+    const SLOT_COUNT: u16 = 4;
+
+    fn slot(index: u16) -> SlotId {
+        SlotId::new(index).unwrap()
+    }
+
+    fn server(changed: Version) -> Server {
+        let standing = Standing::Serving;
+        Server {
+            address: "a:1".to_owned(),
+            zone: None,
+            incarnation: Incarnation(1),
+            life: 9,
+            standing,
+            is_stopping: false,
+            changed,
+        }
+    }
+
+    fn ring(owners: [ServerId; 4]) -> Ring {
+        Ring::from_tokens(SLOT_COUNT, (0..4).map(slot).zip(owners)).unwrap()
+    }
+
+    /// The decisions of a short history.
+    fn decisions() -> Vec<Delta> {
+        let held = |epoch, changed, primary| Slot {
+            epoch: Epoch(epoch),
+            changed: Version(changed),
+            primary: Some((primary, Incarnation(1))),
+            ..Slot::default()
+        };
+        let delta = |to: u64, servers, ring: Option<Ring>, slots| Delta {
+            from: Version(to - 1),
+            to: Version(to),
+            servers,
+            ring: ring.map(|ring| (Version(to), ring)),
+            slots,
+            level: if to < 4 { Level::BASE } else { Level::OWN },
+        };
+        let all = (0..4).map(|index| (slot(index), held(1, 1, A))).collect();
+        vec![
+            delta(1, vec![(A, server(Version(1)))], Some(ring([A, A, A, A])), all),
+            delta(2, vec![], None, vec![(slot(1), held(2, 2, A))]),
+            delta(3, vec![(B, server(Version(3)))], Some(ring([A, A, B, B])), vec![]),
+            delta(4, vec![], None, vec![(slot(1), held(3, 4, B)), (slot(3), held(2, 4, A))]),
+            delta(5, vec![(B, server(Version(5)))], None, vec![]),
+        ]
+    }
+
+    /// The map at each version.
+    fn maps() -> Vec<Map> {
+        let mut maps = vec![Map::new(SLOT_COUNT, 2)];
+        for delta in decisions() {
+            let mut map = maps[maps.len() - 1].clone();
+            map.apply(&delta).unwrap();
+            maps.push(map);
+        }
+        maps
+    }
+
+    #[test]
+    fn a_delta_from_any_version_leads_every_map_that_is_not_older_to_the_same() {
+        let maps = maps();
+        for (from, _) in maps.iter().enumerate() {
+            for (to, target) in maps.iter().enumerate().skip(from) {
+                let delta = target.since(Version(from as u64));
+                assert_eq!((delta.from, delta.to), (Version(from as u64), Version(to as u64)));
+                for (held, map) in maps.iter().enumerate() {
+                    let mut map = map.clone();
+                    let taken = map.apply(&delta);
+                    let expected = if held >= to { &maps[held] } else { target };
+                    if held >= from || to <= held {
+                        assert_eq!((taken, &map), (Ok(()), expected), "{from}..{to} on {held}");
+                    } else {
+                        let gap = DeltaError::Gap { at: Version(held as u64) };
+                        assert_eq!((taken, &map), (Err(gap), &maps[held]));
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn servers_that_are_gone_are_forgotten_when_there_are_too_many_the_oldest_first() {
+        let mut map = maps().pop().unwrap();
+        let first = map.version().0 + 1;
+        let gone = |to: u64| Server { standing: Standing::Leaving, ..server(Version(to)) };
+        let last = first + SERVER_COUNT_KEPT as u64;
+        for to in first..last {
+            let servers = vec![(ServerId(1000 + u128::from(to)), gone(to))];
+            let (from, to) = (Version(to - 1), Version(to));
+            map.apply(&Delta { from, to, servers, ..Delta::default() }).unwrap();
+        }
+        assert_eq!(map.servers().len(), SERVER_COUNT_KEPT);
+        let is_known = |to: u64| map.servers().contains_key(&ServerId(1000 + u128::from(to)));
+        assert!(
+            map.servers().contains_key(&A) && map.servers().contains_key(&B),
+            "they hold slots"
+        );
+        assert!(!is_known(first) && !is_known(first + 1) && is_known(first + 2));
+        let mut far = Map::new(SLOT_COUNT, 2);
+        far.apply(&map.since(Version(0))).unwrap();
+        assert_eq!(far, map);
+    }
+
+    #[test]
+    fn a_delta_carries_what_changed_and_nothing_else() {
+        let maps = maps();
+        let since = |from| {
+            let delta = maps[5].since(Version(from));
+            let slots: Vec<_> = delta.slots.iter().map(|(id, _)| id.index()).collect();
+            (delta.servers.len(), delta.ring.map(|(changed, _)| changed.0), slots)
+        };
+        assert_eq!(since(0), (2, Some(3), vec![0, 1, 2, 3]));
+        assert_eq!(since(1), (1, Some(3), vec![1, 3]));
+        assert_eq!(since(2), (1, Some(3), vec![1, 3]));
+        assert_eq!(since(3), (1, None, vec![1, 3]));
+        assert_eq!(since(4), (1, None, vec![]));
+        assert_eq!(since(5), (0, None, vec![]));
+        assert_eq!(maps[3].since(Version(9)).from, Version(3), "no delta leads back");
+    }
+
+    #[test]
+    fn deltas_that_follow_each_other_are_one() {
+        let maps = maps();
+        for from in 0..4 {
+            for (middle, begin) in [(3, 2), (3, 3), (3, 0), (4, 1)] {
+                let mut joined = maps[middle].since(Version(from));
+                joined.join(maps[5].since(Version(begin)));
+                assert_eq!(joined.from, Version(from.min(begin).min(middle as u64)));
+                let mut map = maps[usize::try_from(joined.from.0).unwrap()].clone();
+                map.apply(&joined).unwrap();
+                assert_eq!(map, maps[5], "{from}..{middle} and {begin}..5");
+            }
+        }
+        let first = maps[2].since(Version(1));
+        for other in [maps[4].since(Version(3)), maps[2].since(Version(0))] {
+            let mut joined = first.clone();
+            joined.join(other);
+            assert_eq!(joined, first, "a gap, or nothing new");
+        }
+    }
+
+    #[test]
+    fn what_no_map_can_have_said_is_refused_and_changes_nothing() {
+        let maps = maps();
+        let good = maps[5].since(Version(3));
+        assert_eq!(maps[3].check(&good), Ok(()));
+        let changed = |slot: &Slot| Slot { changed: Version(5), ..slot.clone() };
+        let (id, held) = good.slots[0].clone();
+        let far = Version(VERSION_MAX.0 + 1);
+        for bad in [
+            Delta { to: Version(6), ..good.clone() },
+            Delta { level: Level(Level::OWN.0 + 1), ..good.clone() },
+            Delta { to: Version(4), ..good.clone() },
+            Delta { from: Version(5), ..good.clone() },
+            Delta { from: Version(4), to: Version(6), ..Delta::default() },
+            Delta {
+                slots: vec![(id, Slot { changed: Version(3), ..held.clone() })],
+                ..good.clone()
+            },
+            Delta { slots: vec![(id, Slot { epoch: Epoch(1), ..changed(&held) })], ..good.clone() },
+            Delta { slots: vec![(id, Slot { term: Epoch(9), ..changed(&held) })], ..good.clone() },
+            Delta {
+                slots: vec![(id, Slot { epoch: Epoch(EPOCH_MAX.0 + 1), ..changed(&held) })],
+                ..good.clone()
+            },
+            Delta {
+                to: far,
+                slots: vec![(id, Slot { changed: far, ..held.clone() })],
+                ..good.clone()
+            },
+        ] {
+            assert_eq!(maps[3].check(&bad), Err(DeltaError::Nonsense), "{bad:?}");
+            let mut map = maps[3].clone();
+            assert!(map.apply(&bad).is_err());
+            assert_eq!(map, maps[3]);
+        }
+    }
+
+    #[test]
+    fn what_does_not_fit_the_cluster_s_slots_is_refused_and_changes_nothing() {
+        let before = maps()[1].clone();
+        let fits = decisions()[1].clone();
+        let beyond = Delta { slots: vec![(slot(4), Slot::default())], ..fits.clone() };
+        let cut = Delta { ring: Some((Version(2), Ring::new(8))), ..fits };
+        for delta in [beyond, cut] {
+            let mut map = before.clone();
+            assert_eq!(map.apply(&delta), Err(DeltaError::Shape));
+            assert_eq!(map, before);
+        }
+    }
+
+    #[test]
+    fn a_slot_is_ideal_when_its_members_and_its_primary_are_the_ring_s() {
+        let maps = maps();
+        assert_eq!(maps[3].ideal(slot(1)), [A, B]);
+        assert_eq!(maps[3].ideal(slot(2)), [B, A]);
+        let with = |primary, backups: &[ServerId], learner: Option<ServerId>| {
+            let life = |id| (id, Incarnation(1));
+            let slot_two = Slot {
+                epoch: Epoch(2),
+                changed: Version(6),
+                primary: Some(life(primary)),
+                backups: backups.to_vec(),
+                learner: learner.map(life),
+                ..Slot::default()
+            };
+            let slots = vec![(slot(2), slot_two)];
+            let (from, to) = (Version(5), Version(6));
+            let mut map = maps[5].clone();
+            map.apply(&Delta { from, to, slots, ..Delta::default() }).unwrap();
+            map.is_ideal(slot(2))
+        };
+        assert!(with(B, &[A], None));
+        assert!(!with(A, &[B], None), "another primary");
+        assert!(!with(B, &[], None), "one too few");
+        assert!(!with(B, &[], Some(A)), "a learner is no member");
+        assert!(!with(B, &[A, ServerId(0xc)], None), "one too many");
+    }
+
+    #[test]
+    fn a_slot_beyond_the_map_has_nobody() {
+        let map = &maps()[1];
+        assert_eq!(map.slot(slot(4)), &Slot::default());
+        assert!(map.ideal(slot(4)).is_empty());
+        assert_eq!(map.slots().count(), 4);
+    }
+}

@@ -1,0 +1,145 @@
+//! Reports the stored bytes and operations of each slot of which this server is primary. The report travels in requests to the
+//! coordinator that are sent anyway.
+//!
+//! At most once a second, a request carries reports. It contains all slots that were never reported, because the coordinator moves
+//! only a few slots of unknown size at a time, and up to [`CHANGED_COUNT_MAX`] slots whose load changed. The rest follow in the
+//! next request. A few unchanged slots are repeated in turn, so that a lost or late request does no lasting harm. On a new
+//! connection everything is reported again, because the coordinator may have restarted.
+//!
+//! Operations are those that this server handled as the slot's primary in about the last minute. The count loses a sixtieth of
+//! itself each second. Reads on backups are not counted. Every member gets a similar part of a slot's reads, so slots can still be
+//! compared.
+//!
+//! | property | value |
+//! |---|---|
+//! | time to report all 1,365 slots of one of three servers | 1 s |
+//! | time to report all of them again when all have changed | 6 s |
+//! | greatest error of reported bytes | 1/32, and what arrived since |
+//! | greatest error of reported operations | 1/4, or one a second |
+//! | traffic when nothing changes, in bytes a second | about 170 |
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::types::{SlotId, SlotLoad, Time, millis};
+
+/// The shortest time between two reports.
+const TELL_EVERY: Duration = Duration::from_secs(1);
+/// The most changed slots in one request: about 4 KB of text, so that a busy server's requests stay short.
+const CHANGED_COUNT_MAX: usize = 256;
+/// How many unchanged slots one request repeats.
+const AGAIN_COUNT: usize = 8;
+/// Stored bytes are reported again when they have changed by one part in this many.
+const LEN_CHANGE_PART: u64 = 32;
+/// The same for operations. They change all the time, and only slots that stand out matter.
+const RATE_CHANGE_PART: u64 = 4;
+/// A smaller change of the operations a minute is not reported. This is one a second.
+const RATE_CHANGE_MIN: u64 = 60;
+/// How long an operation counts.
+const RATE_SPAN: Duration = Duration::from_secs(60);
+/// Each operation is counted in this many parts, so that the decay is not lost to rounding.
+pub(in crate::server) const RATE_PARTS: u64 = 1000;
+
+#[derive(Debug, Default)]
+pub(in crate::server) struct Loads {
+    pub(in crate::server) reported: BTreeMap<SlotId, SlotLoad>,
+    pub(in crate::server) reported_at: Option<Time>,
+    /// Where the next search through the slots begins, so that each gets its turn.
+    pub(in crate::server) from: Option<SlotId>,
+    pub(in crate::server) rates: BTreeMap<SlotId, Rate>,
+}
+
+/// How often a slot is used.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::server) struct Rate {
+    /// The operations counted so far.
+    pub(in crate::server) count: u64,
+    /// The decayed count, in parts of an operation.
+    pub(in crate::server) parts: u64,
+}
+
+impl Loads {
+    /// Makes the next reports cover all slots.
+    pub(in crate::server) fn forget(&mut self) {
+        self.reported.clear();
+        (self.reported_at, self.from) = (None, None);
+    }
+
+    /// Returns the loads to report now. `all` has the current loads, sorted by slot.
+    pub(in crate::server) fn next_report(
+        &mut self,
+        all: &[(SlotId, SlotLoad)],
+    ) -> Vec<(SlotId, SlotLoad)> {
+        self.reported.retain(|id, _| all.binary_search_by_key(id, |(id, _)| *id).is_ok());
+        let first = all.partition_point(|(id, _)| Some(*id) < self.from);
+        let (mut news, mut changed, mut again) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut left_over, mut next) = (None, None);
+        for (id, load) in all.iter().copied().cycle().skip(first).take(all.len()) {
+            let Some(reported) = self.reported.get(&id) else {
+                news.push((id, load));
+                continue;
+            };
+            let is_changed = has_changed(*reported, load);
+            if is_changed && changed.len() < CHANGED_COUNT_MAX {
+                changed.push((id, load));
+            } else if is_changed {
+                left_over.get_or_insert(id);
+            } else if again.len() < AGAIN_COUNT {
+                again.push((id, load));
+            } else {
+                next.get_or_insert(id);
+            }
+        }
+        self.from = left_over.or(next);
+        news.extend(changed.into_iter().chain(again));
+        self.reported.extend(news.iter().copied());
+        news
+    }
+
+    pub(in crate::server) fn is_due(&self, now: Time) -> bool {
+        self.reported_at.is_none_or(|at| now.since(at) >= TELL_EVERY)
+    }
+}
+
+impl Rate {
+    /// Records the operations counted so far, `span` after the last call.
+    pub(in crate::server) fn note(&mut self, count: u64, span: Duration) {
+        let (left, all) = (millis(RATE_SPAN.saturating_sub(span)), millis(RATE_SPAN));
+        let more = count.saturating_sub(self.count).saturating_mul(RATE_PARTS);
+        self.parts = (self.parts / all * left + self.parts % all * left / all).saturating_add(more);
+        self.count = count;
+    }
+}
+
+fn has_changed(reported: SlotLoad, now: SlotLoad) -> bool {
+    let lens = reported.stored_len.abs_diff(now.stored_len);
+    let rates = reported.op_rate.abs_diff(now.op_rate);
+    lens.saturating_mul(LEN_CHANGE_PART) > reported.stored_len
+        || rates >= RATE_CHANGE_MIN && rates.saturating_mul(RATE_CHANGE_PART) > reported.op_rate
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn all(stored_len: u64) -> Vec<(SlotId, SlotLoad)> {
+        SlotId::all().map(|id| (id, SlotLoad::of_len(stored_len))).collect()
+    }
+
+    #[test]
+    fn what_was_never_told_is_told_at_once_and_what_changed_in_turn() {
+        let mut loads = Loads::default();
+        assert_eq!(
+            loads.next_report(&all(0)),
+            all(0),
+            "a move of slots of unknown size takes long"
+        );
+        assert_eq!(loads.next_report(&all(0)).len(), AGAIN_COUNT);
+        let rounds = all(7).len().div_ceil(CHANGED_COUNT_MAX);
+        for _ in 0..rounds {
+            let reported = loads.next_report(&all(7));
+            assert!(reported.len() <= CHANGED_COUNT_MAX + AGAIN_COUNT);
+        }
+        assert_eq!(loads.reported, all(7).into_iter().collect());
+    }
+}

@@ -1,0 +1,225 @@
+//! How a server stops without harm to the others (R58).
+//!
+//! ```text
+//!  Running ─ Event::Stop ─▶ HandingOver ─ Action::Stop ─▶ Draining ─ Event::Drained ─▶ Lingering ─▶ Stopped
+//!     └──────── it has left the ring: Action::Stop ─────────▲
+//! ```
+//!
+//! | phase | the server | until |
+//! |---|---|---|
+//! | handing over | has the map mark it as stopping, and gives up its roles | no role is left that another server can take, or nothing moves |
+//! | draining | answers what its clients have sent, with the help of its peers | the host says that they are gone |
+//! | lingering | still acknowledges writes, because its peers may be draining too | no more come |
+//!
+//! Roles go by the ordinary moves. A stopping primary hands its slot to a replica (R23), and a
+//! primary removes a stopping replica once that has stopped reading (R21). In all these phases the
+//! server accuses nobody: it would end with the only complete copy.
+
+use std::time::Duration;
+
+use crate::event::{Action, StopReason};
+use crate::map::listed::Slot;
+use crate::rules::progress;
+use crate::server::server_machine::{Context, Server};
+use crate::storage_types::Position;
+use crate::types::{ServerId, SlotId, Time};
+
+/// How long the hand-over may stand still: longer than an election, because the ECS's leader may be
+/// stopping with the same machine. Slow disks get longer.
+const STANDSTILL_MAX: Duration = Duration::from_secs(2);
+
+/// The longest hand-over. With the drain it ends well within the 90 s that systemd waits.
+const HAND_OVER_MAX: Duration = Duration::from_secs(30);
+
+/// How long a server that is still a member must have had no write before it ends.
+const QUIET_MIN: Duration = Duration::from_millis(250);
+
+/// How long it waits for that. Peers that do not stop go on writing.
+const LINGER_MAX: Duration = Duration::from_millis(1500);
+
+/// How far a server is with its stop.
+#[derive(Debug, Default)]
+pub(in crate::server) struct Stopping(Phase);
+
+#[derive(Clone, Copy, Debug, Default)]
+enum Phase {
+    #[default]
+    Running,
+    /// With the number of moves that remain.
+    HandingOver(Watch<usize>),
+    Draining,
+    /// With the end of the log.
+    Lingering(Watch<Position>),
+    Stopped,
+}
+
+/// A value that a phase watches, and when it last changed.
+#[derive(Clone, Copy, Debug)]
+struct Watch<T> {
+    begun_at: Time,
+    value: T,
+    changed_at: Time,
+}
+
+impl<T: PartialEq> Watch<T> {
+    fn begin(value: T, now: Time) -> Self {
+        Self { begun_at: now, value, changed_at: now }
+    }
+
+    fn note(&mut self, value: T, now: Time) {
+        if value != self.value {
+            self.value = value;
+            self.changed_at = now;
+        }
+    }
+}
+
+impl Server {
+    /// Returns whether its stop has begun, so that clients should use other servers.
+    #[must_use]
+    pub fn is_stopping(&self) -> bool {
+        !matches!(self.stopping.0, Phase::Running)
+    }
+
+    /// Returns whether it takes no more events, so that the host may close its connections.
+    #[must_use]
+    pub fn has_stopped(&self) -> bool {
+        matches!(self.stopping.0, Phase::Stopped)
+    }
+
+    pub(in crate::server) fn begin_stop(&mut self, now: Time) {
+        if !self.is_stopping() {
+            self.stopping.0 = Phase::HandingOver(Watch::begin(0, now));
+        }
+    }
+
+    /// Asks the host to drain its clients, unless it was asked before.
+    pub(in crate::server) fn begin_drain(&mut self, reason: StopReason, cx: &mut Context<'_>) {
+        if let Phase::Running | Phase::HandingOver(_) = self.stopping.0 {
+            self.stopping.0 = Phase::Draining;
+            cx.actions.push(Action::Stop(reason));
+        }
+    }
+
+    pub(in crate::server) fn handle_drained(&mut self, cx: &mut Context<'_>) {
+        let me = self.me();
+        let is_needed = |slot: &Slot| slot.is_member(me) && !slot.backups.is_empty();
+        // Without a hand-over it is still a primary, and clients wait for its replacement.
+        let may_linger = self.can_hand_over() && matches!(self.stopping.0, Phase::Draining);
+        if may_linger && self.map.slots().any(|(_, slot)| is_needed(slot)) {
+            self.stopping.0 = Phase::Lingering(Watch::begin(cx.storage.appended(), cx.now));
+        } else {
+            self.halt(cx);
+        }
+    }
+
+    /// Ends the present phase, if it is done or its time is over.
+    pub(in crate::server) fn continue_stop(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now;
+        match self.stopping.0 {
+            Phase::Running | Phase::Draining | Phase::Stopped => {}
+            Phase::HandingOver(mut moves) => {
+                moves.note(self.remaining_move_count(), now);
+                self.stopping.0 = Phase::HandingOver(moves);
+                let is_late = now.since(moves.changed_at) >= self.with_slow_syncs(STANDSTILL_MAX)
+                    || now.since(moves.begun_at) >= HAND_OVER_MAX;
+                // Without the mark it could be given new roles.
+                let awaits_mark = self.lacks_stop_mark() && self.ecs.is_ready();
+                let is_done = moves.value == 0 && !awaits_mark;
+                if is_done || is_late && !mutant!("a stop that waits for the ECS") {
+                    self.begin_drain(StopReason::Asked, cx);
+                }
+            }
+            Phase::Lingering(mut log) => {
+                log.note(cx.storage.appended(), now);
+                self.stopping.0 = Phase::Lingering(log);
+                if now.since(log.changed_at) >= self.with_slow_syncs(QUIET_MIN)
+                    || now.since(log.begun_at) >= LINGER_MAX
+                {
+                    self.halt(cx);
+                }
+            }
+        }
+    }
+
+    /// Answers all operations that wait, and takes no more events.
+    pub(in crate::server) fn halt(&mut self, cx: &mut Context<'_>) {
+        for index in 0..self.replicas.len() {
+            self.drop_waiters(index, cx);
+        }
+        self.refuse_deferred(cx);
+        while let Some(slot) = self.locks.keys().next().copied() {
+            self.drop_locks(slot, cx);
+        }
+        self.permits.withdraw_all();
+        self.stopping.0 = Phase::Stopped;
+    }
+
+    /// Returns a time limit, extended for the slowest disk of this server and its peers (R28).
+    fn with_slow_syncs(&self, limit: Duration) -> Duration {
+        let peers = self.wanted.iter().filter_map(|id| self.peers.get(id));
+        let limits = peers.map(|peer| progress::answer_max(limit, peer.health.syncs()));
+        limits.fold(progress::answer_max(limit, self.syncs), Ord::max)
+    }
+
+    /// Returns whether this server is registered with a cluster that knows the mark (R48).
+    fn can_hand_over(&self) -> bool {
+        self.map.has_stop_marks() && self.ecs.incarnation.is_some() && !self.config.is_standalone
+    }
+
+    /// Returns whether the ECS has yet to mark this server as stopping.
+    pub(in crate::server) fn lacks_stop_mark(&self) -> bool {
+        self.is_stopping() && self.can_hand_over() && !self.map.is_stopping(self.me())
+    }
+
+    /// Returns how many hand-overs and removals this server still waits for.
+    fn remaining_move_count(&self) -> usize {
+        if !self.can_hand_over() || mutant!("a stop without a hand-over") {
+            return 0;
+        }
+        let me = self.me();
+        let mut count = 0;
+        for (_, slot) in self.map.slots().filter(|(_, slot)| slot.is_member(me)) {
+            if slot.members().any(|id| id != me && !self.map.is_stopping(id)) {
+                count += usize::from(slot.primary_id() == Some(me));
+                count += usize::from(self.can_spare_member(slot));
+            }
+        }
+        count
+    }
+
+    fn can_spare_member(&self, slot: &Slot) -> bool {
+        slot.members().count() > self.ecs.min_copies || mutant!("a stop below --min-copies")
+    }
+
+    /// As the primary of a slot with a stopping member, takes the next step to relieve that member.
+    /// Returns whether the slot's other moves must wait.
+    pub(in crate::server) fn relieve_stopping_member(
+        &mut self,
+        slot: SlotId,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        if self.map.is_stopping(self.me()) {
+            if let Some(successor) = self.successor(slot, cx.now) {
+                self.hand_over(slot, successor, cx);
+            }
+            return true;
+        }
+        let listed = self.map.slot(slot);
+        let stopping = listed.backups.iter().copied().find(|id| self.map.is_stopping(*id));
+        if stopping.is_some() && self.can_spare_member(listed) {
+            self.remove_replica(slot, stopping, cx);
+            return true;
+        }
+        // A learner that joins may bring the copy that lets the member go.
+        stopping.is_some() && listed.learner.is_none()
+    }
+
+    /// Returns the replica that takes a slot over: the first on the ring that runs and is heard.
+    fn successor(&self, slot: SlotId, now: Time) -> Option<ServerId> {
+        let replicas = &self.map.slot(slot).backups;
+        let on_ring = self.map.ideal(slot).iter().filter(|id| replicas.contains(id));
+        let mut candidates = on_ring.chain(replicas).copied();
+        candidates.find(|id| !self.map.is_stopping(*id) && !self.is_missed(*id, now))
+    }
+}

@@ -1,0 +1,99 @@
+//! Decides when tombstones (R5) and remembered requests (R24) may be forgotten: when they are below the slot's *floor*.
+//!
+//! The slot's primary raises both floors with time and sends them with the commit point, so all members forget the same. When an age
+//! begins, the primary notes the commit point. When the age has passed, that becomes the floor. So a tombstone is kept for one to two
+//! ages, and so is the last request of a silent client.
+//!
+//! ```text
+//! age begins: next = commit          age has passed: floor = next, next = commit
+//! ───────────┬───────────────────────────────┬──────────────────▶ time
+//! ```
+//!
+//! Tombstones are kept for servers that come back. If the copy of such a server is older than the floor, it gets a whole new one
+//! (see `catch_up`). A longer age avoids some of these copies. For the same reason the tombstone floor does not rise while a copy
+//! of the slot is missing, for [`WAITS_MAX`] ages at most.
+//!
+//! A floor applies at once on the primary, and on the followers with the next commit point. A crash may undo it, together with
+//! everything that was forgotten because of it. Then it rises again with the next age.
+
+use crate::map::listed::Standing;
+use crate::server::replica::Phase;
+use crate::server::server_machine::{Context, Server};
+use crate::types::Lsn;
+
+/// How many ages a tombstone floor waits for a missing copy.
+const WAITS_MAX: u32 = 10;
+
+impl Server {
+    pub(in crate::server) fn raise_floors(&mut self, cx: &mut Context<'_>) {
+        self.age_tombstones(cx);
+        self.age_requests(cx);
+    }
+
+    /// Raises the tombstone floors to the commit points of an age ago.
+    fn age_tombstones(&mut self, cx: &mut Context<'_>) {
+        if cx.now.since(self.floors_at) < self.config.tombstone_age {
+            return;
+        }
+        self.floors_at = cx.now;
+        // An absent server may come back, and one that has left does not.
+        let may_hold = |server: &&crate::map::listed::Server| {
+            matches!(server.standing, Standing::Serving | Standing::Away)
+        };
+        let holder_count = self.map.servers().values().filter(may_hold).count();
+        let copy_count = holder_count.min(self.map.replica_count());
+        let mut risen = Vec::new();
+        for replica in &mut self.replicas {
+            let (slot, commit) = (replica.slot, replica.commit);
+            let Some(primary) = replica.primary_mut() else { continue };
+            // The floor does not rise while a learner copies the slot, because it decided where the copy begins (R5).
+            let has_learner = primary.followers.values().any(|follower| follower.is_learner);
+            if primary.phase == Phase::Reconciling || has_learner {
+                continue;
+            }
+            let is_missing = 1 + primary.followers.keys().count() < copy_count;
+            primary.floor_waits = if is_missing { primary.floor_waits + 1 } else { 0 };
+            if (1..=WAITS_MAX).contains(&primary.floor_waits) {
+                continue;
+            }
+            // The floor is never above the commit point, because a learner with a complete copy has stored nothing more. Otherwise
+            // it would have to start a new copy when its connection breaks, although it may be a member by then. So one tombstone
+            // of each slot can remain.
+            let floor = std::mem::replace(&mut primary.next_floor, commit);
+            if floor > cx.storage.tombstone_floor(slot) {
+                risen.push((slot, floor));
+                primary.resend_commit_points();
+                self.unsent_commits.insert(slot);
+            }
+        }
+        if !risen.is_empty() {
+            cx.storage.raise_tombstone_floors(&risen);
+        }
+    }
+
+    /// Raises the request floors to the commit points of an age ago.
+    fn age_requests(&mut self, cx: &mut Context<'_>) {
+        if cx.now.since(self.request_floors_at) < self.config.request_age {
+            return;
+        }
+        self.request_floors_at = cx.now;
+        let mut risen = Vec::new();
+        for replica in &mut self.replicas {
+            let (slot, commit) = (replica.slot, replica.commit);
+            let Some(primary) = replica.primary_mut() else { continue };
+            if primary.phase == Phase::Reconciling {
+                continue;
+            }
+            let floor = std::mem::replace(&mut primary.next_request_floor, Lsn(commit.0 + 1));
+            if floor > Lsn(0) {
+                risen.push((slot, floor));
+                primary.resend_commit_points();
+                self.unsent_commits.insert(slot);
+                replica.request_floor = replica.request_floor.max(floor);
+            }
+        }
+        if !risen.is_empty() {
+            cx.storage.raise_request_floors(&risen);
+        }
+    }
+}

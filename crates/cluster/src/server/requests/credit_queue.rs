@@ -1,0 +1,147 @@
+//! Writes that wait for credit, and operations that wait for a locked key, in the order of their arrival.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::event::{Ask, OpId};
+use crate::server::requests::wait_queue::Operation;
+use crate::server::txn::locks::Awaited;
+use crate::types::{SlotId, Time};
+
+/// The most writes that may wait: a full batch from each of 512 clients.
+const COUNT_MAX: usize = 65_536;
+/// The most bytes of their keys and values: twice what the input buffers hold by default.
+const LEN_MAX: usize = 512 << 20;
+
+/// A write that has not begun.
+#[derive(Debug)]
+pub(in crate::server) struct Waiting {
+    pub(in crate::server) slot: SlotId,
+    pub(in crate::server) asked: Operation,
+    pub(in crate::server) since: Time,
+    /// The connection that has sent it, if that is known.
+    pub(in crate::server) sender: Option<u64>,
+    /// Whether it is a script or a transaction, which may use any keys of its slot.
+    pub(in crate::server) is_script: bool,
+    /// The locked key that it has met.
+    pub(in crate::server) awaited: Option<Awaited>,
+}
+
+/// The waiting writes.
+#[derive(Debug, Default)]
+pub(in crate::server) struct CreditQueue {
+    writes: VecDeque<Waiting>,
+    counts: BTreeMap<SlotId, usize>,
+    len: usize,
+    /// The connection whose operations arrive now, if the host says.
+    pub(in crate::server) sender: Option<u64>,
+}
+
+impl Waiting {
+    pub(in crate::server) fn new(slot: SlotId, asked: Operation, since: Time) -> Self {
+        let is_script = match &asked.ask {
+            Ask::Update { update, .. } => update.0.is_script(),
+            Ask::Get | Ask::Put { .. } | Ask::Delete { .. } | Ask::Step(_) => false,
+        };
+        Self { slot, asked, since, sender: None, is_script, awaited: None }
+    }
+
+    /// Returns whether it is a step of a transaction. Steps and other operations pass each other,
+    /// because a step may end the lock that the others wait for.
+    pub(in crate::server) fn is_step(&self) -> bool {
+        matches!(self.asked.ask, Ask::Step(_))
+    }
+
+    /// Returns whether it may append records, and so needs credit.
+    pub(in crate::server) fn is_write(&self) -> bool {
+        match &self.asked.ask {
+            Ask::Get => false,
+            Ask::Step(step) => step.is_write(),
+            Ask::Put { .. } | Ask::Delete { .. } | Ask::Update { .. } => true,
+        }
+    }
+
+    /// Returns whether the order of two writes matters: for a key, or for a client's request ids.
+    fn is_related(&self, other: &Self) -> bool {
+        let client = |write: &Self| write.asked.request().map(|(client, _)| client);
+        self.slot == other.slot
+            && !self.is_step()
+            && (self.is_script
+                || other.is_script
+                || self.asked.key == other.asked.key
+                || client(self).is_some() && client(self) == client(other))
+    }
+}
+
+impl CreditQueue {
+    pub(in crate::server) fn count(&self) -> usize {
+        self.writes.len()
+    }
+
+    pub(in crate::server) fn get(&self, index: usize) -> Option<&Waiting> {
+        self.writes.get(index)
+    }
+
+    /// Returns whether one of the first `count` writes must begin before `write`.
+    pub(in crate::server) fn precedes(&self, write: &Waiting, count: usize) -> bool {
+        self.counts.contains_key(&write.slot)
+            && self.writes.iter().take(count).any(|earlier| earlier.is_related(write))
+    }
+
+    /// Returns whether one of the first `count` writes may have come from the connection of `write`.
+    pub(in crate::server) fn has_same_sender(&self, write: &Waiting, count: usize) -> bool {
+        let may_be_same =
+            |earlier: &Waiting| earlier.sender.zip(write.sender).is_none_or(|(a, b)| a == b);
+        self.writes.iter().take(count).any(|earlier| !earlier.is_step() && may_be_same(earlier))
+    }
+
+    /// Adds a write at a position.
+    ///
+    /// # Errors
+    /// Its operation, if there is no room.
+    pub(in crate::server) fn insert(&mut self, index: usize, write: Waiting) -> Result<(), OpId> {
+        let len = self.len.saturating_add(write.asked.byte_len());
+        if self.count() >= COUNT_MAX || len > LEN_MAX {
+            return Err(write.asked.op);
+        }
+        self.len = len;
+        *self.counts.entry(write.slot).or_default() += 1;
+        self.writes.insert(index, write);
+        Ok(())
+    }
+
+    pub(in crate::server) fn remove(&mut self, index: usize) -> Option<Waiting> {
+        let write = self.writes.remove(index)?;
+        self.len -= write.asked.byte_len();
+        match self.counts.get_mut(&write.slot) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(self.counts.remove(&write.slot)),
+        }
+        if self.writes.is_empty() {
+            self.writes.shrink_to_fit();
+        }
+        Some(write)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::Bytes;
+
+    fn put(value: &Bytes) -> Waiting {
+        let value = Bytes::clone(value);
+        let ask = Ask::Put { value, expires_at_ms: None, condition: None, request: None };
+        Waiting::new(SlotId::FIRST, Operation { op: OpId(1), key: Bytes::from([]), ask }, Time(0))
+    }
+
+    #[test]
+    fn writes_wait_up_to_their_count_and_their_bytes_and_not_one_past() {
+        for (len, count) in [(1, COUNT_MAX), (LEN_MAX / 512, 512)] {
+            let (mut queue, value) = (CreditQueue::default(), Bytes::from(vec![0; len]));
+            (0..count).for_each(|_| queue.insert(0, put(&value)).unwrap());
+            assert_eq!(queue.insert(0, put(&Bytes::from([0]))), Err(OpId(1)));
+            assert!(queue.remove(0).is_some());
+            assert_eq!(queue.insert(0, put(&value)), Ok(()));
+        }
+    }
+}

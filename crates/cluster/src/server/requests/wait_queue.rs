@@ -1,0 +1,227 @@
+//! Clients' operations that wait for their slot, and how long they have waited.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use crate::event::{Ask, OpId};
+use crate::types::{Bytes, SlotId, Time};
+use crate::write::Write;
+
+/// How long an operation may wait. This is shorter than the time after which clients look for another server.
+pub(in crate::server) const DEFER_MAX: Duration = Duration::from_millis(150);
+/// The most operations that may wait in one queue.
+const COUNT_MAX: usize = 4096;
+/// The most bytes of their keys and values: one value of the greatest length, and some more.
+const LEN_MAX: usize = 32 << 20;
+
+/// A client's operation that has not begun.
+#[derive(Debug)]
+pub(in crate::server) struct Operation {
+    pub(in crate::server) op: OpId,
+    pub(in crate::server) key: Bytes,
+    pub(in crate::server) ask: Ask,
+}
+
+/// Waiting reads, or waiting writes, by slot and in the order of their arrival.
+#[derive(Debug, Default)]
+pub(in crate::server) struct WaitQueue {
+    pub(in crate::server) slots: BTreeMap<SlotId, VecDeque<(Time, Operation)>>,
+    /// Slots whose first operation waits for the leases of a read.
+    pub(in crate::server) unleased: BTreeSet<SlotId>,
+    pub(in crate::server) count: usize,
+    pub(in crate::server) len: usize,
+    pub(in crate::server) waited: WaitTimes,
+}
+
+/// How long reads, or writes, have waited for their slots since the start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Waits {
+    /// Operations that waited.
+    pub count: u64,
+    /// The time that all of them waited together.
+    pub total: Duration,
+    /// The longest time.
+    pub longest: Duration,
+    /// The time that half of them did not exceed, rounded up to a millisecond.
+    pub median: Duration,
+    /// The same for 99 %.
+    pub p99: Duration,
+}
+
+/// Statistics of the waits that are over.
+#[derive(Debug, Default)]
+pub(in crate::server) struct WaitTimes {
+    total: Duration,
+    longest: Duration,
+    /// The number of waits by their length in milliseconds, rounded up. Waits longer than [`DEFER_MAX`] are counted there.
+    by_ms: BTreeMap<u128, u64>,
+}
+
+/// Since when a slot could not be read, and when the last read asked for it.
+#[derive(Clone, Copy, Debug)]
+struct Unserved {
+    since: Time,
+    asked_at: Time,
+}
+
+/// The slots that could not be read when a client asked.
+#[derive(Debug, Default)]
+pub(in crate::server) struct UnservedSlots(BTreeMap<SlotId, Unserved>);
+
+impl Operation {
+    /// Returns the operation as a write, if its effect does not depend on a computation.
+    pub(in crate::server) fn write(&self) -> Option<Write<'_>> {
+        let (value, expires_at_ms, condition, request) = match &self.ask {
+            Ask::Get | Ask::Update { .. } | Ask::Step(_) => return None,
+            Ask::Put { value, expires_at_ms, condition, request } => {
+                (Some(&**value), *expires_at_ms, *condition, *request)
+            }
+            Ask::Delete { request } => (None, None, None, *request),
+        };
+        Some(Write { key: &self.key, value, expires_at_ms, condition, request })
+    }
+
+    /// Returns the client's id and number.
+    pub(in crate::server) fn request(&self) -> Option<(u64, u64)> {
+        match &self.ask {
+            Ask::Get | Ask::Step(_) => None,
+            Ask::Put { request, .. } | Ask::Delete { request } | Ask::Update { request, .. } => {
+                *request
+            }
+        }
+    }
+
+    /// Returns the bytes of its key and its value.
+    pub(in crate::server) fn byte_len(&self) -> usize {
+        let value_len = match &self.ask {
+            Ask::Put { value, .. } => value.len(),
+            Ask::Update { update, .. } => update.0.byte_len(),
+            Ask::Step(step) => step.byte_len(),
+            Ask::Get | Ask::Delete { .. } => 0,
+        };
+        self.key.len() + value_len
+    }
+}
+
+impl WaitTimes {
+    fn note(&mut self, waited: Duration) {
+        self.total = self.total.saturating_add(waited);
+        self.longest = self.longest.max(waited);
+        let ms = waited.min(DEFER_MAX).as_micros().div_ceil(1000);
+        *self.by_ms.entry(ms).or_default() += 1;
+    }
+
+    fn count(&self) -> u64 {
+        self.by_ms.values().sum()
+    }
+
+    /// Returns the time that `percent` of the waits did not exceed.
+    fn percentile(&self, percent: u64) -> Duration {
+        let mut left_count = (self.count() * percent).div_ceil(100);
+        for (ms, count) in &self.by_ms {
+            if left_count <= *count {
+                let is_last = *ms >= DEFER_MAX.as_millis();
+                let limit = Duration::from_millis(u64::try_from(*ms).unwrap_or(u64::MAX));
+                return if is_last { self.longest } else { limit.min(self.longest) };
+            }
+            left_count -= count;
+        }
+        Duration::ZERO
+    }
+}
+
+impl WaitQueue {
+    pub(in crate::server) fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// Adds an operation.
+    ///
+    /// # Errors
+    /// The operation, if there is no room.
+    pub(in crate::server) fn push(
+        &mut self,
+        slot: SlotId,
+        asked: Operation,
+        now: Time,
+    ) -> Result<(), Operation> {
+        let len = self.len.saturating_add(asked.byte_len());
+        if self.count >= COUNT_MAX || len > LEN_MAX {
+            return Err(asked);
+        }
+        (self.count, self.len) = (self.count + 1, len);
+        self.slots.entry(slot).or_default().push_back((now, asked));
+        Ok(())
+    }
+
+    /// Adds an operation that waits for leases, before all others of its slot.
+    ///
+    /// # Errors
+    /// The operation, if there is no room.
+    pub(in crate::server) fn push_unleased(
+        &mut self,
+        slot: SlotId,
+        asked: Operation,
+        now: Time,
+    ) -> Result<(), Operation> {
+        self.push(slot, asked, now)?;
+        self.slots.entry(slot).or_default().rotate_right(1);
+        self.unleased.insert(slot);
+        Ok(())
+    }
+
+    /// Returns the key of the first operation of a slot.
+    pub(in crate::server) fn first(&self, slot: SlotId) -> Option<&Bytes> {
+        self.slots.get(&slot)?.front().map(|(_, asked)| &asked.key)
+    }
+
+    pub(in crate::server) fn pop(&mut self, slot: SlotId, now: Time) -> Option<Operation> {
+        let line = self.slots.get_mut(&slot)?;
+        let (since, asked) = line.pop_front()?;
+        self.unleased.remove(&slot);
+        self.waited.note(now.since(since));
+        if line.is_empty() {
+            self.slots.remove(&slot);
+        }
+        self.count -= 1;
+        self.len -= asked.byte_len();
+        Some(asked)
+    }
+
+    pub(in crate::server) fn slots(&self) -> Vec<SlotId> {
+        self.slots.keys().copied().collect()
+    }
+
+    pub(in crate::server) fn waits(&self) -> Waits {
+        Waits {
+            count: self.waited.count(),
+            total: self.waited.total,
+            longest: self.waited.longest,
+            median: self.waited.percentile(50),
+            p99: self.waited.percentile(99),
+        }
+    }
+}
+
+impl UnservedSlots {
+    /// Records that a slot cannot be read. Returns for how long this has been so.
+    pub(in crate::server) fn note(&mut self, slot: SlotId, now: Time) -> Duration {
+        let fresh = Unserved { since: now, asked_at: now };
+        let trouble = self.0.entry(slot).or_insert(fresh);
+        if now.since(trouble.asked_at) >= DEFER_MAX {
+            *trouble = fresh;
+        }
+        trouble.asked_at = now;
+        now.since(trouble.since)
+    }
+
+    /// Records that a slot can be read again.
+    pub(in crate::server) fn remove(&mut self, slot: SlotId) {
+        self.0.remove(&slot);
+    }
+
+    /// Forgets slots that no client has asked for lately.
+    pub(in crate::server) fn tidy(&mut self, now: Time) {
+        self.0.retain(|_, trouble| now.since(trouble.asked_at) < DEFER_MAX);
+    }
+}

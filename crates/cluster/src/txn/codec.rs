@@ -1,0 +1,170 @@
+//! The bytes of transactions: of their steps between servers, and of their records.
+//!
+//! | type | bytes |
+//! |---|---|
+//! | a number | seven bits in each byte, the lowest first; the high bit says that more follow |
+//! | bytes, a list | the length or count, then the items |
+//! | an option, an enum | one byte for the case, then its fields |
+//! | a struct, a pair | its fields in order |
+//!
+//! Records of these types are on disk, so their forms must stay readable.
+
+use crate::types::{Bytes, Lsn, SlotId};
+
+/// A type with a form in bytes.
+pub trait Wire: Sized {
+    /// Appends its bytes.
+    fn put(&self, out: &mut Vec<u8>);
+
+    /// Takes one from the front of `input`; `None` if that is none.
+    fn take(input: &mut &[u8]) -> Option<Self>;
+
+    /// Returns its bytes.
+    fn to_bytes(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        self.put(&mut out);
+        out
+    }
+
+    /// Returns the one that is all of `input`.
+    fn from_bytes(mut input: &[u8]) -> Option<Self> {
+        Self::take(&mut input).filter(|_| input.is_empty())
+    }
+}
+
+/// Implements [`Wire`] for a struct by its fields, or for an enum by its cases.
+macro_rules! wire {
+    (struct $name:ident { $($field:ident),* }) => {
+        impl $crate::txn::codec::Wire for $name {
+            fn put(&self, out: &mut Vec<u8>) {
+                $($crate::txn::codec::Wire::put(&self.$field, out);)*
+            }
+
+            fn take(input: &mut &[u8]) -> Option<Self> {
+                Some(Self { $($field: $crate::txn::codec::Wire::take(input)?),* })
+            }
+        }
+    };
+    (enum $name:ident { $($tag:literal => $case:ident $(($($field:ident),*))?,)* }) => {
+        impl $crate::txn::codec::Wire for $name {
+            fn put(&self, out: &mut Vec<u8>) {
+                match self {
+                    $(Self::$case $(($($field),*))? => {
+                        out.push($tag);
+                        $($($crate::txn::codec::Wire::put($field, out);)*)?
+                    })*
+                }
+            }
+
+            fn take(input: &mut &[u8]) -> Option<Self> {
+                match input.split_off_first()? {
+                    $($tag => {
+                        $($(let $field = $crate::txn::codec::Wire::take(input)?;)*)?
+                        Some(Self::$case $(($($field),*))?)
+                    })*
+                    _ => None,
+                }
+            }
+        }
+    };
+}
+pub(crate) use wire;
+
+impl Wire for u64 {
+    fn put(&self, out: &mut Vec<u8>) {
+        let mut rest = *self;
+        while rest >= 0x80 {
+            out.push(rest.to_le_bytes()[0] | 0x80);
+            rest >>= 7;
+        }
+        out.push(rest.to_le_bytes()[0]);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        let mut number = 0;
+        for shift in (0..Self::BITS).step_by(7) {
+            let byte = input.split_off_first()?;
+            number |= Self::from(byte & 0x7f) << shift;
+            if byte & 0x80 == 0 {
+                return Some(number);
+            }
+        }
+        None
+    }
+}
+
+impl Wire for bool {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.push((*self).into());
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        input.split_off_first().filter(|byte| **byte <= 1).map(|byte| *byte == 1)
+    }
+}
+
+impl Wire for Lsn {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.0.put(out);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        u64::take(input).map(Self)
+    }
+}
+
+impl Wire for SlotId {
+    fn put(&self, out: &mut Vec<u8>) {
+        u64::from(self.index()).put(out);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        Self::new(u64::take(input)?.try_into().ok()?)
+    }
+}
+
+impl Wire for Bytes {
+    fn put(&self, out: &mut Vec<u8>) {
+        (self.len() as u64).put(out);
+        out.extend_from_slice(self);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        let len = usize::try_from(u64::take(input)?).ok()?;
+        input.split_off(..len).map(Self::from)
+    }
+}
+
+impl<T: Wire> Wire for Option<T> {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.is_some().put(out);
+        self.iter().for_each(|some| some.put(out));
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        if bool::take(input)? { T::take(input).map(Some) } else { Some(None) }
+    }
+}
+
+impl<T: Wire> Wire for Vec<T> {
+    fn put(&self, out: &mut Vec<u8>) {
+        (self.len() as u64).put(out);
+        self.iter().for_each(|item| item.put(out));
+    }
+
+    /// Every item has a byte at least, so a false count ends with the input.
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        (0..u64::take(input)?).map(|_| T::take(input)).collect()
+    }
+}
+
+impl<A: Wire, B: Wire> Wire for (A, B) {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.0.put(out);
+        self.1.put(out);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        Some((A::take(input)?, B::take(input)?))
+    }
+}

@@ -1,0 +1,76 @@
+//! What is left of an attempt when its client is answered, or its coordinator is gone.
+//!
+//! ```text
+//! a slot with an old vote ─▶ Decide, at home ─▶ Resolve, at that slot
+//! a coordinator, or a home slot with an old commit record ─▶ Resolve, at all others ─▶ Forget, at home
+//! ```
+//!
+//! A settlement that fails is dropped. Whoever still has a record of the attempt begins another.
+
+use crate::event::Reply;
+use crate::txn::steps::{Answer, Name, Step};
+use crate::types::SlotId;
+
+/// The next round of an attempt's end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Settlement {
+    /// Ask the home slot about the vote of another slot.
+    Decide {
+        /// The attempt.
+        name: Name,
+        /// Its home slot.
+        home: SlotId,
+        /// The slot that has voted.
+        slot: SlotId,
+    },
+    /// Tell slots the outcome.
+    Resolve {
+        /// The attempt.
+        name: Name,
+        /// The slots.
+        slots: Vec<SlotId>,
+        /// The outcome.
+        is_committed: bool,
+        /// Its home slot, if these are all that have voted and it is committed.
+        home: Option<SlotId>,
+    },
+    /// Let the home slot forget the commit.
+    Forget(Name, SlotId),
+}
+
+impl Settlement {
+    /// Returns the steps of this round, each for the primary of its slot.
+    #[must_use]
+    pub fn steps(&self) -> Vec<(SlotId, Step)> {
+        match self {
+            Self::Decide { name, home, .. } => vec![(*home, Step::Decide(*name))],
+            Self::Resolve { name, slots, is_committed, .. } => {
+                slots.iter().map(|slot| (*slot, Step::Resolve(*name, *is_committed))).collect()
+            }
+            Self::Forget(name, home) => vec![(*home, Step::Forget(*name))],
+        }
+    }
+
+    /// Returns the round that follows the replies to all steps of this one.
+    #[must_use]
+    pub fn next(self, replies: &[Reply]) -> Option<Self> {
+        match (self, replies) {
+            (Self::Decide { name, slot, .. }, [reply]) => {
+                let is_committed = match reply.answer() {
+                    Some(Answer::Yes) => true,
+                    Some(Answer::No) => false,
+                    _ if mutant!("a vote dropped without an answer") => false,
+                    _ => return None,
+                };
+                Some(Self::Resolve { name, slots: vec![slot], is_committed, home: None })
+            }
+            (Self::Resolve { name, home: Some(home), .. }, _) => {
+                // A slot that asks after this is told that the attempt has failed (R43).
+                let are_resolved = replies.iter().all(|reply| reply.answer().is_some());
+                (are_resolved || mutant!("a commit forgotten early"))
+                    .then_some(Self::Forget(name, home))
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! The steps of a transaction: what its coordinator asks of a slot's primary, and the answers.
+//!
+//! [`txn`](crate::txn) has the protocol. No step is sent twice, except `Commit`, `Resolve`, `Decide`
+//! and `Forget`, which may be repeated.
+
+use crate::txn::codec::wire;
+use crate::types::{Bytes, Lsn, SlotId};
+
+/// Most keys of a transaction in a cluster.
+pub const KEY_COUNT_MAX: usize = 1024;
+
+/// Most bytes that change together in a cluster. They are sent in one message of up to 16 MiB, and
+/// may have others beside them.
+pub const CHANGES_LEN_MAX: usize = 15 << 20;
+
+/// Most bytes of the values that are read together in a cluster. Leases wait meanwhile.
+pub const READ_LEN_MAX: usize = 64 << 20;
+
+/// The age of an attempt whose run has proved long. It is the oldest, because too much work would be
+/// lost with its locks.
+pub(crate) const LONG_AGE: u64 = 0;
+
+/// Names one attempt of a transaction. No two have the same name (R40).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Name {
+    /// Rises within its coordinator's process. Of two attempts of one age, the lower number goes first.
+    pub number: u64,
+    /// The random number of that process.
+    pub run: u64,
+}
+
+/// Keys of one slot that are to be read.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Read {
+    /// The keys.
+    pub keys: Vec<Bytes>,
+    /// Most bytes of their values; `None` if only their versions are wanted.
+    pub len_max: Option<u64>,
+    /// The coordinator's time of day, by which values that are not committed yet expire.
+    pub now_ms: u64,
+}
+
+/// The state of a key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Found {
+    /// The lsn of its newest record. Without one, the lsn below which records may have vanished.
+    pub version: Lsn,
+    /// Whether it has a value that has not expired.
+    pub is_live: bool,
+    /// That value, if it was wanted. From format level 3 on, also one that has expired after
+    /// [`Read::now_ms`].
+    pub value: Option<Bytes>,
+    /// When that expires, in milliseconds since 1970-01-01 UTC.
+    pub expires_at_ms: Option<u64>,
+}
+
+/// The new state of a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Edit {
+    /// The key.
+    pub key: Bytes,
+    /// Its value. `None` deletes it.
+    pub value: Option<Bytes>,
+    /// When that expires, in milliseconds since 1970-01-01 UTC.
+    pub expires_at_ms: Option<u64>,
+}
+
+/// A request for locks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lock {
+    /// The attempt.
+    pub name: Name,
+    /// Its time on a Lamport clock. The lower one goes first (R44).
+    pub age: u64,
+    /// How long the locks last unless they are renewed.
+    pub lifetime_ms: u64,
+    /// Whether the attempt has no locks in this slot yet. Otherwise it must still have them.
+    pub is_first: bool,
+    /// The keys, which are read when all of them are locked.
+    pub read: Read,
+}
+
+/// The decision, which the home slot records.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Commit {
+    /// The attempt.
+    pub name: Name,
+    /// The client's id and number (R24).
+    pub request: Option<(u64, u64)>,
+    /// The other slots that take part.
+    pub others: Vec<SlotId>,
+    /// The changes of the home slot. On a standalone server, those of all slots, in their order.
+    pub edits: Vec<(SlotId, Edit)>,
+    /// The reply, if a client may repeat the request, and until when it is kept (R47).
+    pub reply: Option<(Bytes, u64)>,
+}
+
+/// What is asked of a slot's primary.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Reads keys without locks. Any member with a permit may answer it too.
+    Look(Read),
+    /// Locks keys, and reads them.
+    Lock(Lock),
+    /// Makes an attempt's locks, and its request that waits for some, last for another lifetime. The answer
+    /// says that all which it has read in the slot is committed.
+    Renew(Name),
+    /// Makes an attempt's locks and these changes durable, until the home slot has decided.
+    Vote(Name, SlotId, Vec<Edit>),
+    /// Commits an attempt, if it still has its locks in this slot, its home.
+    Commit(Commit),
+    /// Ends an attempt's locks, and applies its vote if it is committed. *Yes* says that it had locks.
+    Resolve(Name, bool),
+    /// Asks the home slot whether an attempt is committed.
+    Decide(Name),
+    /// Tells the home slot that no slot has an open vote of a committed attempt.
+    Forget(Name),
+}
+
+/// The answer to a step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Answer {
+    /// The states of the keys in their order, and the highest age that the server has seen.
+    Found(Vec<Found>, u64),
+    /// The values have this many bytes, which is more than was allowed.
+    Large(u64),
+    /// It is done, or committed.
+    Yes,
+    /// The attempt has lost its locks, and will never commit.
+    No,
+    /// The attempt may still commit.
+    Undecided,
+    /// The request was executed before, with this reply if that is known.
+    Repeated(Option<Bytes>),
+}
+
+wire!(struct Name { run, number });
+wire!(struct Read { keys, len_max, now_ms });
+wire!(struct Found { version, is_live, value, expires_at_ms });
+wire!(struct Edit { key, value, expires_at_ms });
+wire!(struct Lock { name, age, lifetime_ms, is_first, read });
+wire!(struct Commit { name, request, others, edits, reply });
+wire!(enum Step {
+    0 => Look(read), 1 => Lock(lock), 2 => Renew(name), 3 => Vote(name, home, edits),
+    4 => Commit(commit), 5 => Resolve(name, is_committed), 6 => Decide(name), 7 => Forget(name),
+});
+wire!(enum Answer {
+    0 => Found(found, age), 1 => Large(len), 2 => Yes, 3 => No, 4 => Undecided, 5 => Repeated(reply),
+});
+
+impl Edit {
+    /// What a change takes besides its key and value.
+    pub(crate) const HEAD_LEN: usize = 64;
+
+    /// Returns its bytes, as [`CHANGES_LEN_MAX`] counts them.
+    #[must_use]
+    pub fn byte_len(&self) -> usize {
+        Self::HEAD_LEN + self.key.len() + self.value.as_ref().map_or(0, |value| value.len())
+    }
+}
+
+impl Step {
+    /// Returns the bytes of the keys and values that it brings to be written.
+    #[must_use]
+    pub fn byte_len(&self) -> usize {
+        match self {
+            Self::Vote(_, _, edits) => edits.iter().map(Edit::byte_len).sum(),
+            Self::Commit(commit) => commit.edits.iter().map(|(_, edit)| edit.byte_len()).sum(),
+            _ => 0,
+        }
+    }
+
+    /// Returns whether it brings records, and so needs credit (R26).
+    #[must_use]
+    pub fn is_write(&self) -> bool {
+        matches!(self, Self::Vote(..) | Self::Commit(_))
+    }
+}
