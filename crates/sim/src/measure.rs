@@ -7,11 +7,11 @@ use std::fmt;
 
 use cluster::{Ask, Bytes, Reply, ServerId, SlotId};
 
-use crate::asks::Owner;
-use crate::client::slot_of;
-use crate::disk::Crash;
+use crate::hosts::asks::Owner;
+use crate::hosts::disk::Crash;
 use crate::plan::Plan;
 use crate::queue::{MS, Nanos, SECOND, What};
+use crate::workloads::client::slot_of;
 use crate::world::World;
 
 /// What goes wrong.

@@ -7,11 +7,11 @@ use cluster::coordinator::Settings;
 use cluster::coordinator::elastic::{Elastic, Limits, Mode};
 use fastrand::Rng;
 
-use crate::group::GroupPlan;
+use crate::faults::restarts::Restarts;
+use crate::faults::strain::Strain;
+use crate::faults::zones::ZonePlan;
+use crate::hosts::group::GroupPlan;
 use crate::queue::{MS, Nanos, SECOND};
-use crate::restarts::Restarts;
-use crate::strain::Strain;
-use crate::zones::ZonePlan;
 
 /// When appended records are told durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -31,7 +31,7 @@ pub enum What {
     /// The coordinator is told that time has passed.
     EcsTick { boot: u32 },
     /// Something of the replicated ECS.
-    Group(crate::group::Happening),
+    Group(crate::hosts::group::Happening),
     /// The first message on its way to this end arrives.
     Deliver { conn: usize, end: usize, turn: u32 },
     /// This end learns that the connection is gone.
@@ -81,7 +81,7 @@ pub enum What {
     /// A connection that sends pipelines is woken.
     Pipeline { index: usize },
     /// Something of transactions happens at a server.
-    Transactions(usize, crate::transactions::Happening),
+    Transactions(usize, crate::workloads::transactions::Happening),
     /// A process dies in its next step.
     Dies { node: usize, boot: u32 },
     /// A server is put onto the ring.

@@ -4,11 +4,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use cluster::{Epoch, SlotId};
 
-use crate::client::{Client, slot_of};
-use crate::node::State;
+use crate::hosts::node::State;
 use crate::plan::{Plan, Policy};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::report::Report;
+use crate::workloads::client::{Client, slot_of};
 use crate::world::{READER_COUNT, World};
 
 /// Things that may happen in a run; more means that it goes round in circles.
@@ -153,7 +153,10 @@ impl World {
         self.check_pipelines();
         self.check_transactions();
         if self.violation.is_none() && self.plan.has_transactions && self.plan.has_lists {
-            crate::queues::run(self.plan.seed).err().into_iter().for_each(|text| self.fail(text));
+            crate::workloads::queues::run(self.plan.seed)
+                .err()
+                .into_iter()
+                .for_each(|text| self.fail(text));
         }
         let checked = || match self.plan.has_clearings {
             true => crate::check::check_registers(&self.history),
@@ -174,7 +177,7 @@ impl World {
             if faulty(operation.call) {
                 during.0 += 1;
                 let is_done = operation.ret.is_some_and(faulty)
-                    && operation.status != crate::history::Status::Info;
+                    && operation.status != crate::check::history::Status::Info;
                 during.1 += u64::from(is_done);
             }
         }

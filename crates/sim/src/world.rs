@@ -6,23 +6,6 @@
 //!   World::happen ──▶ a machine's step ──▶ checks ──▶ its actions ┘ with delays, losses, crashes
 //! ```
 //!
-//! | file | what |
-//! |---|---|
-//! | `queue` `plan` `run` `measure` `report` `trace` `words` | the loop, what is drawn, what comes out |
-//! | `node` `gather` `gossip` `disk` `engine` | the host of a server and of its gossip, its storage |
-//! | `links` `heartbeats` | its connections with other servers, its heartbeats and its clock |
-//! | `load` | what is no fault and must remove nobody: bandwidth, long steps, slow disks, crowds |
-//! | `ecs` `group` | the coordinator's host, or in its place the nodes of a replicated ECS |
-//! | `asks` `client` `pairs` | the clients' host, the clients, and who changes two keys at once |
-//! | `connection` `pipelines` | connections whose commands any server forwards |
-//! | `clearings` | who clears slots |
-//! | `transactions` | connections that use keys of several slots at once, or lists; the sweep |
-//! | `network` `faults` `ambush` `hang` | what goes wrong |
-//! | `zones` | where the servers stand, and that copies are spread |
-//! | `restarts` | servers that stop in good order |
-//! | `operator` | who puts it right |
-//! | `invariants` `history` `check` | what must not |
-//!
 //! Every purpose draws from a stream of its own, so that a draw more here does not shift the others. A run depends on its plan
 //! only, and a plan on its seed.
 
@@ -33,28 +16,28 @@ use cluster::coordinator::Event as EcsEvent;
 use cluster::{Action, Map, ServerId, SlotId};
 use fastrand::Rng;
 
-use crate::asks::Attempt;
-use crate::clearings::Clearings;
-use crate::client::{Client, ClientAction, ClientEvent, Mix};
-use crate::ecs::EcsHost;
-use crate::faults::Faults;
-use crate::gossip::Letter;
-use crate::group::{Group, Happening, SIZE_MAX};
-use crate::history::History;
-use crate::invariants::SlotTruth;
-use crate::links::Asked;
-use crate::load::Crowd;
+use crate::check::history::History;
+use crate::check::invariants::SlotTruth;
+use crate::faults::load::Crowd;
+use crate::faults::restarts::Restarter;
+use crate::faults::schedule::Faults;
+use crate::hosts::asks::Attempt;
+use crate::hosts::ecs::EcsHost;
+use crate::hosts::gossip::Letter;
+use crate::hosts::group::{Group, Happening, SIZE_MAX};
+use crate::hosts::links::Asked;
+use crate::hosts::network::{Network, Parcel, Purpose};
+use crate::hosts::node::Host;
 use crate::measure::Probes;
-use crate::network::{Network, Parcel, Purpose};
-use crate::node::Host;
-use crate::pairs::Pair;
-use crate::pipelines::Pipelines;
 use crate::plan::{FAULTS_FROM, Plan, Under};
 use crate::queue::{MS, Nanos, Queue, SECOND, What};
 use crate::report::{Report, Violation};
-use crate::restarts::Restarter;
 use crate::trace::Trace;
-use crate::transactions::Transactions;
+use crate::workloads::clearings::Clearings;
+use crate::workloads::client::{Client, ClientAction, ClientEvent, Mix};
+use crate::workloads::pairs::Pair;
+use crate::workloads::pipelines::Pipelines;
+use crate::workloads::transactions::Transactions;
 
 /// Clients that read everything at the end.
 pub const READER_COUNT: usize = 4;

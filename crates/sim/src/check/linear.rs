@@ -31,7 +31,7 @@ use todc_utils::specifications::Specification;
 
 use super::OfKey;
 use super::order::{sightings, writers};
-use crate::history::{If, Kind, Operation, Status, Told};
+use crate::check::history::{If, Kind, Operation, Status, Told};
 
 /// Steps that the search may take for one piece of a history. Those of the simulator take some hundred. The search remembers
 /// each step, in twice as many bytes as the piece has operations.

@@ -12,11 +12,20 @@
 //!
 //! All but the first know nothing of the search: a mistake would have to be made twice. They are cheap and come first; what
 //! they say is also shorter to read. All work on a [`History`] alone, so as well on one that was read from a file.
+//!
+//! **Owns** the clients' histories, and what is known to be committed.
+//!
+//! **May call** `hosts/` and `workloads/`, to read their state.
 
+pub mod history;
+#[cfg(feature = "simulator")]
+pub mod invariants;
 mod linear;
 mod mortal;
 mod once;
 mod order;
+#[cfg(test)]
+mod rehearsal;
 #[cfg(test)]
 mod samples;
 pub mod serial;
@@ -26,7 +35,7 @@ use std::collections::BTreeMap;
 
 use cluster::Bytes;
 
-use crate::history::{History, Operation};
+use crate::check::history::{History, Operation};
 
 /// What was looked at without a complaint.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -107,7 +116,7 @@ fn explain(key: &[u8], operations: &OfKey<'_>, complaint: &str) -> String {
 mod tests {
     use super::samples::{BAD, GOOD};
     use super::*;
-    use crate::history::History;
+    use crate::check::history::History;
 
     fn history(lines: &str) -> History {
         super::samples::parse(lines)

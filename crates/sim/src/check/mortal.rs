@@ -11,7 +11,7 @@
 //! no matter of the search in `linear`.
 
 use super::OfKey;
-use crate::history::{Kind, Operation, Status};
+use crate::check::history::{Kind, Operation, Status};
 
 /// Checks one key.
 pub fn check(operations: &OfKey<'_>) -> Result<(), String> {

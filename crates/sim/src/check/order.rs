@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use cluster::{Bytes, Lsn};
 
 use super::OfKey;
-use crate::history::{Kind, Operation, Status};
+use crate::check::history::{Kind, Operation, Status};
 
 /// Checks one key.
 pub fn check(operations: &OfKey<'_>) -> Result<(), String> {

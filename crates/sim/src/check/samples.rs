@@ -3,7 +3,7 @@
 //! One operation a line: `client key op value call ret status told version [if=absent|if=version]`, with `-` for nothing;
 //! an operation without an end has `-` as its `ret`.
 
-use crate::history::{History, Operation};
+use crate::check::history::{History, Operation};
 
 /// Reads the lines.
 pub fn parse(lines: &str) -> History {

@@ -14,7 +14,7 @@
 //! well, even after the delete: then nothing is certain but what reads show.
 
 use super::OfKey;
-use crate::history::{Kind, Operation, Status, Told};
+use crate::check::history::{Kind, Operation, Status, Told};
 
 /// Checks one key. Returns whether somebody read it when all its writes were over.
 pub fn check(operations: &OfKey<'_>) -> Result<bool, String> {

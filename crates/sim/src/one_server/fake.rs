@@ -7,7 +7,7 @@ use cluster::{
 };
 use fastrand::Rng;
 
-use crate::disk::SimStorage;
+use crate::hosts::disk::SimStorage;
 
 /// A storage of which records can be made unreadable, and which counts what costs a sync.
 #[derive(Debug)]

@@ -1,4 +1,8 @@
 //! Gossip alone: many of its state machines in virtual time.
+//!
+//! **Owns** the gossip state machines and their messages.
+//!
+//! **May call** only the shipped `cluster`.
 
 pub mod arbiter;
 pub mod measure;

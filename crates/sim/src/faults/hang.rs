@@ -1,0 +1,118 @@
+//! Servers that stall while their heartbeats go on (R16): a disk that stands still, a machine that makes no step, data
+//! connections on which nothing passes.
+//!
+//! ```text
+//! stalls ──▶ no progress for the limit ──▶ no grants ──▶ leases end ──▶ another primary, or no backup
+//!   │                                                                                         │
+//!   └─ nothing else goes wrong meanwhile ─────────────────────── NOTICED_MAX ─────────────────┘ looked at here
+//! ```
+//!
+//! What only takes its time breaks no promise of safety, and at the end all is well again; so it is looked at here: if nothing
+//! else was wrong, no write may have waited for [`NOTICED_MAX`] while the slot's members are what they were.
+
+use std::time::Duration;
+
+use cluster::{Ask, Epoch, SlotId};
+
+use crate::faults::schedule::Active;
+use crate::plan::Kind;
+use crate::queue::{MS, Nanos, SECOND, What};
+use crate::world::World;
+
+/// How long a write may wait among servers without heartbeats: 0.3 s without a beacon, 1 s of grace, and as much again for
+/// prepares that are slow, clocks, and an outcome that has to be asked for twice.
+const OLD_NOTICED_MAX: Nanos = 2_600 * MS;
+/// The same with heartbeats: 3 s without progress and 0.7 s for leases, instead of the first 1.3 s.
+const NOTICED_MAX: Nanos = 5_000 * MS;
+/// How much longer the world is left alone to see it.
+const WATCHED_LONGER: Nanos = SECOND;
+
+/// A server that is watched while it stalls.
+#[derive(Clone, Debug)]
+pub struct Watch {
+    kind: Kind,
+    node: usize,
+    boot: u32,
+    noticed_max: Nanos,
+    /// Slots that it holds with others, in which epoch.
+    slots: Vec<(SlotId, Epoch)>,
+}
+
+impl World {
+    /// A server stalls.
+    pub fn stall(&mut self, kind: Kind, node: usize) {
+        let is_watched = self.is_calm() && self.are_disks_fast() && self.faults.rng.bool();
+        let is_old = self.servers[node].beats.is_old;
+        let noticed_max = if is_old { OLD_NOTICED_MAX } else { NOTICED_MAX };
+        let watched_for = noticed_max + WATCHED_LONGER;
+        let (from, to) = match is_watched {
+            true => (watched_for + 100 * MS, watched_for + 2 * SECOND),
+            false => (200 * MS, 8 * SECOND),
+        };
+        let (what, active) = match kind {
+            Kind::Stuck => ("is stuck", Active::Stuck),
+            Kind::Choke => ("has dead data connections", Active::Choked(node)),
+            _ => ("has a disk that stands still", Active::Hung(node)),
+        };
+        let span = self.phase(format!("s{} {what}", node + 1), active, from, to);
+        let host = &mut self.servers[node];
+        match kind {
+            Kind::Stuck => host.locked_until = host.locked_until.max(self.now + span),
+            Kind::Choke => self.net.choked[node] += 1,
+            _ => host.hung += 1,
+        }
+        if !is_watched {
+            return;
+        }
+        let is_shared = |(_, slot): &(SlotId, &cluster::Slot)| {
+            slot.is_member(host.id) && slot.members().count() > 1 && slot.primary.is_some()
+        };
+        let slots = self.ecs.map.slots().filter(is_shared).map(|(id, slot)| (id, slot.epoch));
+        let watch = Watch { kind, node, boot: host.boot, noticed_max, slots: slots.collect() };
+        self.faults.watch = Some(watch);
+        self.queue.push(self.now + watched_for, What::HangSeen);
+    }
+
+    /// Returns whether no sync of the last minute was slow enough to lengthen a limit much (R28).
+    fn are_disks_fast(&self) -> bool {
+        let slowest = self.servers.iter().map(|host| host.beats.vitals(self.now).syncs.slowest);
+        slowest.max() < Some(Duration::from_millis(50))
+    }
+
+    /// Looks whether a stall was noticed.
+    pub fn check_hang(&mut self) {
+        let Some(Watch { kind, node, boot, noticed_max, slots }) = self.faults.watch.take() else {
+            return;
+        };
+        if self.faults.is_over
+            || !self.is_alive(node, boot)
+            || !self.servers.iter().all(crate::hosts::node::Host::is_well)
+            || !self.are_disks_fast() && !self.servers[node].beats.is_old
+        {
+            return;
+        }
+        let same =
+            slots.into_iter().filter(|(slot, epoch)| self.ecs.map.slot(*slot).epoch == *epoch);
+        // Writes do not even reach a machine that is stuck.
+        let is_blocked = |slot: &SlotId| kind == Kind::Stuck || self.waits(*slot, noticed_max);
+        if let Some(slot) = same.map(|(slot, _)| slot).find(is_blocked) {
+            let (server, slot) = (node + 1, slot.index());
+            self.fail(format!(
+                "R16: {kind:?} at s{server} blocks slot {slot}, whose members are the same"
+            ));
+        }
+    }
+
+    /// Returns whether a write waits at the slot's primary for longer than it may.
+    fn waits(&self, slot: SlotId, noticed_max: Nanos) -> bool {
+        let primary = self.ecs.map.slot(slot).primary_id();
+        let Some(host) = self.servers.iter().find(|host| Some(host.id) == primary) else {
+            return false;
+        };
+        host.ops.iter().map(|attempt| &self.attempts[*attempt]).any(|attempt| {
+            attempt.slot == slot
+                && !matches!(attempt.ask, Ask::Get)
+                && attempt.sent_at + noticed_max < self.now
+        })
+    }
+}

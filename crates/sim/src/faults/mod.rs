@@ -1,0 +1,24 @@
+//! What goes wrong in a run, and what strains a cluster without being a fault.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `schedule` | draws faults from the plan, begins them and ends them |
+//! | `ambush`, `hang` | one-way partitions at a hand-over; servers that stall |
+//! | `load`, `strain` | heavy writers, little bandwidth and slow disks |
+//! | `restarts`, `zones` | stops in good order; servers that change their zones |
+//! | `operator` | restarts servers and changes the ring |
+//!
+//! **Owns** the faults that are in force.
+//!
+//! **May call** `hosts/`, to break and repair them.
+
+pub mod ambush;
+pub mod hang;
+pub mod load;
+pub mod operator;
+pub mod restarts;
+pub mod schedule;
+pub mod strain;
+pub mod zones;
+
+pub use schedule::*;

@@ -1,0 +1,276 @@
+//! Restarts: servers get SIGTERM while clients work at them, and are started again (R58).
+//!
+//! | checked | in |
+//! |---|---|
+//! | a stopping server accuses nobody | every run |
+//! | a stop ends in time | runs without faults, also if the ECS is down or all servers stop |
+//! | no fault, no removal: nobody is accused who has not ended as a member | the same |
+//! | a server ends as a member where it is the last or `--min-copies` needs it, and nowhere else | rolling restarts |
+//! | the ring stays as it is, and no other server becomes a learner | rolling restarts |
+//! | no routed command has an unknown outcome | rolling restarts with a copy to spare |
+
+use cluster::coordinator::Settings;
+use cluster::{Event, Reply, ServerId};
+use fastrand::Rng;
+
+use crate::hosts::disk::Crash;
+use crate::hosts::node::{Host, State};
+use crate::plan::{FAULTS_FROM, Plan};
+use crate::queue::{MS, Nanos, SECOND, What};
+use crate::world::World;
+
+/// How often the host of a stopping server looks at its clients and its state machine.
+const CHECK_EVERY: Nanos = 10 * MS;
+
+/// The deadline of the host's drain.
+const DRAIN_MAX: Nanos = 10 * SECOND;
+
+/// How long a stop may take without faults, besides the drain.
+const STOP_MAX: Nanos = 4 * SECOND;
+
+/// The restarts of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Restarts {
+    /// One server at a time, when the cluster is whole. There are no faults.
+    Rolling,
+    /// All servers at nearly the same moment. There are no faults.
+    Together,
+    /// One server, while the ECS is down. There are no other faults.
+    WithoutEcs,
+    /// Any server at any moment.
+    AmongFaults,
+}
+
+/// The stop of one process.
+#[derive(Clone, Copy, Debug)]
+pub struct Stop {
+    due_at: Nanos,
+    clients: Clients,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Clients {
+    Served,
+    Draining { since: Nanos },
+    Gone,
+}
+
+/// What the restarts of a run remember.
+#[derive(Debug)]
+pub struct Restarter {
+    rng: Rng,
+    /// The servers that were members when they last ended, so that others may accuse them.
+    ended_as_members: Vec<ServerId>,
+}
+
+impl Restarter {
+    pub fn new(rng: Rng) -> Self {
+        Self { rng, ended_as_members: Vec::new() }
+    }
+}
+
+impl Host {
+    /// Returns whether a connection may send another pipeline.
+    pub fn takes_requests(&self) -> bool {
+        self.machine.is_some() && self.stop.is_none_or(|stop| stop.clients == Clients::Served)
+    }
+}
+
+impl Plan {
+    /// Returns a plan with restarts and without faults.
+    pub fn restarted(seed: u64) -> Self {
+        let calm = Self::calm(seed);
+        let mut rng = calm.rng(40);
+        let restarts = match rng.u8(..6) {
+            0 => Restarts::Together,
+            1 => Restarts::WithoutEcs,
+            _ => Restarts::Rolling,
+        };
+        let min_copies = [1, 1, 2, 2, 3][rng.usize(..5)];
+        Self {
+            restarts: Some(restarts),
+            servers: rng.usize(min_copies.max(2)..=6),
+            faulty_for: 15 * SECOND,
+            has_pipelines: true,
+            settings: Settings { min_copies, ..calm.settings },
+            ..calm
+        }
+    }
+
+    /// Returns this plan with restarts among its faults, if it has any for servers.
+    pub fn with_restarts(self) -> Self {
+        if self.kinds.is_empty() || self.group.as_ref().is_some_and(|it| it.is_only_victim) {
+            return self;
+        }
+        Self { restarts: Some(Restarts::AmongFaults), ..self }
+    }
+
+    fn has_only_restarts(&self) -> bool {
+        self.restarts.is_some_and(|restarts| restarts != Restarts::AmongFaults)
+    }
+}
+
+impl World {
+    pub fn begin_restarts(&mut self) {
+        if self.plan.restarts.is_some() {
+            self.queue.push(FAULTS_FROM, What::Restart);
+        }
+    }
+
+    /// Sends the next signals, if the plan allows them now.
+    pub fn next_restart(&mut self) {
+        if self.faults.is_over {
+            return;
+        }
+        self.queue.push(self.now + self.restarter.rng.u64(MS..2 * SECOND), What::Restart);
+        let is_whole = self.ecs.map.slots().all(|(slot, _)| self.ecs.map.is_ideal(slot))
+            && self.ecs.map.servers().values().all(|server| !server.is_stopping)
+            && self.is_calm();
+        if !self.is_time_for_faults() || self.plan.has_only_restarts() && !is_whole {
+            return;
+        }
+        if self.plan.restarts == Some(Restarts::Together) {
+            for node in 0..self.servers.len() {
+                let at = self.now + self.restarter.rng.u64(..200 * MS);
+                self.queue.push(at, What::Terminate { node });
+            }
+            return;
+        }
+        if self.plan.restarts == Some(Restarts::WithoutEcs) {
+            self.crash_ecs();
+            self.queue.push(self.now + 2 * STOP_MAX, What::EcsStart { boot: self.ecs.boot });
+        }
+        let node = self.restarter.rng.usize(..self.servers.len());
+        self.queue.push(self.now, What::Terminate { node });
+    }
+
+    /// A server gets SIGTERM.
+    pub fn terminate(&mut self, node: usize) {
+        let host = &mut self.servers[node];
+        if host.machine.is_none() || host.stop.is_some() || self.faults.is_over {
+            return;
+        }
+        host.stop = Some(Stop { due_at: self.now + STOP_MAX, clients: Clients::Served });
+        self.queue.push(self.now + CHECK_EVERY, What::Stopping { node, boot: host.boot });
+        self.note(format!("s{} gets SIGTERM", node + 1));
+        self.give(node, [Event::Stop]);
+    }
+
+    /// A server's state machine has asked for the drain.
+    pub fn begin_drain(&mut self, node: usize) {
+        let stop = self.servers[node].stop.as_mut().expect("it was told to stop");
+        stop.clients = Clients::Draining { since: self.now };
+        // Clients of the line protocol could not reach a primary that is draining.
+        self.check_roles(node);
+    }
+
+    /// The host of a stopping server takes its next step.
+    pub fn continue_stop(&mut self, node: usize, boot: u32) {
+        if !self.is_alive(node, boot) {
+            return;
+        }
+        self.queue.push(self.now + CHECK_EVERY, What::Stopping { node, boot });
+        let is_busy = self.pipelines.are_busy_at(node) || self.transactions.are_busy_at(node);
+        let host = &mut self.servers[node];
+        let stop = host.stop.as_mut().expect("it was told to stop");
+        if let Clients::Draining { since } = stop.clients {
+            if !is_busy || self.now >= since + DRAIN_MAX {
+                stop.clients = Clients::Gone;
+                stop.due_at += self.now - since;
+                self.step(node, Event::Drained);
+            }
+        } else if host.machine.as_ref().is_some_and(cluster::Server::has_stopped) {
+            self.check_roles(node);
+            self.note_stopped(node);
+            self.end_gossip(node);
+            let after = self.restarter.rng.u64(20 * MS..2 * SECOND);
+            self.crash(node, Crash::Kill, Some(after));
+        } else if self.plan.has_only_restarts() && self.now > stop.due_at {
+            self.fail(format!("R58: s{} does not stop in time", node + 1));
+        }
+    }
+
+    /// Returns whether a server is stopping, or is not back from its stop.
+    pub fn is_restarting(&self) -> bool {
+        let is_away = |host: &Host| host.stop.is_some() || host.state == State::Down;
+        self.plan.restarts.is_some() && self.servers.iter().any(is_away)
+    }
+
+    /// Returns whether slots take writes without one of their servers.
+    fn has_spare_copy(&self) -> bool {
+        self.plan.servers.min(self.plan.settings.replica_count) > self.plan.settings.min_copies
+    }
+
+    fn note_stopped(&mut self, node: usize) {
+        let id = self.servers[node].id;
+        let map = &self.ecs.map;
+        self.restarter.ended_as_members.retain(|other| *other != id);
+        if map.slots().any(|(_, slot)| slot.is_member(id)) {
+            self.restarter.ended_as_members.push(id);
+        }
+    }
+
+    /// Checks that a stopping server has given up the roles that it should, and no others.
+    fn check_roles(&mut self, node: usize) {
+        let id = self.servers[node].id;
+        let map = &self.ecs.map;
+        if self.plan.restarts != Some(Restarts::Rolling) {
+            return;
+        }
+        let wrong = map.slots().find(|(at, slot)| {
+            let stays = |member: &&ServerId| **member != id || !self.has_spare_copy();
+            let expected: Vec<_> = map.ideal(*at).iter().filter(stays).collect();
+            slot.primary_id() == Some(id)
+                || slot.holders().count() != expected.len()
+                || !expected.into_iter().all(|member| slot.is_member(*member))
+        });
+        if wrong.is_some() || !map.ring().contains(id) {
+            self.fail(format!("R58: s{} stops with {wrong:?}", node + 1));
+        }
+    }
+
+    /// Returns whether an accusation is one that a stop must not cause.
+    pub fn is_blame_for_stop(&self, node: usize, accused: ServerId) -> bool {
+        self.servers[node].stop.is_some()
+            || self.plan.has_only_restarts() && !self.restarter.ended_as_members.contains(&accused)
+    }
+
+    /// Checks the reply to a routed command.
+    pub fn check_reply_in_restart(&mut self, reply: &Reply) {
+        let is_rolling = self.plan.restarts == Some(Restarts::Rolling);
+        if is_rolling && self.has_spare_copy() && *reply == Reply::Unknown {
+            self.fail("R58: a restart leaves the outcome of a command unknown".to_owned());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::Planted;
+
+    use super::*;
+    use crate::run::{run, run_told};
+    use crate::scenarios::promises::assert_whole;
+
+    fn plans() -> impl Iterator<Item = Plan> {
+        (1..=24).flat_map(|seed| [Plan::restarted(seed), Plan::new(seed).with_restarts()])
+    }
+
+    #[test]
+    fn a_restart_harms_no_other_server_and_no_client_r58() {
+        for plan in plans() {
+            let report = run_told(&plan);
+            assert_whole(&report);
+            let has_restart = report.faults.iter().any(|what| what.contains("SIGTERM"));
+            assert!(has_restart || !plan.has_only_restarts(), "seed {}", plan.seed);
+        }
+    }
+
+    #[test]
+    fn every_planted_defect_of_the_stop_is_found() {
+        for (name, _) in cluster::MUTANTS.iter().filter(|(_, rule)| *rule == "R58") {
+            let _planted = Planted::new(name);
+            assert!(plans().any(|plan| run(&plan).violation.is_some()), "{name}");
+        }
+    }
+}

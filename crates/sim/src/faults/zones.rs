@@ -1,0 +1,122 @@
+//! Zones: servers state them, some change theirs, and every ring must spread the copies (R59).
+
+use std::collections::BTreeMap;
+
+use cluster::coordinator::{ConnectionId, Event, Ticket};
+use cluster::{ServerId, Zone};
+use fastrand::Rng;
+
+use crate::world::World;
+
+/// The zones of a run.
+#[derive(Clone, Debug)]
+pub struct ZonePlan {
+    /// The zone of each server, by its place.
+    pub zones: Vec<u32>,
+    /// A server that is in another zone after each start.
+    pub nomad: Option<usize>,
+}
+
+impl ZonePlan {
+    /// Draws up to four zones of any sizes.
+    pub fn draw(rng: &mut Rng, server_count: usize) -> Self {
+        let zone_count = rng.u32(2..=4);
+        let zones = (0..server_count).map(|_| rng.u32(..zone_count)).collect();
+        Self { zones, nomad: (rng.u8(..4) == 0).then(|| rng.usize(..server_count)) }
+    }
+
+    fn zone(&self, node: usize, boot: u32) -> Zone {
+        let number = if self.nomad == Some(node) { boot % 3 } else { self.zones[node] };
+        format!("z{number}").parse().unwrap()
+    }
+}
+
+impl World {
+    /// Returns the event by which the server on a connection states its zone, if it has one.
+    pub fn stated_zone(&self, conn: usize) -> Option<Event> {
+        let connection = &self.net.conns[conn];
+        let zone = self.plan.zones.as_ref()?.zone(connection.nodes[0], connection.boots[0]);
+        Some(Event::Zone(ConnectionId(conn as u64), zone))
+    }
+
+    /// The operator has the copies spread, where a server may have changed its zone.
+    pub fn spread(&mut self) {
+        if self.plan.zones.as_ref().is_some_and(|plan| plan.nomad.is_some()) {
+            let room = self.servers.iter().map(|host| (host.id, u64::MAX)).collect();
+            self.order(|ticket: Ticket| Event::Spread(ticket, room));
+        }
+    }
+
+    /// Checks that no zone has two copies of a slot more than one that could take another.
+    pub fn check_zones(&mut self) {
+        let map = &self.ecs.map;
+        let (Some(plan), Some(placed)) = (&self.plan.zones, map.ring().zones()) else { return };
+        let zone_of = |id: &ServerId| match self.servers.iter().position(|host| host.id == *id) {
+            Some(node) if plan.nomad != Some(node) => plan.zone(node, 0).as_str().to_owned(),
+            _ => placed.names[id].clone(),
+        };
+        let servers = map.ring().servers();
+        let uneven = map.ring().slots().find(|slot| {
+            let ideal = map.ideal(*slot);
+            let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+            for member in ideal {
+                *counts.entry(zone_of(member)).or_default() += 1;
+            }
+            let most = counts.values().copied().max().unwrap_or(0);
+            let mut others = servers.iter().filter(|id| !ideal.contains(id));
+            others.any(|id| counts.get(&zone_of(id)).unwrap_or(&0) + 1 < most)
+        });
+        if let Some(slot) = uneven {
+            self.fail(format!(
+                "R59: the copies of slot {} are not spread over the zones",
+                slot.index()
+            ));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::Planted;
+
+    use super::*;
+    use crate::hosts::disk::Crash;
+    use crate::hosts::node::State;
+    use crate::plan::Plan;
+    use crate::queue::SECOND;
+
+    /// Returns nine servers in three zones that have settled.
+    fn formed(seed: u64) -> World {
+        let zones = Some(ZonePlan { zones: (0..9).map(|node| node / 3).collect(), nomad: None });
+        let mut world = World::new(&Plan { servers: 9, zones, ..Plan::calm(seed) });
+        world.begin();
+        world.live_until(6 * SECOND);
+        world
+    }
+
+    #[test]
+    fn nine_servers_lose_any_of_three_zones_and_no_write_r59() {
+        for zone in 0..3 {
+            let mut world = formed(zone as u64);
+            for node in 3 * zone..3 * zone + 3 {
+                world.crash(node, Crash::Power, None);
+                world.servers[node].state = State::Lost;
+            }
+            world.live_until(world.now + 5 * SECOND);
+            world.stop_clients();
+            while world.violation.is_none() && world.unfinished().is_some() {
+                assert!(world.now < 120 * SECOND, "zone {zone}: {:?}", world.unfinished());
+                world.live_until(world.now + SECOND);
+            }
+            world.check_end();
+            assert_eq!(world.violation.map(|it| it.what), None, "zone {zone}");
+            assert!(world.truth.iter().all(|truth| !truth.is_excused));
+        }
+    }
+
+    #[test]
+    fn a_join_that_ignores_its_zone_is_found_r59() {
+        let _planted = Planted::new("a joiner's zone ignored");
+        assert!(formed(0).violation.unwrap().what.starts_with("R59"));
+    }
+}

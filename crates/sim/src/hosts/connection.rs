@@ -1,0 +1,87 @@
+//! A client's connection to a server, with the shipped [`Router`] that sends its commands on.
+
+use std::ops::Range;
+
+use cluster::router::{Action, Command, Event, Router, Settings, Try, View};
+use cluster::{Reply, Time};
+
+use crate::hosts::node::Host;
+use crate::queue::Nanos;
+
+/// A connection. The workload numbers the commands of all its connections.
+#[derive(Debug)]
+pub struct Connection {
+    pub node: usize,
+    pub boot: u32,
+    pub router: Router,
+    /// The commands of its present pipeline, and the next one to be answered.
+    pub ids: Range<usize>,
+    pub next: usize,
+    pub well_at: Time,
+}
+
+/// What a router wants of the workload.
+#[derive(Debug)]
+pub enum Routed {
+    /// A try of the command with this number.
+    Try(usize, Try),
+    /// A command's reply, and whether the client is told that it may send the pipeline again (R31).
+    Reply { id: usize, reply: Reply, may_repeat: bool },
+    /// A tick when the server's clock has gone on by so much.
+    WakeIn(Nanos),
+}
+
+impl Connection {
+    /// Connects to the server at `node`, with this client id.
+    pub fn new((node, host): (usize, &Host), client: u64, is_strict: bool) -> Self {
+        let settings = Settings { own: host.id, is_standalone: false, is_strict };
+        let router = Router::new(settings, (client, 0));
+        Self { node, boot: host.boot, router, ids: 0..0, next: 0, well_at: Time(0) }
+    }
+
+    /// Returns whether its server still runs, and has not closed it for a stop.
+    pub fn is_open(&self, hosts: &[Host]) -> bool {
+        let host = &hosts[self.node];
+        host.boot == self.boot && (host.takes_requests() || !self.router.is_idle())
+    }
+
+    /// Returns whether it waits for replies of this server.
+    pub fn is_busy_at(&self, node: usize) -> bool {
+        self.node == node && !self.router.is_idle()
+    }
+
+    /// Returns the events that submit a pipeline, whose commands have the numbers from `first` on.
+    pub fn submit(&mut self, first: usize, commands: Vec<Command>) -> Vec<Event> {
+        (self.ids, self.next) = (first..first + commands.len(), first);
+        let submits = commands.into_iter().map(Event::Submit);
+        [Event::PipelineEnded].into_iter().chain(submits).chain([Event::Tick]).collect()
+    }
+
+    /// Steps its router, unless its server has ended. Memory is granted at once.
+    pub fn route(&mut self, hosts: &[Host], now: Nanos, events: Vec<Event>) -> Option<Vec<Routed>> {
+        let host = &hosts[self.node];
+        let machine = host.machine.as_ref().filter(|_| host.boot == self.boot)?;
+        let (now, mut actions) = (host.local(now), Vec::new());
+        if machine.is_all_well(now) {
+            self.well_at = now;
+        }
+        let view = View { map: machine.map(), well_at: self.well_at };
+        for event in events {
+            self.router.step(now, event, view, &mut actions);
+            if actions.pop_if(|action| matches!(action, Action::Claim(_))).is_some() {
+                self.router.step(now, Event::Claimed, view, &mut actions);
+            }
+        }
+        let routed = |action| match action {
+            Action::Try(tried) => Routed::Try(self.ids.start + tried.id.index, tried),
+            Action::Reply { reply, may_repeat } => {
+                self.next += 1;
+                let is_transient = matches!(reply, Reply::Refused(it) if it.is_transient());
+                Routed::Reply { id: self.next - 1, reply, may_repeat: may_repeat && is_transient }
+            }
+            Action::WakeAt(at) => Routed::WakeIn(at.since(now).as_nanos() as Nanos),
+            Action::Claim(_) => unreachable!("a claim is a step's last action"),
+        };
+        Some(actions.into_iter().map(routed).collect())
+    }
+}

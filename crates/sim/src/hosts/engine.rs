@@ -1,0 +1,586 @@
+//! The shipped storage of a server: the adapter of `node` and the engine, on a simulated disk.
+//!
+//! ```text
+//! machine ──Storage──▶ EngineStorage ──▶ NodeStorage ──▶ Store ──▶ SimDisk: a kill keeps all, a power cut any part of what is unsynced
+//!                          │
+//!                          └─ ledger: what was appended in this life or found at its start, with positions
+//! ```
+//!
+//! The simulated sync's end syncs the store. Commit points are kept at random moments, or with the log where they must be; merges,
+//! hint files and rotations of very small files come all the time. A process often dies in the middle of such work,
+//! at any operation of the disk. A failed sync is a real EIO, which poisons the store.
+//!
+//! What a server may rely on is checked here as well, at every publish, read and restart: bytes come back as they went in;
+//! what was durable is here after a crash, or something newer of its key, and so is a commit point that had to be kept.
+//!
+//! Left out: running out of space at the disk, since a file of this size is full long before the engine looks at the free space:
+//! puts are refused here, as the model does. Expiry of values, whose clock is not the simulator's: clients ask for none. Damaged
+//! records, which the engine's own tests have.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use bitcask::reserved::CLEARING;
+use bitcask::{
+    Config, CrashMode, Error, Fault, FaultKind, MergeConfig, SimWorld, Store, SyncPolicy,
+};
+use cluster::{
+    Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, Request,
+    RequestEntry, SlotId, Storage, Write,
+};
+use fastrand::Rng;
+use node::{NodeStorage, engine_slot as id};
+
+use crate::hosts::disk::{Crash, Disk, Step};
+use crate::workloads::clearings::is_cleared;
+
+/// A record of the ledger: before which position it was appended; 0: found at the start.
+#[derive(Debug)]
+struct Noted {
+    position: u64,
+    record: Record,
+    is_pending: bool,
+    /// Whether it counted as durable as soon as it was written.
+    is_immediate: bool,
+}
+
+/// What names a record in its slot.
+type Name = (Lsn, Bytes);
+
+/// The storage of one server.
+#[derive(Debug)]
+pub struct EngineStorage {
+    world: SimWorld,
+    /// `None` between two lives only.
+    store: Option<(Store, NodeStorage)>,
+    rng: Rng,
+    slot_count: u16,
+    ledger: BTreeMap<SlotId, BTreeMap<Name, Noted>>,
+    /// Commit points that are kept once their position is told durable.
+    forced: VecDeque<(SlotId, Lsn, u64)>,
+    /// Told durable under the policy.
+    told: u64,
+    /// Really synced.
+    synced: u64,
+    full: bool,
+    failed: bool,
+    step: Step,
+}
+
+/// Returns a record of the engine as the machines have it.
+fn record(from: bitcask::Record) -> Record {
+    let bitcask::Record { key, lsn, value, expires_at_ms, request } = from;
+    Record { lsn, key: key.into(), value: value.map(Into::into), expires_at_ms, request }
+}
+
+/// Small files, so that rotations and merges are met.
+fn config(rng: &mut Rng) -> Config {
+    Config {
+        sync: SyncPolicy::Always,
+        file_len_max: rng.u64(600..6_000),
+        cache_len: [0, 64 << 20][rng.usize(0..2)],
+        reserve_len: 0,
+        merge: MergeConfig { dead_percent: rng.u8(1..40), small_file_count: 3, rate: u64::MAX },
+        has_background: false,
+        ..Config::default()
+    }
+}
+
+impl EngineStorage {
+    /// Returns an empty storage for slots below `slot_count`.
+    pub fn new(slot_count: u16, mut rng: Rng) -> Self {
+        let mut new = Self {
+            world: SimWorld::new(rng.u64(..)),
+            store: None,
+            rng,
+            slot_count,
+            ledger: BTreeMap::new(),
+            forced: VecDeque::new(),
+            told: 0,
+            synced: 0,
+            full: false,
+            failed: false,
+            step: Step::default(),
+        };
+        new.open();
+        new
+    }
+
+    fn store(&self) -> &Store {
+        &self.store.as_ref().expect("a store between two lives").0
+    }
+
+    fn adapter(&self) -> &NodeStorage {
+        &self.store.as_ref().expect("a store between two lives").1
+    }
+
+    fn adapter_mut(&mut self) -> &mut NodeStorage {
+        &mut self.store.as_mut().expect("a store between two lives").1
+    }
+
+    /// Checks a record that is about to be written.
+    fn admit(&self, slot: SlotId, record: &Record) -> Result<(), Refused> {
+        if self.failed {
+            return Err(Refused::Failed);
+        }
+        if self.full && record.value.is_some() {
+            return Err(Refused::Full);
+        }
+        assert!(record.lsn.counter() > 0, "slot {} a record without a number", slot.index());
+        let is_known = self.noted(slot, record.lsn, &record.key).is_some_and(|it| it.is_pending)
+            || self.newest(slot, &record.key).is_some_and(|entry| entry.lsn == record.lsn);
+        assert!(!is_known, "slot {} appends {} twice", slot.index(), record.lsn);
+        Ok(())
+    }
+
+    /// Takes a record that was written into the ledger.
+    fn note(&mut self, slot: SlotId, record: &Record, position: u64, is_pending: bool) {
+        self.touch(slot);
+        let noted =
+            Noted { position, record: record.clone(), is_pending, is_immediate: !is_pending };
+        self.ledger.entry(slot).or_default().insert((record.lsn, record.key.clone()), noted);
+        self.step.appends.push((slot, record.clone()));
+    }
+
+    /// Opens the store in a new life and takes what it has into the ledger.
+    fn open(&mut self) {
+        // The store draws its id from the thread's generator.
+        fastrand::seed(self.rng.u64(..));
+        let disk = Arc::new(self.world.folder("/store"));
+        let opened = Store::open_on(disk, config(&mut self.rng));
+        let (store, recovery) = opened.unwrap_or_else(|error| panic!("the store: {error}"));
+        assert!(recovery.damage.is_empty(), "a crash damaged {:?}", recovery.damage);
+        self.store = Some((store.clone(), NodeStorage::of_member(store, self.slot_count)));
+        self.ledger.clear();
+        for slot in self.slots() {
+            let pending = self.pending(slot);
+            let pending = pending.iter().filter_map(|p| self.read_pending(slot, p.lsn, &p.key));
+            let published = self.published(slot).into_iter().map(|record| (record, false));
+            let found: Vec<_> = published.chain(pending.map(|record| (record, true))).collect();
+            let named = found.into_iter().map(|(record, is_pending)| {
+                (
+                    (record.lsn, record.key.clone()),
+                    Noted { position: 0, record, is_pending, is_immediate: false },
+                )
+            });
+            self.ledger.insert(slot, named.collect());
+        }
+    }
+
+    /// Unless the disk has failed, what the engine refuses is wrong.
+    fn demand<T>(&self, what: &str, done: Result<T, Error>) -> Option<T> {
+        match done {
+            Ok(done) => Some(done),
+            Err(_) if self.failed => None,
+            Err(error) => panic!("{what}: {error}"),
+        }
+    }
+
+    fn noted(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<&Noted> {
+        self.ledger.get(&slot)?.get(&(lsn, Bytes::from(key)))
+    }
+
+    /// Returns the lsn of the newest clearing that ends a key, pending or not.
+    fn clearing_of(&self, slot: SlotId, key: &[u8]) -> Option<Lsn> {
+        is_cleared(key).then(|| self.newest_of(slot, CLEARING))?
+    }
+
+    /// Returns whether the record of this name was appended before what was told durable.
+    fn is_told(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> bool {
+        self.noted(slot, lsn, key)
+            .is_none_or(|noted| noted.position <= self.told || noted.is_immediate)
+    }
+
+    /// Checks that a record is the one that was written under its name.
+    fn check_bytes(&self, slot: SlotId, found: &Record) {
+        let noted = self.noted(slot, found.lsn, &found.key).map(|noted| &noted.record);
+        assert!(
+            noted.is_none_or(|noted| noted == found),
+            "slot {}: the engine has {found:?}, written was {noted:?}",
+            slot.index()
+        );
+    }
+
+    /// Returns the names of what was appended before `upto` and is of use, each with whether it is a tombstone.
+    fn names(&self, upto: u64) -> Vec<(SlotId, Name, bool)> {
+        let mut names = Vec::new();
+        for (slot, ledger) in &self.ledger {
+            let pending: BTreeSet<_> =
+                self.pending(*slot).into_iter().map(|info| (info.lsn, info.key)).collect();
+            for (name, noted) in ledger.iter().filter(|(name, _)| !name.1.is_empty()) {
+                let is_here = pending.contains(name)
+                    || self.newest(*slot, &name.1).is_some_and(|entry| entry.lsn == name.0);
+                if is_here && noted.position <= upto {
+                    names.push((*slot, name.clone(), noted.record.value.is_none()));
+                }
+            }
+        }
+        names
+    }
+
+    /// Checks what a new life found against what the last one was promised: names, and commit points kept before `synced`.
+    fn check_survived(&self, names: &[(SlotId, Name, bool)], synced: u64) {
+        for (slot, (lsn, key), is_tombstone) in names {
+            let is_free = *is_tombstone && *lsn < self.tombstone_floor(*slot);
+            assert!(
+                is_free || self.newest_of(*slot, key) >= Some(*lsn),
+                "slot {}: a crash lost {lsn}",
+                slot.index()
+            );
+        }
+        let kept = self.forced.iter().filter(|(_, _, at)| *at <= synced);
+        for (slot, lsn, _) in kept {
+            let found = self.commit_point(*slot);
+            assert!(found >= *lsn, "slot {}: commit point {found}, kept {lsn}", slot.index());
+        }
+    }
+
+    /// Does something that takes several operations of the disk.
+    fn work(&mut self) -> Result<(), Error> {
+        match self.rng.u8(0..4) {
+            0 => self.store().maintain(),
+            1 => self.store().persist_commit_points(),
+            _ => self.store().merge().map(drop),
+        }
+    }
+
+    fn touch(&mut self, slot: SlotId) {
+        assert!(slot.index() < self.slot_count);
+        self.step.touched |= 1 << slot.index();
+    }
+}
+
+impl Disk for EngineStorage {
+    fn set_clock(&mut self, _: u64) {}
+
+    fn damage(&mut self, _: SlotId) -> Option<Bytes> {
+        None
+    }
+
+    fn is_damaged(&self, _: SlotId) -> bool {
+        false
+    }
+
+    fn set_full(&mut self, full: bool) {
+        self.full = full;
+    }
+
+    fn fail(&mut self) {
+        self.failed = true;
+        if self.store().durable() < self.store().appended() {
+            // The next operation is the sync's, unless all there is to do is a commit point that was kept since.
+            let at = self.world.op_count() + 1;
+            self.world.fail(Fault::lasting(at, FaultKind::Eio));
+            let is_told = self.store().sync().is_err();
+            assert_eq!(is_told, self.world.op_count() >= at, "a failed sync must be noticed");
+            if !is_told {
+                self.world.heal();
+            }
+        }
+        self.adapter().fail();
+    }
+
+    fn is_failed(&self) -> bool {
+        self.failed
+    }
+
+    fn synced(&mut self, position: Position) {
+        let written = self.adapter().written();
+        assert!(written >= position, "{written:?} is written, not {position:?}");
+        let done = self.store().sync();
+        if self.demand("sync", done).is_some() {
+            self.synced = written.0;
+        }
+    }
+
+    fn tell(&mut self, position: Position) {
+        self.told = self.told.max(position.0);
+    }
+
+    fn has(&self, slot: SlotId) -> bool {
+        self.store().has_slot(id(slot))
+    }
+
+    fn holds(&self, slot: SlotId, record: &Record, is_durable: bool) -> bool {
+        let good = |lsn, key: &[u8]| !is_durable || self.is_told(slot, lsn, key);
+        if self
+            .clearing_of(slot, &record.key)
+            .is_some_and(|it| it > record.lsn && good(it, CLEARING))
+        {
+            return true;
+        }
+        if let Some(entry) = self.newest(slot, &record.key)
+            && entry.lsn >= record.lsn
+            && good(entry.lsn, &record.key)
+        {
+            return true;
+        }
+        let client = record.request.map(|request| request.client);
+        if record.is_request_only()
+            && let Some(entry) = client.and_then(|client| self.request(slot, client))
+            && entry.lsn >= record.lsn
+        {
+            return true;
+        }
+        self.pending(slot).iter().any(|info| {
+            let is_same = match record.is_request_only() {
+                true => info.request.map(|request| request.client) == client,
+                false => info.key == record.key,
+            };
+            is_same && info.lsn >= record.lsn && good(info.lsn, &info.key)
+        })
+    }
+
+    fn newest_of(&self, slot: SlotId, key: &[u8]) -> Option<Lsn> {
+        let published = self.newest(slot, key).map(|entry| entry.lsn);
+        let pending = self.store().pending(id(slot));
+        let pending = pending.iter().filter(|info| info.key == key).map(|info| info.lsn).max();
+        pending.max(published).max(self.clearing_of(slot, key))
+    }
+
+    fn records(&self, slot: SlotId, above: Lsn, upto: Lsn) -> Vec<&Record> {
+        let ledger = self.ledger.get(&slot).into_iter().flatten();
+        let records = ledger.map(|(_, noted)| &noted.record);
+        records.filter(|record| above < record.lsn && record.lsn <= upto).collect()
+    }
+
+    fn published(&self, slot: SlotId) -> Vec<Record> {
+        let Ok(walk) = self.store().records(id(slot), Lsn(0)) else { return Vec::new() };
+        let walked = walk.map(|found| record(found.expect("no record is damaged")));
+        let mut all: Vec<_> = walked.collect();
+        all.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+        all
+    }
+
+    fn merge(&mut self) {
+        if !self.failed {
+            let done = self.work();
+            self.demand("maintain", done);
+        }
+    }
+
+    fn crash(&mut self, crash: Crash) {
+        let synced = std::mem::take(&mut self.synced);
+        let names = self.names(if crash == Crash::Kill { u64::MAX } else { synced });
+        if !self.failed && self.rng.bool() {
+            // It dies at work.
+            self.world.crash_at(self.world.op_count() + self.rng.u64(1..30));
+            drop(self.work());
+        }
+        let mode = match crash {
+            Crash::Kill => CrashMode::Kept,
+            Crash::Power if self.rng.u8(0..4) == 0 => CrashMode::Lost,
+            Crash::Power => CrashMode::Any,
+        };
+        self.world.crash(mode);
+        self.world.heal();
+        self.store = None;
+        self.failed = false;
+        self.open();
+        self.check_survived(&names, synced);
+        self.forced.clear();
+        self.told = 0;
+        self.step = Step::default();
+    }
+
+    fn end_step(&mut self) {
+        self.adapter().flush();
+        let failure = self.adapter().take_failure();
+        self.demand("a step", failure.map_or(Ok(()), Err));
+    }
+
+    fn step(&mut self) -> &mut Step {
+        &mut self.step
+    }
+}
+
+impl Storage for EngineStorage {
+    fn slots(&self) -> Vec<SlotId> {
+        self.adapter().slots()
+    }
+
+    fn create(&mut self, slots: &[SlotId]) {
+        slots.iter().for_each(|slot| self.touch(*slot));
+        self.adapter_mut().create(slots);
+    }
+
+    fn drop_slots(&mut self, slots: &[SlotId]) {
+        for slot in slots {
+            self.touch(*slot);
+            let step = &mut self.step;
+            step.appends.retain(|(of, _)| of != slot);
+            step.publishes.retain(|(of, _)| of != slot);
+            self.ledger.remove(slot);
+            self.forced.retain(|(of, ..)| of != slot);
+        }
+        self.adapter_mut().drop_slots(slots);
+    }
+
+    fn is_empty(&self, slot: SlotId) -> bool {
+        self.adapter().is_empty(slot)
+    }
+
+    /// Always nothing, so that rings are cut by slots, and a seed tells the same story whatever its records weigh.
+    fn slot_len(&self, _slot: SlotId) -> u64 {
+        0
+    }
+
+    fn commit_point(&self, slot: SlotId) -> Lsn {
+        self.adapter().commit_point(slot)
+    }
+
+    fn set_commit_point(&mut self, slot: SlotId, commit: Lsn) {
+        self.touch(slot);
+        let before = self.commit_point(slot);
+        assert!(commit >= before, "slot {} commit point falls: {before} to {commit}", slot.index());
+        self.adapter_mut().set_commit_point(slot, commit);
+        if !self.failed && self.rng.u8(..) < 16 {
+            let kept = self.store().persist_commit_points();
+            self.demand("keep commit points", kept);
+        }
+    }
+
+    fn keep_commit_point(&mut self, slot: SlotId) {
+        self.adapter_mut().keep_commit_point(slot);
+        self.forced.push_back((slot, self.commit_point(slot), self.appended().0));
+    }
+
+    fn tombstone_floor(&self, slot: SlotId) -> Lsn {
+        self.adapter().tombstone_floor(slot)
+    }
+
+    fn horizon(&self, slot: SlotId) -> Lsn {
+        self.adapter().horizon(slot)
+    }
+
+    fn raise_tombstone_floors(&mut self, floors: &[(SlotId, Lsn)]) {
+        self.adapter_mut().raise_tombstone_floors(floors);
+        for (slot, floor) in floors {
+            self.touch(*slot);
+            let first = self.pending(*slot).first().map(|info| info.lsn);
+            assert!(
+                first.is_none_or(|lsn| lsn >= *floor),
+                "slot {} floor {floor} is above the pending {first:?}",
+                slot.index()
+            );
+        }
+    }
+
+    fn keep_tombstone_floor(&mut self, slot: SlotId, floor: Lsn) {
+        self.touch(slot);
+        self.adapter_mut().keep_tombstone_floor(slot, floor);
+    }
+
+    fn raise_request_floors(&mut self, floors: &[(SlotId, Lsn)]) {
+        self.adapter_mut().raise_request_floors(floors);
+    }
+
+    fn append(&mut self, slot: SlotId, record: &Record) -> Result<Position, Refused> {
+        self.append_group(slot, std::slice::from_ref(record))
+    }
+
+    fn append_group(&mut self, slot: SlotId, records: &[Record]) -> Result<Position, Refused> {
+        records.iter().try_for_each(|record| self.admit(slot, record))?;
+        let position = self.adapter_mut().append_group(slot, records)?;
+        records.iter().for_each(|record| self.note(slot, record, position.0, true));
+        Ok(position)
+    }
+
+    fn commit(
+        &mut self,
+        slot: SlotId,
+        lsn: Lsn,
+        write: &Write<'_>,
+        request: Option<Request>,
+    ) -> Result<(), Refused> {
+        let (key, value) = (Bytes::from(write.key), write.value.map(Bytes::from));
+        let record = Record { lsn, key, value, expires_at_ms: write.expires_at_ms, request };
+        self.admit(slot, &record)?;
+        self.adapter_mut().commit(slot, lsn, write, request)?;
+        // It has no position of its own: the sync of the next one includes it.
+        self.note(slot, &record, self.appended().0 + 1, false);
+        self.step.publishes.push((slot, record));
+        Ok(())
+    }
+
+    fn appended(&self) -> Position {
+        self.adapter().appended()
+    }
+
+    fn is_full(&self) -> bool {
+        self.full
+    }
+
+    fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {
+        self.touch(slot);
+        let noted = self.ledger.get_mut(&slot).and_then(|it| it.get_mut(&(lsn, Bytes::from(key))));
+        match noted {
+            Some(noted) if noted.is_pending => {
+                noted.is_pending = false;
+                self.step.publishes.push((slot, noted.record.clone()));
+            }
+            Some(_) => {}
+            None => {
+                let is_known = self.newest(slot, key).is_some_and(|newest| newest.lsn >= lsn);
+                assert!(
+                    is_known || key.is_empty(),
+                    "slot {} publishes {lsn}, not here",
+                    slot.index()
+                );
+            }
+        }
+        self.adapter_mut().publish(slot, lsn, key);
+    }
+
+    fn pending(&self, slot: SlotId) -> Vec<PendingInfo> {
+        self.adapter().pending(slot)
+    }
+
+    fn read_pending(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
+        let found = self.adapter().read_pending(slot, lsn, key);
+        let is_pending = self.noted(slot, lsn, key).is_some_and(|noted| noted.is_pending);
+        assert!(
+            found.is_some() || !is_pending || self.failed,
+            "slot {}: {lsn} is not pending",
+            slot.index()
+        );
+        found.inspect(|found| self.check_bytes(slot, found))
+    }
+
+    fn newest(&self, slot: SlotId, key: &[u8]) -> Option<Entry> {
+        self.adapter().newest(slot, key)
+    }
+
+    fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {
+        let found = self.adapter().read(slot, key);
+        assert_eq!(found.is_some(), self.newest(slot, key).is_some(), "a record cannot be read");
+        found.inspect(|found| self.check_bytes(slot, found))
+    }
+
+    fn look_at(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> bool {
+        self.adapter_mut().look_at(slot, key, look)
+    }
+
+    fn page(&self, slot: SlotId, above: Lsn, len_max: usize) -> Page {
+        let page = self.adapter().page(slot, above, len_max);
+        assert!(
+            !page.has_unreadable || !self.has(slot),
+            "slot {}: a page cannot be read",
+            slot.index()
+        );
+        page
+    }
+
+    fn request(&self, slot: SlotId, client: u64) -> Option<RequestEntry> {
+        self.adapter().request(slot, client)
+    }
+
+    fn requests(&self, slot: SlotId, above: Lsn) -> Vec<RequestEntry> {
+        self.adapter().requests(slot, above)
+    }
+}

@@ -1,0 +1,227 @@
+//! The host of a server's heartbeats, and what they report: syncs, steps and the time of day.
+//!
+//! Heartbeats are sent and received while the server's machine is busy or stuck, but not while its
+//! process stands still. A server of an older version has none, and refuses their connections.
+//!
+//! One server's time of day may be wrong (R29). Then no server's merges may run a minute ahead of the
+//! true time, and a server that has heard two others must go by the true time.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+use cluster::{AgreedTime, Event, Heartbeats, Link, Message, SyncTimes, Vitals};
+
+use crate::faults::schedule::Active;
+use crate::hosts::network::{Parcel, Purpose};
+use crate::queue::{MS, Nanos, SECOND, What};
+use crate::world::World;
+
+/// The true time of day when a run begins, in milliseconds since 1970.
+const BEGIN_MS: u64 = 1_800_000_000_000;
+
+/// Time between two heartbeats.
+const EVERY: Nanos = 100 * MS;
+
+/// How far from the true time a server may be: clocks drift, and heartbeats are late.
+const ERROR_MAX_MS: u64 = 30_000;
+
+/// The heartbeats of one life of a server.
+#[derive(Debug)]
+pub struct Beats {
+    /// The shipped state.
+    pub state: Heartbeats,
+    /// Whether this life has a version without heartbeats.
+    pub is_old: bool,
+    /// Steps of its machine.
+    pub step_count: u64,
+    /// The time of the sync of the log that the machine waits for.
+    pub log_sync: Option<Range<Nanos>>,
+    /// The same of a map.
+    pub map_sync: Option<Range<Nanos>>,
+    /// A time in which the machine waits for one sync after the other, and the length of each.
+    pub locked_syncs: Option<(Range<Nanos>, Nanos)>,
+    /// The end and the length of each sync that was slower than all later ones.
+    slowest: Vec<(Nanos, Nanos)>,
+    /// The clocks that it goes by.
+    pub agreed: AgreedTime,
+    /// How far its time of day is ahead. That outlasts the process.
+    pub wrong_by_ms: i64,
+    /// Since when its merges trust a clock.
+    trusting_since: Option<Nanos>,
+    /// Whether it had to trust a wrong clock, because it had no peers.
+    was_misled: bool,
+    /// The nodes whose heartbeats its machine was given.
+    heard: BTreeSet<cluster::ServerId>,
+}
+
+impl Default for Beats {
+    fn default() -> Self {
+        Self {
+            state: Heartbeats::new(Duration::from_nanos(EVERY)),
+            is_old: false,
+            step_count: 0,
+            log_sync: None,
+            map_sync: None,
+            locked_syncs: None,
+            slowest: Vec::new(),
+            agreed: AgreedTime::default(),
+            wrong_by_ms: 0,
+            trusting_since: None,
+            was_misled: false,
+            heard: BTreeSet::new(),
+        }
+    }
+}
+
+impl Beats {
+    /// Records that a sync has returned.
+    pub fn note_sync(&mut self, sync: Option<Range<Nanos>>, now: Nanos) {
+        let took = sync.map_or(0, |sync| sync.end.min(now) - sync.start);
+        self.slowest.retain(|(at, before)| *before > took && now < at + 60 * SECOND);
+        self.slowest.push((now, took));
+    }
+
+    /// Returns what the host measures.
+    pub fn vitals(&self, now: Nanos) -> Vitals {
+        let locked = self.locked_syncs.as_ref().filter(|(span, _)| span.contains(&now));
+        let syncs = self.log_sync.iter().chain(&self.map_sync).filter(|sync| sync.contains(&now));
+        let running = match locked {
+            Some((span, each)) => (now - span.start) % each + 1,
+            None => syncs.map(|sync| now - sync.start).max().unwrap_or(0),
+        };
+        let slowest = self.slowest.iter().find(|(at, _)| now < at + 60 * SECOND);
+        let [running, slowest] = [running, slowest.map_or(0, |it| it.1)].map(Duration::from_nanos);
+        let wall_ms = (BEGIN_MS + now / MS).saturating_add_signed(self.wrong_by_ms);
+        Vitals { step_count: self.step_count, syncs: SyncTimes { running, slowest }, wall_ms }
+    }
+}
+
+impl World {
+    /// A server's process has started.
+    pub fn begin_heartbeats(&mut self, node: usize) {
+        let host = &mut self.servers[node];
+        let is_old = host.rng.u8(0..100) < self.plan.strain.old_percent;
+        host.beats = Beats { is_old, wrong_by_ms: host.beats.wrong_by_ms, ..Beats::default() };
+        if !is_old {
+            self.queue.push(self.now + EVERY, What::Beat { node, boot: host.boot });
+        }
+    }
+
+    /// A host sends heartbeats.
+    pub fn beat(&mut self, node: usize, boot: u32) {
+        if !self.is_alive(node, boot) {
+            return;
+        }
+        self.queue.push(self.now + EVERY, What::Beat { node, boot });
+        let host = &mut self.servers[node];
+        for (link, conn) in &host.links {
+            let end = usize::from(matches!(link, Link::In(..)));
+            let is_data = self.net.conns[*conn].purpose == Purpose::Data;
+            if is_data && self.net.is_arriving(*conn, end, self.now) {
+                host.beats.state.count_received(*link, 1);
+            }
+        }
+        let (now, vitals) = (host.local(self.now), host.beats.vitals(self.now));
+        for (link, message) in host.beats.state.beat(now, vitals) {
+            self.send(node, link, message);
+        }
+    }
+
+    /// Something arrives on a heartbeat connection.
+    pub fn receive_on_heartbeats(&mut self, conn: usize, end: usize, parcel: Parcel) {
+        let c = &self.net.conns[conn];
+        let (node, session) = (c.nodes[end], c.session.unwrap());
+        let peer = self.servers[c.nodes[1 - end]].id;
+        let link = if end == 0 { Link::Out(peer, session) } else { Link::In(peer, session) };
+        let host = &mut self.servers[node];
+        let own = Message::Terms(host.machine.as_ref().unwrap().terms());
+        let (now, boot) = (host.local(self.now), host.boot);
+        match parcel {
+            _ if c.is_closed[end] => {}
+            Parcel::Open => {
+                host.links.push((link, conn));
+                self.send(node, link, own);
+            }
+            Parcel::Peer(Message::Terms(terms)) => {
+                let first = host.beats.state.open(now, link, terms, host.beats.vitals(self.now));
+                for message in (end == 0).then_some(own).into_iter().chain(first) {
+                    self.send(node, link, message);
+                }
+                self.queue.push(self.now, What::Hear { node, boot });
+            }
+            Parcel::Peer(message) => {
+                if matches!(message, Message::Beacon(_)) {
+                    self.queue.push(self.now, What::Hear { node, boot });
+                }
+                host.beats.state.receive(now, link, message);
+            }
+            Parcel::ToEcs(_) | Parcel::FromEcs(_) | Parcel::Announce(_) => {
+                unreachable!("this is between servers")
+            }
+        }
+    }
+
+    /// Gives a server's machine what has arrived on heartbeat connections.
+    pub fn hear(&mut self, node: usize, boot: u32) {
+        if self.is_alive(node, boot) {
+            let events = self.take_heard(node);
+            self.step_together(node, events);
+        }
+    }
+
+    fn take_heard(&mut self, node: usize) -> Vec<Event> {
+        let host = &mut self.servers[node];
+        let (events, map) = (host.beats.state.take_events(), host.machine.as_ref().unwrap().map());
+        for event in &events {
+            if let Event::Heard { link, terms, message: Message::Heartbeat(_), .. } = event
+                && map.servers().get(&link.peer()).is_some_and(|peer| peer.life == terms.life)
+            {
+                host.beats.heard.insert(link.peer());
+            }
+        }
+        events
+    }
+
+    /// Gives a server's machine a tick, with all that its host has heard and measured.
+    pub fn give_tick(&mut self, node: usize) {
+        let (boot, mut events) = (self.servers[node].boot, self.take_heard(node));
+        let beats = &self.servers[node].beats;
+        events.extend((!beats.is_old).then(|| Event::Vitals(beats.vitals(self.now))));
+        events.push(Event::Tick);
+        self.step_together(node, events);
+        if self.is_alive(node, boot) {
+            self.check_clock(node);
+        }
+    }
+
+    /// The time of day goes wrong at the one server at which it can.
+    pub fn set_clock_wrong(&mut self) {
+        let node = (self.plan.seed % self.servers.len() as u64) as usize;
+        let by_ms = [-7_200_000, 90_000, 7_200_000][self.faults.rng.usize(0..3)];
+        self.servers[node].beats.wrong_by_ms = by_ms;
+        let what = format!("the clock of s{} is {by_ms} ms ahead", node + 1);
+        self.phase(what, Active::WrongClock(node), SECOND, 20 * SECOND);
+    }
+
+    fn check_clock(&mut self, node: usize) {
+        let host = &mut self.servers[node];
+        let (now, true_ms) = (host.local(self.now), BEGIN_MS + self.now / MS);
+        let (map, beats) = (host.machine.as_ref().unwrap().map(), &mut host.beats);
+        let wall_ms = beats.vitals(self.now).wall_ms;
+        let is_alone = map.servers().len() == 1 || map.replica_count() == 1;
+        // Only the first clock that it trusts can mislead it.
+        let has_just_begun = self.now < beats.trusting_since.unwrap_or(self.now) + MS;
+        beats.was_misled |= is_alone && has_just_begun && beats.wrong_by_ms > 0;
+        if beats.agreed.trusted_ms.is_some() {
+            beats.trusting_since.get_or_insert(self.now);
+        }
+        let ahead_ms = beats.agreed.merge_ms(now, wall_ms).saturating_sub(true_ms);
+        let error_ms = beats.agreed.now_ms(now, wall_ms).abs_diff(true_ms);
+        if ahead_ms > ERROR_MAX_MS && !beats.was_misled {
+            self.fail(format!("R29: the merges of s{} are {ahead_ms} ms ahead", node + 1));
+        } else if error_ms > ERROR_MAX_MS && beats.heard.len() >= 2 {
+            self.fail(format!("R29: s{} hears two clocks and is {error_ms} ms off", node + 1));
+        }
+    }
+}

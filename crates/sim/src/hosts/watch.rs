@@ -1,0 +1,200 @@
+//! A server's storage during one step of its machine, watched for changes under the eyes of who reads by a permit.
+//!
+//! Such readers take no lock, so they may look between any two things that a step does, where the simulation has no
+//! event. What they must not see is that something changes and the permit still stands: a record that is appended or
+//! published at a backup (R14), a slot that is dropped. At a primary a value may change while it is read, since nobody
+//! was told of the new one before. But a page must not change together with another record (R53).
+
+use std::sync::Arc;
+
+use cluster::{
+    Entry, Lsn, Page, PendingInfo, Permits, Position, Record, Refused, RequestEntry, Role, Server,
+    SlotId, Storage, Time, Write,
+};
+
+use crate::hosts::disk::Disk;
+
+/// The storage, and what its machine permits.
+pub struct Watch<'a> {
+    disk: &'a mut dyn Disk,
+    permits: Arc<Permits>,
+    now: Time,
+    /// Slots that others may read here although another server leads them, when the step begins.
+    backed: Vec<SlotId>,
+    /// The last key or page that was published: its slot, its lsn, and whether it is a page.
+    published: Option<(SlotId, Lsn, bool)>,
+    /// What was changed in spite of a permit.
+    pub wrong: Option<(SlotId, &'static str)>,
+}
+
+impl<'a> Watch<'a> {
+    /// Returns the storage of `machine`, whose ring has these slots.
+    pub fn new(
+        disk: &'a mut dyn Disk,
+        machine: &Server,
+        now: Time,
+        slots: impl Iterator<Item = SlotId>,
+    ) -> Self {
+        let permits = machine.permits();
+        let is_backed = |slot: &SlotId| {
+            permits.snapshot(*slot, now).is_some()
+                && machine.slot_status(now, *slot).role == Role::Backup
+        };
+        let backed = slots.filter(is_backed).collect();
+        Self { disk, permits, now, backed, published: None, wrong: None }
+    }
+
+    fn note(&mut self, slot: SlotId, what: &'static str) {
+        if self.permits.snapshot(slot, self.now).is_some() {
+            self.wrong.get_or_insert((slot, what));
+        }
+    }
+
+    fn note_backed(&mut self, slot: SlotId, what: &'static str) {
+        if self.backed.contains(&slot) {
+            self.note(slot, what);
+        }
+    }
+}
+
+impl Storage for Watch<'_> {
+    fn slots(&self) -> Vec<SlotId> {
+        self.disk.slots()
+    }
+
+    fn create(&mut self, slots: &[SlotId]) {
+        self.disk.create(slots);
+    }
+
+    fn drop_slots(&mut self, slots: &[SlotId]) {
+        slots.iter().for_each(|slot| self.note(*slot, "drops the slot"));
+        self.disk.drop_slots(slots);
+    }
+
+    fn is_empty(&self, slot: SlotId) -> bool {
+        self.disk.is_empty(slot)
+    }
+
+    fn slot_len(&self, slot: SlotId) -> u64 {
+        self.disk.slot_len(slot)
+    }
+
+    fn commit_point(&self, slot: SlotId) -> Lsn {
+        self.disk.commit_point(slot)
+    }
+
+    fn set_commit_point(&mut self, slot: SlotId, commit: Lsn) {
+        self.disk.set_commit_point(slot, commit);
+    }
+
+    fn keep_commit_point(&mut self, slot: SlotId) {
+        self.disk.keep_commit_point(slot);
+    }
+
+    fn tombstone_floor(&self, slot: SlotId) -> Lsn {
+        self.disk.tombstone_floor(slot)
+    }
+
+    fn raise_tombstone_floors(&mut self, floors: &[(SlotId, Lsn)]) {
+        self.disk.raise_tombstone_floors(floors);
+    }
+
+    fn keep_tombstone_floor(&mut self, slot: SlotId, floor: Lsn) {
+        self.disk.keep_tombstone_floor(slot, floor);
+    }
+
+    fn raise_request_floors(&mut self, floors: &[(SlotId, Lsn)]) {
+        self.disk.raise_request_floors(floors);
+    }
+
+    fn append(&mut self, slot: SlotId, record: &Record) -> Result<Position, Refused> {
+        self.note_backed(slot, "appends a record");
+        self.disk.append(slot, record)
+    }
+
+    fn append_group(&mut self, slot: SlotId, records: &[Record]) -> Result<Position, Refused> {
+        self.note_backed(slot, "appends records");
+        self.disk.append_group(slot, records)
+    }
+
+    fn commit(
+        &mut self,
+        slot: SlotId,
+        lsn: Lsn,
+        write: &Write<'_>,
+        request: Option<cluster::Request>,
+    ) -> Result<(), Refused> {
+        self.disk.commit(slot, lsn, write, request)
+    }
+
+    /// Only a standalone server has writes of several slots here.
+    fn commit_group(&mut self, writes: &[(SlotId, Lsn, Write<'_>)]) -> Result<(), Refused> {
+        let record = |(_, lsn, write): &(SlotId, Lsn, Write<'_>)| {
+            let (key, value) = (write.key.into(), write.value.map(Into::into));
+            Record { lsn: *lsn, key, value, expires_at_ms: write.expires_at_ms, request: None }
+        };
+        let (slot, last, _) = writes[writes.len() - 1];
+        self.note(slot, "commits records");
+        self.disk.append_group(slot, &writes.iter().map(record).collect::<Vec<_>>())?;
+        writes.iter().for_each(|(_, lsn, write)| self.disk.publish(slot, *lsn, write.key));
+        self.disk.set_commit_point(slot, last);
+        Ok(())
+    }
+
+    fn appended(&self) -> Position {
+        self.disk.appended()
+    }
+
+    fn is_full(&self) -> bool {
+        self.disk.is_full()
+    }
+
+    fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {
+        self.note_backed(slot, "publishes a record");
+        let is_page = names::is_page(key);
+        if is_page || !key.is_empty() && names::key_in(key).is_some() {
+            let before = self.published.replace((slot, lsn, is_page));
+            if before.is_some_and(|it| (it.0, it.1) == (slot, lsn) && (it.2 || is_page)) {
+                self.note(slot, "publishes half a change of pages");
+            }
+        }
+        self.disk.publish(slot, lsn, key);
+    }
+
+    fn pending(&self, slot: SlotId) -> Vec<PendingInfo> {
+        self.disk.pending(slot)
+    }
+
+    fn read_pending(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
+        self.disk.read_pending(slot, lsn, key)
+    }
+
+    fn newest(&self, slot: SlotId, key: &[u8]) -> Option<Entry> {
+        self.disk.newest(slot, key)
+    }
+
+    fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {
+        self.disk.read(slot, key)
+    }
+
+    fn look_at(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<cluster::Current<'_>>),
+    ) -> bool {
+        self.disk.look_at(slot, key, look)
+    }
+
+    fn page(&self, slot: SlotId, above: Lsn, len_max: usize) -> Page {
+        self.disk.page(slot, above, len_max)
+    }
+
+    fn request(&self, slot: SlotId, client: u64) -> Option<RequestEntry> {
+        self.disk.request(slot, client)
+    }
+
+    fn requests(&self, slot: SlotId, above: Lsn) -> Vec<RequestEntry> {
+        self.disk.requests(slot, above)
+    }
+}

@@ -1,0 +1,28 @@
+//! The clients of a simulated cluster.
+//!
+//! | file | its clients |
+//! |---|---|
+//! | `client`, `wishes` | send one operation of the line protocol at a time |
+//! | `pipelines` | send pipelines through the shipped router |
+//! | `transactions/` | use keys of several slots at once, or lists |
+//! | `queues/` | block, publish and scan, on a model of the store |
+//! | `pairs`, `clearings` | change two keys together; clear slots |
+//!
+//! **Owns** what each client has asked and was told.
+//!
+//! **May call** `hosts/` with requests, `check/` with histories, and `faults/` to strike at a
+//! chosen moment.
+
+#[cfg(feature = "simulator")]
+pub mod clearings;
+#[cfg(feature = "simulator")]
+pub mod client;
+#[cfg(feature = "simulator")]
+pub mod pairs;
+#[cfg(feature = "simulator")]
+pub mod pipelines;
+#[cfg(feature = "simulator")]
+pub mod queues;
+#[cfg(feature = "simulator")]
+pub mod transactions;
+pub mod wishes;

@@ -1,0 +1,169 @@
+//! Pairs of counters, one pair in each slot, which an actor of its own counts up together (R25).
+//!
+//! Each step adds one to both, as one update that reads both. So two things must hold whatever goes wrong: both have the same number at every
+//! server that may read them, at any time, and at the end that number is between the steps that were acknowledged and those that were begun (R24).
+//!
+//! Only plans with [`has_pairs`](crate::plan::Plan) do this. In all others with faults and without transactions, servers do not learn that their peers know groups, as if these had version
+//! 0.1.0.
+
+use std::sync::Arc;
+
+use cluster::{
+    Ask, Bytes, Compute, Current, Message, NewState, Reply, SlotId, Update, Updated, Version,
+};
+
+use crate::hosts::asks::Owner;
+use crate::plan::Policy;
+use crate::queue::{MS, Nanos, What};
+use crate::workloads::client::slot_of;
+use crate::world::World;
+
+/// Pause between two steps of a pair.
+const EVERY: Nanos = 70 * MS;
+
+/// The request ids of the actor begin here, above those of clients.
+const CLIENT_FIRST: u64 = 1 << 32;
+
+/// What is known of a slot's pair.
+#[derive(Debug)]
+pub struct Pair {
+    keys: [Bytes; 2],
+    begun_count: u64,
+    done_count: u64,
+    /// The attempt under way.
+    attempt: u64,
+    /// Whether the last step has to be tried again, because its outcome is unknown.
+    is_open: bool,
+}
+
+impl Pair {
+    /// Returns the pair of a slot, of which nothing was asked yet.
+    pub fn new(slot: u16, slot_count: u16) -> Self {
+        let texts = (0_u32..).map(|number| format!("pair{number}"));
+        let mut texts = texts.filter(|text| slot_of(text.as_bytes(), slot_count).index() == slot);
+        let keys = [(); 2].map(|()| Bytes::from(texts.next().unwrap().into_bytes()));
+        Self { keys, begun_count: 0, done_count: 0, attempt: 0, is_open: false }
+    }
+}
+
+/// Adds one to both counters.
+#[derive(Debug)]
+struct CountBoth([Bytes; 2]);
+
+fn number(value: &[u8]) -> u64 {
+    std::str::from_utf8(value).unwrap().parse().unwrap()
+}
+
+impl Compute for CountBoth {
+    fn byte_len(&self) -> usize {
+        self.0.iter().map(|key| key.len()).sum()
+    }
+
+    fn compute(&self, _: Option<Current<'_>>) -> Updated {
+        unreachable!("it is for two keys")
+    }
+
+    fn keys(&self) -> Vec<&[u8]> {
+        self.0.iter().map(|key| &**key).collect()
+    }
+
+    fn compute_several(&self, current: &[Option<Current<'_>>]) -> (Vec<NewState>, Vec<u8>) {
+        let next = |current: &Option<Current<'_>>| {
+            let value = (current.map_or(0, |current| number(current.value)) + 1).to_string();
+            NewState::Value { value: value.into_bytes(), expires_at_ms: None }
+        };
+        (current.iter().map(next).collect(), Vec::new())
+    }
+}
+
+/// Returns whether only the actor changes this key.
+pub fn is_of_pair(key: &[u8]) -> bool {
+    key.starts_with(b"pair")
+}
+
+/// Returns whether the message only says that the sender knows groups.
+pub fn says_groups(message: &Message) -> bool {
+    matches!(message, Message::Pull { version: Version(u64::MAX) })
+}
+
+impl World {
+    /// Takes the next step of a slot's pair, or tries the last one again.
+    pub fn count_pair(&mut self, index: u16) {
+        if !self.is_reading {
+            self.queue.push(self.now + EVERY, What::Pair { slot: index });
+        }
+        let slot = SlotId::new(index).unwrap();
+        let primary = self.ecs.map.slot(slot).primary_id();
+        let node = self.servers.iter().position(|host| Some(host.id) == primary);
+        // Afterwards nothing new begins.
+        let is_over = self.healed_at > 0;
+        let pair = &mut self.pairs[usize::from(index)];
+        let Some(node) = node.filter(|_| pair.is_open || !is_over) else { return };
+        if !pair.is_open {
+            (pair.begun_count, pair.is_open) = (pair.begun_count + 1, true);
+        }
+        pair.attempt += 1;
+        let (attempt, request) =
+            (pair.attempt, (CLIENT_FIRST + u64::from(index), pair.begun_count));
+        let keys = pair.keys.clone();
+        let key = keys[0].clone();
+        let update = Update(Arc::new(CountBoth(keys)));
+        self.ask(
+            Owner::Pair,
+            attempt,
+            node,
+            slot,
+            key,
+            Ask::Update { update, request: Some(request) },
+        );
+    }
+
+    /// A step is answered.
+    pub fn pair_counted(&mut self, slot: SlotId, attempt: u64, reply: &Reply) {
+        let pair = &mut self.pairs[usize::from(slot.index())];
+        let is_done =
+            matches!(reply, Reply::Updated { .. } | Reply::Stored(_) | Reply::Replaced(_));
+        // A late answer may be that of an earlier try of this step, or of an earlier step.
+        if is_done && pair.is_open && attempt == pair.attempt {
+            (pair.done_count, pair.is_open) = (pair.done_count + 1, false);
+        }
+    }
+
+    /// Looks at a slot's pair at every member.
+    pub fn check_pair(&mut self, slot: SlotId) {
+        let pair = &self.pairs[usize::from(slot.index())];
+        let truth = &self.truth[usize::from(slot.index())];
+        if truth.is_excused || truth.was_recovered() {
+            return;
+        }
+        let mut wrong = None;
+        for (node, host) in self.servers.iter().enumerate() {
+            let Some(machine) = host.machine.as_ref() else { continue };
+            // After a restart, what is published may lack a record whose successor is still pending.
+            let can_read = machine.slot_status(host.local(self.now), slot).can_read;
+            if !can_read || host.disk.is_damaged(slot) {
+                continue;
+            }
+            let numbers = pair.keys.each_ref().map(|key| {
+                let value = host.disk.read(slot, key).and_then(|record| record.value);
+                value.map_or(0, |value| number(&value))
+            });
+            let [a, b] = numbers;
+            if a != b {
+                wrong = Some(format!("s{} slot {} has {a} and {b}", node + 1, slot.index()));
+            }
+            let is_at_end = self.is_reading && self.plan.policy == Policy::Always;
+            if is_at_end && !(pair.done_count..=pair.begun_count).contains(&a) {
+                let Pair { done_count, begun_count, .. } = pair;
+                wrong = Some(format!(
+                    "s{} slot {} counts {a}: {done_count} were done, {begun_count} begun",
+                    node + 1,
+                    slot.index()
+                ));
+            }
+        }
+        if let Some(wrong) = wrong {
+            self.fail(format!("R25: {wrong}"));
+        }
+    }
+}

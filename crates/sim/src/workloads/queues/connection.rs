@@ -1,0 +1,227 @@
+//! A client's connection: gives its commands to a shipped session, and is that session's server.
+
+use std::borrow::Cow;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, MutexGuard};
+use std::time::{Duration, Instant};
+
+use corosensei::Yielder;
+use redis::{
+    Accepted, Alarm, Endpoints, Exchange, Facts, KeyPage, Member, Outcome, Outlet, Request, Server,
+    Session,
+};
+
+use super::checks::Inbox;
+use super::links::{ANSWER_WAIT_MAX, Peers, id_of};
+use super::{Happening, SERVER_COUNT, State, UPGRADED_AT, World};
+use crate::queue::{MS, Nanos};
+
+/// A connection to one server.
+pub struct Connection<'t> {
+    session: Session,
+    pub host: Host<'t>,
+}
+
+/// All that a connection's session calls.
+pub struct Host<'t> {
+    /// The number of its client.
+    pub number: usize,
+    /// When the client closes the connection.
+    pub closes_at: Nanos,
+    /// Whether a crash may take back the next request after it was executed.
+    pub may_lose_write: bool,
+    pub inbox: Inbox,
+    peers: Peers,
+    exchange: Exchange,
+    turns: &'t Yielder<(), ()>,
+}
+
+impl<'t> Connection<'t> {
+    /// Connects a client to any server.
+    pub(super) fn open(world: &Arc<World>, number: usize, turns: &'t Yielder<(), ()>) -> Self {
+        let server = world.state().rng.usize(..SERVER_COUNT);
+        let peers = Peers { world: Arc::clone(world), server, awaited: Arc::default() };
+        let (shared, address) = (&world.servers[server], ([127, 0, 0, 1], 1).into());
+        let endpoints = Endpoints { remote: address, local: address, close: Arc::new(|| ()) };
+        let login = access::Security::default().login(address);
+        let session =
+            Session::new(shared, login, crate::workloads::transactions::context(), endpoints);
+        let (exchange, inbox) = (Exchange::new(shared, peers.clone()), Inbox::default());
+        let (closes_at, may_lose_write) = (Nanos::MAX, false);
+        let host = Host { number, closes_at, may_lose_write, inbox, peers, exchange, turns };
+        Self { session, host }
+    }
+
+    /// Closes it, and opens another.
+    pub fn reopen(&mut self) {
+        *self = Self::open(&self.host.peers.world, self.host.number, self.host.turns);
+    }
+
+    /// Sends a command, and returns its reply.
+    pub fn ask(&mut self, words: &[impl AsRef<[u8]>]) -> Vec<u8> {
+        let (args, mut out) = (words.iter().map(|word| word.as_ref().into()).collect(), Vec::new());
+        self.session.cx.has_collections = self.host.time() >= UPGRADED_AT;
+        match self.session.accept(args, &mut self.host, &mut out) {
+            Accepted::Request(request) => out = self.host.try_once(&request),
+            Accepted::Message(call) => {
+                self.host.exchange.publish([call].iter());
+                self.host.await_answers();
+            }
+            Accepted::Answered(_) | Accepted::Queued(_) | Accepted::Rejected(_) => {}
+        }
+        out
+    }
+}
+
+impl Host<'_> {
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.peers.world.state()
+    }
+
+    pub fn time(&self) -> Nanos {
+        self.state().now
+    }
+
+    /// Lets others go on until `is_over`, at most for `time`.
+    pub fn pause_unless(&self, time: Nanos, is_over: impl Fn() -> bool) {
+        let until = self.time() + time;
+        self.state().plan(until, Happening::Wake);
+        while self.time() < until && !is_over() {
+            self.turns.suspend(());
+        }
+    }
+
+    pub fn pause(&self, time: Nanos) {
+        self.pause_unless(time, || false);
+    }
+
+    /// Takes as long as a message.
+    fn travel(&self) {
+        let time = self.state().delay();
+        self.pause(time);
+    }
+
+    /// Has the store execute a request, unless a mishap refuses it.
+    fn try_once(&mut self, request: &Request<'_>) -> Vec<u8> {
+        self.travel();
+        if self.state().has_mishap() {
+            return b"-TRYAGAIN nothing was done\r\n".to_vec();
+        }
+        let is_lost = self.may_lose_write && self.state().has_mishap();
+        let reply = match is_lost {
+            true => self.state().store.clone().execute(request),
+            false => self.state().store.execute(request),
+        };
+        self.travel();
+        let reply = self.exchange.open(Cow::Owned(reply), || !is_lost).into_owned();
+        self.await_answers();
+        if is_lost { b"-ERR the write was lost\r\n".to_vec() } else { reply }
+    }
+
+    /// Waits for the servers that it has broadcast to.
+    fn await_answers(&self) {
+        let awaited = std::mem::take(&mut *self.peers.awaited.lock().unwrap());
+        let late = || awaited.iter().filter(|(_, has_ended)| !has_ended.load(Relaxed));
+        if late().count() > 0 {
+            self.pause_unless(ANSWER_WAIT_MAX, || late().count() == 0);
+        }
+        late().for_each(|(to, _)| self.state().audiences[self.peers.server].note_late(id_of(*to)));
+    }
+}
+
+impl Server for Host<'_> {
+    fn execute(&mut self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>> {
+        if self.has_client_ended() && requests.iter().any(Request::is_write) {
+            self.state().log.fail("R57: a pop begins for a client that has gone".into());
+        }
+        self.state().log.note_try(self.number);
+        requests.iter().map(|request| self.try_once(request)).collect()
+    }
+
+    fn await_alarm(&mut self, alarm: &Alarm, limit: Duration) -> u64 {
+        if !limit.is_zero() {
+            self.state().note_sleep(self.number);
+            self.pause_unless(limit.as_nanos() as Nanos, || alarm.wait(Duration::ZERO));
+        }
+        self.time() / MS
+    }
+
+    fn wait(&mut self, wait: &mut dyn FnMut()) -> u64 {
+        wait();
+        self.time() / MS
+    }
+
+    fn now(&self) -> Instant {
+        self.peers.world.origin + Duration::from_nanos(self.time())
+    }
+
+    fn has_client_ended(&self) -> bool {
+        self.time() >= self.closes_at
+    }
+
+    fn exchange(&self) -> &Exchange {
+        &self.exchange
+    }
+
+    fn outlet(&mut self) -> Box<dyn Outlet> {
+        Box::new(self.inbox.clone())
+    }
+
+    fn facts(&self) -> Facts {
+        Facts {
+            id: id_of(self.peers.server).0,
+            run_id: 1,
+            is_cluster: true,
+            port: 1,
+            uptime_s: 0,
+            connection_count_max: usize::MAX,
+            refused_count: 0,
+            request_count: 0,
+        }
+    }
+
+    /// Each command has ended before the next is sent.
+    fn settle(&mut self) {}
+
+    fn slot_of(&self, key: &[u8]) -> u16 {
+        names::token_of(key).slot().index()
+    }
+
+    fn keys_from(&mut self, _: u8, _: u64, _: usize) -> Outcome<KeyPage> {
+        unreachable!("{UNUSED}")
+    }
+
+    fn key_count(&mut self, _: u8) -> Outcome<usize> {
+        unreachable!("{UNUSED}")
+    }
+
+    fn own_key_counts(&self, _: u8) -> (usize, usize) {
+        unreachable!("{UNUSED}")
+    }
+
+    fn clearable_slot_count(&self) -> Option<u16> {
+        unreachable!("{UNUSED}")
+    }
+
+    fn spread_script(&mut self, _: &[u8]) {
+        unreachable!("{UNUSED}")
+    }
+
+    fn memory_len(&self) -> u64 {
+        unreachable!("{UNUSED}")
+    }
+
+    fn members(&self) -> Vec<Member> {
+        unreachable!("{UNUSED}")
+    }
+
+    fn unavailable_slots(&self) -> (usize, usize) {
+        unreachable!("{UNUSED}")
+    }
+
+    fn other_copy_count(&self) -> usize {
+        unreachable!("{UNUSED}")
+    }
+}
+
+const UNUSED: &str = "no client sends a command that needs it";

@@ -1,0 +1,166 @@
+//! Redis clients that block, publish and scan at three servers, in virtual time (R51, R56, R57).
+//!
+//! Each client is a coroutine with a shipped [`redis::Session`]. Its server has the shipped waiters and
+//! subscriptions, and the shipped [`Audience`] decides what it broadcasts. The store is a model, since
+//! whole clusters show that requests are atomic and happen once.
+//!
+//! | file | what |
+//! |---|---|
+//! | `mod` | time, and the turns of the clients |
+//! | `connection` | a client's connection, as the host of its session |
+//! | `links` | broadcasts between the servers |
+//! | `store` | the records |
+//! | `clients` | what clients do, and what they demand of their replies |
+//! | `checks` | what must hold of all of them together |
+//!
+//! In half of the seeds, requests and broadcasts have *mishaps*: they are late, refused or lost.
+//!
+//! **Owns** its clients, their servers and a model of the store.
+//!
+//! **May call** the shipped `redis` and `node`, and the settings of `transactions/`.
+
+mod checks;
+mod clients;
+mod connection;
+mod links;
+mod store;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use corosensei::{Coroutine, CoroutineResult};
+use fastrand::Rng;
+use node::audience::Audience;
+use redis::Shared;
+
+use crate::queue::{MS, Nanos, SECOND};
+use checks::Log;
+use connection::Connection;
+use links::Letter;
+use store::Store;
+
+const SERVER_COUNT: usize = 3;
+
+/// Until then the cluster has no collections.
+const UPGRADED_AT: Nanos = 20 * MS;
+
+/// From then on there are no mishaps, and clients only wait.
+const QUIET_AT: Nanos = 4 * SECOND;
+
+/// The longest delay of a mishap. It is above the time for which a publisher waits.
+const LATE_MAX: Nanos = 1500 * MS;
+
+/// What happens besides the steps of clients.
+#[derive(Debug)]
+enum Happening {
+    /// A client's wait may end.
+    Wake,
+    /// A broadcast arrives, or its answer.
+    Letter(Letter),
+    /// The servers ask silent ones whether they are back.
+    Probe,
+}
+
+/// All that the clients share.
+#[derive(Debug)]
+struct State {
+    now: Nanos,
+    rng: Rng,
+    /// Mishaps in a thousand occasions.
+    mishap_rate: u32,
+    /// By time, and then in the order of their planning.
+    happenings: BTreeMap<(Nanos, u64), Happening>,
+    /// Rises with all that is planned.
+    counter: u64,
+    store: Store,
+    audiences: [Audience; SERVER_COUNT],
+    /// When the last broadcast from one server to another arrives.
+    last_arrivals: BTreeMap<(usize, usize), Nanos>,
+    log: Log,
+}
+
+/// The servers and the state. Shipped code is never called while the state is locked.
+#[derive(Debug)]
+struct World {
+    servers: [Arc<Shared>; SERVER_COUNT],
+    /// Stands for time zero.
+    origin: Instant,
+    state: Mutex<State>,
+}
+
+impl State {
+    fn plan(&mut self, at: Nanos, happening: Happening) {
+        self.counter += 1;
+        self.happenings.insert((at, self.counter), happening);
+    }
+
+    fn has_mishap(&mut self) -> bool {
+        self.rng.u32(..1000) < self.mishap_rate && self.now < QUIET_AT
+    }
+
+    /// Returns how long a message is on its way.
+    fn delay(&mut self) -> Nanos {
+        if self.has_mishap() {
+            self.rng.u64(..LATE_MAX) >> self.rng.u8(..6)
+        } else {
+            self.rng.u64(..MS)
+        }
+    }
+}
+
+impl World {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Lets the next thing happen, and returns its time.
+    fn happen(&self) -> Nanos {
+        let mut state = self.state();
+        let ((now, _), happening) = state.happenings.pop_first().unwrap();
+        state.now = now;
+        drop(state);
+        match happening {
+            Happening::Wake => {}
+            Happening::Letter(letter) => self.deliver(letter),
+            Happening::Probe => self.probe(),
+        }
+        now
+    }
+}
+
+/// Lives through a seed. Returns how many jobs and messages have reached their clients.
+///
+/// # Errors
+/// The first broken promise.
+pub fn run(seed: u64) -> Result<(usize, usize), String> {
+    // The ids of pages come from the thread's generator.
+    fastrand::seed(seed);
+    let mut rng = Rng::with_seed(seed);
+    let (mishap_rate, all) = ([0, 0, 20, 150][rng.usize(..4)], clients::draw(&mut rng));
+    let (happenings, store, audiences, last_arrivals, log) = Default::default();
+    let (now, counter) = (0, 0);
+    let mut state =
+        State { now, rng, mishap_rate, happenings, counter, store, audiences, last_arrivals, log };
+    state.plan(0, Happening::Probe);
+    let end = QUIET_AT + 2 * state.patience() + SECOND;
+    let (servers, origin) = (Default::default(), Instant::now());
+    let world = Arc::new(World { servers, origin, state: state.into() });
+    let start = |(number, client): (usize, clients::Client)| {
+        let world = Arc::clone(&world);
+        Coroutine::new(move |turns, ()| client(&mut Connection::open(&world, number, turns)))
+    };
+    let mut running: Vec<Coroutine<(), (), ()>> = all.into_iter().enumerate().map(start).collect();
+    while world.happen() < end || world.state().log.has_open_try() {
+        // One client's step may end the wait of another.
+        let (mut seen, counter) = (None, || Some(world.state().counter));
+        while seen != counter() {
+            seen = counter();
+            running.retain_mut(|client| matches!(client.resume(()), CoroutineResult::Yield(())));
+        }
+        world.state().check_now()?;
+    }
+    world.state().check_end()
+}

@@ -1,0 +1,59 @@
+//! The records of all servers, as a map.
+
+use std::collections::BTreeMap;
+
+use redis::{Current, Outcome, Records, Request, Version, Written};
+
+pub const LISTS: [&str; 2] = ["high", "low"];
+pub const STREAM: &str = "events";
+
+#[derive(Clone, Debug, Default)]
+pub struct Store {
+    pub records: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// How many pages the last request has read.
+    pub page_count: usize,
+    /// The length of the stream, unless a write may have changed it.
+    entry_count: Option<usize>,
+}
+
+impl Store {
+    /// Executes a request, and returns its reply in its envelope.
+    pub fn execute(&mut self, request: &Request<'_>) -> Vec<u8> {
+        let mut reply = Vec::new();
+        self.page_count = 0;
+        self.entry_count.take_if(|_| request.is_write() && request.key() == STREAM.as_bytes());
+        request.run(self, &mut reply).around(reply)
+    }
+
+    pub fn entry_count(&mut self) -> usize {
+        let count = self.entry_count.unwrap_or_else(|| {
+            String::from_utf8_lossy(&self.ask(&["XLEN", STREAM])[1..]).trim().parse().unwrap()
+        });
+        *self.entry_count.insert(count)
+    }
+
+    /// Returns the reply to a command that only reads.
+    pub fn ask(&mut self, words: &[&str]) -> Vec<u8> {
+        let args = words.iter().map(|word| word.as_bytes().into()).collect();
+        self.execute(&Request::parse(args, crate::workloads::transactions::context()).unwrap())
+    }
+}
+
+impl Records for Store {
+    fn read(&mut self, name: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
+        self.page_count += usize::from(names::is_page(name));
+        look(self.records.get(name).map(|value| Current { value, expires_at_ms: None }));
+        Ok(())
+    }
+
+    fn version(&mut self, name: &[u8], _: u64) -> Outcome<Version> {
+        Ok(Version { number: 1, is_live: self.records.contains_key(name) })
+    }
+
+    fn write(&mut self, name: &[u8], written: Written) {
+        match written {
+            Some((value, _)) => self.records.insert(name.to_vec(), value),
+            None => self.records.remove(name),
+        };
+    }
+}

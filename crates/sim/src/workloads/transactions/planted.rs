@@ -1,0 +1,138 @@
+//! Transactions and lists keep their promises in whole clusters, unless a defect is planted.
+
+use cluster::{COLLECTION_MUTANTS, Planted, TRANSACTION_MUTANTS};
+
+use crate::plan::{Plan, Under};
+use crate::queue::SECOND;
+use crate::run;
+
+/// Defects that whole clusters find, each with its seed from `simulate --transactions mutants`.
+const FOUND_BY: &[(&str, u64)] = &[
+    ("a replica reads over a vote", 3),
+    ("a snapshot of one round", 1),
+    ("a repeated request committed again", 1),
+    ("a repetition with another home", 3),
+];
+
+/// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
+const SEED_COUNT: u64 = 50;
+
+/// The tests of single state machines, which find all the others.
+const BY_HAND: [&str; 2] = [
+    include_str!("../../../../cluster/tests/machine/transactions.rs"),
+    include_str!("../../../../cluster/tests/machine/votes.rs"),
+];
+
+#[test]
+fn transactions_are_strictly_serializable_and_happen_once_whatever_fails_r40() {
+    let mut count = 0;
+    for (storage, seeds) in [(Under::Model, 1..=30), (Under::Engine, 1..=3)] {
+        for seed in seeds {
+            let report = run::run_told(&Plan { storage, ..Plan::with_transactions(seed) });
+            assert!(report.violation.is_none(), "seed {seed}, {storage:?}: {:?}", report.violation);
+            count += report.transactions;
+        }
+    }
+    assert!(count > 2_000, "{count} transactions");
+}
+
+/// Defects that lists find, each with its seed from `simulate --lists mutants`, or `--lists --mutant`.
+const FOUND_BY_LISTS: &[(&str, &str, u64)] = &[
+    ("pages left in another slot", "R51", 1),
+    ("a page changed without its head", "R52", 1),
+    ("pending pages overlooked", "R52", 1),
+    ("a page newer than its head refused", "R52", 19),
+    ("a group appended record by record", "R52", 25),
+    ("a group sent record by record", "R52", 3),
+    ("pages read without a second look", "R53", 3),
+    ("pages published under a permit", "R53", 1),
+    ("many pages read in the state machine", "R53", 4),
+    ("a sweep that trusts its listing", "R54", 7),
+    ("an anchor swept before its pages", "R54", 1),
+    ("a reply that is not recorded", "R47", 1),
+    ("request ids ignored", "R47", 2),
+];
+
+/// Asserts that a defect fails a seed from `first` on, which passes without it.
+fn assert_found(name: &'static str, first: u64, plan: fn(u64) -> Plan) {
+    let fails = |seed: &u64| run::run(&plan(*seed)).violation.is_some();
+    let planted = Planted::new(name);
+    let seed = (first..first + SEED_COUNT).find(fails);
+    drop(planted);
+    assert!(seed.is_some_and(|seed| !fails(&seed)), "{name:?}: seed {seed:?}");
+}
+
+fn assert_found_by_lists(wanted: &str) {
+    for (name, _, first) in FOUND_BY_LISTS.iter().filter(|(_, rule, _)| *rule == wanted) {
+        assert_found(name, *first, Plan::with_lists);
+    }
+}
+
+#[test]
+fn every_defect_of_collections_is_planted_by_some_test() {
+    for (name, _) in COLLECTION_MUTANTS {
+        let by_hand = [
+            include_str!("../../../../cluster/tests/machine/sweeps.rs"),
+            include_str!("../../scenarios/reserve.rs"),
+        ];
+        let is_planted = FOUND_BY_LISTS.iter().any(|it| it.0 == *name)
+            || crate::workloads::queues::tests::FOUND.iter().any(|it| it.0 == *name)
+            || by_hand.iter().any(|tests| tests.contains(name));
+        assert!(is_planted, "no test plants {name:?}");
+    }
+}
+
+#[test]
+fn lists_keep_each_element_once_and_leave_no_garbage_whatever_fails_r52() {
+    let mut count = 0;
+    for (storage, seeds) in [(Under::Model, 1..=20), (Under::Engine, 1..=2)] {
+        for seed in seeds {
+            let report = run::run_told(&Plan { storage, ..Plan::with_lists(seed) });
+            assert!(report.violation.is_none(), "seed {seed}, {storage:?}: {:?}", report.violation);
+            count += report.transactions;
+        }
+    }
+    assert!(count > 500, "{count} transactions");
+}
+
+#[test]
+fn a_seed_gives_pages_the_same_names_each_time() {
+    let plan = Plan { is_traced: true, faulty_for: SECOND, ..Plan::with_lists(3) };
+    assert!(run::run(&plan).trace == run::run(&plan).trace);
+}
+
+#[test]
+fn pages_that_lie_in_another_slot_than_their_head_are_found_r51() {
+    assert_found_by_lists("R51");
+}
+
+#[test]
+fn a_change_that_is_not_one_batch_with_its_head_is_found_r52() {
+    assert_found_by_lists("R52");
+}
+
+#[test]
+fn a_read_that_mixes_two_trees_or_holds_up_its_server_is_found_r53() {
+    assert_found_by_lists("R53");
+}
+
+#[test]
+fn a_sweep_that_takes_live_pages_or_leaks_others_is_found_r54() {
+    assert_found_by_lists("R54");
+}
+
+#[test]
+fn a_pop_that_a_failover_loses_or_doubles_is_found_r47() {
+    assert_found_by_lists("R47");
+}
+
+#[test]
+fn every_planted_defect_of_transactions_is_found() {
+    for (name, _) in TRANSACTION_MUTANTS {
+        let Some((_, first)) = FOUND_BY.iter().find(|(found, _)| found == name) else {
+            assert!(BY_HAND.iter().any(|tests| tests.contains(name)), "no test plants {name:?}");
+            continue;
+        };
+        assert_found(name, *first, Plan::with_transactions);
+    }
+}
