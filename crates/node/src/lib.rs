@@ -35,9 +35,11 @@ pub mod wall_clock;
 
 pub use ecs::address::EcsAddress;
 pub use ecs::standalone::highest_epoch;
-pub use host::threads::{Start, StoppedNode, Threads};
+pub use host::lifecycle::End;
+pub use host::start::Start;
+pub use host::threads::Threads;
 pub use metrics::{failed_requests, latencies, request_counts, sync_times};
-pub use node::{End, Node};
+pub use node::Node;
 pub use peer::accept::{Accepted, PeerConnection};
 #[doc(hidden)]
 pub use peer::audience;
@@ -55,4 +57,5 @@ pub use storage::backups::{Cut, CutProgress};
 pub use storage::descriptors;
 pub use storage::disk_watch::DiskWatch;
 pub use storage::metadata::{Metadata, MetadataError};
+pub use storage::metadata_updates::StoppedNode;
 pub use storage::sweeper::sweep_pause;

@@ -16,19 +16,20 @@ use std::time::Duration;
 
 use cluster::leader_search::{Action, Event as SearchEvent, KnownGroup, LeaderSearch, LinkId};
 use cluster::lines::{
-    Announcement, Fault, read_from_ecs, read_welcome, write_level, write_refusal, write_zone,
+    Announcement, Fault, read_from_ecs, read_welcome, write_level, write_refusal, write_to_ecs,
+    write_zone,
 };
-use cluster::{Event, Level, Version, Zone};
+use cluster::{Event, Level, ToEcs, Version, Zone};
 use net::{Next, Peer, Refusal, Replies};
 
 use crate::clock;
 use crate::ecs::address::EcsAddress;
 use crate::ecs::outage::EcsOutage;
 use crate::ecs::welcome::{dial, send_opening};
+use crate::host::lifecycle::End;
 use crate::host::machine::Core;
-use crate::node::{End, Node};
+use crate::node::Node;
 use crate::peer::replication::refusal_line;
-use crate::storage::metadata::{lock_metadata, with_freed_space};
 
 /// How long the reply to a promise waits for the disk: less than `ecs rebuild` waits for the reply.
 const PROMISE_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -36,8 +37,8 @@ const PROMISE_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The ECS, as this server knows it.
 #[derive(Debug)]
 pub(crate) struct EcsConnector {
-    pub(crate) address: EcsAddress,
-    pub(crate) outage: EcsOutage,
+    address: EcsAddress,
+    outage: EcsOutage,
 }
 
 impl EcsConnector {
@@ -46,9 +47,18 @@ impl EcsConnector {
     }
 }
 
+/// The connections to the ECS. They are under the state machine's lock.
+#[derive(Debug)]
+pub(crate) struct EcsConnections {
+    /// The connection to the leader.
+    leader: Option<net::Sender>,
+    /// Those to all nodes. `None` for a standalone server, and at the end.
+    links: Option<EcsLinks>,
+}
+
 /// The search, and the connections that stand.
 #[derive(Debug)]
-pub(crate) struct EcsLinks {
+struct EcsLinks {
     search: LeaderSearch,
     open: BTreeMap<LinkId, OpenLink>,
     /// The zone that this server states to each leader.
@@ -72,38 +82,63 @@ enum Chore {
     Store,
 }
 
-impl EcsLinks {
-    pub(crate) fn new(address: &EcsAddress, known: KnownGroup, zone: Option<Zone>) -> Self {
-        let given = address.nodes().map(str::to_owned).collect();
-        Self { search: LeaderSearch::new(given, known), open: BTreeMap::new(), zone }
+impl EcsConnections {
+    /// Returns the state before the first connection. A standalone server has no `address`.
+    pub(crate) fn new(address: Option<&EcsAddress>, known: KnownGroup, zone: Option<Zone>) -> Self {
+        let links = address.map(|address| {
+            let given = address.nodes().map(str::to_owned).collect();
+            EcsLinks { search: LeaderSearch::new(given, known), open: BTreeMap::new(), zone }
+        });
+        Self { leader: None, links }
+    }
+
+    /// Returns whether this server is connected to the leader.
+    pub(crate) fn has_leader(&self) -> bool {
+        self.leader.is_some()
+    }
+
+    /// Returns whether it is connected to the leader, or to a node that has not said whether it leads.
+    pub(crate) fn may_have_leader(&self) -> bool {
+        let mut open = self.links.iter().flat_map(|links| links.open.values());
+        self.has_leader() || open.any(|link| link.level.is_none())
     }
 
     /// Returns the generation below which groups are ignored.
-    pub(crate) fn generation(&self) -> u64 {
-        self.search.known().generation
+    pub(crate) fn generation(&self) -> Option<u64> {
+        Some(self.links.as_ref()?.search.known().generation)
     }
 
     /// Returns the nodes that the leader has named, with commas; `-` for a single ECS.
     pub(crate) fn nodes(&self) -> String {
-        let addresses = &self.search.known().addresses;
+        let Some(links) = &self.links else { return String::new() };
+        let addresses = &links.search.known().addresses;
         if addresses.is_empty() { "-".to_owned() } else { addresses.join(",") }
     }
 
-    /// Returns whether a node has accepted a connection, and has not said whether it leads.
-    pub(crate) fn is_awaiting_welcome(&self) -> bool {
-        self.open.values().any(|link| link.level.is_none())
+    /// Queues a message for the leader, and returns the sender, which the caller must flush.
+    pub(crate) fn queue(&self, message: &ToEcs) -> Option<net::Sender> {
+        let leader = self.leader.as_ref()?;
+        leader.queue(|line| write_to_ecs(line, message));
+        Some(leader.clone())
     }
 
-    /// Returns the senders of all connections.
-    pub(crate) fn into_senders(self) -> impl Iterator<Item = net::Sender> {
-        self.open.into_values().map(|link| link.sender)
+    /// Stops using the connection to the leader, and returns it for the caller to close.
+    pub(crate) fn abandon_leader(&mut self) -> Option<net::Sender> {
+        self.leader.take()
+    }
+
+    /// Ends the search for good, and returns all connections for the caller to close.
+    pub(crate) fn take_senders(&mut self) -> Vec<net::Sender> {
+        self.leader = None;
+        let Some(links) = self.links.take() else { return Vec::new() };
+        links.open.into_values().map(|link| link.sender).collect()
     }
 }
 
 impl Core {
     /// Steps the search, and tells the state machine of a change of leader.
     fn search_leader(&mut self, event: SearchEvent, address: &EcsAddress) -> Vec<Chore> {
-        let Some(mut links) = self.ecs_links.take() else { return Vec::new() };
+        let Some(mut links) = self.ecs.links.take() else { return Vec::new() };
         let (mut actions, mut chores) = (Vec::new(), Vec::new());
         match &event {
             SearchEvent::Announced(id, announcement) => {
@@ -116,7 +151,7 @@ impl Core {
         }
         links.search.step(clock::now(), event, &mut actions);
         for action in actions {
-            let generation = links.generation();
+            let generation = links.search.known().generation;
             match action {
                 Action::Dial { link, address, is_legacy } => {
                     chores.push(Chore::Dial(link, address, is_legacy));
@@ -137,21 +172,26 @@ impl Core {
                     {
                         link.sender.queue(|line| write_zone(line, zone));
                     }
-                    self.ecs = link.map(|link| link.sender.clone());
+                    self.ecs.leader = link.map(|link| link.sender.clone());
                     self.step(Event::EcsConnected);
                 }
                 Action::Unfollow => {
-                    self.ecs = None;
+                    self.ecs.leader = None;
                     self.step(Event::EcsClosed);
                 }
             }
         }
-        self.ecs_links = Some(links);
+        self.ecs.links = Some(links);
         chores
     }
 }
 
 impl Node {
+    /// Returns the address of the ECS.
+    pub fn ecs_address(&self) -> Option<String> {
+        self.ecs.as_ref().map(|ecs| ecs.address.to_string())
+    }
+
     /// Makes and replaces the connections that are due.
     pub(crate) fn tick_ecs(self: &Arc<Self>) {
         self.tell_search(SearchEvent::Tick);
@@ -203,12 +243,8 @@ impl Node {
 
     /// Stores the generation and the nodes. Returns whether it could.
     fn store_known_group(&self) -> bool {
-        let Some(metadata) = &self.metadata else { return false };
         while let Some(known) = self.known_group() {
-            let stored =
-                with_freed_space(&self.store, || lock_metadata(metadata).store_group(&known));
-            if let Err(error) = stored {
-                log::warn!("{error}");
+            if !self.store_ecs_group(&known) {
                 break;
             }
             // Another thread may have stored a newer one in between.
@@ -220,7 +256,7 @@ impl Node {
     }
 
     fn known_group(&self) -> Option<KnownGroup> {
-        self.inspect(|core| core.ecs_links.as_ref().map(|links| links.search.known().clone()))
+        self.inspect(|core| core.ecs.links.as_ref().map(|links| links.search.known().clone()))
     }
 
     fn dial_ecs(
@@ -275,7 +311,7 @@ impl net::Service for Link {
         let open = OpenLink { sender: sender.clone(), address, remote: peer.remote, level: None };
         let mut is_wanted = false;
         self.node.run_without_sync(|core| {
-            if let Some(links) = core.ecs_links.as_mut().filter(|it| it.search.has_link(self.id)) {
+            if let Some(links) = core.ecs.links.as_mut().filter(|it| it.search.has_link(self.id)) {
                 is_wanted = links.open.insert(self.id, open).is_none();
             }
         });
@@ -337,9 +373,9 @@ impl EcsSession {
     /// (P4: reads and writes do not need it), because the ECS's folder may only be missing a mount.
     fn refuse_other_cluster(&self) {
         let Link { node, ecs, address, .. } = &self.link;
-        let version = node.inspect(|core| core.machine.map().version());
+        let version = node.inspect(|core| core.machine().map().version());
         if version == Version(0) {
-            return node.ends.send(End::OtherCluster).unwrap_or_default();
+            return node.report_end(End::OtherCluster);
         }
         let cluster = node.welcome.cluster;
         let why = format!("the server belongs to cluster {cluster:032x} and has its map {version}");
@@ -351,7 +387,7 @@ impl EcsSession {
     /// so it is refused (R48).
     fn hear(&mut self, announcement: Announcement) -> Next {
         let Link { node, ecs, id, address, .. } = &self.link;
-        let level = node.inspect(|core| core.machine.map().level());
+        let level = node.inspect(|core| core.machine().map().level());
         if announcement.level < level {
             refuse(&self.sender, &format!("the server's map has {level}"));
             ecs.outage.log_old_program(address);
@@ -375,7 +411,7 @@ impl EcsSession {
             Ok(message) => {
                 ecs.outage.log_connected(address);
                 node.run(|core| {
-                    let followed = core.ecs_links.as_ref().and_then(|it| it.search.followed());
+                    let followed = core.ecs.links.as_ref().and_then(|it| it.search.followed());
                     if followed == Some(*id) {
                         core.step(Event::FromEcs(message));
                     }

@@ -1,4 +1,16 @@
 //! The ECS, as a server sees it.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `connection` | connects to all its nodes, and follows the leader |
+//! | `welcome` | asks which cluster this is, before the first map |
+//! | `address`, `outage` | where it is, and why it cannot be reached |
+//! | `standalone` | the ECS inside a standalone server |
+//!
+//! **Owns** the connections to the ECS, and the search for its leader.
+//!
+//! **May call** `host/` to step the state machine, `storage/` to keep the ECS's nodes, and `peer/`
+//! for the line of a refusal.
 
 pub(crate) mod address;
 pub(crate) mod connection;

@@ -11,7 +11,7 @@ const STALLED_TICK_COUNT: u32 = 100;
 
 /// Watches whether the accept loop makes turns.
 #[derive(Debug)]
-pub(crate) struct AcceptWatch {
+pub(super) struct AcceptWatch {
     connections: Arc<Counters>,
     /// The last turn seen; 0 before the first.
     turn: u64,
@@ -20,12 +20,12 @@ pub(crate) struct AcceptWatch {
 }
 
 impl AcceptWatch {
-    pub(crate) fn new(connections: Arc<Counters>) -> Self {
+    pub(super) fn new(connections: Arc<Counters>) -> Self {
         Self { connections, turn: 0, quiet_count: 0, is_stalled: false }
     }
 
     /// Checks the loop once a tick. Returns whether connections are accepted, if that has changed.
-    pub(crate) fn tick(&mut self) -> Option<bool> {
+    pub(super) fn tick(&mut self) -> Option<bool> {
         // A listener that was told to stop makes no turns, and the server is stopping.
         self.observe(self.connections.accept_turns()?)
     }

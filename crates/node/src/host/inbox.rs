@@ -12,13 +12,13 @@ use cluster::Event;
 use crossbeam_channel::{Receiver, Sender, bounded};
 
 use crate::host::machine::Core;
-use crate::request::operations::Queued;
+use crate::host::open_operations::Queued;
 
 /// Bytes added for each batch to those of its keys and values.
 const BATCH_LEN: usize = 64;
 
 /// How long a thread gives batches to the state machine before it releases the lock: half a tick.
-pub(crate) const TURN_MAX: Duration = Duration::from_millis(5);
+pub(super) const TURN_MAX: Duration = Duration::from_millis(5);
 
 fn len_of<'q>(steps: impl IntoIterator<Item = &'q Queued>) -> usize {
     steps.into_iter().map(|queued| queued.len + BATCH_LEN).sum()
@@ -26,7 +26,7 @@ fn len_of<'q>(steps: impl IntoIterator<Item = &'q Queued>) -> usize {
 
 /// The waiting batches.
 #[derive(Debug)]
-pub(crate) struct Inbox {
+pub(super) struct Inbox {
     batches: Mutex<VecDeque<Queued>>,
     /// Bytes of the waiting batches, readable without the lock.
     len: AtomicUsize,
@@ -40,18 +40,18 @@ pub(crate) struct Inbox {
 
 impl Inbox {
     /// Returns an empty inbox, and the channel that wakes its helper thread.
-    pub(crate) fn new() -> (Self, Receiver<()>) {
+    pub(super) fn new() -> (Self, Receiver<()>) {
         let (helper, calls) = bounded(1);
         let (batches, len, is_paused, wants_turn) = Default::default();
         (Self { batches, len, helper, is_paused, wants_turn }, calls)
     }
 
     /// Returns the bytes of the waiting batches.
-    pub(crate) fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.len.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn push(&self, steps: Vec<Queued>) {
+    pub(super) fn push(&self, steps: Vec<Queued>) {
         let len = len_of(&steps);
         let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
         batches.extend(steps);
@@ -59,34 +59,34 @@ impl Inbox {
     }
 
     /// Has a thread give the state machine a turn for a waiting script, as if that were a batch.
-    pub(crate) fn push_turn(&self) {
+    pub(super) fn push_turn(&self) {
         self.wants_turn.store(true, Ordering::SeqCst);
         self.wake_helper();
     }
 
     /// Returns whether batches wait. Call this after releasing the state machine's lock. A thread that finds the lock taken
     /// adds its batch before it checks the lock, so one of the two threads always sees the other's step.
-    pub(crate) fn has_more(&self) -> bool {
+    pub(super) fn has_more(&self) -> bool {
         fence(Ordering::SeqCst);
         (self.len() > 0 || self.wants_turn.load(Ordering::Relaxed)) && !self.is_paused()
     }
 
-    pub(crate) fn is_paused(&self) -> bool {
+    pub(super) fn is_paused(&self) -> bool {
         self.is_paused.load(Ordering::SeqCst)
     }
 
     /// Makes writes wait here until [`resume`](Self::resume) is called.
-    pub(crate) fn pause(&self) {
+    pub(super) fn pause(&self) {
         self.is_paused.store(true, Ordering::SeqCst);
     }
 
     /// Ends the pause. The next thread with the state machine's lock takes the waiting batches.
-    pub(crate) fn resume(&self) {
+    pub(super) fn resume(&self) {
         self.is_paused.store(false, Ordering::SeqCst);
     }
 
     /// Gives waiting batches to the state machine, in order of arrival, for [`TURN_MAX`] at most. Returns whether all had their turn.
-    pub(crate) fn deliver_some_to(&self, core: &mut Core) -> bool {
+    pub(super) fn deliver_some_to(&self, core: &mut Core) -> bool {
         let wants_turn = self.wants_turn.load(Ordering::Relaxed);
         if !wants_turn && self.len() == 0 {
             return true;
@@ -123,7 +123,7 @@ impl Inbox {
     }
 
     /// Wakes the helper thread if a batch waits.
-    pub(crate) fn wake_helper(&self) {
+    pub(super) fn wake_helper(&self) {
         if self.has_more() {
             // If the helper was woken already, or has ended, nothing more is needed.
             self.helper.try_send(()).unwrap_or_default();

@@ -24,12 +24,12 @@ const OPERATIONS_PER_YIELD: u32 = 16;
 impl Node {
     /// Takes the lock. It is held for a few microseconds, less than a thread needs to fall asleep and wake, so this
     /// thread first waits awake for a short time.
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Core> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Core> {
         self.lock_yielding(0)
     }
 
     /// Takes the lock for bulk work that may wait for the processor.
-    pub(crate) fn lock_for_bulk_work(&self) -> MutexGuard<'_, Core> {
+    pub(super) fn lock_for_bulk_work(&self) -> MutexGuard<'_, Core> {
         self.lock_yielding(YIELD_COUNT)
     }
 
@@ -37,12 +37,12 @@ impl Node {
     /// makes many concurrent writes faster. But a thread that yields runs after all others, which takes a tenth of a
     /// second with fifty threads. So the ticker must not yield, because leases depend on it.
     fn lock_yielding(&self, yield_count: u32) -> MutexGuard<'_, Core> {
-        let sleep = || self.core.lock().unwrap_or_else(|_| abort_after_panic());
-        self.spin_for_lock(yield_count).unwrap_or_else(|| self.turns.sleep_in(sleep))
+        let sleep = || self.host.core.lock().unwrap_or_else(|_| abort_after_panic());
+        self.spin_for_lock(yield_count).unwrap_or_else(|| self.host.turns.sleep_in(sleep))
     }
 
     /// Takes the lock if it is released soon: in the time of a few batches of `operation_count` operations.
-    pub(crate) fn lock_soon(&self, operation_count: usize) -> Option<MutexGuard<'_, Core>> {
+    pub(super) fn lock_soon(&self, operation_count: usize) -> Option<MutexGuard<'_, Core>> {
         self.spin_for_lock(
             1 + u32::try_from(operation_count).unwrap_or(u32::MAX) / OPERATIONS_PER_YIELD,
         )
@@ -65,11 +65,11 @@ impl Node {
     }
 
     /// Takes the lock if it is free, and if no sleeping thread goes first.
-    pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, Core>> {
-        if self.turns.are_owed() {
+    pub(super) fn try_lock(&self) -> Option<MutexGuard<'_, Core>> {
+        if self.host.turns.are_owed() {
             return None;
         }
-        match self.core.try_lock() {
+        match self.host.core.try_lock() {
             Ok(core) => Some(core),
             Err(TryLockError::WouldBlock) => None,
             Err(TryLockError::Poisoned(_)) => abort_after_panic(),

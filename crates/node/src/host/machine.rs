@@ -9,57 +9,57 @@
 //! Any thread may step the state machine: one that has read lines, one whose sync has ended, or the ticker. The only system call under the
 //! lock is the append.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use bitcask::SyncPolicy;
-use cluster::lines::{write_message, write_message_unescaped, write_to_ecs};
-use cluster::txn::Settlement;
+use cluster::lines::{write_message, write_message_unescaped};
 use cluster::{
-    Action, Bytes, Cause, Delta, Event, Link, Map, Message, OpId, PageTicket, ReadTicket, Refusal,
-    Reply, Server, ServerId, SlotId, StopReason, Version,
+    Action, Bytes, Delta, Event, Link, Map, Message, OpId, ReadTicket, Refusal, Reply, Server,
+    SlotId, Time,
 };
 use crossbeam_channel::Sender;
 
-use crate::clock;
-use crate::ecs::connection::EcsLinks;
+use crate::ecs::connection::EcsConnections;
 use crate::ecs::standalone::StandaloneEcs;
+use crate::host::effects::Effects;
 use crate::host::inbox::TURN_MAX;
+use crate::host::open_operations::{OpenOperations, Queued};
 use crate::host::turns::Turns;
+use crate::peer::gossip::Latest;
 use crate::peer::heartbeats::HeartbeatState;
+use crate::peer::replication::ReplicationLinks;
 use crate::request::batch::{Batch, Outcome};
-use crate::request::operations::{Answers, OpenOperations, Operation, Queued, Task};
+use crate::request::operations::{Operation, Task};
 use crate::storage::adapter::NodeStorage;
 use crate::storage::unsynced_replies::UnsyncedReplies;
-use crate::wall_clock;
+use crate::{clock, wall_clock};
 
-/// The state machine and its connections, operations and storage.
+/// What the lock guards: the state machine, and whatever must change in step with it.
 #[derive(Debug)]
 pub(crate) struct Core {
-    pub(crate) machine: Server,
-    pub(crate) storage: NodeStorage,
+    /// The data connections with other servers.
+    pub(crate) links: ReplicationLinks,
+    /// The connections to the ECS.
+    pub(crate) ecs: EcsConnections,
+    /// The newest set of suspected servers that the state machine knows.
+    pub(crate) unanimous_suspects: Latest,
+
+    pub(super) machine: Server,
+    pub(super) storage: NodeStorage,
     /// The map that is in force, for threads without the lock.
-    pub(crate) map: Arc<ArcSwap<Map>>,
+    pub(super) map: Arc<ArcSwap<Map>>,
+    pub(super) turns: Arc<Turns>,
     /// Clients' operations that the state machine has not finished.
-    pub(crate) ops: OpenOperations,
-    /// The open connections with other servers.
-    pub(crate) links: BTreeMap<Link, net::Sender>,
+    ops: OpenOperations,
     heartbeats: Arc<HeartbeatState>,
-    pub(crate) turns: Arc<Turns>,
-    /// The connection to the ECS's leader.
-    pub(crate) ecs: Option<net::Sender>,
-    /// The connections to all nodes of the ECS. `None` for a standalone server, and at the end.
-    pub(crate) ecs_links: Option<EcsLinks>,
-    /// The ECS of a standalone server.
     standalone_ecs: Option<StandaloneEcs>,
     unsynced_replies: Option<Arc<UnsyncedReplies>>,
     sync: SyncPolicy,
     /// The position up to which the state machine knows records to be durable.
     durable_position: u64,
-    /// The newest set of suspected servers that the state machine knows.
-    pub(crate) unanimous_suspects: Latest,
+    /// Takes changes of the map to the thread that stores them.
     keeper: Sender<Delta>,
     actions: Vec<Action>,
     /// Events from actions that were executed at once; the state machine gets them next.
@@ -67,87 +67,66 @@ pub(crate) struct Core {
     effects: Effects,
 }
 
-/// What the thread must do after it has released the lock.
-#[derive(Debug, Default)]
-pub(crate) struct Effects {
-    /// Outcomes for clients.
-    pub(crate) answers: Answers,
-    /// Whether a reply reveals a write that may not be synced yet.
-    pub(crate) has_unsynced_outcome: bool,
-    /// Attempts of transactions to settle.
-    pub(crate) settlements: Vec<Settlement>,
-    /// Reads whose results the state machine needs.
-    pub(crate) reads: Vec<(ReadTicket, Bytes)>,
-    /// Pages that the state machine needs.
-    pub(crate) pages: Vec<PageTicket>,
-    /// Links with queued messages.
-    pub(crate) flushes: Vec<Link>,
-    /// Their senders.
-    pub(crate) senders: Vec<net::Sender>,
-    /// Connections to open.
-    pub(crate) dials: Vec<(Link, String)>,
-    /// Heartbeat connections to open.
-    pub(crate) heartbeat_dials: Vec<(Link, String)>,
-    /// The peers that this server has accused.
-    pub(crate) accused: Vec<(ServerId, Cause)>,
-    /// Whether scripts wait in the state machine for a turn.
-    pub(crate) wants_turn: bool,
-    /// Connections to close.
-    pub(crate) closes: Vec<net::Sender>,
-    /// The version of a map that is now in force.
-    pub(crate) version: Option<Version>,
-    /// Why the server must stop, if it must.
-    pub(crate) stop: Option<StopReason>,
-    /// The disk's error, if it failed.
-    pub(crate) failure: Option<bitcask::Error>,
-    /// The position up to which records need a sync, if any do.
-    pub(crate) unsynced: Option<u64>,
-}
-
-/// The highest number seen of a kind of news that several threads deliver in any order.
-#[derive(Debug, Default)]
-pub(crate) struct Latest(u64);
-
-impl Latest {
-    /// Returns whether `number`, at least 1, is higher than all before, and stores it.
-    pub(crate) fn is_news(&mut self, number: u64) -> bool {
-        let is_news = number > self.0;
-        self.0 = self.0.max(number);
-        is_news
-    }
+/// What a [`Core`] is made of.
+pub(super) struct CoreParts {
+    pub(super) machine: Server,
+    pub(super) storage: NodeStorage,
+    pub(super) sync: SyncPolicy,
+    pub(super) keeper: Sender<Delta>,
+    pub(super) unsynced_replies: Option<Arc<UnsyncedReplies>>,
+    pub(super) heartbeats: Arc<HeartbeatState>,
+    pub(super) ecs: EcsConnections,
+    pub(super) standalone_ecs: Option<StandaloneEcs>,
 }
 
 impl Core {
     /// Returns the core for a new state machine.
-    pub(crate) fn new(
-        machine: Server,
-        storage: NodeStorage,
-        sync: SyncPolicy,
-        keeper: Sender<Delta>,
-        is_standalone: bool,
-        unsynced_replies: Option<Arc<UnsyncedReplies>>,
-        heartbeats: Arc<HeartbeatState>,
-    ) -> Self {
+    pub(super) fn new(parts: CoreParts) -> Self {
         Self {
-            map: Arc::new(ArcSwap::new(machine.shared_map())),
-            machine,
-            storage,
-            ops: OpenOperations::default(),
-            links: BTreeMap::new(),
-            heartbeats,
-            turns: Arc::default(),
-            ecs: None,
-            ecs_links: None,
-            standalone_ecs: is_standalone.then(|| StandaloneEcs::new(clock::now())),
-            sync,
-            durable_position: 0,
+            links: ReplicationLinks::default(),
+            ecs: parts.ecs,
             unanimous_suspects: Latest::default(),
-            keeper,
+            map: Arc::new(ArcSwap::new(parts.machine.shared_map())),
+            machine: parts.machine,
+            storage: parts.storage,
+            turns: Arc::default(),
+            ops: OpenOperations::default(),
+            heartbeats: parts.heartbeats,
+            standalone_ecs: parts.standalone_ecs,
+            unsynced_replies: parts.unsynced_replies,
+            sync: parts.sync,
+            durable_position: 0,
+            keeper: parts.keeper,
             actions: Vec::new(),
-            unsynced_replies,
             follow_ups: Vec::new(),
             effects: Effects::default(),
         }
+    }
+
+    /// Returns the state machine for questions. Other folders change it only by [`step`](Self::step).
+    pub(crate) fn machine(&self) -> &Server {
+        &self.machine
+    }
+
+    /// Returns how many operations the state machine has ever been given.
+    pub(crate) fn submitted_count(&self) -> u64 {
+        self.ops.submitted_count()
+    }
+
+    /// Returns how many operations the state machine has not finished.
+    pub(crate) fn open_operation_count(&self) -> usize {
+        self.ops.count()
+    }
+
+    /// Makes new votes of transactions wait until then, for a backup.
+    pub(crate) fn pause_votes(&mut self, until: Time) {
+        self.machine.pause_votes(until);
+    }
+
+    /// Tells the storage and the state machine that the disk has failed.
+    pub(crate) fn fail_storage(&mut self) {
+        self.storage.fail();
+        self.step(Event::StorageFailed);
     }
 
     /// Gives the state machine one event.
@@ -174,15 +153,15 @@ impl Core {
     }
 
     /// Gives the state machine what has arrived on heartbeat connections.
-    pub(crate) fn hear(&mut self) {
-        let events = self.heartbeats.lock().heartbeats.take_events();
+    pub(super) fn hear(&mut self) {
+        let events = self.heartbeats.take_events();
         if !events.is_empty() {
             self.step_all(events);
         }
     }
 
     /// Ends a thread's turn under the lock: writes the appended records, and returns what is left to do.
-    pub(crate) fn end(&mut self) -> Effects {
+    pub(super) fn end(&mut self) -> Effects {
         self.storage.flush();
         if self.storage.take_loss() {
             self.effects.answers.give_up();
@@ -218,7 +197,7 @@ impl Core {
     }
 
     /// Returns whether scripts wait for a turn. The caller must then give it.
-    pub(crate) fn take_turn_request(&mut self) -> bool {
+    pub(super) fn take_turn_request(&mut self) -> bool {
         std::mem::take(&mut self.effects.wants_turn)
     }
 
@@ -232,7 +211,7 @@ impl Core {
     }
 
     /// Tells the state machine that everything up to a position is durable.
-    pub(crate) fn mark_durable(&mut self, position: u64) {
+    pub(super) fn mark_durable(&mut self, position: u64) {
         if position > self.durable_position && !self.storage.has_failed() {
             self.durable_position = position;
             self.step(Event::Durable(cluster::Position(position)));
@@ -241,14 +220,15 @@ impl Core {
 
     /// Executes the first operations at once, as far as no other server needs them and there is time.
     /// Returns how many. Their outcomes count after the lock is released, if the records could be written.
-    pub(crate) fn commit_first<'a>(
+    pub(super) fn commit_first<'a>(
         &mut self,
         operations: impl Iterator<Item = Operation<'a>> + Clone,
         batch: &Arc<Batch>,
     ) -> usize {
         self.machine.prefetch(operations.clone().map(|operation| operation.slot));
         self.effects.answers.reserve(operations.size_hint().0);
-        let (mut done_count, mut scripts_since) = (0, None);
+        let mut done_count = 0;
+        let mut scripts_since = None;
         for operation @ Operation { index, slot, task } in operations {
             let is_late = operation.is_script()
                 && scripts_since.get_or_insert_with(Instant::now).elapsed() >= TURN_MAX;
@@ -273,15 +253,15 @@ impl Core {
     }
 
     /// Gives the state machine some operations in one step.
-    pub(crate) fn submit(&mut self, Queued { batch, indexes, operations, .. }: Queued) {
+    pub(super) fn submit(&mut self, Queued { batch, indexes, operations, .. }: Queued) {
         // They must not overtake a script that runs again. In a cluster their request ids say that.
         if batch.is_cut() && self.standalone_ecs.is_some() {
-            let refused = || Outcome::Replied(Reply::Refused(Refusal::Stopped));
-            return indexes
-                .into_iter()
-                .for_each(|it| self.effects.answers.push(&batch, it, refused()));
+            for index in indexes {
+                self.effects.answers.push(&batch, index, Outcome::refused(Refusal::Stopped));
+            }
+            return;
         }
-        self.machine.set_sender(batch.sender);
+        self.machine.set_sender(batch.connection_number());
         let first = self.ops.add(batch, indexes);
         let event = |(op, (slot, key, ask))| Event::Client { op: OpId(op), slot, key, ask };
         self.step_all((first.0..).zip(operations).map(event));
@@ -291,31 +271,30 @@ impl Core {
         match action {
             Action::Connect { link, address } => self.effects.dials.push((link, address)),
             Action::Close(link) => {
-                let of_heartbeats = || self.heartbeats.lock().senders.get(&link).cloned();
-                self.effects.closes.extend(self.links.remove(&link).or_else(of_heartbeats));
+                let of_heartbeats = || self.heartbeats.sender_of(link);
+                self.effects.closes.extend(self.links.remove(link).or_else(of_heartbeats));
             }
             Action::ConnectHeartbeats { link, address } => {
                 self.effects.heartbeat_dials.push((link, address));
             }
             Action::SendBeacon(link, renewal) => {
-                let sender = self.heartbeats.lock().queue(link, &Message::Beacon(renewal));
+                let sender = self.heartbeats.queue(link, &Message::Beacon(renewal));
                 self.effects.senders.extend(sender);
             }
             Action::WantTurn => self.effects.wants_turn = true,
-            Action::Mute(is_muted) => self.heartbeats.lock().heartbeats.mute(is_muted),
+            Action::Mute(is_muted) => self.heartbeats.mute(is_muted),
             Action::SetTime(agreed) => wall_clock::set(agreed),
             Action::Accused { peer, cause } => self.effects.accused.push((peer, cause)),
             Action::Send(link, message) => self.send(link, &message),
             Action::ToEcs(message) => {
                 if let Some(local) = &mut self.standalone_ecs {
                     self.follow_ups.extend(local.take(clock::now(), message).map(Event::FromEcs));
-                } else if let Some(ecs) = &self.ecs {
-                    ecs.queue(|line| write_to_ecs(line, &message));
-                    self.effects.senders.push(ecs.clone());
+                } else if let Some(sender) = self.ecs.queue(&message) {
+                    self.effects.senders.push(sender);
                 }
             }
             // The connection's session reports its end, and a new connection is made.
-            Action::CloseEcs => self.effects.closes.extend(self.ecs.take()),
+            Action::CloseEcs => self.effects.closes.extend(self.ecs.abandon_leader()),
             // A standalone server derives its map from the folder.
             Action::PersistMap(delta) if self.standalone_ecs.is_some() => {
                 self.follow_ups.push(Event::MapPersisted(delta.to));
@@ -337,10 +316,9 @@ impl Core {
     }
 
     fn send(&mut self, link: Link, message: &Message) {
-        let Some(sender) = self.links.get(&link) else { return };
         let has_terms = self.machine.has_terms(link.peer());
         let write = if has_terms { write_message_unescaped } else { write_message };
-        sender.queue(|line| write(line, message));
+        let Some(sender) = self.links.queue(link, |line| write(line, message)) else { return };
         if !self.effects.flushes.contains(&link) {
             self.effects.flushes.push(link);
             self.effects.senders.push(sender.clone());
@@ -348,7 +326,7 @@ impl Core {
     }
 
     /// Notes that a reply will contain a value of this slot.
-    pub(crate) fn note_value_read(&mut self, slot: SlotId) {
+    pub(super) fn note_value_read(&mut self, slot: SlotId) {
         self.effects.has_unsynced_outcome |= self
             .unsynced_replies
             .as_ref()
@@ -380,19 +358,7 @@ impl Core {
     }
 
     /// Ends an operation whose read failed.
-    pub(crate) fn fail(&mut self, op: OpId, reason: String) {
+    pub(super) fn fail(&mut self, op: OpId, reason: String) {
         self.ops.end(op, Outcome::Failed(reason), &mut self.effects.answers);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn news_that_were_overtaken_are_none() {
-        let mut latest = Latest::default();
-        let are_news = [1, 3, 2, 3, 4].map(|number| latest.is_news(number));
-        assert_eq!(are_news, [true, true, false, false, true]);
     }
 }

@@ -1,9 +1,102 @@
-//! The host of the state machine ([`cluster::Server`]): gives it events, and executes its actions.
+//! The host of the state machine ([`cluster::Server`]). The state machine decides; the host gives it
+//! events, executes its actions in their order, and reports the results back as events.
+//!
+//! ```text
+//! any thread ─▶ lock ─▶ events ─▶ unlock ─▶ effects: replies, writes to sockets, reads, syncs
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `stepping` | the ways to step the state machine |
+//! | `machine`, `effects` | execute its actions under the lock, and after it |
+//! | `lock`, `turns` | decide who gets the lock next |
+//! | `submit`, `inbox`, `open_operations` | give it clients' operations, and collect their outcomes |
+//! | `ticker`, `accept_watch` | tell it the time, and whether this server is healthy |
+//! | `start`, `threads`, `lifecycle` | start and stop the server |
+//!
+//! **Owns** the state machine and its lock, the operations that wait for it, and the server's
+//! threads.
+//!
+//! **May call** `ecs/`, `peer/`, `request/` and `storage/` to execute actions; `metrics/` for the
+//! times of syncs.
 
-pub(crate) mod accept_watch;
-pub(crate) mod inbox;
-pub(crate) mod lock;
+mod accept_watch;
+mod effects;
+mod inbox;
+pub(crate) mod lifecycle;
+mod lock;
 pub(crate) mod machine;
-pub(crate) mod submit;
+mod open_operations;
+pub(crate) mod start;
+mod stepping;
+mod submit;
 pub(crate) mod threads;
-pub(crate) mod turns;
+mod ticker;
+mod turns;
+
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex};
+
+use arc_swap::ArcSwap;
+use cluster::{Map, PageTicket};
+use crossbeam_channel::Sender;
+
+use crate::host::inbox::Inbox;
+use crate::host::lifecycle::End;
+use crate::host::machine::Core;
+use crate::host::turns::Turns;
+use crate::node::Node;
+
+/// A map that is borrowed without counting a reference, which all processors would contend for.
+pub(crate) type BorrowedMap = arc_swap::Guard<Arc<Map>>;
+
+/// The state machine behind its lock, and what threads may know of it without the lock.
+#[derive(Debug)]
+pub(crate) struct Host {
+    core: Mutex<Core>,
+    turns: Arc<Turns>,
+    inbox: Inbox,
+    /// The map that is in force.
+    map: Arc<ArcSwap<Map>>,
+    /// Whether no other server holds copies of this server's slots.
+    has_sole_copies: AtomicBool,
+    /// Whether writes waited for credit at the last tick.
+    is_throttled: AtomicBool,
+    /// When this server and all its peers last made progress.
+    well_at: AtomicU64,
+    /// Whether the server has hung up.
+    is_ending: AtomicBool,
+    /// Leads to the thread `pages`.
+    pages: Sender<PageTicket>,
+    /// Tells the process why the server must stop.
+    ends: Sender<End>,
+}
+
+impl Host {
+    fn new(core: Core, inbox: Inbox, pages: Sender<PageTicket>, ends: Sender<End>) -> Self {
+        Self {
+            turns: Arc::clone(&core.turns),
+            map: Arc::clone(&core.map),
+            core: Mutex::new(core),
+            inbox,
+            has_sole_copies: AtomicBool::new(false),
+            is_throttled: AtomicBool::new(false),
+            well_at: AtomicU64::new(0),
+            is_ending: AtomicBool::new(false),
+            pages,
+            ends,
+        }
+    }
+}
+
+impl Node {
+    /// Returns the map that is in force.
+    pub fn map(&self) -> Arc<Map> {
+        self.host.map.load_full()
+    }
+
+    /// Like [`map`](Self::map), for the path of every request.
+    pub(crate) fn borrow_map(&self) -> BorrowedMap {
+        self.host.map.load()
+    }
+}

@@ -23,11 +23,12 @@ use cluster::SlotId;
 use crossbeam_channel::Receiver;
 
 use crate::host::inbox::TURN_MAX;
-use crate::host::machine::Core;
+use crate::host::open_operations::Queued;
 use crate::node::Node;
 use crate::request::batch::Batch;
-use crate::request::operations::{Operation, Queued};
+use crate::request::operations::Operation;
 use crate::storage::adapter::engine_slot;
+use crate::storage::sync::SyncBy;
 
 /// Rounds in a row in which a thread serves the inbox.
 const ROUND_COUNT_MAX: usize = 8;
@@ -50,9 +51,9 @@ impl Node {
     ) {
         let is_write = operations.clone().any(|operation| operation.needs_sync());
         // These operations must wait anyway, so copy them before taking the lock.
-        let has_sole_copies = self.has_sole_copies.load(Ordering::Relaxed);
+        let has_sole_copies = self.host.has_sole_copies.load(Ordering::Relaxed);
         let copied = (!has_sole_copies).then(|| Queued::copy(batch, operations.clone()));
-        let must_wait = is_write && self.inbox.is_paused();
+        let must_wait = is_write && self.host.inbox.is_paused();
         // Waiting for the lock pays only if it saves a copy that costs about as much as the work.
         let is_quick =
             copied.is_none() && !operations.clone().next().is_some_and(|it| it.is_script());
@@ -63,19 +64,19 @@ impl Node {
         };
         let core = match core {
             Some(core) => core,
-            None if self.inbox.len() > LEN_MAX => self.lock(),
+            None if self.host.inbox.len() > LEN_MAX => self.lock(),
             None => {
-                self.inbox.push(copied.unwrap_or_else(|| Queued::copy(batch, operations)));
+                self.host.inbox.push(copied.unwrap_or_else(|| Queued::copy(batch, operations)));
                 if !is_write {
                     // Reads do not wait for a sync.
-                    self.inbox.resume();
+                    self.host.inbox.resume();
                 }
                 return self.serve_inbox();
             }
         };
         let effects = Self::step(core, |core| {
             // The inbox may hold earlier operations of this connection.
-            let is_next = self.inbox.deliver_some_to(core);
+            let is_next = self.host.inbox.deliver_some_to(core);
             let mut steps = copied.unwrap_or_else(|| {
                 let done_count =
                     if is_next { core.commit_first(operations.clone(), batch) } else { 0 };
@@ -84,18 +85,18 @@ impl Node {
             match steps.len() {
                 0 => {}
                 1 if is_next => steps.drain(..).for_each(|queued| core.submit(queued)),
-                _ => self.inbox.push(steps),
+                _ => self.host.inbox.push(steps),
             }
         });
-        self.execute_effects(effects);
+        self.execute(effects, SyncBy::ThisThread);
         self.serve_inbox();
     }
 
     /// Handles the batches that other threads left in the inbox while this one had the state machine.
-    pub(crate) fn serve_inbox(self: &Arc<Self>) {
+    pub(super) fn serve_inbox(self: &Arc<Self>) {
         let mut begun_at = None;
         for _ in 0..ROUND_COUNT_MAX {
-            if !self.inbox.has_more() {
+            if !self.host.inbox.has_more() {
                 return;
             }
             if begun_at.get_or_insert_with(Instant::now).elapsed() >= TURN_MAX {
@@ -104,30 +105,58 @@ impl Node {
             // The thread that has the lock will handle the inbox next.
             let Some(core) = self.try_lock() else { return };
             let effects = Self::step(core, |core| {
-                self.inbox.deliver_some_to(core);
+                self.host.inbox.deliver_some_to(core);
             });
-            self.execute_effects(effects);
+            self.execute(effects, SyncBy::ThisThread);
         }
-        self.inbox.wake_helper();
+        self.host.inbox.wake_helper();
     }
 
     /// Handles the inbox once, unless another thread does, and leaves the sync to the helper thread.
     pub(crate) fn serve_inbox_without_sync(self: &Arc<Self>) {
-        if let Some(core) = self.inbox.has_more().then(|| self.try_lock()).flatten() {
-            self.execute(Self::step(core, |core| _ = self.inbox.deliver_some_to(core)), false);
-            self.inbox.wake_helper();
+        if let Some(core) = self.host.inbox.has_more().then(|| self.try_lock()).flatten() {
+            self.execute(
+                Self::step(core, |core| _ = self.host.inbox.deliver_some_to(core)),
+                SyncBy::Helper,
+            );
+            self.host.inbox.wake_helper();
         }
     }
 
-    /// Returns the result of `inspect` for the state machine, which it cannot change.
-    pub(crate) fn inspect<T>(&self, inspect: impl FnOnce(&Core) -> T) -> T {
-        let found = inspect(&self.lock());
-        self.inbox.wake_helper();
-        found
+    /// Leaves operations in the inbox. The caller must have it served.
+    pub(crate) fn enqueue<'a>(
+        &self,
+        operations: impl Iterator<Item = Operation<'a>>,
+        batch: &Arc<Batch>,
+    ) {
+        self.host.inbox.push(Queued::copy(batch, operations));
+    }
+
+    /// Has the helper thread serve the inbox.
+    pub(crate) fn serve_inbox_in_background(&self) {
+        self.host.inbox.wake_helper();
+    }
+
+    /// Makes new writes wait in the inbox, because a sync begins.
+    pub(crate) fn pause_writes(&self) {
+        // Operations that wait already, such as scripts, would get one turn for each sync.
+        if self.host.inbox.len() == 0 {
+            self.host.inbox.pause();
+        }
+    }
+
+    /// Lets the next thread with the lock take the writes that wait in the inbox.
+    pub(crate) fn resume_writes(&self) {
+        self.host.inbox.resume();
+    }
+
+    /// Returns the bytes of clients' batches that wait for the state machine.
+    pub fn queued_len(&self) -> usize {
+        self.host.inbox.len()
     }
 
     /// Runs the helper thread.
-    pub(crate) fn run_inbox_helper(self: &Arc<Self>, calls: &Receiver<()>, stopped: &Receiver<()>) {
+    pub(super) fn run_inbox_helper(self: &Arc<Self>, calls: &Receiver<()>, stopped: &Receiver<()>) {
         loop {
             crossbeam_channel::select! {
                 recv(stopped) -> _ => return,

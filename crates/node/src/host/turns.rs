@@ -15,7 +15,7 @@ const COUNT_BITS: u32 = 32;
 
 /// The threads that sleep at the lock.
 #[derive(Debug, Default)]
-pub(crate) struct Turns {
+pub(super) struct Turns {
     /// The number of the last long hold that threads slept through, and how many have come since.
     latecomers: AtomicU64,
     /// How many threads that slept through a long hold still sleep. Only the lock's holder changes it.
@@ -26,7 +26,7 @@ pub(crate) struct Turns {
 
 impl Turns {
     /// Sleeps in `lock` until it returns the lock.
-    pub(crate) fn sleep_in<T>(&self, lock: impl FnOnce() -> T) -> T {
+    pub(super) fn sleep_in<T>(&self, lock: impl FnOnce() -> T) -> T {
         let hold = self.latecomers.fetch_add(1, Ordering::Relaxed) >> COUNT_BITS;
         let guard = lock();
         let is_latecomer = self.latecomers.load(Ordering::Relaxed) >> COUNT_BITS == hold;
@@ -36,12 +36,12 @@ impl Turns {
     }
 
     /// Returns whether sleeping threads go first. The last of them looks into the inbox afterwards.
-    pub(crate) fn are_owed(&self) -> bool {
+    pub(super) fn are_owed(&self) -> bool {
         self.owed_count.load(Ordering::SeqCst) > 0
     }
 
     /// Counts a hold that began at `begun_at`. Call it before the lock is released.
-    pub(crate) fn end_hold(&self, begun_at: Instant) {
+    pub(super) fn end_hold(&self, begun_at: Instant) {
         self.step_count.store(self.step_count().wrapping_add(1), Ordering::Relaxed);
         let (seen, count_mask) = (self.latecomers.load(Ordering::Relaxed), (1 << COUNT_BITS) - 1);
         if seen & count_mask > 0 && begun_at.elapsed() >= LONG_HOLD {
@@ -51,7 +51,7 @@ impl Turns {
         }
     }
 
-    pub(crate) fn step_count(&self) -> u64 {
+    pub(super) fn step_count(&self) -> u64 {
         self.step_count.load(Ordering::Relaxed)
     }
 }

@@ -1,8 +1,21 @@
 //! Counts and times, and the answers to questions about this server and its cluster.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `request_counts`, `latencies` | count and time requests |
+//! | `failed_requests` | counts the requests that are refused or have an unknown outcome |
+//! | `sync_times`, `merge_report` | time syncs, and log merges |
+//! | `info`, `ranges`, `queries` | answer `info`, `keyrange` and other questions |
+//!
+//! **Owns** its counters, and the key ranges as text.
+//!
+//! **May call** `host/`, `ecs/`, `peer/` and `storage/`, only to ask.
 
 pub mod failed_requests;
+mod info;
 pub mod latencies;
 pub(crate) mod merge_report;
 pub(crate) mod queries;
+pub(crate) mod ranges;
 pub mod request_counts;
 pub mod sync_times;

@@ -122,21 +122,21 @@ impl Node {
             awaited.remove(&from);
             answers.extend(answer);
         }
-        awaited.into_iter().for_each(|late| lock(&self.broadcasts.audience).note_late(late));
+        awaited.into_iter().for_each(|late| lock(&self.peers.broadcasts.audience).note_late(late));
         answers
     }
 
     /// Tells the other servers soon that clients who wait for this name may try again.
     pub fn hint(&self, name: &[u8]) {
-        if self.others(&self.map.load()).next().is_none() {
+        if self.others(&self.borrow_map()).next().is_none() {
             return;
         }
-        let mut hints = lock(&self.broadcasts.hints);
+        let mut hints = lock(&self.peers.broadcasts.hints);
         let is_new = hints.len() < HINT_COUNT_MAX && hints.insert(name.to_vec());
         drop(hints);
         if is_new {
             // If the channel is full, the thread is being woken already.
-            self.broadcasts.wake.0.try_send(()).unwrap_or_default();
+            self.peers.broadcasts.wake.0.try_send(()).unwrap_or_default();
         }
     }
 
@@ -147,15 +147,15 @@ impl Node {
             let is_probe = crossbeam_channel::select! {
                 recv(stopped) -> _ => return,
                 recv(probes) -> _ => true,
-                recv(self.broadcasts.wake.1) -> _ => false,
+                recv(self.peers.broadcasts.wake.1) -> _ => false,
             };
             let (map, mut hints) = (self.map(), BTreeSet::new());
-            let mut audience = lock(&self.broadcasts.audience);
+            let mut audience = lock(&self.peers.broadcasts.audience);
             let servers: Vec<_> = if is_probe {
                 audience.retain(|id| map.servers().contains_key(&id));
                 audience.to_probe().collect()
             } else {
-                hints = std::mem::take(&mut *lock(&self.broadcasts.hints));
+                hints = std::mem::take(&mut *lock(&self.peers.broadcasts.hints));
                 self.others(&map).filter(|id| audience.is_awaited(*id)).collect()
             };
             drop(audience);
@@ -182,8 +182,10 @@ impl Node {
         answers: Option<&Sender<Answer>>,
     ) -> bool {
         let cargo = Cargo { len: frames.get(false).len(), has_messages };
-        let Some(sending) = lock(&self.broadcasts.audience).begin(to, cargo) else { return false };
-        let (batch, audience) = (batch_of(1), Arc::clone(&self.broadcasts.audience));
+        let Some(sending) = lock(&self.peers.broadcasts.audience).begin(to, cargo) else {
+            return false;
+        };
+        let (batch, audience) = (batch_of(1), Arc::clone(&self.peers.broadcasts.audience));
         let answers = answers.cloned();
         batch.then(Box::new(move |mut outcomes, _| {
             let answer = match outcomes.pop() {

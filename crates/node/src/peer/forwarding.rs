@@ -179,7 +179,7 @@ impl Node {
         let Some(server) = map.servers().get(&to) else { return lose(batch, indexes, false) };
         let is_steps = lane == Lane::Steps;
         let name = (to, lane, if is_steps { 0 } else { number % LANE_COUNT });
-        let (link, is_new) = self.links.get(name, server.life);
+        let (link, is_new) = self.peers.links.get(name, server.life);
         let mut state = link.lock();
         if state.ended_until.is_some() {
             drop(state);

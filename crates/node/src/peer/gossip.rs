@@ -77,39 +77,52 @@ pub(crate) struct GossipState {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct State {
+struct State {
     /// `None` until the ECS has numbered this run of the server.
-    pub(crate) machine: Option<Gossip>,
-    pub(crate) connections: BTreeMap<ServerId, Connection>,
-    pub(crate) version: Version,
-    pub(crate) load_at: Option<Instant>,
-    pub(crate) last_operation_count: u64,
-    pub(crate) next_connection_id: u64,
+    machine: Option<Gossip>,
+    connections: BTreeMap<ServerId, Connection>,
+    version: Version,
+    load_at: Option<Instant>,
+    last_operation_count: u64,
+    next_connection_id: u64,
     /// The servers that every peer suspects, and how often this set has changed.
-    pub(crate) unanimous_suspects: (u64, BTreeSet<ServerId>),
-    pub(crate) has_ended: bool,
+    unanimous_suspects: (u64, BTreeSet<ServerId>),
+    has_ended: bool,
 }
 
 /// A connection to a server, or one being made.
 #[derive(Debug)]
-pub(crate) struct Connection {
-    pub(crate) id: u64,
+struct Connection {
+    id: u64,
     /// `None` while it is being made.
-    pub(crate) sender: Option<net::Sender>,
-    pub(crate) waiting: Vec<u8>,
-    pub(crate) is_outgoing: bool,
-    pub(crate) used_at: Instant,
+    sender: Option<net::Sender>,
+    waiting: Vec<u8>,
+    is_outgoing: bool,
+    used_at: Instant,
+}
+
+/// The highest number seen of a kind of news that several threads deliver in any order.
+#[derive(Debug, Default)]
+pub(crate) struct Latest(u64);
+
+impl Latest {
+    /// Returns whether `number`, at least 1, is higher than all before, and stores it.
+    fn is_news(&mut self, number: u64) -> bool {
+        let is_news = number > self.0;
+        self.0 = self.0.max(number);
+        is_news
+    }
 }
 
 impl GossipState {
-    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl State {
     /// Gives the state machine an event, if it exists.
-    pub(crate) fn step(&mut self, event: GossipEvent<'_>) -> Vec<Action> {
+    fn step(&mut self, event: GossipEvent<'_>) -> Vec<Action> {
         let mut actions = Vec::new();
         if let Some(machine) = &mut self.machine {
             machine.step(clock::now(), event, &mut actions);
@@ -123,12 +136,7 @@ impl State {
     }
 
     /// Adds a connection, and returns its number.
-    pub(crate) fn open(
-        &mut self,
-        to: ServerId,
-        sender: net::Sender,
-        is_outgoing: bool,
-    ) -> Option<u64> {
+    fn open(&mut self, to: ServerId, sender: net::Sender, is_outgoing: bool) -> Option<u64> {
         if self.has_ended {
             return None;
         }
@@ -159,14 +167,14 @@ impl State {
         }
     }
 
-    pub(crate) fn close(&mut self, to: ServerId, connection_id: u64) {
+    fn close(&mut self, to: ServerId, connection_id: u64) {
         if self.connections.get(&to).is_some_and(|connection| connection.id == connection_id) {
             self.connections.remove(&to);
         }
     }
 
     /// Closes the least recently used connection if the limit allows no other.
-    pub(crate) fn close_oldest_if_full(&mut self) {
+    fn close_oldest_if_full(&mut self) {
         let outgoing = || self.connections.iter().filter(|(_, connection)| connection.is_outgoing);
         if outgoing().count() < CONNECTION_COUNT_MAX {
             return;
@@ -193,23 +201,23 @@ impl Node {
     }
 
     fn gossip_tick(self: &Arc<Self>) {
-        let known = self.gossip.lock().version;
+        let known = self.peers.gossip.lock().version;
         let (incarnation, address, map, operation_count) = self.inspect(|core| {
-            let map = core.machine.map();
+            let map = core.machine().map();
             let is_news = map.version() > known;
             let address = map.servers().get(&self.id).map(|server| server.address.clone());
-            let operation_count = core.ops.submitted_count();
+            let operation_count = core.submitted_count();
             (
-                core.machine.incarnation(),
+                core.machine().incarnation(),
                 address,
-                is_news.then(|| core.machine.shared_map()),
+                is_news.then(|| core.machine().shared_map()),
                 operation_count,
             )
         });
         let Some(address) = address.filter(|_| incarnation > Incarnation(0)) else { return };
         let mut actions = Vec::new();
         {
-            let mut state = self.gossip.lock();
+            let mut state = self.peers.gossip.lock();
             if state.has_ended {
                 return;
             }
@@ -248,7 +256,7 @@ impl Node {
     }
 
     fn run_gossip_actions(self: &Arc<Self>, actions: Vec<Action>) {
-        let version = self.gossip.lock().version;
+        let version = self.peers.gossip.lock().version;
         for action in actions {
             match action {
                 Action::Send { to, address, message } => {
@@ -258,7 +266,7 @@ impl Node {
                     self.send_gossip(from, &address, &GossipLine::Pull { version });
                 }
                 Action::UnanimousSuspects(_) => {
-                    let (number, servers) = self.gossip.lock().unanimous_suspects.clone();
+                    let (number, servers) = self.peers.gossip.lock().unanimous_suspects.clone();
                     self.run(|core| {
                         // Another thread may have been faster. The state machine gets changes only.
                         if core.unanimous_suspects.is_news(number) {
@@ -275,7 +283,7 @@ impl Node {
 
     /// Sends a line, and connects first if necessary.
     fn send_gossip(self: &Arc<Self>, to: ServerId, address: &str, line: &GossipLine) {
-        let mut state = self.gossip.lock();
+        let mut state = self.peers.gossip.lock();
         if let Some(Connection { sender, waiting, used_at, .. }) = state.connections.get_mut(&to) {
             *used_at = Instant::now();
             if let Some(sender) = sender {
@@ -327,7 +335,7 @@ impl Node {
 
     fn gossip_unreachable(self: &Arc<Self>, to: ServerId, connection_id: u64) {
         let actions = {
-            let mut state = self.gossip.lock();
+            let mut state = self.peers.gossip.lock();
             state.close(to, connection_id);
             state.step(GossipEvent::Unreachable(to))
         };
@@ -335,16 +343,16 @@ impl Node {
     }
 
     fn receive_gossip(self: &Arc<Self>, from: ServerId, message: Message) {
-        let actions = self.gossip.lock().step(GossipEvent::Received { from, message });
+        let actions = self.peers.gossip.lock().step(GossipEvent::Received { from, message });
         self.run_gossip_actions(actions);
     }
 
     /// Tells other servers that this one stops on purpose, and ends gossip.
     pub(crate) fn end_gossip(self: &Arc<Self>) {
-        let actions = self.gossip.lock().step(GossipEvent::Leave);
+        let actions = self.peers.gossip.lock().step(GossipEvent::Leave);
         self.run_gossip_actions(actions);
         let lines = {
-            let mut state = self.gossip.lock();
+            let mut state = self.peers.gossip.lock();
             state.has_ended = true;
             std::mem::take(&mut state.connections)
         };
@@ -355,7 +363,8 @@ impl Node {
 
     /// Returns the servers that gossip takes for dead.
     pub(crate) fn dead_servers(&self) -> std::collections::BTreeSet<ServerId> {
-        let views = self.gossip.lock().machine.as_ref().map(|machine| machine.views(clock::now()));
+        let views =
+            self.peers.gossip.lock().machine.as_ref().map(|machine| machine.views(clock::now()));
         let dead =
             views.into_iter().flatten().filter(|view| matches!(view.seen, Seen::Dead | Seen::Left));
         dead.map(|view| view.server).collect()
@@ -363,7 +372,7 @@ impl Node {
 
     /// Appends this server's view of all servers, as one line.
     pub fn write_members(&self, out: &mut Vec<u8>) {
-        let state = self.gossip.lock();
+        let state = self.peers.gossip.lock();
         let views = state.machine.as_ref().map(|machine| machine.views(clock::now()));
         let shown: Vec<MemberView> = views
             .unwrap_or_default()
@@ -407,7 +416,7 @@ impl net::Service for GossipDialer {
         let sender = replies.sender();
         let (from, to, secret) = (self.node.id, self.to, self.node.secret.clone());
         sender.queue(|line| write_opening(line, &Opening::Gossip { from, to, secret }));
-        let connection_id = self.node.gossip.lock().open(to, sender.clone(), true);
+        let connection_id = self.node.peers.gossip.lock().open(to, sender.clone(), true);
         sender.flush();
         GossipSession {
             node: Arc::clone(&self.node),
@@ -447,7 +456,7 @@ impl GossipSession {
         replies.limit_lines(LINE_LEN_MAX);
         replies.limit_idle(None);
         let sender = replies.sender();
-        let connection_id = node.gossip.lock().open(peer, sender.clone(), false);
+        let connection_id = node.peers.gossip.lock().open(peer, sender.clone(), false);
         Self { node: Arc::clone(node), peer, connection_id, sender, may_get_greeting: false }
     }
 
@@ -473,11 +482,10 @@ impl GossipSession {
 
     /// Sends the peer the changes of the map since a version.
     fn push_map(&self, version: Version) {
-        let delta = {
-            let core = self.node.lock();
-            let map = core.machine.map();
+        let delta = self.node.inspect(|core| {
+            let map = core.machine().map();
             (map.version() > version).then(|| map.since(version))
-        };
+        });
         if let Some(delta) = delta {
             self.sender.queue(|out| write_gossip(out, &GossipLine::Push(delta)));
             self.sender.flush();
@@ -488,7 +496,19 @@ impl GossipSession {
 impl Drop for GossipSession {
     fn drop(&mut self) {
         if let Some(connection_id) = self.connection_id {
-            self.node.gossip.lock().close(self.peer, connection_id);
+            self.node.peers.gossip.lock().close(self.peer, connection_id);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn news_that_were_overtaken_are_none() {
+        let mut latest = Latest::default();
+        let are_news = [1, 3, 2, 3, 4].map(|number| latest.is_news(number));
+        assert_eq!(are_news, [true, true, false, false, true]);
     }
 }

@@ -15,14 +15,14 @@ use std::thread;
 use std::time::Duration;
 
 use cluster::lines::{Opening, Reader, message_len_max, write_message, write_opening};
-use cluster::{Event, Heartbeats, Link, Message, ServerId, Session, Terms, Vitals};
+use cluster::{Event, Heartbeats, Link, Message, ServerId, Session, Terms};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use net::{Next, Peer, Refusal, Replies};
 
-use crate::metrics::sync_times;
+use crate::clock;
 use crate::node::Node;
+use crate::peer::LIMITS;
 use crate::peer::replication::{TUM_GREETING, refusal_line};
-use crate::{clock, wall_clock};
 
 /// How long the state machine may make no step before the process ends.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -34,8 +34,8 @@ const LAST_LINE_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct HeartbeatState {
     /// What this server states on each connection.
-    pub(crate) terms: Terms,
-    pub(crate) every: Duration,
+    terms: Terms,
+    every: Duration,
     state: Mutex<State>,
     /// Wakes the ticker.
     ticker: Sender<()>,
@@ -43,11 +43,11 @@ pub(crate) struct HeartbeatState {
 
 /// What the lock guards. Its holder does not sync, parse values or take the state machine's lock.
 #[derive(Debug)]
-pub(crate) struct State {
-    pub(crate) heartbeats: Heartbeats,
-    pub(crate) senders: BTreeMap<Link, net::Sender>,
+struct State {
+    heartbeats: Heartbeats,
+    senders: BTreeMap<Link, net::Sender>,
     /// The last number given to a connection that a peer opened.
-    pub(crate) accepted_count: u64,
+    accepted_count: u64,
 }
 
 impl HeartbeatState {
@@ -59,12 +59,42 @@ impl HeartbeatState {
         (Self { terms, every, state, ticker }, calls)
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns what has arrived for the state machine since the last call.
+    pub(crate) fn take_events(&self) -> Vec<Event> {
+        self.lock().heartbeats.take_events()
+    }
+
+    /// Queues a message on a connection, and returns its sender, which the caller must flush.
+    pub(crate) fn queue(&self, link: Link, message: &Message) -> Option<net::Sender> {
+        self.lock().queue(link, message)
+    }
+
+    /// Stops or resumes the heartbeats of this server.
+    pub(crate) fn mute(&self, is_muted: bool) {
+        self.lock().heartbeats.mute(is_muted);
+    }
+
+    /// Returns a connection for the caller to close, if it is one for heartbeats.
+    pub(crate) fn sender_of(&self, link: Link) -> Option<net::Sender> {
+        self.lock().senders.get(&link).cloned()
+    }
+
+    /// Counts bytes of a large value on a data connection, which show that it makes progress.
+    pub(super) fn count_received(&self, link: Link, len: u64) {
+        self.lock().heartbeats.count_received(link, len);
+    }
+
+    /// Forgets all connections, and returns them for the caller to close.
+    pub(super) fn take_senders(&self) -> Vec<net::Sender> {
+        std::mem::take(&mut self.lock().senders).into_values().collect()
+    }
+
     /// Has the ticker give the state machine what has arrived.
-    pub(crate) fn wake_ticker(&self) {
+    fn wake_ticker(&self) {
         // If the ticker was woken already, or has ended, nothing more is needed.
         self.ticker.try_send(()).unwrap_or_default();
     }
@@ -72,7 +102,7 @@ impl HeartbeatState {
 
 impl State {
     /// Queues a message on a connection, and returns its sender, which the caller must flush.
-    pub(crate) fn queue(&self, link: Link, message: &Message) -> Option<net::Sender> {
+    fn queue(&self, link: Link, message: &Message) -> Option<net::Sender> {
         let sender = self.senders.get(&link)?;
         sender.queue(|line| write_message(line, message));
         Some(sender.clone())
@@ -80,16 +110,10 @@ impl State {
 }
 
 impl Node {
-    /// Returns what this server reports about itself.
-    pub(crate) fn vitals(&self) -> Vitals {
-        let (syncs, wall_ms) = (sync_times::times(), wall_clock::own_ms());
-        Vitals { step_count: self.turns.step_count(), syncs, wall_ms }
-    }
-
     /// Runs the thread.
     pub(crate) fn send_heartbeats(&self, stopped: &Receiver<()>) {
-        while stopped.recv_timeout(self.heartbeats.every) == Err(RecvTimeoutError::Timeout) {
-            let mut state = self.heartbeats.lock();
+        while stopped.recv_timeout(self.peers.heartbeats.every) == Err(RecvTimeoutError::Timeout) {
+            let mut state = self.peers.heartbeats.lock();
             let vitals = self.vitals();
             let due = state.heartbeats.beat(clock::now(), vitals);
             let senders: Vec<_> = due.iter().filter_map(|(to, it)| state.queue(*to, it)).collect();
@@ -159,17 +183,19 @@ impl HeartbeatSession {
             .limit_lines(message_len_max(&protocol::Limits { key_len_max: 0, value_len_max: 0 }));
         replies.limit_idle(None);
         replies.exempt_input();
-        node.heartbeats.lock().senders.insert(link, replies.sender());
-        Self { node: Arc::clone(node), link, reader: Reader::new(node.limits), has_terms: false }
+        node.peers.heartbeats.lock().senders.insert(link, replies.sender());
+        Self { node: Arc::clone(node), link, reader: Reader::new(LIMITS), has_terms: false }
     }
 
     /// Returns the session of a connection that a peer has opened.
     pub(crate) fn accepted(node: &Arc<Node>, from: ServerId, replies: &mut Replies) -> Self {
-        let mut state = node.heartbeats.lock();
+        let mut state = node.peers.heartbeats.lock();
         state.accepted_count += 1;
         let link = Link::In(from, Session { number: state.accepted_count, ..Session::default() });
         drop(state);
-        replies.sender().queue(|line| write_message(line, &Message::Terms(node.heartbeats.terms)));
+        replies
+            .sender()
+            .queue(|line| write_message(line, &Message::Terms(node.peers.heartbeats.terms)));
         Self::new(node, link, replies)
     }
 
@@ -183,13 +209,13 @@ impl HeartbeatSession {
                 Ok(Some(Message::Terms(terms))) if !self.has_terms => self.begin(terms),
                 Ok(Some(message @ (Message::Heartbeat(_) | Message::Beacon(_)))) => {
                     let is_lease_renewal = matches!(message, Message::Beacon(_));
-                    self.node.heartbeats.lock().heartbeats.receive(
+                    self.node.peers.heartbeats.lock().heartbeats.receive(
                         clock::now(),
                         self.link,
                         message,
                     );
                     if is_lease_renewal {
-                        self.node.heartbeats.wake_ticker();
+                        self.node.peers.heartbeats.wake_ticker();
                     }
                 }
                 // The data connection meets the same refusal, and logs it.
@@ -205,7 +231,7 @@ impl HeartbeatSession {
     /// Begins to send heartbeats, because the peer has stated its terms.
     fn begin(&mut self, terms: Terms) {
         self.has_terms = true;
-        let (shared, link) = (&self.node.heartbeats, self.link);
+        let (shared, link) = (&self.node.peers.heartbeats, self.link);
         let mut state = shared.lock();
         if let Link::Out(..) = link {
             state.queue(link, &Message::Terms(shared.terms));
@@ -225,7 +251,7 @@ impl net::Session for HeartbeatSession {
 
 impl Drop for HeartbeatSession {
     fn drop(&mut self) {
-        let mut state = self.node.heartbeats.lock();
+        let mut state = self.node.peers.heartbeats.lock();
         state.senders.remove(&self.link);
         state.heartbeats.close(self.link);
         drop(state);

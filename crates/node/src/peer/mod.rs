@@ -1,4 +1,20 @@
-//! The connections with other servers.
+//! The connections with other servers. Each kind has a file, with both of its ends.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `accept` | tells the connections that others open apart |
+//! | `replication` | carries records and acknowledgements |
+//! | `heartbeats` | carries heartbeats and lease renewals |
+//! | `gossip` | carries suspicions, loads and maps |
+//! | `forwarding` | carries clients' requests to their primaries; a front end serves its other end |
+//! | `step_link` | carries the steps of transactions |
+//! | `broadcast`, `audience` | carry messages and hints to all servers |
+//! | `unreachable` | logs which servers cannot be reached |
+//!
+//! **Owns** these connections, what waits on them, and the state machines of heartbeats and gossip.
+//!
+//! **May call** `host/` to step the server's state machine, and `request/` to deliver outcomes and
+//! steps.
 
 pub(crate) mod accept;
 #[doc(hidden)]
@@ -10,3 +26,53 @@ pub(crate) mod heartbeats;
 pub(crate) mod replication;
 pub(crate) mod step_link;
 pub(crate) mod unreachable;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use crate::peer::broadcast::Broadcasts;
+use crate::peer::forwarding::Links;
+use crate::peer::gossip::GossipState;
+use crate::peer::heartbeats::HeartbeatState;
+use crate::peer::unreachable::UnreachablePeers;
+
+/// Limits for lines between servers: the longest that any server's clients may cause.
+const LIMITS: protocol::Limits = protocol::Limits {
+    key_len_max: bitcask::Config::KEY_LEN_CEILING,
+    value_len_max: bitcask::Config::VALUE_LEN_CEILING,
+};
+
+/// What a server keeps about the others, outside the state machine's lock.
+#[derive(Debug)]
+pub(crate) struct Peers {
+    heartbeats: Arc<HeartbeatState>,
+    gossip: GossipState,
+    links: Links,
+    broadcasts: Broadcasts,
+    unreachable: UnreachablePeers,
+    /// The number of the last request with steps.
+    last_tag: AtomicU64,
+}
+
+impl Peers {
+    pub(crate) fn new(heartbeats: Arc<HeartbeatState>) -> Self {
+        Self {
+            heartbeats,
+            gossip: GossipState::default(),
+            links: Links::default(),
+            broadcasts: Broadcasts::default(),
+            unreachable: UnreachablePeers::default(),
+            last_tag: AtomicU64::new(0),
+        }
+    }
+
+    /// Closes the links on which requests are forwarded, and ends what waits on them.
+    pub(crate) fn end_forwarding(&self) {
+        self.links.end_all();
+    }
+
+    /// Forgets the heartbeat connections, and returns them for the caller to close.
+    pub(crate) fn take_heartbeat_senders(&self) -> Vec<net::Sender> {
+        self.heartbeats.take_senders()
+    }
+}

@@ -8,6 +8,7 @@
 //! The thread that queues messages for a server also sends them, in one write (`net::Sender`). The state machine gets all lines of one read
 //! under one lock. Messages are numbered and none may be skipped, so an invalid line ends the connection.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,7 @@ use net::{Next, Peer, Refusal, Replies};
 
 use crate::host::machine::Core;
 use crate::node::Node;
+use crate::peer::LIMITS;
 
 /// Time limit for connecting to a peer. It is short, because leases expire meanwhile and another attempt follows.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -36,7 +38,51 @@ const KEPT_MESSAGE_COUNT_MAX: usize = 512;
 /// Beginning of the greeting in the dialect `tum`. It is sent before the server knows that a peer has connected.
 pub(crate) const TUM_GREETING: &[u8] = b"Connection to KVServer established";
 
+/// The open data connections. They are under the state machine's lock, which orders their messages.
+#[derive(Debug, Default)]
+pub(crate) struct ReplicationLinks(BTreeMap<Link, net::Sender>);
+
+impl ReplicationLinks {
+    /// Queues a message if the connection is open. Returns its sender, which the caller must flush.
+    pub(crate) fn queue(
+        &self,
+        link: Link,
+        write: impl FnOnce(&mut Vec<u8>),
+    ) -> Option<&net::Sender> {
+        let sender = self.0.get(&link)?;
+        sender.queue(write);
+        Some(sender)
+    }
+
+    /// Forgets a connection, and returns it for the caller to close.
+    pub(crate) fn remove(&mut self, link: Link) -> Option<net::Sender> {
+        self.0.remove(&link)
+    }
+
+    /// Forgets all connections, and returns them for the caller to close.
+    pub(crate) fn take_senders(&mut self) -> Vec<net::Sender> {
+        std::mem::take(&mut self.0).into_values().collect()
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Returns the bytes that wait to be sent.
+    pub(crate) fn queued_len(&self) -> usize {
+        self.0.values().map(net::Sender::queued_len).sum()
+    }
+}
+
 impl Node {
+    /// Tells the state machine that a connection has ended or could not be made.
+    fn link_closed(self: &Arc<Self>, link: Link) {
+        self.run(|core| {
+            core.links.remove(link);
+            core.step(Event::Closed(link));
+        });
+    }
+
     /// Opens a data connection to a peer.
     pub(crate) fn dial_peer(self: &Arc<Self>, link: Link, address: &str) {
         self.dial(link, address, Arc::new(PeerDialer { node: Arc::clone(self), link }));
@@ -51,12 +97,12 @@ impl Node {
     ) {
         let (of_failure, tried) = (Arc::clone(self), address.to_owned());
         let failed = move |error: std::io::Error| {
-            of_failure.unreachable_peers.note_failure(link.peer(), &tried, &error);
+            of_failure.peers.unreachable.note_failure(link.peer(), &tried, &error);
             let is_refused = error.kind() == std::io::ErrorKind::ConnectionRefused;
             of_failure.handle(if is_refused { Event::Refused(link) } else { Event::Closed(link) });
         };
         let config = net::Config {
-            line_len_max: message_len_max(&self.limits),
+            line_len_max: message_len_max(&LIMITS),
             write_timeout: WRITE_TIMEOUT,
             queue_len_max: QUEUE_LEN_MAX,
             // An idle cluster keeps its connections. A peer that is gone is noticed by missing acknowledgements.
@@ -86,12 +132,12 @@ impl net::Service for PeerDialer {
 
     fn open(&self, _: &Peer, replies: &mut Replies) -> PeerSession {
         let to = self.link.peer();
-        self.node.unreachable_peers.note_connected(to);
+        self.node.peers.unreachable.note_connected(to);
         let sender = replies.sender();
         let (from, secret) = (self.node.id, self.node.secret.clone());
         sender.queue(|line| write_opening(line, &Opening::Peer { from, to, secret }));
         self.node.run(|core| {
-            core.links.insert(self.link, sender.clone());
+            core.links.0.insert(self.link, sender.clone());
             core.step(Event::Connected(self.link));
         });
         PeerSession::new(Arc::clone(&self.node), to, Some(self.link), replies)
@@ -137,12 +183,12 @@ impl PeerSession {
         replies: &mut Replies,
     ) -> Self {
         replies.frame_by_session();
-        replies.limit_lines(message_len_max(&node.limits));
+        replies.limit_lines(message_len_max(&LIMITS));
         // Without writes nothing is sent here. The kernel's keepalive finds a peer that is gone.
         replies.limit_idle(None);
         // Other servers' writes depend on these messages, so clients must not delay them.
         replies.exempt_input();
-        let reader = Reader::new(node.limits);
+        let reader = Reader::new(LIMITS);
         Self { node, peer, link, reader, messages: Vec::new(), may_get_greeting: link.is_some() }
     }
 
@@ -157,7 +203,7 @@ impl PeerSession {
         }
         let consumed = self.reader.read_bytes(input, messages)?;
         if let Some(link) = self.link.filter(|_| consumed.value_len > 0) {
-            self.node.heartbeats.lock().heartbeats.count_received(link, consumed.value_len as u64);
+            self.node.peers.heartbeats.count_received(link, consumed.value_len as u64);
         }
         Ok(input.len() - consumed.len)
     }
@@ -202,9 +248,9 @@ impl PeerSession {
         let link = Link::In(self.peer, *session);
         let (sender, mut is_new) = (replies.sender(), false);
         self.node.run(|core| {
-            is_new = !core.links.contains_key(&link);
+            is_new = !core.links.0.contains_key(&link);
             if is_new {
-                core.links.insert(link, sender);
+                core.links.0.insert(link, sender);
             }
         });
         self.link = Some(link).filter(|_| is_new);

@@ -43,7 +43,7 @@ impl Node {
         (batch, first): (&Arc<Batch>, usize),
     ) {
         let (tag, indexes) =
-            (self.last_tag.fetch_add(1, Ordering::Relaxed), first..first + steps.len());
+            (self.peers.last_tag.fetch_add(1, Ordering::Relaxed), first..first + steps.len());
         let mut request = Vec::new();
         write_frame(&(tag, steps), &mut request);
         self.forward(to, (tag, Lane::Steps), &request, (batch, indexes));

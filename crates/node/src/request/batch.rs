@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
-use cluster::Reply;
+use cluster::{Refusal, Reply};
 
 /// The outcome of an operation.
 #[derive(Debug)]
@@ -25,6 +25,20 @@ pub enum Outcome {
     Forwarded(Vec<u8>),
 }
 
+impl Outcome {
+    /// Returns the outcome of an operation that was not executed.
+    pub(crate) fn refused(refusal: Refusal) -> Self {
+        Self::Replied(Reply::Refused(refusal))
+    }
+
+    /// Makes it *unknown*, or a refusal if it wrote nothing, because what it depends on may be lost.
+    pub fn give_up(&mut self) {
+        if let Self::Replied(reply) = self {
+            *reply = std::mem::replace(reply, Reply::Unknown).given_up();
+        }
+    }
+}
+
 /// Takes all outcomes, and the position that must be synced before a client learns of them.
 type Then = Box<dyn FnOnce(Vec<Outcome>, Option<u64>) + Send>;
 
@@ -34,7 +48,7 @@ pub struct Batch {
     state: Mutex<State>,
     is_cut: AtomicBool,
     /// The number of the connection whose order its operations keep.
-    pub(crate) sender: u64,
+    sender: u64,
 }
 
 #[derive(Default)]
@@ -66,6 +80,11 @@ impl Batch {
         state.outcomes.shrink_to(count.max(crate::BATCH_COUNT_MAX));
         state.outcomes.resize_with(count, || None);
         (state.left_count, state.unsynced) = (count, None);
+    }
+
+    /// Returns the number of the connection whose order its operations keep.
+    pub(crate) fn connection_number(&self) -> u64 {
+        self.sender
     }
 
     /// Notes that one of its updates must run as a transaction. It is called under the state machine's lock.

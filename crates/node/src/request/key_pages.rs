@@ -48,7 +48,7 @@ impl Node {
                 cursor = cut(&mut found, begin).unwrap_or(end);
             }
             // If the slot was lost meanwhile, the keys may be old.
-            let is_synced = self.unsynced_replies.as_ref().is_none_or(|it| it.wait_for_slot(slot));
+            let is_synced = self.await_slot_sync(slot);
             if !found.is_empty() && !self.lists(slot) || !is_synced {
                 return None;
             }

@@ -67,7 +67,7 @@ impl Node {
     ) -> Option<T> {
         let permit = self.permits.snapshot(slot, begun_at)?;
         let found = look()?;
-        let is_synced = self.unsynced_replies.as_ref().is_none_or(|it| it.wait_for_slot(slot));
+        let is_synced = self.await_slot_sync(slot);
         (is_synced && self.permits.confirm(permit, clock::now())).then_some(found)
     }
 }

@@ -1,7 +1,7 @@
 //! Runs one connection's [`Router`]: executes its tries here or forwards them, waits for their
 //! outcomes, and gives its replies to the front end.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::thread;
 
 use cluster::router::{Action, Event, Memory, Place, Router, Try, View};
@@ -64,9 +64,7 @@ impl Pipeline {
     /// Returns the pipeline of a connection with this number.
     #[must_use]
     pub fn new(node: &Arc<Node>, number: u64) -> Self {
-        // Later connections use an id again, so that servers need not remember one for each.
-        let free = node.free_ids.lock().unwrap_or_else(PoisonError::into_inner).pop();
-        let router = Router::new(node.routing, free.unwrap_or_else(|| (fastrand::u64(1..), 0)));
+        let router = Router::new(node.requests.routing, node.requests.free_ids.take());
         let (actions, tries, batch) = Default::default();
         Self { node: Arc::clone(node), number, router, actions, tries, batch, has_effect: false }
     }
@@ -80,7 +78,7 @@ impl Pipeline {
     /// Says that the client has had all replies and sent nothing more.
     pub fn end(&mut self) {
         self.has_effect = false;
-        let view = View { map: &self.node.map.load(), well_at: Time(0) };
+        let view = View { map: &self.node.borrow_map(), well_at: Time(0) };
         self.router.step(Time(0), Event::PipelineEnded, view, &mut self.actions);
     }
 
@@ -137,7 +135,7 @@ impl Pipeline {
         }
         self.tries.clear();
         if !self.router.is_idle() {
-            self.router = Router::new(self.node.routing, self.router.ids());
+            self.router = Router::new(self.node.requests.routing, self.router.ids());
         }
         self.swap_memory(&mut spare);
         SPARE.put(spare);
@@ -156,7 +154,7 @@ impl Pipeline {
         now: Time,
         events: impl IntoIterator<Item = Event>,
     ) -> arc_swap::Guard<Arc<Map>> {
-        let map = self.node.map.load();
+        let map = self.node.borrow_map();
         let view = View { map: &map, well_at: self.node.well_at() };
         events.into_iter().for_each(|event| self.router.step(now, event, view, &mut self.actions));
         map
@@ -178,7 +176,7 @@ impl Pipeline {
             is_complete = self.batch.wait(wake_at.since(now));
             now = clock::now();
         }
-        let map = self.node.map.load();
+        let map = self.node.borrow_map();
         let view = View { map: &map, well_at: self.node.well_at() };
         self.batch.take(|position, outcome| {
             let Some(Try { id, .. }) = self.tries.get(position) else { return };
@@ -257,6 +255,6 @@ impl Pipeline {
 
 impl Drop for Pipeline {
     fn drop(&mut self) {
-        self.node.free_ids.lock().unwrap_or_else(PoisonError::into_inner).push(self.router.ids());
+        self.node.requests.free_ids.put(self.router.ids());
     }
 }

@@ -23,7 +23,7 @@ use net::LARGE_REPLY_LEN;
 use crate::node::Node;
 use crate::request::batch::{Batch, Outcome};
 use crate::request::local::{Attempt, Routable};
-use crate::request::operations::{Operation, Queued, Task};
+use crate::request::operations::{Operation, Task};
 use crate::storage::adapter::engine_slot;
 use crate::{clock, wall_clock};
 
@@ -68,7 +68,7 @@ impl Node {
                 && slots.by_ref().take(KEY_COUNT_MAX - 1).all(|slot| Some(slot) == first)
                 && slots.next().is_none()
         };
-        !(self.routing.is_standalone || may_leave && has_one_slot())
+        !(self.requests.routing.is_standalone || may_leave && has_one_slot())
     }
 
     /// Executes a request as a transaction, and waits for it. Its outcome is the only one of `outer`.
@@ -84,7 +84,7 @@ impl Node {
             small_len_max: (!attempt.may_be_large).then_some(LARGE_REPLY_LEN),
             claimed_len,
             own: Some(self.id),
-            is_standalone: self.routing.is_standalone,
+            is_standalone: self.requests.routing.is_standalone,
             ..plan
         });
         let (mut events, mut actions) = (vec![Event::Tick], Vec::new());
@@ -95,7 +95,8 @@ impl Node {
             let now = clock::now();
             let now_us = wall_clock::now_us();
             let now_ms = now_us / 1000;
-            let view = View { map: &map, well_at: self.well_at(), now_ms, names: &self.names };
+            let view =
+                View { map: &map, well_at: self.well_at(), now_ms, names: &self.requests.names };
             events.drain(..).for_each(|event| transaction.step(now, event, view, &mut actions));
             let (mut sends, mut tells) = (Vec::new(), Vec::new());
             for action in actions.drain(..) {
@@ -111,7 +112,7 @@ impl Node {
                         let Task::Run { program, .. } = request.task(attempt) else {
                             unreachable!("a put has one key")
                         };
-                        let limit = is_long.then_some(self.long_run_max);
+                        let limit = is_long.then_some(self.requests.long_run_max);
                         let run =
                             || request.run_apart(limit, seed, || transaction.run(program, &map));
                         events.push(Event::Ran(if is_long {
@@ -278,7 +279,7 @@ impl Node {
             match to.filter(|_| !self.is_ending()) {
                 Some(to) if to == self.id => {
                     self.queue_steps(&steps, (&batch, indexes.start));
-                    self.inbox.wake_helper();
+                    self.serve_inbox_in_background();
                 }
                 Some(to) => self.forward_steps((to, map), steps, (&batch, indexes.start)),
                 None => {
@@ -296,9 +297,9 @@ impl Node {
         steps: &[(SlotId, Step)],
         (batch, first): (&Arc<Batch>, usize),
     ) {
-        self.inbox.push(Queued::copy(batch, operations(steps, first)));
+        self.enqueue(operations(steps, first), batch);
         if steps.iter().any(|(_, step)| !step.is_write() && !matches!(step, Step::Forget(_))) {
-            self.inbox.resume();
+            self.resume_writes();
         }
     }
 
@@ -306,14 +307,14 @@ impl Node {
     /// Lists and counts of keys need that, since they do not look at votes.
     pub fn await_votes(&self) {
         let at = clock::now();
-        while self.inspect(|core| core.machine.has_vote_from_before(at, clock::now())) {
+        while self.inspect(|core| core.machine().has_vote_from_before(at, clock::now())) {
             thread::sleep(VOTE_CHECK_EVERY);
         }
     }
 
     /// Returns what this server has counted of transactions.
     pub fn transaction_counts(&self) -> TransactionCounts {
-        self.inspect(|core| core.machine.transaction_counts(clock::now()))
+        self.inspect(|core| core.machine().transaction_counts(clock::now()))
     }
 }
 

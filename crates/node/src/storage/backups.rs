@@ -71,7 +71,7 @@ impl Cut {
     /// The cause, in words.
     pub fn prepare(node: &Arc<Node>, folder: PathBuf, address: String) -> Result<Self, String> {
         // Two backups that wait for each other's hold on merges would never end.
-        if node.is_cutting.swap(true, Ordering::Relaxed) {
+        if node.disk.is_cutting.swap(true, Ordering::Relaxed) {
             return Err("another backup of the cluster is under way".into());
         }
         let ((steps, asked), (answer, answers)) = (bounded(1), bounded(1));
@@ -112,13 +112,14 @@ impl Cutter {
             let pause = Pause::begin(node);
             self.next(CutProgress::Done, &["mark"])?;
             let began_at_ms = now_ms();
-            let marks = node.inspect(|core| core.machine.mark_slots(clock::now(), &core.storage));
+            let marks =
+                node.inspect_stored(|machine, storage| machine.mark_slots(clock::now(), storage));
             self.next(CutProgress::Done, &["seal"])?;
             let files = node.store.persist_commit_points().and_then(|()| backup.seal());
             let files = files.map_err(explained)?;
             self.next(CutProgress::Done, &["check"])?;
-            let whole: BTreeSet<SlotId> = node.inspect(|core| {
-                let is_whole = |mark: &_| core.machine.is_whole(*mark, clock::now(), &core.storage);
+            let whole: BTreeSet<SlotId> = node.inspect_stored(|machine, storage| {
+                let is_whole = |mark: &_| machine.is_whole(*mark, clock::now(), storage);
                 marks.into_iter().filter(is_whole).map(|(slot, ..)| slot).collect()
             });
             drop(pause);
@@ -143,7 +144,7 @@ impl Cutter {
 
 impl Drop for Cutter {
     fn drop(&mut self) {
-        self.node.is_cutting.store(false, Ordering::Relaxed);
+        self.node.disk.is_cutting.store(false, Ordering::Relaxed);
     }
 }
 
@@ -151,8 +152,8 @@ impl<'n> Pause<'n> {
     /// Pauses votes, and waits until the open ones are resolved, or for [`RESOLVE_MAX`].
     fn begin(node: &'n Arc<Node>) -> Self {
         let began_at = clock::now();
-        node.run(|core| core.machine.pause_votes(began_at + PAUSE_MAX));
-        while node.inspect(|core| core.machine.awaits_resolutions(&core.storage))
+        node.run(|core| core.pause_votes(began_at + PAUSE_MAX));
+        while node.inspect_stored(|machine, storage| machine.awaits_resolutions(storage))
             && clock::now().since(began_at) < RESOLVE_MAX
         {
             thread::sleep(CHECK_EVERY);
@@ -163,7 +164,7 @@ impl<'n> Pause<'n> {
 
 impl Drop for Pause<'_> {
     fn drop(&mut self) {
-        self.0.run(|core| core.machine.pause_votes(Time(0)));
+        self.0.run(|core| core.pause_votes(Time(0)));
     }
 }
 

@@ -111,23 +111,23 @@ pub(crate) fn with_freed_space<T>(
 
 /// The contents of the file `about`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct AboutFile {
+pub(super) struct AboutFile {
     /// The cluster's number.
     #[serde(with = "hex")]
-    pub(crate) cluster: u128,
+    pub(super) cluster: u128,
     /// Number of slots of the ring.
-    pub(crate) slot_count: u16,
+    pub(super) slot_count: u16,
     /// The configured number of members of a slot.
-    pub(crate) replica_count: usize,
+    pub(super) replica_count: usize,
     /// The boot id during the last run.
-    pub(crate) boot: String,
+    pub(super) boot: String,
     /// Whether the last run synced each write before its reply.
-    pub(crate) is_synced: bool,
+    pub(super) is_synced: bool,
     /// Whether the last run was shut down properly.
-    pub(crate) is_clean: bool,
+    pub(super) is_clean: bool,
     /// Whether an earlier run may have lost acknowledged writes, and the ECS has not been told yet. In the file it is `owes`.
     #[serde(rename = "owes")]
-    pub(crate) has_unreported_loss: bool,
+    pub(super) has_unreported_loss: bool,
 }
 
 /// Writes the cluster's number as 32 hexadecimal digits, because JSON's numbers are too short.
@@ -148,7 +148,7 @@ mod hex {
 #[derive(Debug)]
 pub struct Metadata {
     dir: PathBuf,
-    pub(crate) about: AboutFile,
+    pub(super) about: AboutFile,
     map: Map,
     journal: Journal,
 }
@@ -276,7 +276,7 @@ impl Metadata {
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn clear_unreported_loss(&mut self) -> Result<(), MetadataError> {
+    pub(super) fn clear_unreported_loss(&mut self) -> Result<(), MetadataError> {
         self.about.has_unreported_loss = false;
         self.write_about()
     }
@@ -285,7 +285,7 @@ impl Metadata {
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn record_disk_failure(&mut self) -> Result<(), MetadataError> {
+    pub(super) fn record_disk_failure(&mut self) -> Result<(), MetadataError> {
         self.about.has_unreported_loss |= !self.about.is_synced;
         self.write_about()
     }
@@ -294,7 +294,7 @@ impl Metadata {
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn end_incarnation(&mut self, is_clean: bool) -> Result<(), MetadataError> {
+    pub(super) fn end_incarnation(&mut self, is_clean: bool) -> Result<(), MetadataError> {
         self.about.is_clean = is_clean;
         self.about.has_unreported_loss |= !is_clean && !self.about.is_synced;
         self.write_about()
@@ -304,7 +304,7 @@ impl Metadata {
     ///
     /// # Errors
     /// `Io`. It may be tried again.
-    pub(crate) fn persist(&mut self, deltas: &[Delta]) -> Result<(), MetadataError> {
+    pub(super) fn persist(&mut self, deltas: &[Delta]) -> Result<(), MetadataError> {
         let lines: Vec<_> = deltas.iter().map(|delta| json_of(&Guarded(delta))).collect();
         self.journal.append(&lines)?;
         for delta in deltas {
@@ -343,7 +343,7 @@ impl Metadata {
     ///
     /// # Errors
     /// `Io`.
-    pub(crate) fn store_group(&self, known: &KnownGroup) -> Result<(), MetadataError> {
+    pub(super) fn store_group(&self, known: &KnownGroup) -> Result<(), MetadataError> {
         let line = json_of(known) + "\n";
         Ok(journal::replace_file(&self.dir, "ecs", line.as_bytes(), timed)?)
     }
@@ -355,7 +355,7 @@ impl Metadata {
 }
 
 /// Locks the metadata.
-pub(crate) fn lock_metadata(metadata: &Mutex<Metadata>) -> MutexGuard<'_, Metadata> {
+pub(super) fn lock_metadata(metadata: &Mutex<Metadata>) -> MutexGuard<'_, Metadata> {
     metadata.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -1,4 +1,18 @@
 //! What a server keeps on its disk, and when that is durable.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `adapter`, `immediate_commits`, `pending_pages` | connect the state machine to the storage engine |
+//! | `sync`, `unsynced_replies` | sync, and hold replies until then |
+//! | `metadata`, `metadata_updates` | store the map, the cluster's number, and how a run ended |
+//! | `backups` | copies the store, by itself or as part of a cluster's backup |
+//! | `sweeper` | deletes the pages of collections that are gone |
+//! | `disk_watch`, `descriptors` | watch the free space, and reserve file descriptors |
+//!
+//! **Owns** the records that are not written yet, the order of syncs, and the folder `cluster`.
+//!
+//! **May call** `host/` to step the state machine, `request/` for the sweeper's operations, and
+//! `metrics/`.
 
 pub(crate) mod adapter;
 pub(crate) mod backups;
@@ -6,7 +20,53 @@ pub mod descriptors;
 pub(crate) mod disk_watch;
 pub(crate) mod immediate_commits;
 pub(crate) mod metadata;
+pub(crate) mod metadata_updates;
 pub(crate) mod pending_pages;
 pub(crate) mod sweeper;
 pub(crate) mod sync;
 pub(crate) mod unsynced_replies;
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use crate::storage::metadata::Metadata;
+use crate::storage::sync::Syncer;
+use crate::storage::unsynced_replies::UnsyncedReplies;
+
+/// What a server keeps about its disk, outside the state machine's lock.
+#[derive(Debug)]
+pub(crate) struct Disk {
+    syncer: Syncer,
+    /// `None` unless this is a standalone server with `--sync always`.
+    unsynced_replies: Option<Arc<UnsyncedReplies>>,
+    /// `None` for a standalone server.
+    metadata: Option<Arc<Mutex<Metadata>>>,
+    /// Whether the server takes part in a cluster's backup.
+    is_cutting: AtomicBool,
+    swept_count: AtomicU64,
+}
+
+impl Disk {
+    pub(crate) fn new(
+        metadata: Option<Metadata>,
+        unsynced_replies: Option<Arc<UnsyncedReplies>>,
+    ) -> Self {
+        Self {
+            syncer: Syncer::default(),
+            unsynced_replies,
+            metadata: metadata.map(|metadata| Arc::new(Mutex::new(metadata))),
+            is_cutting: AtomicBool::new(false),
+            swept_count: AtomicU64::new(0),
+        }
+    }
+
+    /// Returns whether writes are committed before their sync, so that their replies wait for it.
+    pub(crate) fn holds_replies(&self) -> bool {
+        self.unsynced_replies.is_some()
+    }
+
+    /// Returns how many pages and anchors the sweeper has deleted.
+    pub(crate) fn swept_count(&self) -> u64 {
+        self.swept_count.load(Ordering::Relaxed)
+    }
+}

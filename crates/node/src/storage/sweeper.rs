@@ -206,7 +206,7 @@ impl Sweeper<'_> {
             for (sweep, is_done) in some.iter().zip(self.submit(slot, some)?) {
                 if is_done {
                     let count = sweep.pages.len() + usize::from(sweep.is_last);
-                    self.node.swept_count.fetch_add(count as u64, Ordering::Relaxed);
+                    self.node.disk.swept_count.fetch_add(count as u64, Ordering::Relaxed);
                 } else {
                     failed.insert(sweep.id);
                 }

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! So a single client's write does not wake another thread, and under load one sync serves all writes that came during the sync
-//! before it. These writes wait in the [inbox](crate::host::inbox). A thread that reads another server's lines may sync too. While the
+//! before it. These writes wait in the inbox. A thread that reads another server's lines may sync too. While the
 //! disk is slow, only the helper thread syncs, so that the others go on reading. The ticker never syncs, because leases depend on it.
 //!
 //! After a failed sync the storage takes no more writes (R3: the kernel may have dropped the data, and would report success next time).
@@ -15,7 +15,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bitcask::Error;
-use cluster::{Event, SlotId};
+use cluster::SlotId;
 
 use crate::host::machine::Core;
 use crate::node::Node;
@@ -26,54 +26,57 @@ const LONG_SYNC: Duration = Duration::from_millis(20);
 /// Pause before a sync is repeated that failed because the disk was full.
 const SPACE_WAIT: Duration = Duration::from_millis(100);
 
+/// Who syncs, if no sync is running.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SyncBy {
+    /// The calling thread, unless the disk is slow. That saves waking another.
+    ThisThread,
+    /// The helper thread, because the caller must not wait for the disk.
+    Helper,
+}
+
 /// The state of syncs.
 #[derive(Debug, Default)]
-pub(crate) struct Syncer {
-    pub(crate) state: Mutex<State>,
+pub(super) struct Syncer {
+    state: Mutex<State>,
     /// Wakes the helper thread.
-    pub(crate) passed: Condvar,
+    passed: Condvar,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct State {
+struct State {
     /// The position up to which threads wait for a sync.
-    pub(crate) wanted: u64,
+    wanted: u64,
     /// The position up to which everything is synced.
-    pub(crate) done: u64,
-    pub(crate) is_led: bool,
-    pub(crate) is_passed: bool,
+    done: u64,
+    is_led: bool,
+    is_passed: bool,
     /// Whether the helper must pause first, because the disk is full.
-    pub(crate) is_late: bool,
+    is_late: bool,
     /// Whether the last sync took long.
-    pub(crate) was_long: bool,
-    pub(crate) has_ended: bool,
+    was_long: bool,
+    has_ended: bool,
 }
 
 impl Syncer {
-    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Ends the helper thread.
-    pub(crate) fn stop(&self) {
-        self.lock().has_ended = true;
-        self.passed.notify_all();
     }
 }
 
 impl Node {
-    /// Ensures that everything up to `upto` gets synced. The calling thread syncs if no other thread does, and if it `may_wait`.
-    pub(crate) fn sync(self: &Arc<Self>, upto: u64, may_wait: bool) {
+    /// Ensures that everything up to `upto` gets synced.
+    pub(crate) fn sync(self: &Arc<Self>, upto: u64, by: SyncBy) {
         {
-            let mut state = self.syncer.lock();
+            let mut state = self.disk.syncer.lock();
             state.wanted = state.wanted.max(upto);
             if state.is_led || state.done >= state.wanted {
                 return;
             }
             state.is_led = true;
-            if !may_wait || state.was_long {
+            if by == SyncBy::Helper || state.was_long {
                 state.is_passed = true;
-                return self.syncer.passed.notify_one();
+                return self.disk.syncer.passed.notify_one();
             }
         }
         self.lead();
@@ -82,36 +85,29 @@ impl Node {
     /// Syncs once, and passes the work on if more syncs are needed by then.
     fn lead(self: &Arc<Self>) {
         let upto = self.inspect(Core::next_sync_position);
-        // Operations that wait already, such as scripts, would get one turn for each sync.
-        if self.unsynced_replies.is_none() && self.inbox.len() == 0 {
-            self.inbox.pause();
+        if !self.disk.holds_replies() {
+            self.pause_writes();
         }
         let begun_at = Instant::now();
         let outcome = self.store.sync();
         let was_long = begun_at.elapsed() >= LONG_SYNC;
-        self.inbox.resume();
+        self.resume_writes();
         let is_disk_full = outcome.as_ref().is_err_and(Error::is_passing);
         match outcome {
-            Ok(_) => match &self.unsynced_replies {
+            Ok(_) => match &self.disk.unsynced_replies {
                 Some(unsynced_replies) => unsynced_replies.release(upto),
-                None => self.run_bulk_work(|core| {
-                    core.mark_durable(upto);
-                    self.inbox.deliver_some_to(core);
-                }),
+                None => self.report_durable(upto),
             },
             Err(error) if is_disk_full => log::warn!("no room for a sync: {error}"),
             Err(error) => {
                 log::error!("a sync failed, so this server refuses writes: {error}");
-                self.run(|core| {
-                    core.storage.fail();
-                    core.step(Event::StorageFailed);
-                });
-                if let Some(unsynced_replies) = &self.unsynced_replies {
+                self.run(Core::fail_storage);
+                if let Some(unsynced_replies) = &self.disk.unsynced_replies {
                     unsynced_replies.fail();
                 }
             }
         }
-        let mut state = self.syncer.lock();
+        let mut state = self.disk.syncer.lock();
         if !is_disk_full {
             // This also holds after a failure: the state machine gets the error, and nothing waits for another sync.
             state.done = state.done.max(upto);
@@ -122,13 +118,13 @@ impl Node {
         let is_passed = state.is_passed;
         drop(state);
         if is_passed {
-            self.syncer.passed.notify_one();
+            self.disk.syncer.passed.notify_one();
         }
     }
 
     /// Runs the helper thread.
     pub(crate) fn run_sync_helper(self: &Arc<Self>) {
-        let mut state = self.syncer.lock();
+        let mut state = self.disk.syncer.lock();
         loop {
             // If the disk is full, the last sync may be left out.
             if state.is_passed && !(state.has_ended && state.is_late) {
@@ -139,24 +135,36 @@ impl Node {
                     std::thread::sleep(SPACE_WAIT);
                 }
                 self.lead();
-                state = self.syncer.lock();
+                state = self.disk.syncer.lock();
             } else if state.has_ended {
                 return;
             } else {
-                state = self.syncer.passed.wait(state).unwrap_or_else(PoisonError::into_inner);
+                state = self.disk.syncer.passed.wait(state).unwrap_or_else(PoisonError::into_inner);
             }
         }
+    }
+
+    /// Ends the helper thread.
+    pub(crate) fn stop_sync_helper(&self) {
+        self.disk.syncer.lock().has_ended = true;
+        self.disk.syncer.passed.notify_all();
+    }
+
+    /// Waits until all writes of the slot that a reader may have seen are synced. Returns whether
+    /// they are.
+    pub(crate) fn await_slot_sync(&self, slot: SlotId) -> bool {
+        self.disk.unsynced_replies.as_ref().is_none_or(|unsynced| unsynced.wait_for_slot(slot))
     }
 
     /// Returns whether replies that wait for this position may be sent.
     #[must_use]
     pub fn is_synced(&self, position: u64) -> bool {
-        self.unsynced_replies.as_ref().is_none_or(|unsynced| unsynced.is_synced(position))
+        self.disk.unsynced_replies.as_ref().is_none_or(|unsynced| unsynced.is_synced(position))
     }
 
     /// Calls `then` when everything before `position` is synced, or with `false` when that has failed.
     pub fn when_synced(&self, position: Option<u64>, then: impl FnOnce(bool) + Send + 'static) {
-        match self.unsynced_replies.as_ref().zip(position) {
+        match self.disk.unsynced_replies.as_ref().zip(position) {
             Some((unsynced, position)) => unsynced.send_after_sync(position, Box::new(then)),
             None => then(true),
         }
@@ -171,7 +179,7 @@ impl Node {
 
     /// Waits until all writes that a reader may have seen are synced, or the disk fails.
     pub fn wait_synced(&self) {
-        if let Some(unsynced) = &self.unsynced_replies {
+        if let Some(unsynced) = &self.disk.unsynced_replies {
             SlotId::all().take(unsynced.slot_count()).all(|slot| unsynced.wait_for_slot(slot));
         }
     }

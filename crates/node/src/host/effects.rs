@@ -1,0 +1,149 @@
+//! Executes the state machine's actions that must wait until its lock is released.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bitcask::Error;
+use cluster::txn::Settlement;
+use cluster::{Bytes, Cause, Event, Link, PageTicket, ReadTicket, ServerId, StopReason, Version};
+
+use crate::host::lifecycle::End;
+use crate::host::open_operations::Answers;
+use crate::node::Node;
+use crate::storage::adapter::engine_slot;
+use crate::storage::sync::SyncBy;
+
+/// What the thread must do after it has released the lock.
+#[derive(Debug, Default)]
+pub(super) struct Effects {
+    /// Outcomes for clients.
+    pub(super) answers: Answers,
+    /// Whether a reply reveals a write that may not be synced yet.
+    pub(super) has_unsynced_outcome: bool,
+    /// Attempts of transactions to settle.
+    pub(super) settlements: Vec<Settlement>,
+    /// Reads whose results the state machine needs.
+    pub(super) reads: Vec<(ReadTicket, Bytes)>,
+    /// Pages that the state machine needs.
+    pub(super) pages: Vec<PageTicket>,
+    /// Links with queued messages.
+    pub(super) flushes: Vec<Link>,
+    /// Their senders.
+    pub(super) senders: Vec<net::Sender>,
+    /// Connections to open.
+    pub(super) dials: Vec<(Link, String)>,
+    /// Heartbeat connections to open.
+    pub(super) heartbeat_dials: Vec<(Link, String)>,
+    /// The peers that this server has accused.
+    pub(super) accused: Vec<(ServerId, Cause)>,
+    /// Whether scripts wait in the state machine for a turn.
+    pub(super) wants_turn: bool,
+    /// Connections to close.
+    pub(super) closes: Vec<net::Sender>,
+    /// The version of a map that is now in force.
+    pub(super) version: Option<Version>,
+    /// Why the server must stop, if it must.
+    pub(super) stop: Option<StopReason>,
+    /// The disk's error, if it failed.
+    pub(super) failure: Option<bitcask::Error>,
+    /// The position up to which records need a sync, if any do.
+    pub(super) unsynced: Option<u64>,
+}
+
+impl Node {
+    /// Executes the effects of a step, and those of the steps that they lead to.
+    pub(super) fn execute(self: &Arc<Self>, effects: Effects, sync_by: SyncBy) {
+        let mut next = Some(effects);
+        while let Some(mut effects) = next.take() {
+            if effects.failure.is_some() {
+                // Record this before other servers learn of it, because they may then continue without this one.
+                self.record_disk_failure();
+            }
+            for sender in effects.senders.drain(..) {
+                sender.flush();
+            }
+            for sender in effects.closes.drain(..) {
+                sender.close();
+            }
+            let answers = std::mem::take(&mut effects.answers);
+            let must_wait = self.disk.holds_replies() && effects.has_unsynced_outcome;
+            answers.deliver(if must_wait { effects.unsynced } else { None });
+            for settlement in effects.settlements.drain(..) {
+                self.settle(settlement);
+            }
+            for (link, address) in effects.dials.drain(..) {
+                self.dial_peer(link, &address);
+            }
+            for (link, address) in effects.heartbeat_dials.drain(..) {
+                self.dial_heartbeats(link, &address);
+            }
+            for ticket in effects.pages.drain(..) {
+                // If this fails, the process is ending.
+                self.host.pages.send(ticket).unwrap_or_default();
+            }
+            if effects.wants_turn {
+                self.host.inbox.push_turn();
+            }
+            self.report(&effects);
+            if let Some(upto) = effects.unsynced {
+                // Clients that came meanwhile need not wait for this sync before their writes are appended.
+                self.host.inbox.wake_helper();
+                self.sync(upto, sync_by);
+            }
+            if !effects.reads.is_empty() {
+                next = Some(self.read(&effects.reads));
+            }
+        }
+    }
+
+    /// Logs what has happened, and tells the rest of the process.
+    fn report(&self, effects: &Effects) {
+        if let Some(error) = &effects.failure {
+            log::error!("the disk failed, so this server refuses writes: {error}");
+        }
+        for (peer, cause) in &effects.accused {
+            let map = self.map();
+            let address = map.servers().get(peer).map_or("", |server| &server.address);
+            log::warn!("asking the ECS to replace server {peer} at {address}: {cause}");
+        }
+        if let Some(version) = effects.version {
+            log::debug!("map {version} is in force");
+            let server_count = self.map().servers().len();
+            let has_sole_copies = server_count == 1 || self.welcome.replica_count == 1;
+            self.host.has_sole_copies.store(has_sole_copies, Ordering::Relaxed);
+        }
+        if let Some(reason) = effects.stop {
+            self.report_end(End::StateMachine(reason));
+        }
+    }
+
+    /// Executes reads, and gives the results to the state machine.
+    fn read(self: &Arc<Self>, reads: &[(ReadTicket, Bytes)]) -> Effects {
+        let mut buf = Vec::new();
+        let mut results = Vec::with_capacity(reads.len());
+        for (ticket, key) in reads {
+            let found = self.store.get(engine_slot(ticket.slot), key, &mut buf);
+            let copied = found.map(|found| found.map(|it| (Bytes::from(it.value), it.lsn)));
+            results.push((ticket.clone(), copied));
+        }
+        let effects = Self::step(self.lock(), |core| {
+            for (ticket, result) in results {
+                core.note_value_read(ticket.slot);
+                match result {
+                    Ok(value) => core.step(Event::ReadDone { ticket, value }),
+                    Err(error) => {
+                        log::error!("slot {}: a read failed: {error}", ticket.slot.index());
+                        match error {
+                            Error::Corrupt { .. } | Error::Io { .. } => {
+                                core.step(Event::ReadFailed(ticket));
+                            }
+                            error => core.fail(ticket.op, error.to_string()),
+                        }
+                    }
+                }
+            }
+        });
+        self.host.inbox.wake_helper();
+        effects
+    }
+}

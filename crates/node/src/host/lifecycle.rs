@@ -1,0 +1,106 @@
+//! How a running server begins to serve, leaves the ring, and stops.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use cluster::{Event, SlotId, Standing, StopReason};
+
+use crate::clock;
+use crate::host::machine::Core;
+use crate::node::Node;
+
+/// Pause between two checks whether a standalone server serves.
+const BEGIN_CHECK_EVERY: Duration = Duration::from_millis(1);
+
+/// How long a standalone server may take to start serving.
+const BEGIN_MAX: Duration = Duration::from_secs(5);
+
+/// Pause between two checks whether the state machine has stopped: one of its ticks.
+const STOP_CHECK_EVERY: Duration = Duration::from_millis(10);
+
+/// Why a server in a cluster stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum End {
+    /// The state machine decided so.
+    StateMachine(StopReason),
+    /// The ECS is that of another cluster.
+    OtherCluster,
+}
+
+impl Node {
+    /// Registers a standalone server with itself, and waits until it serves.
+    pub fn begin_standalone(self: &Arc<Self>) {
+        self.handle(Event::EcsConnected);
+        let is_ready = |core: &Core| {
+            let mut all = SlotId::all().take(usize::from(self.welcome.slot_count));
+            all.all(|slot| core.machine.slot_status(clock::now(), slot).can_write)
+        };
+        // This happens in that one step, unless the disk is full or fails. Then the server serves what it can.
+        let until = Instant::now() + BEGIN_MAX;
+        while !self.inspect(is_ready) && Instant::now() < until {
+            std::thread::sleep(BEGIN_CHECK_EVERY);
+        }
+    }
+
+    /// Asks the ECS to let this server leave the ring. Returns why that is not possible, if it is not.
+    pub fn leave(self: &Arc<Self>) -> Result<(), &'static str> {
+        let mut outcome = Ok(());
+        self.run(|core| {
+            let mut servers = core.machine.map().servers().iter();
+            let has_successor =
+                servers.any(|(id, server)| *id != self.id && server.standing == Standing::Serving);
+            if !core.ecs.has_leader() {
+                outcome = Err("the ECS cannot be reached");
+            } else if !has_successor {
+                outcome = Err("no other server is on the ring");
+            } else {
+                core.step(Event::Leave);
+            }
+        });
+        outcome
+    }
+
+    /// Begins the stop. An [`End`] follows when other servers have taken over, as far as they can.
+    pub fn begin_stop(self: &Arc<Self>) {
+        self.handle(Event::Stop);
+    }
+
+    /// Returns whether the stop has begun.
+    pub fn is_stopping(&self) -> bool {
+        self.inspect(|core| core.machine.is_stopping())
+    }
+
+    /// Says that all clients are gone, and waits until the peers no longer need this server.
+    pub fn finish_stop(self: &Arc<Self>) {
+        self.handle(Event::Drained);
+        while !self.inspect(|core| core.machine.has_stopped()) {
+            std::thread::sleep(STOP_CHECK_EVERY);
+        }
+    }
+
+    /// Tells the process that this server must stop.
+    pub(crate) fn report_end(&self, end: End) {
+        // If this fails, the process is ending.
+        self.host.ends.send(end).unwrap_or_default();
+    }
+
+    /// Closes the connections with peers and the ECS.
+    pub fn hang_up(&self) {
+        self.host.is_ending.store(true, Ordering::Relaxed);
+        self.peers.end_forwarding();
+        let mut core = self.lock();
+        let of_replication = core.links.take_senders();
+        let of_ecs = core.ecs.take_senders();
+        drop(core);
+        let of_heartbeats = self.peers.take_heartbeat_senders();
+        for sender in of_replication.into_iter().chain(of_heartbeats).chain(of_ecs) {
+            sender.close();
+        }
+    }
+
+    /// Returns whether the server has hung up. It then opens no more connections.
+    pub(crate) fn is_ending(&self) -> bool {
+        self.host.is_ending.load(Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,192 @@
+//! Operations on their way through the state machine.
+//!
+//! ```text
+//! Operation (borrowed) ─copy─▶ Queued ─▶ a place in OpenOperations ─▶ state machine ─▶ Answers ─▶ Batch
+//!                                            ▲                             │
+//!                                            └─────── OpId: place, i ──────┘
+//! ```
+
+use std::sync::Arc;
+
+use cluster::{Ask, Bytes, OpId, Refusal, Reply, SlotId, Write};
+use smallvec::SmallVec;
+
+use crate::request::batch::{Batch, Outcome};
+use crate::request::operations::{BATCH_COUNT_MAX, Operation, Task};
+
+/// Bits of an operation's number for its index in its place.
+const INDEX_BITS: u32 = BATCH_COUNT_MAX.trailing_zeros();
+
+/// Bits for the place.
+const PLACE_BITS: u32 = 32 - INDEX_BITS;
+
+/// Operations of one batch, for one step: only the last may be a script.
+#[derive(Debug)]
+pub(super) struct Queued {
+    pub(super) batch: Arc<Batch>,
+    pub(super) indexes: Vec<usize>,
+    pub(super) operations: Vec<(SlotId, Bytes, Ask)>,
+    /// The bytes of their keys and values.
+    pub(super) len: usize,
+}
+
+impl Queued {
+    /// Copies operations, and cuts them into steps.
+    pub(super) fn copy<'a>(
+        batch: &Arc<Batch>,
+        operations: impl Iterator<Item = Operation<'a>>,
+    ) -> Vec<Self> {
+        let (mut all, mut is_full) = (Vec::<Self>::new(), true);
+        let count = operations.size_hint().1.unwrap_or(0).min(BATCH_COUNT_MAX);
+        for operation in operations {
+            if is_full {
+                let count = if operation.is_script() { 1 } else { count };
+                let (indexes, operations) = (Vec::with_capacity(count), Vec::with_capacity(count));
+                all.push(Self { batch: Arc::clone(batch), indexes, operations, len: 0 });
+            }
+            let Some(last) = all.last_mut() else { unreachable!("one was just added") };
+            last.push(operation);
+            is_full = operation.is_script() || last.indexes.len() >= BATCH_COUNT_MAX;
+        }
+        all
+    }
+
+    fn push(&mut self, Operation { index, slot, task }: Operation<'_>) {
+        let (key, len, ask) = match task {
+            Task::Get(key) => (key, 0, Ask::Get),
+            Task::Step(step) => (&[][..], step.byte_len(), Ask::Step(Box::new(step.clone()))),
+            Task::Write(write) | Task::Put(write) => {
+                let Write { key, value, expires_at_ms, condition, request } = write;
+                let put = |value: &[u8]| Ask::Put {
+                    value: value.into(),
+                    expires_at_ms,
+                    condition,
+                    request,
+                };
+                (key, value.map_or(0, <[u8]>::len), value.map_or(Ask::Delete { request }, put))
+            }
+            Task::Run { key, program, request, is_retry } => (
+                key,
+                program.byte_len(),
+                Ask::Update { update: program.to_update(is_retry), request },
+            ),
+        };
+        self.len += key.len() + len;
+        self.indexes.push(index);
+        self.operations.push((slot, key.into(), ask));
+    }
+}
+
+/// The operations that the state machine is working on.
+#[derive(Debug, Default)]
+pub(super) struct OpenOperations {
+    places: Vec<Place>,
+    free: Vec<u32>,
+    submitted_count: u64,
+    open_count: usize,
+}
+
+#[derive(Debug, Default)]
+struct Place {
+    /// How often the place was used, so that no number is reused.
+    turn: u32,
+    batch: Option<Arc<Batch>>,
+    /// The operations' positions in the batch.
+    indexes: Vec<usize>,
+    /// A bit for each operation without an outcome.
+    open: u128,
+}
+
+/// Outcomes that are not added to their batches yet.
+#[derive(Debug, Default)]
+pub(super) struct Answers {
+    /// Each outcome with its position in its batch.
+    outcomes: Vec<(usize, Outcome)>,
+    /// Their batches in the same order, with the number of outcomes.
+    batches: SmallVec<[(Arc<Batch>, usize); 1]>,
+}
+
+impl OpenOperations {
+    /// Registers the operations for these positions of a batch, and returns the number of the first. The others follow.
+    pub(super) fn add(&mut self, batch: Arc<Batch>, indexes: Vec<usize>) -> OpId {
+        let count = indexes.len();
+        assert!((1..=BATCH_COUNT_MAX).contains(&count), "a place has a bit for each operation");
+        self.submitted_count += count as u64;
+        self.open_count += count;
+        let at = self.free.pop().unwrap_or_else(|| {
+            self.places.push(Place::default());
+            // The limits of connections and queues leave far fewer.
+            u32::try_from(self.places.len() - 1).unwrap_or(u32::MAX)
+        });
+        assert!(at >> PLACE_BITS == 0, "there are fewer batches than places");
+        let Some(place) = self.places.get_mut(at as usize) else {
+            unreachable!("the place was just found")
+        };
+        let (turn, open) = (place.turn.wrapping_add(1), u128::MAX >> (BATCH_COUNT_MAX - count));
+        *place = Place { turn, batch: Some(batch), indexes, open };
+        OpId(u64::from(turn) << 32 | u64::from(at) << INDEX_BITS)
+    }
+
+    /// Sets the outcome of an operation, unless it has one already.
+    pub(super) fn end(&mut self, op: OpId, outcome: Outcome, answers: &mut Answers) {
+        let number = op.0 & u64::from(u32::MAX);
+        let bit = usize::try_from(number).unwrap_or(usize::MAX) % BATCH_COUNT_MAX;
+        let at = u32::try_from(number >> INDEX_BITS).unwrap_or(u32::MAX);
+        let Some(place) = self.places.get_mut(at as usize) else { return };
+        let is_open = u64::from(place.turn) == op.0 >> 32 && place.open >> bit & 1 == 1;
+        let found = place.batch.as_ref().zip(place.indexes.get(bit));
+        let Some((batch, index)) = found.filter(|_| is_open) else { return };
+        answers.push(batch, *index, outcome);
+        self.open_count -= 1;
+        place.open &= !(1 << bit);
+        if place.open == 0 {
+            (place.batch, place.indexes) = (None, Vec::new());
+            self.free.push(at);
+        }
+    }
+
+    /// Counts an operation that needed no place.
+    pub(super) fn count_submitted(&mut self) {
+        self.submitted_count += 1;
+    }
+
+    /// Returns how many operations the state machine has ever been given.
+    pub(super) fn submitted_count(&self) -> u64 {
+        self.submitted_count
+    }
+
+    /// Returns how many operations the state machine has not finished.
+    pub(super) fn count(&self) -> usize {
+        self.open_count
+    }
+}
+
+impl Answers {
+    pub(super) fn reserve(&mut self, count: usize) {
+        self.outcomes.reserve(count);
+    }
+
+    pub(super) fn push(&mut self, batch: &Arc<Batch>, index: usize, outcome: Outcome) {
+        if matches!(outcome, Outcome::Replied(Reply::Refused(Refusal::NeedsLocks))) {
+            batch.cut();
+        }
+        match self.batches.last_mut() {
+            Some((last, count)) if Arc::ptr_eq(last, batch) => *count += 1,
+            _ => self.batches.push((Arc::clone(batch), 1)),
+        }
+        self.outcomes.push((index, outcome));
+    }
+
+    /// Makes replies *unknown* that depend on records which could not be written.
+    pub(super) fn give_up(&mut self) {
+        self.outcomes.iter_mut().for_each(|(_, outcome)| outcome.give_up());
+    }
+
+    /// Adds the outcomes to their batches. No client may learn of them before `unsynced` is synced.
+    pub(super) fn deliver(self, unsynced: Option<u64>) {
+        let mut outcomes = self.outcomes.into_iter();
+        for (batch, count) in self.batches {
+            batch.add(outcomes.by_ref().take(count), unsynced);
+        }
+    }
+}

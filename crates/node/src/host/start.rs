@@ -1,0 +1,198 @@
+//! Starts a server: reads its metadata, and creates the [`Node`] and its threads.
+//!
+//! A server without a map waits for the ECS, which knows the number of slots. A server with a map starts at once, and serves clients
+//! as soon as other servers grant leases, with or without the ECS (P4: reads and writes do not need it).
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use bitcask::{Recovery, Store, SyncPolicy};
+use cluster::lines::Secret;
+use cluster::{Config, Epoch, Identity, Map, Server, ServerId, router};
+use crossbeam_channel::{Sender, bounded, unbounded};
+use net::Counters;
+
+use crate::clock;
+use crate::ecs::address::EcsAddress;
+use crate::ecs::connection::{EcsConnections, EcsConnector};
+use crate::ecs::outage::EcsOutage;
+use crate::ecs::standalone::{self, StandaloneEcs};
+use crate::ecs::welcome::ask_welcome;
+use crate::host::Host;
+use crate::host::accept_watch::AcceptWatch;
+use crate::host::inbox::Inbox;
+use crate::host::lifecycle::End;
+use crate::host::machine::{Core, CoreParts};
+use crate::host::threads::{ThreadInputs, Threads};
+use crate::metrics::ranges::RangeCache;
+use crate::node::Node;
+use crate::peer::Peers;
+use crate::peer::heartbeats::HeartbeatState;
+use crate::request::Requests;
+use crate::storage::Disk;
+use crate::storage::adapter::NodeStorage;
+use crate::storage::metadata::{Metadata, MetadataError, with_freed_space};
+use crate::storage::unsynced_replies::UnsyncedReplies;
+
+/// Pages that may wait to be read: a little more than the number of concurrent transfers.
+const PAGE_COUNT_MAX: usize = 4096;
+
+/// The arguments for starting a server.
+#[derive(Debug)]
+pub struct Start {
+    /// The data folder.
+    pub dir: PathBuf,
+    /// The store in it.
+    pub store: Store,
+    /// The settings of the state machine.
+    pub config: Config,
+    /// Whether a connection's commands for different keys never overlap.
+    pub has_strict_pipelines: bool,
+    /// How long a script may run outside the state machine's lock.
+    pub long_run_max: Duration,
+    /// The server's address for others.
+    pub address: String,
+    /// `None` for a standalone server.
+    pub ecs_address: Option<EcsAddress>,
+    /// The cluster's secret.
+    pub secret: Option<Secret>,
+    /// Encrypts connections to other servers and the ECS.
+    pub tls: Option<tls::Connector>,
+    /// Its zone, if an operator has named one.
+    pub zone: Option<cluster::Zone>,
+    /// Whether it joins the ring only when an operator asks.
+    pub is_standby: bool,
+    /// The counters that show whether the accept loop works.
+    pub connections: Arc<Counters>,
+    /// A random number for this run of the server.
+    pub run_id: u64,
+}
+
+impl Start {
+    /// Reads the metadata. Without a map, it waits for the ECS at `ecs`. Returns `None` if `is_ending` is set first.
+    ///
+    /// # Errors
+    /// [`MetadataError`].
+    pub fn load_metadata(
+        &self,
+        ecs: &EcsAddress,
+        is_ending: &AtomicBool,
+    ) -> Result<Option<Metadata>, MetadataError> {
+        let metadata = with_freed_space(&self.store, || Metadata::open(&self.dir))?;
+        if let Some(metadata) = metadata.filter(Metadata::has_map) {
+            return Ok(Some(metadata));
+        }
+        log::info!("asking the ECS at {} which cluster this is", ecs.as_given());
+        let id = ServerId(self.store.server_id());
+        let outage = Arc::new(EcsOutage::default());
+        while !is_ending.load(Ordering::Relaxed) {
+            if let Some(welcome) =
+                ask_welcome(ecs, id, self.secret.as_ref(), self.tls.as_ref(), &outage)
+            {
+                return with_freed_space(&self.store, || Metadata::create(&self.dir, &welcome))
+                    .map(Some);
+            }
+            thread::sleep(outage.retry_delay());
+        }
+        Ok(None)
+    }
+
+    /// Starts the server with its stored metadata. A standalone server has none.
+    ///
+    /// # Errors
+    /// [`MetadataError`], also if a thread cannot be started.
+    pub fn run(
+        self,
+        mut metadata: Option<Metadata>,
+        recovery: &Recovery,
+        ends: Sender<End>,
+    ) -> Result<(Arc<Node>, Threads), MetadataError> {
+        let is_standalone = metadata.is_none();
+        let identity = self.begin(metadata.as_mut(), recovery)?;
+        let id = identity.server;
+        let welcome = metadata.as_ref().map_or_else(standalone::welcome, Metadata::welcome);
+        let map = metadata.as_ref().map(|metadata| metadata.map().clone());
+        let map = map.unwrap_or_else(|| Map::new(welcome.slot_count, welcome.replica_count));
+        let known = metadata.as_ref().map(Metadata::known_group).transpose()?.unwrap_or_default();
+        if !is_standalone {
+            log::info!("server {id} at {}, map {}", self.address, map.version());
+        }
+        let sync = self.store.config().sync;
+        let syncs_before_reply = is_standalone && sync == SyncPolicy::Always;
+        let unsynced_replies =
+            syncs_before_reply.then(|| Arc::new(UnsyncedReplies::new(map.slot_count())));
+        let store = self.store.clone();
+        let storage =
+            NodeStorage::new(store, map.slot_count(), is_standalone, unsynced_replies.clone());
+        let config = if is_standalone { standalone::config(self.config) } else { self.config };
+        let heartbeat_every = config.beacon_every;
+        let machine = Server::new(config, identity, map, &storage);
+        let (heartbeats, renewals) = HeartbeatState::new(machine.terms(), heartbeat_every);
+        let heartbeats = Arc::new(heartbeats);
+        let (keeper, deltas) = unbounded();
+        let core = Core::new(CoreParts {
+            machine,
+            storage,
+            sync,
+            keeper,
+            unsynced_replies: unsynced_replies.clone(),
+            heartbeats: Arc::clone(&heartbeats),
+            ecs: EcsConnections::new(self.ecs_address.as_ref(), known, self.zone),
+            standalone_ecs: is_standalone.then(|| StandaloneEcs::new(clock::now())),
+        });
+
+        let (pages, page_tickets) = bounded(PAGE_COUNT_MAX);
+        let (inbox, inbox_calls) = Inbox::new();
+        let routing =
+            router::Settings { own: id, is_standalone, is_strict: self.has_strict_pipelines };
+        let node = Arc::new(Node {
+            id,
+            run_id: self.run_id,
+            shape: hashring::Ring::new(welcome.slot_count),
+            welcome,
+            secret: self.secret,
+            tls: self.tls,
+            store: self.store,
+            permits: core.machine.permits(),
+            host: Host::new(core, inbox, pages, ends),
+            requests: Requests::new(routing, self.run_id, self.long_run_max),
+            peers: Peers::new(heartbeats),
+            ecs: self.ecs_address.map(EcsConnector::new),
+            disk: Disk::new(metadata, unsynced_replies),
+            ranges: RangeCache::default(),
+        });
+        let accept_watch = AcceptWatch::new(self.connections);
+        let inputs = ThreadInputs { accept_watch, renewals, deltas, page_tickets, inbox_calls };
+        let threads = Threads::start(&node, inputs)?;
+        Ok((node, threads))
+    }
+
+    /// Records the start of this run, and returns the server's identity.
+    fn begin(
+        &self,
+        metadata: Option<&mut Metadata>,
+        recovery: &Recovery,
+    ) -> Result<Identity, MetadataError> {
+        let is_synced = self.store.config().sync == SyncPolicy::Always;
+        let has_map = metadata.as_ref().is_some_and(|metadata| metadata.has_map());
+        let mut is_complete = true;
+        if let Some(metadata) = metadata {
+            is_complete = metadata.is_complete() && recovery.damage.is_empty();
+            with_freed_space(&self.store, || metadata.begin_incarnation(is_synced, is_complete))?;
+        }
+        if !is_complete {
+            log::warn!("records may be missing, so this server gets new copies from the others");
+        }
+        Ok(Identity {
+            server: ServerId(self.store.server_id()),
+            address: self.address.clone(),
+            life: self.run_id,
+            is_complete,
+            is_standby: self.is_standby,
+            brings: if has_map { Epoch(0) } else { standalone::highest_epoch(&self.store) },
+        })
+    }
+}

@@ -1,0 +1,76 @@
+//! The ways to step the state machine, and to look at it.
+//!
+//! | function | for | waits for the lock | may sync |
+//! |---|---|---|---|
+//! | `run`, `handle` | events that leases depend on | without yielding | yes |
+//! | `run_without_sync` | the ticker | without yielding | no |
+//! | `run_bulk_work` | other servers' records | yielding the processor | yes |
+
+use std::sync::{Arc, MutexGuard};
+use std::time::Instant;
+
+use cluster::{Event, Server};
+
+use crate::host::effects::Effects;
+use crate::host::machine::Core;
+use crate::node::Node;
+use crate::storage::adapter::NodeStorage;
+use crate::storage::sync::SyncBy;
+
+impl Node {
+    /// Gives the state machine events and executes its actions. Other threads serve waiting clients, because leases depend on the
+    /// callers of this function.
+    pub(crate) fn run(self: &Arc<Self>, work: impl FnOnce(&mut Core)) {
+        let effects = Self::step(self.lock(), work);
+        self.host.inbox.wake_helper();
+        self.execute(effects, SyncBy::ThisThread);
+    }
+
+    /// Like [`run`](Self::run), for the ticker. It leaves syncs to the helper thread.
+    pub(crate) fn run_without_sync(self: &Arc<Self>, work: impl FnOnce(&mut Core)) {
+        let effects = Self::step(self.lock(), work);
+        self.host.inbox.wake_helper();
+        self.execute(effects, SyncBy::Helper);
+    }
+
+    /// Like [`run`](Self::run), for bulk work that may wait for the processor.
+    pub(crate) fn run_bulk_work(self: &Arc<Self>, work: impl FnOnce(&mut Core)) {
+        let effects = Self::step(self.lock_for_bulk_work(), work);
+        self.execute(effects, SyncBy::ThisThread);
+        self.serve_inbox();
+    }
+
+    /// Gives the state machine one event.
+    pub(crate) fn handle(self: &Arc<Self>, event: Event) {
+        self.run(|core| core.step(event));
+    }
+
+    /// Does `work`, releases the lock, and returns what is left to do.
+    pub(super) fn step(mut core: MutexGuard<'_, Core>, work: impl FnOnce(&mut Core)) -> Effects {
+        let begun_at = Instant::now();
+        work(&mut core);
+        let effects = core.end();
+        core.turns.end_hold(begun_at);
+        effects
+    }
+
+    /// Returns the result of `inspect` for the state machine, which it cannot change.
+    pub(crate) fn inspect<T>(&self, inspect: impl FnOnce(&Core) -> T) -> T {
+        let found = inspect(&self.lock());
+        self.host.inbox.wake_helper();
+        found
+    }
+
+    /// Like [`inspect`](Self::inspect), for questions that the state machine answers from its records.
+    pub(crate) fn inspect_stored<T>(&self, inspect: impl FnOnce(&Server, &NodeStorage) -> T) -> T {
+        self.inspect(|core| inspect(&core.machine, &core.storage))
+    }
+
+    /// Reports a finished sync, and lets in the writes that have waited for it.
+    pub(crate) fn report_durable(self: &Arc<Self>, position: u64) {
+        self.run_bulk_work(|core| {
+            core.mark_durable(position);
+            self.host.inbox.deliver_some_to(core);
+        });
+    }
+}

@@ -1,0 +1,115 @@
+//! The thread `tick`: tells the state machine the time, and what has arrived on heartbeat
+//! connections. Leases depend on it, so it leaves the syncs of records to others.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use cluster::{Event, Time, Vitals, router};
+use crossbeam_channel::Receiver;
+
+use crate::host::accept_watch::AcceptWatch;
+use crate::host::machine::Core;
+use crate::metrics::sync_times;
+use crate::node::Node;
+use crate::request::batch::Batch;
+use crate::{clock, wall_clock};
+
+/// Interval of the ticks. The state machine requires 10 ms.
+const TICK: Duration = Duration::from_millis(10);
+
+/// What the thread remembers from one tick to the next.
+struct Ticker {
+    accept_watch: AcceptWatch,
+    /// Whether the disk had failed at the last tick.
+    was_failed: bool,
+    /// Whether the metadata says that the ECS must still be told of lost records.
+    has_unreported_loss: bool,
+}
+
+/// Ticks until the server stops. `renewals` says that lease renewals have arrived.
+pub(super) fn run(
+    node: &Arc<Node>,
+    accept_watch: AcceptWatch,
+    renewals: &Receiver<()>,
+    stopped: &Receiver<()>,
+) {
+    let has_unreported_loss = node.disk.has_unreported_loss();
+    let mut ticker = Ticker { accept_watch, was_failed: false, has_unreported_loss };
+    let ticks = crossbeam_channel::tick(TICK);
+    loop {
+        crossbeam_channel::select_biased! {
+            recv(stopped) -> _ => return,
+            recv(ticks) -> _ => ticker.tick(node),
+            recv(renewals) -> _ => node.run_without_sync(Core::hear),
+        }
+    }
+}
+
+impl Ticker {
+    fn tick(&mut self, node: &Arc<Node>) {
+        let has_failed = node.store.poison_cause().is_some();
+        let is_new_failure = has_failed && !self.was_failed;
+        self.was_failed = has_failed;
+        if is_new_failure {
+            // A sync or merge in the background may have found it.
+            node.record_disk_failure();
+        }
+        let accepting = self.accept_watch.tick();
+        // During a slow sync, writes must still reach the state machine: it may have to refuse them.
+        node.host.inbox.resume();
+        let mut is_registered = false;
+        node.run_without_sync(|core| {
+            if let Some(accepting) = accepting {
+                core.step(Event::Accepting(accepting));
+            }
+            if is_new_failure {
+                core.fail_storage();
+            }
+            core.hear();
+            core.step_all([Event::Vitals(node.vitals()), Event::Tick]);
+            node.host.is_throttled.store(core.machine.throttled_count() > 0, Ordering::Relaxed);
+            if core.machine.is_all_well(clock::now()) {
+                node.host.well_at.store(clock::now().0, Ordering::Relaxed);
+            }
+            is_registered = core.machine.incarnation().0 > 0;
+        });
+        node.tick_ecs();
+        if self.has_unreported_loss && is_registered && !has_failed {
+            // The ECS knows now which records may be missing.
+            match node.disk.clear_unreported_loss() {
+                Ok(()) => self.has_unreported_loss = false,
+                Err(error) => log::warn!("{error}"),
+            }
+        }
+    }
+}
+
+impl Node {
+    /// Returns what this server reports about itself.
+    pub(crate) fn vitals(&self) -> Vitals {
+        Vitals {
+            syncs: sync_times::times(),
+            wall_ms: wall_clock::own_ms(),
+            step_count: self.host.turns.step_count(),
+        }
+    }
+
+    /// Returns when this server and all its peers last made progress.
+    pub(crate) fn well_at(&self) -> Time {
+        Time(self.host.well_at.load(Ordering::Relaxed))
+    }
+
+    /// Waits for a batch until the cluster has made no progress for `limit`.
+    pub fn wait_patiently(&self, batch: &Batch, limit: Duration) {
+        let since = clock::now();
+        while !batch.wait(limit / 8)
+            && !router::Router::has_timed_out(clock::now(), since, self.well_at(), limit)
+        {}
+    }
+
+    /// Returns whether writes wait for other servers. A client should then send no more until its own are answered.
+    pub fn is_throttled(&self) -> bool {
+        self.host.is_throttled.load(Ordering::Relaxed)
+    }
+}

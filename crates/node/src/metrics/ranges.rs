@@ -1,0 +1,47 @@
+//! The key ranges that clients of the line protocol route by. They are written once for each map.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use cluster::{ServerId, SlotId};
+use hashring::arcs_by;
+use protocol::{Range, write_ranges};
+
+use crate::node::Node;
+
+/// The key ranges that were asked for last.
+#[derive(Debug, Default)]
+pub(crate) struct RangeCache(Mutex<Ranges>);
+
+/// The key ranges of a map, in the form of the replies to clients.
+#[derive(Debug, Default)]
+struct Ranges {
+    version: cluster::Version,
+    primaries: Arc<str>,
+    members: Arc<str>,
+}
+
+impl Node {
+    /// Returns the key ranges with their primaries, as in `keyrange`, or with all members, as in `keyrange_read`.
+    pub fn ranges(&self, has_members: bool) -> Arc<str> {
+        let mut ranges = self.ranges.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let map = self.map();
+        if ranges.version != map.version() {
+            let address = |id: &ServerId| map.servers().get(id)?.address.parse().ok();
+            let text = |members: &dyn Fn(SlotId) -> Vec<ServerId>| {
+                let arcs = arcs_by(map.slot_count(), members);
+                let all = arcs.iter().flat_map(|(arc, members)| {
+                    let servers = members.iter().filter_map(address);
+                    servers.map(|server: SocketAddr| Range { arc: *arc, server })
+                });
+                Arc::<str>::from(write_ranges(&all.collect::<Vec<_>>()))
+            };
+            *ranges = Ranges {
+                version: map.version(),
+                primaries: text(&|slot| map.slot(slot).primary_id().into_iter().collect()),
+                members: text(&|slot| map.slot(slot).members().collect()),
+            };
+        }
+        Arc::clone(if has_members { &ranges.members } else { &ranges.primaries })
+    }
+}

@@ -1,0 +1,48 @@
+//! The client ids under which writes are numbered, so that a repeated one is executed once (R24).
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use cluster::{Event, SlotId};
+
+use crate::node::Node;
+use crate::storage::adapter::engine_slot;
+
+/// Most slots in which one step of the state machine removes a client's entries.
+const FORGET_COUNT_MAX: usize = 64;
+
+/// Client ids that no connection uses now, each with its last number. Later connections use them
+/// again, so that servers need not remember an id for each.
+#[derive(Debug, Default)]
+pub(super) struct FreeIds(Mutex<Vec<(u64, u64)>>);
+
+impl FreeIds {
+    /// Returns an id for a new connection.
+    pub(super) fn take(&self) -> (u64, u64) {
+        let free = self.0.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        free.unwrap_or_else(|| (fastrand::u64(1..), 0))
+    }
+
+    /// Takes back the id of a connection that has ended.
+    pub(super) fn put(&self, last: (u64, u64)) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(last);
+    }
+}
+
+impl Node {
+    /// Tells the state machine that a client no longer needs its request ids.
+    ///
+    /// Only the slots that remember the client are told, a few at a time, so that the lock is held only briefly.
+    /// Writes that are still under way leave entries, which expire by age.
+    pub fn forget(self: &Arc<Self>, client: u64) {
+        let all = SlotId::all().take(usize::from(self.welcome.slot_count));
+        let knows = |slot: &SlotId| self.store.request(engine_slot(*slot), client).is_some();
+        let slots: Vec<SlotId> = all.filter(knows).collect();
+        for slots in slots.chunks(FORGET_COUNT_MAX) {
+            self.run(|core| {
+                for slot in slots {
+                    core.step(Event::Forget { slot: *slot, client });
+                }
+            });
+        }
+    }
+}
