@@ -34,6 +34,9 @@ mod storage;
 pub mod wall_clock;
 
 pub use ecs::address::EcsAddress;
+#[doc(hidden)]
+pub use ecs::standalone;
+#[doc(inline)]
 pub use ecs::standalone::highest_epoch;
 pub use host::lifecycle::End;
 pub use host::start::Start;
@@ -49,6 +52,8 @@ pub use request::key_pages::CURSOR_END;
 pub use request::local::{Attempt, Routable};
 pub use request::multi_key::{COLLECTION_REASON, MultiKey};
 pub use request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
+#[doc(hidden)]
+pub use request::optimistic_reads;
 pub use request::permitted_reads::KeyRead;
 pub use request::pipeline::{Client, Pipeline};
 pub use request::pool::Pool;

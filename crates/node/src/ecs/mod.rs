@@ -15,5 +15,6 @@
 pub(crate) mod address;
 pub(crate) mod connection;
 pub(crate) mod outage;
-pub(crate) mod standalone;
+#[doc(hidden)]
+pub mod standalone;
 pub(crate) mod welcome;

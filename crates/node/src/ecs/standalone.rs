@@ -22,13 +22,14 @@ const TOMBSTONE_AGE: Duration = Duration::from_secs(15);
 
 /// The coordinator of a cluster of one.
 #[derive(Debug)]
-pub(crate) struct StandaloneEcs {
+pub struct StandaloneEcs {
     machine: Coordinator,
     actions: Vec<Action>,
 }
 
 impl StandaloneEcs {
-    pub(crate) fn new(now: Time) -> Self {
+    /// Returns a coordinator to which the server has just connected.
+    pub fn new(now: Time) -> Self {
         let settings = Settings { replica_count: 1, ..Settings::default() };
         let mut own = Self { machine: Coordinator::new(settings), actions: Vec::new() };
         own.machine.step(now, Event::Connected(ME), &mut own.actions);
@@ -37,7 +38,7 @@ impl StandaloneEcs {
     }
 
     /// Handles a message of the server, and returns the answers.
-    pub(crate) fn take(&mut self, now: Time, message: ToEcs) -> impl Iterator<Item = FromEcs> {
+    pub fn take(&mut self, now: Time, message: ToEcs) -> impl Iterator<Item = FromEcs> {
         self.machine.step(now, Event::Received(ME, message), &mut self.actions);
         self.actions.drain(..).filter_map(|action| match action {
             Action::Send(_, message) => Some(message),
@@ -47,13 +48,13 @@ impl StandaloneEcs {
 }
 
 /// Returns the number and shape of a standalone server's cluster.
-pub(crate) fn welcome() -> Welcome {
+pub fn welcome() -> Welcome {
     let Settings { slot_count, .. } = Settings::default();
     Welcome { cluster: 0, slot_count, replica_count: 1 }
 }
 
 /// Returns the settings of a standalone server.
-pub(crate) fn config(config: Config) -> Config {
+pub fn config(config: Config) -> Config {
     // If a record is written and not synced yet, `UnsyncedReplies` holds back all replies that depend on it.
     Config {
         tombstone_age: TOMBSTONE_AGE,

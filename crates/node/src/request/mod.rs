@@ -11,6 +11,8 @@ pub(crate) mod key_pages;
 pub(crate) mod local;
 pub(crate) mod multi_key;
 pub(crate) mod operations;
+#[doc(hidden)]
+pub mod optimistic_reads;
 pub(crate) mod permitted_reads;
 pub(crate) mod pipeline;
 pub(crate) mod pool;

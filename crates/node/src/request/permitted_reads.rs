@@ -5,6 +5,7 @@ use cluster::{SlotId, Time};
 
 use crate::clock;
 use crate::node::Node;
+use crate::request::optimistic_reads::{Published, with_permit};
 use crate::storage::adapter::engine_slot;
 
 /// A read of one key.
@@ -21,7 +22,7 @@ pub struct KeyRead<'a> {
 impl Node {
     /// Returns the bytes that a read of the key would need now, or 0 if this server has no record of it.
     pub fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
-        self.store.entry(engine_slot(slot), key).map_or(0, |entry| entry.record_len as usize)
+        Published::record_len(&self.store, slot, key)
     }
 
     /// Prepares reads of these keys that follow each other, and returns when they begin.
@@ -58,16 +59,13 @@ impl Node {
         })
     }
 
-    /// Returns what `look` finds, if the permit stands before and after it.
-    pub(crate) fn by_permit<T>(
+    /// Returns what `read` finds, if the permit stands before and after it.
+    fn by_permit<T>(
         &self,
         slot: SlotId,
         begun_at: Time,
-        look: impl FnOnce() -> Option<T>,
+        read: impl FnOnce() -> Option<T>,
     ) -> Option<T> {
-        let permit = self.permits.snapshot(slot, begun_at)?;
-        let found = look()?;
-        let is_synced = self.await_slot_sync(slot);
-        (is_synced && self.permits.confirm(permit, clock::now())).then_some(found)
+        with_permit(&self.permits, slot, begun_at, read, || self.await_slot_sync(slot), clock::now)
     }
 }

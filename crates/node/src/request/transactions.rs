@@ -13,10 +13,10 @@ use std::thread;
 
 use bitcask::Intent;
 use cluster::txn::{
-    Action, Answer, Event, Found, KEY_COUNT_MAX, Lock, Plan, Read, Settlement, Step, StepId,
-    Transaction, View,
+    Action, Answer, Event, KEY_COUNT_MAX, Lock, Plan, Read, Settlement, Step, StepId, Transaction,
+    View,
 };
-use cluster::{Entry, Map, Refusal, Reply, ServerId, SlotId, Time, TransactionCounts, router};
+use cluster::{Map, Refusal, Reply, ServerId, SlotId, Time, TransactionCounts, router};
 use names::token_of;
 use net::LARGE_REPLY_LEN;
 
@@ -24,6 +24,7 @@ use crate::node::Node;
 use crate::request::batch::{Batch, Outcome};
 use crate::request::local::{Attempt, Routable};
 use crate::request::operations::{Operation, Task};
+use crate::request::optimistic_reads::{answer_by_permit, len_above_limit};
 use crate::storage::adapter::engine_slot;
 use crate::{clock, wall_clock};
 
@@ -205,39 +206,9 @@ impl Node {
 
     /// Answers a look by a permit, if this server has one.
     fn look(&self, slot: SlotId, read: &Read) -> Option<Answer> {
-        let (id, mut buf) = (engine_slot(slot), Vec::new());
-        let mut find = |key: &[u8]| {
-            let newest = self.store.entry(id, key);
-            let without_value = |is_live: bool| {
-                let newest = newest.map(|it| Entry { lsn: it.lsn, is_live });
-                let version = Entry::version(newest, || self.store.horizon(id));
-                Some(Found { version, is_live, ..Found::default() })
-            };
-            if newest.is_none() || read.len_max.is_none() {
-                return without_value(newest.is_some() && self.store.contains(id, key).ok()?);
-            }
-            let Some(found) = self.store.get(id, key, &mut buf).ok()? else {
-                // The primary returns a value that was still live at the time of the run.
-                let was_live = self.store.expires_at_ms(id, key) > Some(read.now_ms);
-                return if was_live { None } else { without_value(false) };
-            };
-            let (value, expires_at_ms) = (Some(found.value.into()), found.expires_at_ms);
-            Some(Found { version: found.lsn, is_live: true, value, expires_at_ms })
-        };
-        self.by_permit(slot, clock::now(), || match self.len_above_limit(slot, read) {
-            Some(len) => Some(Answer::Large(len)),
-            None => Some(Answer::Found(
-                read.keys.iter().map(|key| find(key)).collect::<Option<_>>()?,
-                0,
-            )),
+        answer_by_permit(&self.store, &self.permits, slot, read, clock::now, || {
+            self.await_slot_sync(slot)
         })
-    }
-
-    /// Returns the bytes of the values that are to be read, if they are more than allowed.
-    fn len_above_limit(&self, slot: SlotId, read: &Read) -> Option<u64> {
-        let len_max = read.len_max?;
-        Some(read.keys.iter().map(|key| self.record_len(slot, key) as u64).sum())
-            .filter(|len| *len > len_max)
     }
 
     /// Reads the values that steps need, so that the lock is not held while a file is read.
@@ -247,8 +218,9 @@ impl Node {
             _ => None,
         });
         self.prefetch(keys_of(reads.clone()), Intent::Read);
-        let wanted =
-            reads.filter(|it| it.1.len_max.is_some() && self.len_above_limit(it.0, it.1).is_none());
+        let wanted = reads.filter(|it| {
+            it.1.len_max.is_some() && len_above_limit(&self.store, it.0, it.1).is_none()
+        });
         let mut buf = Vec::new();
         keys_of(wanted)
             .for_each(|(slot, key)| _ = self.store.get(engine_slot(slot), key, &mut buf));

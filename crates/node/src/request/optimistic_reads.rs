@@ -1,0 +1,191 @@
+//! A transaction's optimistic reads by a permit, which need neither the state machine's lock nor
+//! the primary. There is no clock or thread here, so the simulator runs the same code.
+
+use bitcask::Store;
+use cluster::txn::{Answer, Found, Read};
+use cluster::{Entry, Lsn, Permits, SlotId, Storage, Time};
+
+use crate::storage::adapter::engine_slot;
+
+/// A record cannot be read.
+#[derive(Clone, Copy, Debug)]
+pub struct Unreadable;
+
+/// The published records of a server. They may change between any two calls.
+pub trait Published {
+    /// Returns the lsn of a key's newest record, which may be a tombstone.
+    fn newest_lsn(&self, slot: SlotId, key: &[u8]) -> Option<Lsn>;
+
+    /// Returns the bytes of that record, or 0 if there is none.
+    fn record_len(&self, slot: SlotId, key: &[u8]) -> usize;
+
+    /// Returns whether a key has a value that has not expired.
+    fn is_live(&self, slot: SlotId, key: &[u8]) -> Result<bool, Unreadable>;
+
+    /// Returns that value. `buf` is memory for reading it.
+    fn live_value(
+        &self,
+        slot: SlotId,
+        key: &[u8],
+        buf: &mut Vec<u8>,
+    ) -> Result<Option<Found>, Unreadable>;
+
+    /// Returns when a key's newest value expires or has expired, if it does.
+    fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64>;
+
+    /// Returns the lsn below which records of the slot may have vanished.
+    fn horizon(&self, slot: SlotId) -> Lsn;
+}
+
+/// Answers an optimistic read by a permit. Returns `None` if the primary must answer it.
+///
+/// `now` is the clock of leases. `await_sync` waits until the slot's visible writes are durable,
+/// and returns whether they are.
+pub fn answer_by_permit(
+    records: &impl Published,
+    permits: &Permits,
+    slot: SlotId,
+    read: &Read,
+    now: impl Fn() -> Time,
+    await_sync: impl FnOnce() -> bool,
+) -> Option<Answer> {
+    let answer = || {
+        if let Some(len) = len_above_limit(records, slot, read) {
+            return Some(Answer::Large(len));
+        }
+        let mut buf = Vec::new();
+        let found = read.keys.iter().map(|key| find(records, slot, key, read, &mut buf));
+        Some(Answer::Found(found.collect::<Option<_>>()?, 0))
+    };
+    with_permit(permits, slot, now(), answer, await_sync, now)
+}
+
+/// Returns what `read` finds, if the slot's permit stands before and after it.
+pub(super) fn with_permit<T>(
+    permits: &Permits,
+    slot: SlotId,
+    begun_at: Time,
+    read: impl FnOnce() -> Option<T>,
+    await_sync: impl FnOnce() -> bool,
+    now: impl FnOnce() -> Time,
+) -> Option<T> {
+    let permit = permits.snapshot(slot, begun_at)?;
+    let found = read()?;
+    // The thread may have been paused for longer than the lease, so the time is taken last (R13).
+    if await_sync() && permits.confirm(permit, now()) { Some(found) } else { None }
+}
+
+/// Returns the bytes of the values that are to be read, if they are more than allowed.
+pub(super) fn len_above_limit(records: &impl Published, slot: SlotId, read: &Read) -> Option<u64> {
+    let len_max = read.len_max?;
+    let len = read.keys.iter().map(|key| records.record_len(slot, key) as u64).sum();
+    if len > len_max { Some(len) } else { None }
+}
+
+/// Returns the state of one key; `None` if the primary must be asked.
+fn find(
+    records: &impl Published,
+    slot: SlotId,
+    key: &[u8],
+    read: &Read,
+    buf: &mut Vec<u8>,
+) -> Option<Found> {
+    let newest_lsn = records.newest_lsn(slot, key);
+    let wants_value = read.len_max.is_some();
+    let is_live = if newest_lsn.is_none() {
+        false
+    } else if !wants_value {
+        records.is_live(slot, key).ok()?
+    } else if let Some(found) = records.live_value(slot, key, buf).ok()? {
+        return Some(found);
+    } else if records.expires_at_ms(slot, key) > Some(read.now_ms) {
+        // The value was still live at the time of the run. Only the primary returns such a one.
+        return None;
+    } else {
+        false
+    };
+    let newest = newest_lsn.map(|lsn| Entry { lsn, is_live });
+    let version = Entry::version(newest, || records.horizon(slot));
+    Some(Found { version, is_live, ..Found::default() })
+}
+
+impl Published for Store {
+    fn newest_lsn(&self, slot: SlotId, key: &[u8]) -> Option<Lsn> {
+        Some(self.entry(engine_slot(slot), key)?.lsn)
+    }
+
+    fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
+        self.entry(engine_slot(slot), key).map_or(0, |entry| entry.record_len as usize)
+    }
+
+    fn is_live(&self, slot: SlotId, key: &[u8]) -> Result<bool, Unreadable> {
+        self.contains(engine_slot(slot), key).or(Err(Unreadable))
+    }
+
+    fn live_value(
+        &self,
+        slot: SlotId,
+        key: &[u8],
+        buf: &mut Vec<u8>,
+    ) -> Result<Option<Found>, Unreadable> {
+        let found = self.get(engine_slot(slot), key, buf).or(Err(Unreadable))?;
+        Ok(found.map(|found| Found {
+            version: found.lsn,
+            is_live: true,
+            value: Some(found.value.into()),
+            expires_at_ms: found.expires_at_ms,
+        }))
+    }
+
+    fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
+        Store::expires_at_ms(self, engine_slot(slot), key)
+    }
+
+    fn horizon(&self, slot: SlotId) -> Lsn {
+        Store::horizon(self, engine_slot(slot))
+    }
+}
+
+/// The published records of any storage of the state machine, such as the simulator's model.
+#[derive(Debug)]
+pub struct OfStorage<'s, S: ?Sized>(pub &'s S);
+
+impl<S: Storage + ?Sized> Published for OfStorage<'_, S> {
+    fn newest_lsn(&self, slot: SlotId, key: &[u8]) -> Option<Lsn> {
+        Some(self.0.newest(slot, key)?.lsn)
+    }
+
+    fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
+        self.0.record_len(slot, key)
+    }
+
+    fn is_live(&self, slot: SlotId, key: &[u8]) -> Result<bool, Unreadable> {
+        Ok(self.0.newest(slot, key).is_some_and(|entry| entry.is_live))
+    }
+
+    fn live_value(
+        &self,
+        slot: SlotId,
+        key: &[u8],
+        _: &mut Vec<u8>,
+    ) -> Result<Option<Found>, Unreadable> {
+        if !self.is_live(slot, key)? {
+            return Ok(None);
+        }
+        let record = self.0.read(slot, key).ok_or(Unreadable)?;
+        Ok(Some(Found {
+            version: record.lsn,
+            is_live: true,
+            value: record.value,
+            expires_at_ms: record.expires_at_ms,
+        }))
+    }
+
+    fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
+        self.0.expires_at_ms(slot, key)
+    }
+
+    fn horizon(&self, slot: SlotId) -> Lsn {
+        self.0.horizon(slot)
+    }
+}
