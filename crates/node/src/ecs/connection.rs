@@ -29,7 +29,7 @@ use crate::ecs::welcome::{dial, send_opening};
 use crate::host::lifecycle::End;
 use crate::host::machine::Core;
 use crate::node::Node;
-use crate::peer::replication::refusal_line;
+use crate::peer::dialer::refusal_line;
 
 /// How long the reply to a promise waits for the disk: less than `ecs rebuild` waits for the reply.
 const PROMISE_WAIT_MAX: Duration = Duration::from_secs(2);

@@ -15,7 +15,7 @@ use net::{Next, Peer, Refusal, Replies};
 
 use crate::ecs::address::EcsAddress;
 use crate::ecs::outage::EcsOutage;
-use crate::peer::replication::refusal_line;
+use crate::peer::dialer::refusal_line;
 
 /// Time limit for connecting to a node.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

@@ -72,10 +72,10 @@ impl Node {
                 self.settle(settlement);
             }
             for (link, address) in effects.dials.drain(..) {
-                self.dial_peer(link, &address);
+                self.dial_peer(link, address);
             }
             for (link, address) in effects.heartbeat_dials.drain(..) {
-                self.dial_heartbeats(link, &address);
+                self.dial_heartbeats(link, address);
             }
             for ticket in effects.pages.drain(..) {
                 // If this fails, the process is ending.

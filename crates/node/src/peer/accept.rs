@@ -8,9 +8,10 @@ use cluster::lines::{Opening, read_opening};
 use net::{Next, Replies};
 
 use crate::node::Node;
+use crate::peer::dialer::refusal_line;
 use crate::peer::gossip::GossipSession;
 use crate::peer::heartbeats::HeartbeatSession;
-use crate::peer::replication::{PeerSession, refusal_line};
+use crate::peer::replication::PeerSession;
 use crate::peer::step_link::StepSession;
 
 /// What a connection is, by its first line.

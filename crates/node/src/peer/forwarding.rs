@@ -13,13 +13,12 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use cluster::lines::{Opening, write_opening};
 use cluster::{Map, ServerId};
-use net::{Next, Peer, Refusal, Replies, Sender};
+use net::{Next, Replies, Sender};
 use resp::{Reply, read_reply};
 
 use crate::node::Node;
-use crate::peer::replication::TUM_GREETING;
+use crate::peer::dialer::{Purpose, TUM_GREETING, Target};
 use crate::peer::step_link::read_frame;
 use crate::request::batch::{Batch, Outcome};
 
@@ -41,21 +40,11 @@ pub(crate) enum Lane {
     Steps,
 }
 
-/// Time limit for connecting. Another attempt follows.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-
 /// Pause after a connection has ended, in which commands for that server fail at once.
 const REDIAL_PAUSE: Duration = Duration::from_millis(50);
 
 /// The same if the server does not know these connections: it has an older version, and will have it for a while.
 const REFUSED_PAUSE: Duration = Duration::from_secs(2);
-
-/// How long a server may read nothing before the connection is closed. It reads nothing while a write waits for credit and for
-/// slow disks.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Bytes that may wait for a server. The clients' input budget limits them long before this.
-const QUEUE_LEN_MAX: usize = 1 << 30;
 
 /// The links of a server, by the other server and the lane, each with the run id of the process that it leads to.
 #[derive(Debug, Default)]
@@ -207,55 +196,23 @@ impl Node {
         address: &str,
         link: &Arc<Link>,
     ) {
-        let service =
-            Arc::new(LinkDialer { node: Arc::clone(self), to, is_steps, link: Arc::clone(link) });
+        let purpose = if is_steps { Purpose::Steps } else { Purpose::Requests };
+        let of_session = Arc::clone(link);
         let of_failure = Arc::clone(link);
-        let failed = move |error: std::io::Error| {
-            log::debug!("cannot forward requests to server {to}: {error}");
-            of_failure.end(REDIAL_PAUSE);
-        };
-        let config = net::Config {
-            line_len_max: usize::MAX / 2,
-            write_timeout: WRITE_TIMEOUT,
-            queue_len_max: QUEUE_LEN_MAX,
-            idle_timeout: None,
-            ..net::Config::default()
-        };
-        let tls = self.tls.clone();
-        if let Err(error) = net::dial(address, tls, &config, CONNECT_TIMEOUT, service, failed) {
-            log::warn!("cannot connect to server {to}: {error}");
-            link.end(REDIAL_PAUSE);
-        }
-    }
-}
-
-/// Makes the session of a connection that this server opened.
-#[derive(Debug)]
-struct LinkDialer {
-    node: Arc<Node>,
-    to: ServerId,
-    is_steps: bool,
-    link: Arc<Link>,
-}
-
-impl net::Service for LinkDialer {
-    type Session = LinkSession;
-
-    fn open(&self, _: &Peer, replies: &mut Replies) -> LinkSession {
-        replies.frame_by_session();
-        let sender = replies.sender();
-        let (from, to, secret) = (self.node.id, self.to, self.node.secret.clone());
-        let opening = match self.is_steps {
-            true => Opening::Steps { from, to, secret },
-            false => Opening::Redis { from, to, secret },
-        };
-        sender.queue(|line| write_opening(line, &opening));
-        let (link, sender) = (Arc::clone(&self.link), Some(sender));
-        LinkSession { to, is_steps: self.is_steps, link, may_get_greeting: true, sender }
-    }
-
-    fn refusal(&self, _: Refusal) -> Vec<u8> {
-        Vec::new()
+        self.dial(
+            Target { purpose, to, address: address.to_owned() },
+            move |_, replies| {
+                replies.frame_by_session();
+                LinkSession {
+                    to,
+                    is_steps,
+                    link: Arc::clone(&of_session),
+                    may_get_greeting: true,
+                    sender: Some(replies.sender()),
+                }
+            },
+            move |_, _| of_failure.end(REDIAL_PAUSE),
+        );
     }
 }
 

@@ -22,17 +22,15 @@ use std::time::{Duration, Instant};
 use cluster::gossip::{
     Action, Event as GossipEvent, Gossip, Identity, Load, Message, Seen, Settings,
 };
-use cluster::lines::{
-    DELTA_LEN_MAX, GossipLine, Opening, read_gossip, write_gossip, write_opening,
-};
+use cluster::lines::{DELTA_LEN_MAX, GossipLine, read_gossip, write_gossip};
 use cluster::{Event, Incarnation, ServerId, Version};
 use crossbeam_channel::Receiver;
-use net::{Next, Peer, Refusal, Replies};
+use net::{Next, Replies};
 use serde::Serialize;
 
 use crate::clock;
 use crate::node::Node;
-use crate::peer::replication::{TUM_GREETING, refusal_line};
+use crate::peer::dialer::{Purpose, TUM_GREETING, Target, refusal_line};
 
 /// Interval of the ticks that the state machine requires.
 const TICK: Duration = Duration::from_millis(50);
@@ -40,17 +38,11 @@ const TICK: Duration = Duration::from_millis(50);
 /// Interval between two measurements of this server's load.
 const LOAD_EVERY: Duration = Duration::from_secs(1);
 
-/// Time limit for connecting to another server. Probes do not wait longer either.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// How long a peer may read nothing.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// Bytes that may wait while a connection is being made: a few messages.
 const WAITING_LEN_MAX: usize = 16 << 10;
 
 /// Longest line in bytes, for a change of the map.
-const LINE_LEN_MAX: usize = DELTA_LEN_MAX + 64;
+pub(super) const LINE_LEN_MAX: usize = DELTA_LEN_MAX + 64;
 
 /// A server in the answer to `members`.
 #[derive(Debug, Serialize)]
@@ -314,23 +306,11 @@ impl Node {
     }
 
     fn dial_gossip(self: &Arc<Self>, to: ServerId, connection_id: u64, address: &str) {
-        let service = Arc::new(GossipDialer { node: Arc::clone(self), to });
-        let of_failure = Arc::clone(self);
-        let failed = move |error: std::io::Error| {
-            log::debug!("cannot reach server {to} for gossip: {error}");
-            of_failure.gossip_unreachable(to, connection_id);
-        };
-        let config = net::Config {
-            line_len_max: LINE_LEN_MAX,
-            write_timeout: WRITE_TIMEOUT,
-            idle_timeout: None,
-            ..net::Config::default()
-        };
-        let tls = self.tls.clone();
-        if let Err(error) = net::dial(address, tls, &config, CONNECT_TIMEOUT, service, failed) {
-            log::warn!("cannot connect to server {to} for gossip: {error}");
-            self.gossip_unreachable(to, connection_id);
-        }
+        self.dial(
+            Target { purpose: Purpose::Gossip, to, address: address.to_owned() },
+            move |node, replies| GossipSession::dialled(node, to, replies),
+            move |node, _| node.gossip_unreachable(to, connection_id),
+        );
     }
 
     fn gossip_unreachable(self: &Arc<Self>, to: ServerId, connection_id: u64) {
@@ -402,36 +382,6 @@ impl Node {
     }
 }
 
-/// Makes the session of a connection that this server opened.
-#[derive(Debug)]
-struct GossipDialer {
-    node: Arc<Node>,
-    to: ServerId,
-}
-
-impl net::Service for GossipDialer {
-    type Session = GossipSession;
-
-    fn open(&self, _: &Peer, replies: &mut Replies) -> GossipSession {
-        let sender = replies.sender();
-        let (from, to, secret) = (self.node.id, self.to, self.node.secret.clone());
-        sender.queue(|line| write_opening(line, &Opening::Gossip { from, to, secret }));
-        let connection_id = self.node.peers.gossip.lock().open(to, sender.clone(), true);
-        sender.flush();
-        GossipSession {
-            node: Arc::clone(&self.node),
-            peer: to,
-            connection_id,
-            sender,
-            may_get_greeting: true,
-        }
-    }
-
-    fn refusal(&self, refusal: Refusal) -> Vec<u8> {
-        refusal_line(&refusal.to_string())
-    }
-}
-
 /// A gossip connection.
 #[derive(Debug)]
 pub(crate) struct GossipSession {
@@ -451,6 +401,14 @@ impl net::Session for GossipSession {
 }
 
 impl GossipSession {
+    /// Returns the session of a connection that this server opened.
+    fn dialled(node: &Arc<Node>, peer: ServerId, replies: &mut Replies) -> Self {
+        let sender = replies.sender();
+        let connection_id = node.peers.gossip.lock().open(peer, sender.clone(), true);
+        sender.flush();
+        Self { node: Arc::clone(node), peer, connection_id, sender, may_get_greeting: true }
+    }
+
     /// Returns the session of a connection that the peer opened.
     pub(crate) fn accepted(node: &Arc<Node>, peer: ServerId, replies: &mut Replies) -> Self {
         replies.limit_lines(LINE_LEN_MAX);

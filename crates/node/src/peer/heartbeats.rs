@@ -14,15 +14,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use cluster::lines::{Opening, Reader, message_len_max, write_message, write_opening};
+use cluster::lines::{Reader, message_len_max, write_message};
 use cluster::{Event, Heartbeats, Link, Message, ServerId, Session, Terms};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use net::{Next, Peer, Refusal, Replies};
+use net::{Next, Replies};
 
 use crate::clock;
 use crate::node::Node;
 use crate::peer::LIMITS;
-use crate::peer::replication::{TUM_GREETING, refusal_line};
+use crate::peer::dialer::{Purpose, TUM_GREETING};
 
 /// How long the state machine may make no step before the process ends.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -127,8 +127,10 @@ impl Node {
     }
 
     /// Opens a heartbeat connection to a peer.
-    pub(crate) fn dial_heartbeats(self: &Arc<Self>, link: Link, address: &str) {
-        self.dial(link, address, Arc::new(HeartbeatDialer { node: Arc::clone(self), link }));
+    pub(crate) fn dial_heartbeats(self: &Arc<Self>, link: Link, address: String) {
+        self.dial_for_machine(Purpose::Heartbeats, link, address, move |node, replies| {
+            HeartbeatSession::new(node, link, replies)
+        });
     }
 }
 
@@ -144,28 +146,6 @@ fn end_stuck_process(sync_running: Duration) -> ! {
         thread::sleep(LAST_LINE_MAX);
     }
     std::process::exit(1)
-}
-
-/// Makes the session of a connection that this server opened.
-#[derive(Debug)]
-struct HeartbeatDialer {
-    node: Arc<Node>,
-    link: Link,
-}
-
-impl net::Service for HeartbeatDialer {
-    type Session = HeartbeatSession;
-
-    fn open(&self, _: &Peer, replies: &mut Replies) -> HeartbeatSession {
-        let (from, to, secret) = (self.node.id, self.link.peer(), self.node.secret.clone());
-        let handshake = Opening::Heartbeats { from, to, secret };
-        replies.sender().queue(|line| write_opening(line, &handshake));
-        HeartbeatSession::new(&self.node, self.link, replies)
-    }
-
-    fn refusal(&self, refusal: Refusal) -> Vec<u8> {
-        refusal_line(&refusal.to_string())
-    }
 }
 
 /// A heartbeat connection.

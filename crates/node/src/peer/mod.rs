@@ -2,7 +2,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `accept` | tells the connections that others open apart |
+//! | `dialer`, `accept` | open connections of all kinds, and tell apart those that others open |
 //! | `replication` | carries records and acknowledgements |
 //! | `heartbeats` | carries heartbeats and lease renewals |
 //! | `gossip` | carries suspicions, loads and maps |
@@ -20,6 +20,7 @@ pub(crate) mod accept;
 #[doc(hidden)]
 pub mod audience;
 pub(crate) mod broadcast;
+pub(crate) mod dialer;
 pub(crate) mod forwarding;
 pub(crate) mod gossip;
 pub(crate) mod heartbeats;

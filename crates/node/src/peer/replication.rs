@@ -10,33 +10,18 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use cluster::lines::{
-    Fault, LineError, Opening, Reader, message_len_max, write_opening, write_refusal,
-};
+use cluster::lines::{Fault, LineError, Reader, message_len_max};
 use cluster::{Event, Link, Message, ServerId};
-use net::{Next, Peer, Refusal, Replies};
+use net::{Next, Replies};
 
 use crate::host::machine::Core;
 use crate::node::Node;
 use crate::peer::LIMITS;
-
-/// Time limit for connecting to a peer. It is short, because leases expire meanwhile and another attempt follows.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// How long a peer may read nothing before the connection is closed: longer than a slow disk needs for a new data file.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Bytes that may wait for a peer. Clients' writes wait for credit long before this. It must hold everything that is sent
-/// again on a new connection.
-const QUEUE_LEN_MAX: usize = 1 << 30;
+use crate::peer::dialer::{Purpose, TUM_GREETING, refusal_line};
 
 /// Messages for which a connection keeps memory: those of an ordinary read.
 const KEPT_MESSAGE_COUNT_MAX: usize = 512;
-
-/// Beginning of the greeting in the dialect `tum`. It is sent before the server knows that a peer has connected.
-pub(crate) const TUM_GREETING: &[u8] = b"Connection to KVServer established";
 
 /// The open data connections. They are under the state machine's lock, which orders their messages.
 #[derive(Debug, Default)]
@@ -84,75 +69,17 @@ impl Node {
     }
 
     /// Opens a data connection to a peer.
-    pub(crate) fn dial_peer(self: &Arc<Self>, link: Link, address: &str) {
-        self.dial(link, address, Arc::new(PeerDialer { node: Arc::clone(self), link }));
-    }
-
-    /// Opens a connection that the state machine has asked for, and tells the state machine if that fails.
-    pub(crate) fn dial(
-        self: &Arc<Self>,
-        link: Link,
-        address: &str,
-        service: Arc<impl net::Service>,
-    ) {
-        let (of_failure, tried) = (Arc::clone(self), address.to_owned());
-        let failed = move |error: std::io::Error| {
-            of_failure.peers.unreachable.note_failure(link.peer(), &tried, &error);
-            let is_refused = error.kind() == std::io::ErrorKind::ConnectionRefused;
-            of_failure.handle(if is_refused { Event::Refused(link) } else { Event::Closed(link) });
-        };
-        let config = net::Config {
-            line_len_max: message_len_max(&LIMITS),
-            write_timeout: WRITE_TIMEOUT,
-            queue_len_max: QUEUE_LEN_MAX,
-            // An idle cluster keeps its connections. A peer that is gone is noticed by missing acknowledgements.
-            idle_timeout: None,
-            ..net::Config::default()
-        };
-        if self.is_ending() {
-            return;
-        }
-        let tls = self.tls.clone();
-        if let Err(error) = net::dial(address, tls, &config, CONNECT_TIMEOUT, service, failed) {
-            log::warn!("cannot connect to server {}: {error}", link.peer());
-            self.link_closed(link);
-        }
-    }
-}
-
-/// Makes the session of a connection that this server opened.
-#[derive(Debug)]
-struct PeerDialer {
-    node: Arc<Node>,
-    link: Link,
-}
-
-impl net::Service for PeerDialer {
-    type Session = PeerSession;
-
-    fn open(&self, _: &Peer, replies: &mut Replies) -> PeerSession {
-        let to = self.link.peer();
-        self.node.peers.unreachable.note_connected(to);
-        let sender = replies.sender();
-        let (from, secret) = (self.node.id, self.node.secret.clone());
-        sender.queue(|line| write_opening(line, &Opening::Peer { from, to, secret }));
-        self.node.run(|core| {
-            core.links.0.insert(self.link, sender.clone());
-            core.step(Event::Connected(self.link));
+    pub(crate) fn dial_peer(self: &Arc<Self>, link: Link, address: String) {
+        self.dial_for_machine(Purpose::Replication, link, address, move |node, replies| {
+            node.peers.unreachable.note_connected(link.peer());
+            let sender = replies.sender();
+            node.run(|core| {
+                core.links.0.insert(link, sender);
+                core.step(Event::Connected(link));
+            });
+            PeerSession::new(Arc::clone(node), link.peer(), Some(link), replies)
         });
-        PeerSession::new(Arc::clone(&self.node), to, Some(self.link), replies)
     }
-
-    fn refusal(&self, refusal: Refusal) -> Vec<u8> {
-        refusal_line(&refusal.to_string())
-    }
-}
-
-/// Returns the line that tells a peer why its connection is closed.
-pub(crate) fn refusal_line(why: &str) -> Vec<u8> {
-    let mut line = Vec::new();
-    write_refusal(&mut line, why);
-    line
 }
 
 /// A connection with a peer.
