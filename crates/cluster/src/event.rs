@@ -193,6 +193,36 @@ pub enum Refusal {
 }
 
 impl Reply {
+    /// Returns whether the reply only reports what is stored.
+    #[must_use]
+    pub fn is_reading(&self) -> bool {
+        match self {
+            Self::Value(_) | Self::Missing | Self::ConditionFailed(_) => true,
+            Self::Updated { has_written, .. } | Self::Answered { has_written, .. } => !has_written,
+            _ => false,
+        }
+    }
+
+    /// Returns the reply if the server can no longer follow its record, or could not write it. A write's outcome is unknown. A
+    /// reply that reports no write becomes a refusal.
+    #[must_use]
+    pub fn given_up(self) -> Self {
+        match self {
+            Self::Stored(_)
+            | Self::Replaced(_)
+            | Self::Deleted
+            | Self::Updated { has_written: true, .. }
+            | Self::Answered { has_written: true, .. }
+            | Self::Unknown => Self::Unknown,
+            Self::Value(_)
+            | Self::Missing
+            | Self::ConditionFailed(_)
+            | Self::Updated { has_written: false, .. }
+            | Self::Answered { has_written: false, .. }
+            | Self::Refused(_) => Self::Refused(Refusal::Stopped),
+        }
+    }
+
     /// Returns the reply to a step that was executed.
     #[must_use]
     pub fn answered(answer: Answer, has_written: bool) -> Self {

@@ -20,6 +20,17 @@
 //! * [`gossip`] spreads hints between servers. Nothing depends on them for safety.
 //! * The rules that keep the promises of `docs/DESIGN.md` are small functions in `rules/`.
 //!
+//! | folder | what it has |
+//! |---|---|
+//! | `server/` | one server: requests, replication, liveness, membership, locks and votes |
+//! | `router/` | one connection's commands, on their way to their primaries |
+//! | `txn/` | the coordinator of a transaction, its steps and its records |
+//! | `coordinator/` | the decisions of the ECS |
+//! | `gossip/` | hints between servers |
+//! | `map/` | the map and its changes |
+//! | `lines/` | messages as lines of text |
+//! | `rules/` | the rules of the design |
+//!
 //! `docs/ARCHITECTURE.md` follows a put, a get, a failover and a join through these machines.
 //!
 //! Everything is deterministic: no code iterates over a hash map, and random numbers come from a given seed. So a simulated run can be
@@ -46,6 +57,7 @@ mod message;
 mod mutants;
 mod pauses;
 mod permit;
+mod request_id;
 pub mod router;
 mod rules;
 pub mod server;

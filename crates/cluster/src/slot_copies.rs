@@ -5,11 +5,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::server::Server;
-use crate::server::replica::Replica;
-use crate::storage::Storage;
-use crate::types::{Lsn, SlotId};
-
 /// A slot's copy on one server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlotCopy {
@@ -24,27 +19,4 @@ pub struct SlotCopy {
     /// Whether part of it cannot be read.
     #[serde(default)]
     pub is_damaged: bool,
-}
-
-impl Server {
-    /// Returns the stored copies that have data, or had some before.
-    #[must_use]
-    pub fn copies(&self, storage: &dyn Storage) -> Vec<SlotCopy> {
-        let all = SlotId::all().take(usize::from(self.map().slot_count()));
-        all.filter_map(|slot| self.stored(slot)).filter_map(|r| r.copy(storage)).collect()
-    }
-}
-
-impl Replica {
-    fn copy(&self, storage: &dyn Storage) -> Option<SlotCopy> {
-        let last = self.pending.last().unwrap_or_default().max(self.commit).max(self.held);
-        let has_any = last > Lsn(0) || !storage.is_empty(self.slot);
-        has_any.then(|| SlotCopy {
-            slot: self.slot.index(),
-            commit: self.commit.0,
-            last: last.0,
-            bytes: storage.slot_len(self.slot) + self.pending.byte_len() as u64,
-            is_damaged: self.is_damaged,
-        })
-    }
 }

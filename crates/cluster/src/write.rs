@@ -1,6 +1,7 @@
 //! A client's write, before it has an lsn.
 
 use crate::event::{Condition, Outcome, Reply};
+use crate::request_id::RequestId;
 use crate::types::Lsn;
 
 /// A write, borrowed from a client's request line.
@@ -18,23 +19,34 @@ pub struct Write<'a> {
     pub request: Option<(u64, u64)>,
 }
 
+/// What a write does.
+pub(crate) enum Effect {
+    /// It needs a record.
+    Writes(Outcome),
+    /// It changes nothing, and its reply tells what is stored.
+    Reports(Reply),
+}
+
 impl Write<'_> {
-    /// Returns the outcome of the write if the key has a live value with the lsn `live`, or none.
-    ///
-    /// # Errors
-    /// The reply, if nothing must be written.
-    pub(crate) fn outcome(&self, live: Option<Lsn>) -> Result<Outcome, Reply> {
+    pub(crate) fn request_id(&self) -> Option<RequestId> {
+        self.request.map(RequestId::from)
+    }
+
+    /// Returns what the write does if the key has a live value with the lsn `live`, or none.
+    pub(crate) fn effect(&self, live: Option<Lsn>) -> Effect {
         let is_met = match self.condition {
             None => self.value.is_some() || live.is_some(),
             Some(Condition::Absent) => live.is_none(),
             Some(Condition::Version(lsn)) => live == Some(lsn),
         };
         match (is_met, self.value, live) {
-            (true, Some(_), None) => Ok(Outcome::Stored),
-            (true, Some(_), Some(_)) => Ok(Outcome::Replaced),
-            (true, None, _) => Ok(Outcome::Deleted),
-            (false, ..) if self.condition.is_some() => Err(Reply::ConditionFailed(live)),
-            (false, ..) => Err(Reply::Missing),
+            (true, Some(_), None) => Effect::Writes(Outcome::Stored),
+            (true, Some(_), Some(_)) => Effect::Writes(Outcome::Replaced),
+            (true, None, _) => Effect::Writes(Outcome::Deleted),
+            (false, ..) if self.condition.is_some() => {
+                Effect::Reports(Reply::ConditionFailed(live))
+            }
+            (false, ..) => Effect::Reports(Reply::Missing),
         }
     }
 }

@@ -11,7 +11,8 @@ use crate::types::Time;
 pub(crate) fn silence(
     heard_at: Option<Time>,
     listed_at: Time,
-    (pauses, now): (&Pauses, Time),
+    pauses: &Pauses,
+    now: Time,
 ) -> Duration {
     if mutant!("no grace after a restart") {
         return now.since(heard_at.unwrap_or(Time(0)));
@@ -24,7 +25,8 @@ pub(crate) fn silence(
 pub(crate) fn deafness(
     echoed_at: Option<Time>,
     listed_at: Time,
-    (pauses, now): (&Pauses, Time),
+    pauses: &Pauses,
+    now: Time,
 ) -> Duration {
     if mutant!("a deaf backup kept") {
         return Duration::ZERO;
@@ -39,8 +41,8 @@ pub(crate) fn grace(config: &Config) -> Duration {
 
 /// Returns whether a peer that refuses connections has been silent for long enough: for its `lease` and a margin. The refusal alone
 /// proves nothing, because a firewall may refuse for a server that works (R27).
-pub(crate) fn is_gone(silence: Duration, lease: Duration, patience: Duration) -> bool {
-    silence >= Config::with_margin(lease).saturating_add(patience)
+pub(crate) fn is_gone(silence: Duration, lease: Duration, extra_wait: Duration) -> bool {
+    silence >= Config::with_margin(lease).saturating_add(extra_wait)
         || mutant!("a refused connection taken for proof")
 }
 

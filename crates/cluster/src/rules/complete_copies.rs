@@ -31,7 +31,8 @@ pub(crate) fn must_stop_at(has_unreadable: bool) -> bool {
 /// leftovers. It is not enough that the learner has acknowledged the highest lsn.
 pub(crate) fn is_complete(
     is_copied: bool,
-    (acked, commit): (Lsn, Lsn),
+    acked: Lsn,
+    commit: Lsn,
     are_leftovers_replaced: bool,
 ) -> bool {
     let is_copied = is_copied

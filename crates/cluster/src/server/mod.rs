@@ -1,48 +1,39 @@
 //! The state machine of one server: its slots, peers and leases.
 //!
-//! [`Server::step`] takes an event and returns actions for the host to carry out.
+//! [`Server::step`] takes an event and returns actions for the host to execute.
 //!
-//! | file | what it does |
+//! | module | what it does |
 //! |---|---|
-//! | `server_machine` | the state, and how it handles events |
-//! | `clients` | reads and writes of clients |
-//! | `execute` | updates: commands, transactions and scripts |
-//! | `unreplicated` | writes to slots that no other server holds |
-//! | `locks`, `votes` | transactions over several slots, as the primary of one |
-//! | `cuts` | the moment of a cluster's backup |
-//! | `defer`, `lease_waits` | operations that wait until their slot is served again |
-//! | `credit`, `credit_queue` | writes that wait until their followers have room |
-//! | `primary` | as a slot's primary: new records, commits |
-//! | `catch_up` | as a primary: brings followers up to date at the start of a session or an epoch |
-//! | `transfer` | as a primary: copies committed records to a learner, at a limited rate |
-//! | `member_changes` | as a primary: requests promotions, hand-overs and removals |
-//! | `follower` | as a slot's backup or learner |
-//! | `sessions` | connections between servers, and the order of their messages |
-//! | `heartbeat_links` | connections for heartbeats, and the clocks that these show |
-//! | `beacons`, `standstill` | the messages that carry leases, and detection of paused clocks |
-//! | `stalls` | servers that are heard and make no progress |
-//! | `failure_detection` | accuses servers that are silent or stalled |
-//! | `map_changes` | new maps: stored first, then applied |
-//! | `ecs_requests` | registration and requests to the ECS |
-//! | `stopping` | gives up its roles before the process ends |
-//! | `loads`, `load_report` | reports each slot's stored bytes and operations to the ECS |
-//! | `floors` | tombstones and request ids that may be forgotten |
-//! | `damage` | copies that cannot be read as a whole |
+//! | `server_machine` | the shared state, and which mechanism handles each event |
+//! | `requests/` | reads, writes and updates of clients, and their waits |
+//! | `replication/` | records, commits, and copies for other servers |
+//! | `liveness/` | leases, heartbeats and failure detection |
+//! | `membership/` | maps, requests to the ECS, changes of members, and the stop |
+//! | `txn/` | locks, votes and commits of transactions |
+//! | `disk` | what is durable, and whether the disk has failed |
+//! | `peer`, `slot_set` | another server; a set of slots |
 //! | `slot_status` | the state of a slot, for tests and people |
+//!
+//! Each folder keeps its state in structs whose fields only it can see. In a folder, `pub(super)`
+//! marks what its own files share, and `pub(crate)` what the other folders may call.
+//!
+//! **Owns** all state of a server but its records, which the host keeps in a
+//! [`Storage`](crate::Storage).
+//!
+//! **May call** `map/` and `rules/`; `txn/` for the steps and records of transactions.
 
-pub(crate) mod liveness;
-pub(crate) mod membership;
-pub(crate) mod peer;
-pub(crate) mod replica;
-pub(crate) mod replication;
-pub(crate) mod requests;
+mod disk;
+mod liveness;
+mod membership;
+mod peer;
+mod replication;
+mod requests;
 mod server_machine;
-pub(crate) mod slot_set;
+mod slot_set;
 mod slot_status;
-pub(crate) mod txn;
+mod txn;
 
-pub use crate::server::requests::wait_queue::Waits;
-pub use crate::server::txn::backup_cuts::Mark;
-pub use crate::server::txn::locks::TransactionCounts;
+pub use requests::Waits;
 pub use server_machine::{Identity, Server};
 pub use slot_status::{Role, SlotStatus};
+pub use txn::{Mark, TransactionCounts};

@@ -14,7 +14,7 @@ const WORD_COUNT: usize = hashring::SLOT_COUNT as usize / WORD_LEN;
 const WORD_LEN: usize = u64::BITS as usize;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct SlotSet {
+pub(super) struct SlotSet {
     words: Box<[u64; WORD_COUNT]>,
     /// All words below this one are empty.
     first: usize,
@@ -27,7 +27,7 @@ impl Default for SlotSet {
 }
 
 impl SlotSet {
-    pub(crate) fn insert(&mut self, slot: SlotId) {
+    pub(super) fn insert(&mut self, slot: SlotId) {
         let index = usize::from(slot.index());
         if let Some(word) = self.words.get_mut(index / WORD_LEN) {
             *word |= 1 << (index % WORD_LEN);
@@ -35,25 +35,25 @@ impl SlotSet {
         }
     }
 
-    pub(crate) fn contains(&self, slot: SlotId) -> bool {
+    pub(super) fn contains(&self, slot: SlotId) -> bool {
         let index = usize::from(slot.index());
         self.words.get(index / WORD_LEN).is_some_and(|word| word >> (index % WORD_LEN) & 1 == 1)
     }
 
-    pub(crate) fn remove(&mut self, slot: SlotId) {
+    pub(super) fn remove(&mut self, slot: SlotId) {
         let index = usize::from(slot.index());
         if let Some(word) = self.words.get_mut(index / WORD_LEN) {
             *word &= !(1 << (index % WORD_LEN));
         }
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = SlotId> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = SlotId> {
         let mut rest = self.clone();
         std::iter::from_fn(move || rest.pop_first())
     }
 
     /// Removes and returns the lowest slot.
-    pub(crate) fn pop_first(&mut self) -> Option<SlotId> {
+    pub(super) fn pop_first(&mut self) -> Option<SlotId> {
         while let Some(word) = self.words.get_mut(self.first) {
             if *word != 0 {
                 let bit = word.trailing_zeros();
@@ -69,7 +69,9 @@ impl SlotSet {
 
 impl Extend<SlotId> for SlotSet {
     fn extend<I: IntoIterator<Item = SlotId>>(&mut self, slots: I) {
-        slots.into_iter().for_each(|slot| self.insert(slot));
+        for slot in slots {
+            self.insert(slot);
+        }
     }
 }
 

@@ -1,7 +1,9 @@
 //! The state of a slot on one server, for tests and people.
 
-use crate::server::replica::RoleState;
-use crate::server::server_machine::Server;
+use super::replication::{Replica, RoleState};
+use super::server_machine::Server;
+use crate::slot_copies::SlotCopy;
+use crate::storage::Storage;
 use crate::types::{Bytes, Epoch, Lsn, SlotId, Time};
 
 /// The state of a slot on one server.
@@ -35,24 +37,23 @@ pub enum Role {
 }
 
 impl Server {
-    /// Returns whether a slot needs regular checks but is missing from the lists of slots to check. This must never happen.
+    /// Returns whether a slot needs regular checks but is missing from the lists of slots to check.
+    /// This must never happen.
     #[must_use]
     pub fn overlooks(&self, slot: SlotId) -> bool {
-        let is_damaged = self.replica(slot).is_some_and(|replica| replica.is_damaged);
-        !self.unsettled.contains(slot) && !self.is_settled(slot)
-            || !self.owed.contains(slot) && self.is_owed(slot)
-            || !self.damaged.contains(slot) && is_damaged
+        self.overlooks_change(slot) || self.overlooks_answer(slot) || self.overlooks_damage(slot)
     }
 
-    /// Returns a slot that is in this server's storage, whatever the server's role.
-    pub(crate) fn stored(&self, slot: SlotId) -> Option<&crate::server::replica::Replica> {
-        self.replica(slot).filter(|replica| replica.is_stored)
+    /// Returns the stored copies that have data, or had some before.
+    #[must_use]
+    pub fn copies(&self, storage: &dyn Storage) -> Vec<SlotCopy> {
+        self.replicas.iter().filter_map(|replica| replica.describe_copy(storage)).collect()
     }
 
     /// Returns the state of a slot on this server.
     #[must_use]
     pub fn slot_status(&self, now: Time, slot: SlotId) -> SlotStatus {
-        let role = self.replica(slot).map_or(Role::None, |replica| match &replica.state {
+        let role = self.replica(slot).map_or(Role::None, |replica| match replica.role() {
             RoleState::None => Role::None,
             RoleState::Primary(_) => Role::Primary,
             RoleState::Follower(role) if role.is_learner => Role::Learner,
@@ -62,8 +63,8 @@ impl Server {
         let pending = replica.into_iter().flat_map(|replica| replica.pending.iter());
         SlotStatus {
             role,
-            epoch: replica.map(|replica| replica.epoch).unwrap_or_default(),
-            commit: replica.map(|replica| replica.commit).unwrap_or_default(),
+            epoch: replica.map(Replica::epoch).unwrap_or_default(),
+            commit: replica.map(Replica::commit_point).unwrap_or_default(),
             pending: pending.map(|item| (item.info.lsn, item.info.key.clone())).collect(),
             can_read: !self.has_stopped() && self.may_read(slot, now).is_ok(),
             can_write: !self.has_stopped() && self.may_write(slot).is_ok(),

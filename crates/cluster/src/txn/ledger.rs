@@ -13,6 +13,7 @@
 
 use bitcask::reserved::PREFIX;
 
+use crate::request_id::RequestId;
 use crate::txn::codec::{Wire as _, wire};
 use crate::txn::steps::{Edit, Name};
 use crate::types::{Bytes, SlotId};
@@ -49,6 +50,11 @@ pub(crate) struct Vote {
 wire!(struct Vote { name, home, read, edits });
 
 impl Vote {
+    /// Returns the keys that it reads or writes.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.read.iter().chain(self.edits.iter().map(|edit| &edit.key))
+    }
+
     pub(crate) fn writes(&self, key: &[u8]) -> bool {
         self.edits.binary_search_by(|edit| (*edit.key).cmp(key)).is_ok()
     }
@@ -70,15 +76,15 @@ pub(crate) fn commit_key(place: usize) -> Bytes {
     key(b'c', place as u64).into()
 }
 
-pub(crate) fn reply_key((client, number): (u64, u64)) -> Bytes {
-    let mut key = key(b'r', client);
-    (number % REPLY_COUNT).put(&mut key);
+pub(crate) fn reply_key(request: RequestId) -> Bytes {
+    let mut key = key(b'r', request.client);
+    (request.number % REPLY_COUNT).put(&mut key);
     key.into()
 }
 
 /// Returns the record of a reply.
-pub(crate) fn reply_record(request: (u64, u64), reply: &[u8], expires_at_ms: u64) -> Edit {
-    let value = request.1.to_le_bytes().iter().chain(reply).copied().collect();
+pub(crate) fn reply_record(request: RequestId, reply: &[u8], expires_at_ms: u64) -> Edit {
+    let value = request.number.to_le_bytes().iter().chain(reply).copied().collect();
     Edit { key: reply_key(request), value: Some(value), expires_at_ms: Some(expires_at_ms) }
 }
 
@@ -95,7 +101,7 @@ mod tests {
     fn the_records_of_transactions_keep_their_bytes() {
         assert_eq!(*vote_key(0), FIRST_VOTE);
         assert_eq!(commit_key(300)[PREFIX.len()..], *b"c\xac\x02");
-        let reply = reply_record((5, 130), b":1", 9);
+        let reply = reply_record(RequestId { client: 5, number: 130 }, b":1", 9);
         assert_eq!(reply.key[PREFIX.len()..], *b"r\x05\x02");
         let value = reply.value.unwrap();
         assert_eq!((reply_in(&value, 130), reply_in(&value, 2)), (Some(&b":1"[..]), None));

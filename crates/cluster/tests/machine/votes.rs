@@ -173,6 +173,44 @@ fn a_vote_stays_until_its_home_slot_has_decided_r41() {
 }
 
 #[test]
+fn a_commit_that_is_sent_to_a_slot_which_has_voted_leaves_the_vote_open_r41() {
+    let mut host = alone();
+    take(&mut host, [lock(1, "k"), vote(1, "k")]);
+    assert_eq!(ask(&mut host, commit(1, "k")), NO);
+    assert_eq!(ask(&mut host, Step::Resolve(name(1), true)), YES);
+}
+
+#[test]
+fn steps_in_any_order_break_no_invariant_of_locks_and_votes() {
+    for seed in 0..100 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut host = alone();
+        for count in 0..200 {
+            let number = random.u64(0..4);
+            let key = ["a", "b", "c"][random.usize(0..3)];
+            let step = match random.u8(0..10) {
+                0..3 => lock(number, key),
+                3..5 => vote(number, key),
+                5 => commit(number, key),
+                6 => Step::Resolve(name(number), random.bool()),
+                7 => Step::Decide(name(number)),
+                8 => Step::Renew(name(number)),
+                _ => Step::Forget(name(number)),
+            };
+            host.actions.clear();
+            reply(&mut host, step);
+            if count == 100 {
+                begin_term(&mut host);
+            } else if count % 30 == 0 {
+                host.wait(ms(500));
+            }
+        }
+        take(&mut host, (0..4).map(|number| Step::Resolve(name(number), false)));
+        assert!(!host.machine.awaits_resolutions(&host.storage), "seed {seed}: a vote is left");
+    }
+}
+
+#[test]
 fn a_step_does_not_wait_for_a_record_that_a_failed_disk_will_never_commit() {
     let mut host = alone();
     ask(&mut host, lock(1, "k"));

@@ -1,16 +1,17 @@
 //! Heartbeat connections, and what arrives on them (R16, R29).
 //!
-//! A server opens one to each peer, beside its data connection. Both sides state their terms and then
-//! send heartbeats. The opener also sends its beacons there, so that leases do not wait behind records.
+//! A server opens one to each peer, beside its data connection. Both sides state their terms and
+//! then send heartbeats. The opener also sends its beacons there, so that leases do not wait behind
+//! records.
 //!
-//! A server of version 0.1.1 or older refuses this connection. It gets beacons on the data connection,
-//! and is judged by its beacons alone.
+//! A server of version 0.1.1 or older refuses this connection. It gets beacons on the data
+//! connection, and is judged by its beacons alone.
 
+use super::peer_health::HeartbeatLink;
 use crate::capabilities::Capabilities;
 use crate::event::{Action, Link};
 use crate::message::{Message, Terms, Vitals};
 use crate::rules::agreed_time;
-use crate::server::liveness::peer_health::HeartbeatLink;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{ServerId, Session, Time};
 
@@ -18,51 +19,61 @@ impl Server {
     /// Returns what this server states on its heartbeat connections.
     #[must_use]
     pub fn terms(&self) -> Terms {
-        let (lease, read_lease) = (self.config.lease, self.config.read_lease);
+        let lease = self.config.lease;
+        let read_lease = self.config.read_lease;
         Terms { life: self.identity.life, lease, read_lease, capabilities: Capabilities::OWN }
     }
 
-    /// Returns whether a peer's present life has stated terms. Only such a peer sends heartbeats and
-    /// reads unescaped values.
+    /// Returns whether a peer's present life has stated terms. Only such a peer sends heartbeats
+    /// and reads unescaped values.
     #[must_use]
     pub fn has_terms(&self, id: ServerId) -> bool {
-        self.peers.get(&id).is_some_and(|peer| peer.reads_unescaped())
+        self.peers.get(&id).is_some_and(|peer| peer.health.terms.is_some())
     }
 
     /// Opens missing heartbeat connections, and replaces those on which nothing arrives.
-    pub(in crate::server) fn connect_heartbeats(&mut self, cx: &mut Context<'_>) {
-        let Some(incarnation) = self.ecs.incarnation else { return };
+    pub(crate) fn connect_heartbeats(&mut self, cx: &mut Context<'_>) {
+        let Some(incarnation) = self.membership.registered_as() else { return };
         let mut cut = Vec::new();
-        for id in &self.wanted {
+        for id in &self.wanted_peers {
             let Some(server) = self.map.servers().get(id) else { continue };
             let peer = self.peers.entry(*id).or_default();
             let is_quiet = |it: &mut HeartbeatLink| {
-                self.pauses.awake(it.heard_at, cx.now) >= self.config.grace
+                self.liveness.pauses.awake(it.heard_at, cx.now) >= self.config.grace
             };
             if let Some(quiet) = peer.health.link.take_if(is_quiet) {
                 cx.actions.push(Action::Close(quiet.link));
-                // If the network was cut, TCP would resume the data connection only after long pauses.
-                let outward = peer.outward.as_ref().filter(|_| quiet.is_connected);
-                cut.extend(outward.map(|outward| Link::Out(*id, outward.session)));
+                // If the network was cut, TCP would resume the data connection only after long
+                // pauses.
+                if quiet.is_connected
+                    && let Some(session) = peer.sessions.outward_session()
+                {
+                    cut.push(Link::Out(*id, session));
+                }
             }
             if peer.health.link.is_none() && peer.health.connect_at <= cx.now {
-                self.counter += 1;
-                let link = Link::Out(*id, Session { incarnation, number: self.counter });
+                let link = Link::Out(*id, Session { incarnation, number: self.serials.draw() });
                 peer.health.link =
                     Some(HeartbeatLink { link, is_connected: false, heard_at: cx.now });
                 cx.actions
                     .push(Action::ConnectHeartbeats { link, address: server.address.clone() });
             }
         }
-        cut.into_iter().for_each(|link| self.close(link, cx));
+        for link in cut {
+            self.close(link, cx);
+        }
     }
 
     /// Forgets what was heard from peers that have restarted or left, according to the map.
-    pub(in crate::server) fn forget_old_heartbeats(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn forget_old_heartbeats(&mut self, cx: &mut Context<'_>) {
         for (id, peer) in &mut self.peers {
             let life = self.map.servers().get(id).map(|server| server.life);
-            if std::mem::replace(&mut peer.life, life).is_some_and(|before| Some(before) != life) {
-                cx.actions.extend(peer.health.link.take().map(|old| Action::Close(old.link)));
+            let has_ended = peer.health.life.is_some() && peer.health.life != life;
+            peer.health.life = life;
+            if has_ended {
+                if let Some(old) = peer.health.link.take() {
+                    cx.actions.push(Action::Close(old.link));
+                }
                 peer.health.forget_life(cx.now);
             }
         }
@@ -74,12 +85,14 @@ impl Server {
     }
 
     /// Records that a connection is open. Returns whether it is a heartbeat connection.
-    pub(in crate::server) fn note_heartbeats_connected(&mut self, link: Link) -> bool {
-        self.heartbeat_link(link).map(|it| it.is_connected = true).is_some()
+    pub(crate) fn note_heartbeats_connected(&mut self, link: Link) -> bool {
+        let Some(own) = self.heartbeat_link(link) else { return false };
+        own.is_connected = true;
+        true
     }
 
     /// Records that a connection has ended, if it is a heartbeat connection.
-    pub(in crate::server) fn note_heartbeats_closed(&mut self, link: Link, now: Time) {
+    pub(crate) fn note_heartbeats_closed(&mut self, link: Link, now: Time) {
         let Some(peer) = self.peers.get_mut(&link.peer()) else { return };
         let Some(closed) = peer.health.link.take_if(|it| it.link == link) else { return };
         // A peer that has never stated terms probably has an older version.
@@ -89,9 +102,10 @@ impl Server {
     }
 
     /// Handles a message from a heartbeat connection, if it is of the life that the map lists (R9).
-    pub(in crate::server) fn handle_heard(
+    pub(crate) fn handle_heard(
         &mut self,
-        (link, terms): (Link, Terms),
+        link: Link,
+        terms: Terms,
         arrived_at: Time,
         message: Message,
         cx: &mut Context<'_>,
@@ -103,42 +117,48 @@ impl Server {
             own.heard_at = arrived_at;
         }
         let peer = self.peers.entry(id).or_default();
-        (peer.life, peer.health.terms) = (Some(terms.life), Some(terms));
+        peer.health.life = Some(terms.life);
+        peer.health.terms = Some(terms);
         peer.health.is_refusing = false;
         match message {
             Message::Heartbeat(heartbeat) => {
                 peer.health.note(heartbeat, arrived_at);
-                self.clocks.note_peer(id, arrived_at, heartbeat.wall_ms);
+                self.liveness.clocks.note_peer(id, arrived_at, heartbeat.wall_ms);
                 self.agree_on_time(cx);
             }
-            Message::Beacon(beacon) if self.ecs.incarnation.is_some() => {
-                self.handle_beacon((id, incarnation), beacon, arrived_at, cx);
+            Message::Beacon(beacon) if self.membership.is_registered() => {
+                self.handle_beacon(id, incarnation, beacon, arrived_at, cx);
             }
             _ => {}
         }
     }
 
-    /// Records what the host has measured, and stops heartbeats while this server cannot work (R16).
-    pub(in crate::server) fn handle_vitals(&mut self, vitals: Vitals, cx: &mut Context<'_>) {
-        self.syncs = vitals.syncs;
-        self.clocks.note_own(cx.now, vitals.wall_ms);
+    /// Records what the host has measured, and stops heartbeats while this server cannot work
+    /// (R16).
+    pub(crate) fn handle_vitals(&mut self, vitals: Vitals, cx: &mut Context<'_>) {
+        self.liveness.syncs = vitals.syncs;
+        self.liveness.clocks.note_own(cx.now, vitals.wall_ms);
         self.agree_on_time(cx);
         let is_muted = !self.can_work(cx.now);
-        if std::mem::replace(&mut self.is_muted, is_muted) != is_muted {
+        if self.liveness.is_muted != is_muted {
+            self.liveness.is_muted = is_muted;
             cx.actions.push(Action::Mute(is_muted));
         }
     }
 
+    /// Tells the host by which time values expire, if that has changed (R29).
     fn agree_on_time(&mut self, cx: &mut Context<'_>) {
         let is_only = self.map.servers().len() == 1 || self.map.replica_count() == 1;
-        let is_alone = self.ecs.incarnation.is_some() && is_only;
-        cx.actions.extend(self.clocks.agree(cx.now, is_alone).map(Action::SetTime));
+        let is_alone = self.membership.is_registered() && is_only;
+        if let Some(time) = self.liveness.clocks.agree(cx.now, is_alone) {
+            cx.actions.push(Action::SetTime(time));
+        }
     }
 
-    /// Returns whether this server is about to hear the first clock beside its own. A new primary waits
-    /// for that, because with a wrong clock it would take live values for expired ones (R29).
-    pub(in crate::server) fn awaits_clock(&self, id: ServerId) -> bool {
-        agreed_time::waits_for_other_clock(self.clocks.is_unchecked())
+    /// Returns whether this server is about to hear the first clock beside its own. A new primary
+    /// waits for that, because with a wrong clock it would take live values for expired ones (R29).
+    pub(crate) fn awaits_clock(&self, id: ServerId) -> bool {
+        agreed_time::waits_for_other_clock(self.liveness.clocks.is_unchecked())
             && self.peers.get(&id).is_some_and(|peer| peer.health.link.is_some())
     }
 }

@@ -7,13 +7,15 @@
 //!  holds until t + L (or t + L')
 //! ```
 //!
-//! The holder counts from when it **sent** the beacon that was echoed, and the grantor from when it **received** it. So the holder's lease always
-//! ends first, whatever the delays. The two clocks may differ, but must run at about the same rate.
+//! The holder counts from when it **sent** the beacon that was echoed, and the grantor from when it
+//! **received** it. So the holder's lease always ends first, whatever the delays. The two clocks
+//! may differ, but must run at about the same rate.
 //!
-//! A lease is granted to a server, not for a slot, and carries the version of the grantor's map. It counts for a slot only if both servers know
-//! the slot's newest change (R9): the grant is at least as new as that change, **and not newer than the holder's map**. Without the
-//! second condition a replaced primary could count leases from its former backups that they granted after they had learned of its
-//! successor.
+//! A lease is granted to a server, not for a slot, and carries the version of the grantor's map. It
+//! counts for a slot only if both servers know the slot's newest change (R9): the grant is at least
+//! as new as that change, **and not newer than the holder's map**. Without the second condition a
+//! replaced primary could count leases from its former replicas that they granted after they had
+//! learned of its successor.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -21,55 +23,66 @@ use std::time::Duration;
 use crate::rules::lease_terms::counts_for_slot;
 use crate::types::{Incarnation, ServerId, Time, Version};
 
-/// How many grants of one peer are remembered. A newer grant may belong to a map that has not arrived yet, or may grant less, so
-/// older ones are kept until they end. With a beacon every 100 ms and a lease of 400 ms there are only a few. Changes of the map
-/// cause more beacons, every 20 ms at most. If there are too many, the newest one that counts for the current map is always kept.
+/// How many grants of one peer are remembered. A newer grant may belong to a map that has not
+/// arrived yet, or may grant less, so older ones are kept until they end. With a beacon every 100
+/// ms and a lease of 400 ms there are only a few. Changes of the map cause more beacons, every 20
+/// ms at most. If there are too many, the newest one that counts for the current map is always
+/// kept.
 const GRANT_COUNT_MAX: usize = 24;
 
 /// A grant that a peer has sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Grant {
+pub(super) struct Grant {
     /// When this server sent the beacon that the grant answers.
-    pub(crate) sent_at: Time,
+    pub(super) sent_at: Time,
     /// The version of the grantor's map.
-    pub(crate) version: Version,
-    pub(crate) is_primary: bool,
-    pub(crate) is_read: bool,
+    pub(super) version: Version,
+    pub(super) is_primary: bool,
+    pub(super) is_read: bool,
     /// The servers from which the grantor held primary leases.
-    pub(crate) leases: BTreeMap<ServerId, Version>,
+    pub(super) leases: BTreeMap<ServerId, Version>,
 }
 
 /// Both sides of the leases between this server and one peer.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lease {
     grants: VecDeque<Grant>,
-    /// The newest beacon of the peer: its incarnation, when it was sent, and when it arrived.
-    heard: Option<(Incarnation, Time, Time)>,
+    /// The newest beacon of the peer.
+    heard: Option<HeardBeacon>,
     /// When this server sent the newest beacon that the peer has heard, as its echoes show.
     echoed_at: Option<Time>,
     /// When the last read lease that was granted to the peer ends, without a margin.
     read_granted_until: Option<Time>,
     /// When the last primary lease that was granted to the peer has certainly ended.
     granted_until: Time,
+    /// When the peer was last sent a beacon.
+    pub(super) beacon_at: Option<Time>,
+    /// Whether the next beacon is sent early, because the old leases no longer count.
+    pub(super) is_beacon_urgent: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct HeardBeacon {
+    incarnation: Incarnation,
+    /// By the peer's clock.
+    sent_at: Time,
+    arrived_at: Time,
 }
 
 impl Lease {
-    pub(crate) fn note_beacon(&mut self, now: Time, incarnation: Incarnation, sent_at: Time) {
-        let is_older =
-            self.heard.is_some_and(|(life, sent, _)| (life, sent) > (incarnation, sent_at));
+    pub(super) fn note_beacon(&mut self, now: Time, incarnation: Incarnation, sent_at: Time) {
+        let is_older = self
+            .heard
+            .is_some_and(|newest| (newest.incarnation, newest.sent_at) > (incarnation, sent_at));
         if !is_older {
-            self.heard = Some((incarnation, sent_at, now));
+            self.heard = Some(HeardBeacon { incarnation, sent_at, arrived_at: now });
         }
     }
 
-    /// Records a grant, and forgets those older than `lasting`. A late grant never shortens a lease. A grant for a map that has not
-    /// arrived yet does not replace those for the current map `at`.
-    pub(crate) fn add_grant(
-        &mut self,
-        grant: Grant,
-        at: Version,
-        (now, lasting): (Time, Duration),
-    ) {
+    /// Records a grant, and forgets those older than `lasting`. A late grant never shortens a
+    /// lease. A grant for a map that has not arrived yet does not replace those for the current map
+    /// `at`.
+    pub(super) fn add_grant(&mut self, grant: Grant, at: Version, now: Time, lasting: Duration) {
         self.grants.retain(|held| now < held.sent_at + lasting);
         if self.grants.len() == GRANT_COUNT_MAX {
             let known = self.grants.iter().enumerate().filter(|(_, held)| held.version <= at);
@@ -81,61 +94,63 @@ impl Lease {
         self.grants.push_back(grant);
     }
 
-    pub(crate) fn forget_grants(&mut self) {
+    pub(super) fn forget_grants(&mut self) {
         self.grants.clear();
     }
 
     /// Returns when this server sent the newest beacon that the peer has heard.
-    pub(crate) fn echoed_at(&self) -> Option<Time> {
+    pub(super) fn echoed_at(&self) -> Option<Time> {
         self.echoed_at
     }
 
-    /// Returns the echo for the next beacon: the peer's incarnation, and when it sent its newest beacon.
-    pub(crate) fn echo(&self) -> Option<(Incarnation, Time)> {
-        self.heard.map(|(life, sent_at, _)| (life, sent_at))
+    /// Returns the echo for the next beacon: the peer's incarnation, and when it sent its newest
+    /// beacon.
+    pub(super) fn echo(&self) -> Option<(Incarnation, Time)> {
+        self.heard.map(|beacon| (beacon.incarnation, beacon.sent_at))
     }
 
     /// Returns when the peer's newest beacon arrived.
-    pub(crate) fn heard_at(&self) -> Option<Time> {
-        self.heard.map(|(_, _, at)| at)
+    pub(super) fn heard_at(&self) -> Option<Time> {
+        self.heard.map(|beacon| beacon.arrived_at)
     }
 
     /// Records that a primary lease is granted with the next beacon, which `binds_for` so long.
-    pub(crate) fn note_grant(&mut self, binds_for: Duration) {
+    pub(super) fn note_grant(&mut self, binds_for: Duration) {
         let until = self.heard_at().map(|at| at + binds_for);
         self.granted_until = self.granted_until.max(until.unwrap_or_default());
     }
 
     /// Returns whether all primary leases that were granted to the peer have certainly ended (R27).
-    pub(crate) fn is_primary_over(&self, now: Time) -> bool {
+    pub(super) fn is_primary_over(&self, now: Time) -> bool {
         self.granted_until <= now
     }
 
     /// Records that a read lease of this length is granted with the next beacon.
-    pub(crate) fn note_read_grant(&mut self, read_lease: Duration) {
+    pub(super) fn note_read_grant(&mut self, read_lease: Duration) {
         let until = self.heard_at().map(|at| at + read_lease);
         self.read_granted_until = self.read_granted_until.max(until);
     }
 
     /// Returns whether all read leases that were granted to the peer have certainly ended (R21).
-    pub(crate) fn is_read_over(&self, now: Time, margin: Duration) -> bool {
+    pub(super) fn is_read_over(&self, now: Time, margin: Duration) -> bool {
         self.read_granted_until.is_none_or(|until| until + margin <= now)
     }
 
     /// Returns the map version of the newest primary lease that has not ended.
-    pub(crate) fn primary_version(
+    pub(super) fn primary_version(
         &self,
         now: Time,
         lease: Duration,
         at: Version,
     ) -> Option<Version> {
-        let lasting = self.grants.iter().filter(|g| g.is_primary && now < g.sent_at + lease);
+        let lasting =
+            self.grants.iter().filter(|grant| grant.is_primary && now < grant.sent_at + lease);
         lasting.map(|grant| grant.version).filter(|version| *version <= at).max()
     }
 
-    /// Returns when the last primary lease that counts for a slot ends. `changed` is the slot's newest change, and `at` the current
-    /// map.
-    pub(crate) fn primary_until(
+    /// Returns when the last primary lease that counts for a slot ends. `changed` is the slot's
+    /// newest change, and `at` the current map.
+    pub(super) fn primary_until(
         &self,
         lease: Duration,
         changed: Version,
@@ -146,12 +161,13 @@ impl Lease {
         self.grants.iter().filter(that_count).map(|grant| grant.sent_at + lease).max()
     }
 
-    /// Returns when the last read lease that counts for a slot with these `backups` ends. Its primary must have held primary leases
-    /// from all of them (R14).
-    pub(crate) fn read_until(
+    /// Returns when the last read lease that counts for a slot with these `backups` ends. Its
+    /// primary must have held primary leases from all of them (R14).
+    pub(super) fn read_until(
         &self,
         read_lease: Duration,
-        (changed, at): (Version, Version),
+        changed: Version,
+        at: Version,
         backups: &[ServerId],
     ) -> Option<Time> {
         let that_count = |grant: &&Grant| {
@@ -175,7 +191,8 @@ mod tests {
     }
 
     fn grant(sent_at: Time, version: u64) -> Grant {
-        let (version, leases) = (Version(version), BTreeMap::new());
+        let version = Version(version);
+        let leases = BTreeMap::new();
         Grant { sent_at, version, is_primary: true, is_read: true, leases }
     }
 
@@ -186,7 +203,7 @@ mod tests {
     #[test]
     fn a_lease_counts_from_when_the_echoed_beacon_was_sent_r13() {
         let mut lease = Lease::default();
-        lease.add_grant(grant(ms(1000), 5), Version(5), (ms(0), LEASE));
+        lease.add_grant(grant(ms(1000), 5), Version(5), ms(0), LEASE);
         assert!(is_primary(&lease, ms(1399), 5, 5));
         assert!(!is_primary(&lease, ms(1400), 5, 5));
     }
@@ -194,15 +211,15 @@ mod tests {
     #[test]
     fn a_late_grant_shortens_nothing_r12() {
         let mut lease = Lease::default();
-        lease.add_grant(grant(ms(1000), 5), Version(5), (ms(0), LEASE));
-        lease.add_grant(grant(ms(900), 5), Version(5), (ms(0), LEASE));
+        lease.add_grant(grant(ms(1000), 5), Version(5), ms(0), LEASE);
+        lease.add_grant(grant(ms(900), 5), Version(5), ms(0), LEASE);
         assert!(is_primary(&lease, ms(1399), 5, 5));
     }
 
     #[test]
     fn a_grant_counts_only_for_slots_that_both_know_alike_r9() {
         let mut lease = Lease::default();
-        lease.add_grant(grant(ms(1000), 5), Version(5), (ms(0), LEASE));
+        lease.add_grant(grant(ms(1000), 5), Version(5), ms(0), LEASE);
         assert!(!is_primary(&lease, ms(1001), 6, 6), "the slot changed since");
         assert!(is_primary(&lease, ms(1001), 5, 6), "another slot changed since");
         assert!(!is_primary(&lease, ms(1001), 3, 4), "of a map that is not here yet");
@@ -214,7 +231,7 @@ mod tests {
         let mut lease = Lease::default();
         for sent in 0..100 {
             let sent_at = ms(1000 + 20 * sent);
-            lease.add_grant(grant(sent_at, 5), Version(5), (sent_at, LEASE));
+            lease.add_grant(grant(sent_at, 5), Version(5), sent_at, LEASE);
         }
         assert_eq!(lease.grants.len(), 20);
         assert_eq!(lease.grants.front().map(|held| held.sent_at), Some(ms(2600)));
@@ -223,8 +240,8 @@ mod tests {
     #[test]
     fn the_grant_before_lasts_while_a_newer_map_is_on_its_way() {
         let mut lease = Lease::default();
-        lease.add_grant(grant(ms(1000), 5), Version(5), (ms(0), LEASE));
-        lease.add_grant(grant(ms(1100), 6), Version(6), (ms(0), LEASE));
+        lease.add_grant(grant(ms(1000), 5), Version(5), ms(0), LEASE);
+        lease.add_grant(grant(ms(1100), 6), Version(6), ms(0), LEASE);
         assert!(is_primary(&lease, ms(1350), 5, 5));
         assert!(!is_primary(&lease, ms(1450), 5, 5));
         assert!(is_primary(&lease, ms(1450), 6, 6));
@@ -233,10 +250,10 @@ mod tests {
     #[test]
     fn a_holder_that_lags_many_maps_keeps_the_newest_grant_of_its_own() {
         let mut lease = Lease::default();
-        lease.add_grant(grant(ms(900), 5), Version(5), (ms(0), LEASE));
-        lease.add_grant(grant(ms(1000), 5), Version(5), (ms(0), LEASE));
+        lease.add_grant(grant(ms(900), 5), Version(5), ms(0), LEASE);
+        lease.add_grant(grant(ms(1000), 5), Version(5), ms(0), LEASE);
         for later in 1..=2 * GRANT_COUNT_MAX as u64 {
-            lease.add_grant(grant(ms(1000 + later), 5 + later), Version(5), (ms(0), LEASE));
+            lease.add_grant(grant(ms(1000 + later), 5 + later), Version(5), ms(0), LEASE);
             assert!(is_primary(&lease, ms(1399), 5, 5), "{later} versions behind");
             assert!(lease.grants.len() <= GRANT_COUNT_MAX);
         }
@@ -244,12 +261,13 @@ mod tests {
 
     #[test]
     fn a_backup_reads_only_if_its_primary_held_the_lease_of_every_backup_r14() {
-        let (one, two) = (ServerId(1), ServerId(2));
+        let one = ServerId(1);
+        let two = ServerId(2);
         let mut lease = Lease::default();
         let leases = BTreeMap::from([(one, Version(5)), (two, Version(3))]);
-        lease.add_grant(Grant { leases, ..grant(ms(1000), 5) }, Version(5), (ms(0), LEASE));
+        lease.add_grant(Grant { leases, ..grant(ms(1000), 5) }, Version(5), ms(0), LEASE);
         let is_read = |changed, backups: &[ServerId]| {
-            lease.read_until(LEASE, (Version(changed), Version(5)), backups).is_some()
+            lease.read_until(LEASE, Version(changed), Version(5), backups).is_some()
         };
         assert!(is_read(5, &[one]));
         assert!(is_read(3, &[one, two]));

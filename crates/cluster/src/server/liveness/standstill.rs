@@ -1,8 +1,8 @@
 //! Detects that this machine was paused without its clock noticing.
 //!
-//! When a virtual machine is paused, copied or moved, its clock may continue from where it stopped. Then its leases look younger
-//! than they are, and it could return old values (R13). The beacons of other servers reveal this, because each carries the time of
-//! the sender's clock:
+//! When a virtual machine is paused, copied or moved, its clock may continue from where it stopped.
+//! Then its leases look younger than they are, and it could return old values (R13). The beacons of
+//! other servers reveal this, because each carries the time of the sender's clock:
 //!
 //! ```text
 //! this server's clock on arrival − sender's clock at sending  =  a constant + the delay
@@ -11,25 +11,27 @@
 //!                      ·  ·  ·  far below it: no delay is that short, so this server's clock was paused
 //! ```
 //!
-//! After that, only leases that answer later beacons count. A false alarm costs reads some milliseconds and does no harm. The
-//! remaining risk is the time before the first beacon arrives, which is one lease at most. Leases that this server has granted last
-//! longer than they should, which is safe.
+//! After that, only leases that answer later beacons count. A false alarm costs reads some
+//! milliseconds and does no harm. The remaining risk is the time before the first beacon arrives,
+//! which is one lease at most. Leases that this server has granted last longer than they should,
+//! which is safe.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::types::{Incarnation, ServerId, Time};
 
-/// The time over which the smallest difference is taken. In twice that time clocks drift apart by two milliseconds at most.
+/// The time over which the smallest difference is taken. In twice that time clocks drift apart by
+/// two milliseconds at most.
 const LOOK_FOR: Duration = Duration::from_secs(2);
 
 /// What beacons have shown about this server's clock.
 #[derive(Debug, Default)]
-pub(in crate::server) struct Standstill {
+pub(super) struct Standstill {
     clocks: BTreeMap<ServerId, Clock>,
     /// When a pause was last noticed. Older leases do not count.
     noticed_at: Option<Time>,
-    pub(in crate::server) count: u64,
+    pub(super) count: u64,
 }
 
 /// How far this server's clock is ahead of a peer's, in nanoseconds.
@@ -53,7 +55,8 @@ impl Clock {
         if age >= LOOK_FOR {
             // After a long silence the clocks may have drifted far.
             self.before = (age < LOOK_FOR * 2).then_some(self.least);
-            (self.since, self.least) = (now, ahead);
+            self.since = now;
+            self.least = ahead;
         }
         self.least = self.least.min(ahead);
         self.before.map_or(0, |before| before - ahead)
@@ -62,9 +65,10 @@ impl Clock {
 
 impl Standstill {
     /// Records a beacon, and returns whether this server's clock has fallen behind by `limit`.
-    pub(in crate::server) fn note(
+    pub(super) fn note(
         &mut self,
-        (id, life): (ServerId, Incarnation),
+        id: ServerId,
+        life: Incarnation,
         sent_at: Time,
         now: Time,
         limit: Duration,
@@ -86,7 +90,7 @@ impl Standstill {
     }
 
     /// Returns whether a lease that answers a beacon sent at `sent_at` counts.
-    pub(in crate::server) fn is_trusted(&self, sent_at: Time) -> bool {
+    pub(super) fn is_trusted(&self, sent_at: Time) -> bool {
         self.noticed_at.is_none_or(|at| sent_at > at)
     }
 }

@@ -1,14 +1,15 @@
-//! Reports the stored bytes and operations of each slot of which this server is primary. The report travels in requests to the
-//! coordinator that are sent anyway.
+//! Reports the stored bytes and operations of each slot of which this server is primary. The report
+//! travels in requests to the coordinator that are sent anyway.
 //!
-//! At most once a second, a request carries reports. It contains all slots that were never reported, because the coordinator moves
-//! only a few slots of unknown size at a time, and up to [`CHANGED_COUNT_MAX`] slots whose load changed. The rest follow in the
-//! next request. A few unchanged slots are repeated in turn, so that a lost or late request does no lasting harm. On a new
-//! connection everything is reported again, because the coordinator may have restarted.
+//! At most once a second, a request carries reports. It contains all slots that were never
+//! reported, because the coordinator moves only a few slots of unknown size at a time, and up to
+//! [`CHANGED_COUNT_MAX`] slots whose load changed. The rest follow in the next request. A few
+//! unchanged slots are repeated in turn, so that a lost or late request does no lasting harm. On a
+//! new connection everything is reported again, because the coordinator may have restarted.
 //!
-//! Operations are those that this server handled as the slot's primary in about the last minute. The count loses a sixtieth of
-//! itself each second. Reads on backups are not counted. Every member gets a similar part of a slot's reads, so slots can still be
-//! compared.
+//! Operations are those that this server handled as the slot's primary in about the last minute.
+//! The count loses a sixtieth of itself each second. Reads on replicas are not counted. Every
+//! member gets a similar part of a slot's reads, so slots can still be compared.
 //!
 //! | property | value |
 //! |---|---|
@@ -25,7 +26,8 @@ use crate::types::{SlotId, SlotLoad, Time, millis};
 
 /// The shortest time between two reports.
 const TELL_EVERY: Duration = Duration::from_secs(1);
-/// The most changed slots in one request: about 4 KB of text, so that a busy server's requests stay short.
+/// The most changed slots in one request: about 4 KB of text, so that a busy server's requests stay
+/// short.
 const CHANGED_COUNT_MAX: usize = 256;
 /// How many unchanged slots one request repeats.
 const AGAIN_COUNT: usize = 8;
@@ -38,42 +40,44 @@ const RATE_CHANGE_MIN: u64 = 60;
 /// How long an operation counts.
 const RATE_SPAN: Duration = Duration::from_secs(60);
 /// Each operation is counted in this many parts, so that the decay is not lost to rounding.
-pub(in crate::server) const RATE_PARTS: u64 = 1000;
+pub(super) const RATE_PARTS: u64 = 1000;
 
 #[derive(Debug, Default)]
-pub(in crate::server) struct Loads {
-    pub(in crate::server) reported: BTreeMap<SlotId, SlotLoad>,
-    pub(in crate::server) reported_at: Option<Time>,
+pub(super) struct Loads {
+    pub(super) reported: BTreeMap<SlotId, SlotLoad>,
+    pub(super) reported_at: Option<Time>,
     /// Where the next search through the slots begins, so that each gets its turn.
-    pub(in crate::server) from: Option<SlotId>,
-    pub(in crate::server) rates: BTreeMap<SlotId, Rate>,
+    pub(super) from: Option<SlotId>,
+    pub(super) rates: BTreeMap<SlotId, Rate>,
 }
 
 /// How often a slot is used.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::server) struct Rate {
+pub(super) struct Rate {
     /// The operations counted so far.
-    pub(in crate::server) count: u64,
+    pub(super) count: u64,
     /// The decayed count, in parts of an operation.
-    pub(in crate::server) parts: u64,
+    pub(super) parts: u64,
 }
 
 impl Loads {
     /// Makes the next reports cover all slots.
-    pub(in crate::server) fn forget(&mut self) {
+    pub(super) fn forget(&mut self) {
         self.reported.clear();
-        (self.reported_at, self.from) = (None, None);
+        self.reported_at = None;
+        self.from = None;
     }
 
     /// Returns the loads to report now. `all` has the current loads, sorted by slot.
-    pub(in crate::server) fn next_report(
-        &mut self,
-        all: &[(SlotId, SlotLoad)],
-    ) -> Vec<(SlotId, SlotLoad)> {
+    pub(super) fn next_report(&mut self, all: &[(SlotId, SlotLoad)]) -> Vec<(SlotId, SlotLoad)> {
         self.reported.retain(|id, _| all.binary_search_by_key(id, |(id, _)| *id).is_ok());
         let first = all.partition_point(|(id, _)| Some(*id) < self.from);
-        let (mut news, mut changed, mut again) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut left_over, mut next) = (None, None);
+        let mut news = Vec::new();
+        let mut changed = Vec::new();
+        let mut again = Vec::new();
+        // The next report begins at the first slot that finds no room in this one.
+        let mut left_over = None;
+        let mut next = None;
         for (id, load) in all.iter().copied().cycle().skip(first).take(all.len()) {
             let Some(reported) = self.reported.get(&id) else {
                 news.push((id, load));
@@ -96,16 +100,18 @@ impl Loads {
         news
     }
 
-    pub(in crate::server) fn is_due(&self, now: Time) -> bool {
+    pub(super) fn is_due(&self, now: Time) -> bool {
         self.reported_at.is_none_or(|at| now.since(at) >= TELL_EVERY)
     }
 }
 
 impl Rate {
     /// Records the operations counted so far, `span` after the last call.
-    pub(in crate::server) fn note(&mut self, count: u64, span: Duration) {
-        let (left, all) = (millis(RATE_SPAN.saturating_sub(span)), millis(RATE_SPAN));
+    pub(super) fn note(&mut self, count: u64, span: Duration) {
+        let left = millis(RATE_SPAN.saturating_sub(span));
+        let all = millis(RATE_SPAN);
         let more = count.saturating_sub(self.count).saturating_mul(RATE_PARTS);
+        // This is `parts * left / all`, in two halves that cannot overflow.
         self.parts = (self.parts / all * left + self.parts % all * left / all).saturating_add(more);
         self.count = count;
     }

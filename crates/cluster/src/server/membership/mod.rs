@@ -1,9 +1,36 @@
-//! Maps, and changes of members.
+//! Which slots this server holds: maps, requests to the ECS, and changes of members.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `map_changes` | new maps: stored first, then applied |
+//! | `ecs_requests`, `ecs_link` | registration, and numbered requests to the ECS |
+//! | `member_changes` | as a primary: promotions, hand-overs and removals |
+//! | `requested_changes` | the changes whose outcome is not known yet |
+//! | `damage` | gives up copies that cannot be read as a whole |
+//! | `surplus_copies` | drops copies that have moved away |
+//! | `stopping` | gives up all roles before the process ends |
+//! | `loads`, `load_report` | reports each slot's bytes and operations |
+//! | `state` | the state, and what other folders may ask of it |
+//!
+//! **Owns** `Membership`, each primary's `Moves` and each copy's `Damage`. Only this folder changes
+//! the server's map.
+//!
+//! **May call** `replication/` for roles and followers; `liveness/` for leases and the health of
+//! peers; `requests/` for whether a slot is served; `requests/` and `txn/` to end what waits at a
+//! stop.
 
-pub(crate) mod damage;
-pub(crate) mod ecs_requests;
-pub(crate) mod load_report;
-pub(crate) mod loads;
-pub(crate) mod map_changes;
-pub(crate) mod member_changes;
-pub(crate) mod stopping;
+mod damage;
+mod ecs_link;
+mod ecs_requests;
+mod load_report;
+mod loads;
+mod map_changes;
+mod member_changes;
+mod requested_changes;
+mod state;
+mod stopping;
+mod surplus_copies;
+
+pub(super) use damage::Damage;
+pub(super) use requested_changes::Moves;
+pub(super) use state::Membership;

@@ -18,7 +18,7 @@
 use std::time::Duration;
 
 use crate::event::{Action, StopReason};
-use crate::map::listed::Slot;
+use crate::map::listed::{Slot, Standing};
 use crate::rules::progress;
 use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Position;
@@ -38,11 +38,8 @@ const QUIET_MIN: Duration = Duration::from_millis(250);
 const LINGER_MAX: Duration = Duration::from_millis(1500);
 
 /// How far a server is with its stop.
-#[derive(Debug, Default)]
-pub(in crate::server) struct Stopping(Phase);
-
 #[derive(Clone, Copy, Debug, Default)]
-enum Phase {
+pub(super) enum Stopping {
     #[default]
     Running,
     /// With the number of moves that remain.
@@ -55,7 +52,7 @@ enum Phase {
 
 /// A value that a phase watches, and when it last changed.
 #[derive(Clone, Copy, Debug)]
-struct Watch<T> {
+pub(super) struct Watch<T> {
     begun_at: Time,
     value: T,
     changed_at: Time,
@@ -78,61 +75,81 @@ impl Server {
     /// Returns whether its stop has begun, so that clients should use other servers.
     #[must_use]
     pub fn is_stopping(&self) -> bool {
-        !matches!(self.stopping.0, Phase::Running)
+        !matches!(self.membership.stopping, Stopping::Running)
     }
 
     /// Returns whether it takes no more events, so that the host may close its connections.
     #[must_use]
     pub fn has_stopped(&self) -> bool {
-        matches!(self.stopping.0, Phase::Stopped)
+        matches!(self.membership.stopping, Stopping::Stopped)
     }
 
-    pub(in crate::server) fn begin_stop(&mut self, now: Time) {
+    pub(crate) fn begin_stop(&mut self, now: Time) {
         if !self.is_stopping() {
-            self.stopping.0 = Phase::HandingOver(Watch::begin(0, now));
+            self.membership.stopping = Stopping::HandingOver(Watch::begin(0, now));
+        }
+    }
+
+    /// Stops this server if it is leaving and holds no more slots. A server on standby stops only
+    /// if it was told to leave.
+    pub(crate) fn end_leaving(&mut self, cx: &mut Context<'_>) {
+        let standing = self.map.servers().get(&self.me()).map(|server| server.standing);
+        let is_off = standing == Some(Standing::Leaving)
+            || standing == Some(Standing::Standby) && self.membership.wants_to_leave;
+        if !is_off {
+            return;
+        }
+        let me = self.me();
+        let holds_slots =
+            self.map.slots().any(|(_, slot)| slot.is_holder(me) || slot.former.contains(&me));
+        if !holds_slots {
+            self.drop_surplus_now(cx);
+            self.begin_drain(StopReason::Left, cx);
         }
     }
 
     /// Asks the host to drain its clients, unless it was asked before.
-    pub(in crate::server) fn begin_drain(&mut self, reason: StopReason, cx: &mut Context<'_>) {
-        if let Phase::Running | Phase::HandingOver(_) = self.stopping.0 {
-            self.stopping.0 = Phase::Draining;
+    fn begin_drain(&mut self, reason: StopReason, cx: &mut Context<'_>) {
+        if let Stopping::Running | Stopping::HandingOver(_) = self.membership.stopping {
+            self.membership.stopping = Stopping::Draining;
             cx.actions.push(Action::Stop(reason));
         }
     }
 
-    pub(in crate::server) fn handle_drained(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn handle_drained(&mut self, cx: &mut Context<'_>) {
         let me = self.me();
         let is_needed = |slot: &Slot| slot.is_member(me) && !slot.backups.is_empty();
         // Without a hand-over it is still a primary, and clients wait for its replacement.
-        let may_linger = self.can_hand_over() && matches!(self.stopping.0, Phase::Draining);
+        let may_linger =
+            self.can_hand_over() && matches!(self.membership.stopping, Stopping::Draining);
         if may_linger && self.map.slots().any(|(_, slot)| is_needed(slot)) {
-            self.stopping.0 = Phase::Lingering(Watch::begin(cx.storage.appended(), cx.now));
+            self.membership.stopping =
+                Stopping::Lingering(Watch::begin(cx.storage.appended(), cx.now));
         } else {
             self.halt(cx);
         }
     }
 
     /// Ends the present phase, if it is done or its time is over.
-    pub(in crate::server) fn continue_stop(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn continue_stop(&mut self, cx: &mut Context<'_>) {
         let now = cx.now;
-        match self.stopping.0 {
-            Phase::Running | Phase::Draining | Phase::Stopped => {}
-            Phase::HandingOver(mut moves) => {
+        match self.membership.stopping {
+            Stopping::Running | Stopping::Draining | Stopping::Stopped => {}
+            Stopping::HandingOver(mut moves) => {
                 moves.note(self.remaining_move_count(), now);
-                self.stopping.0 = Phase::HandingOver(moves);
+                self.membership.stopping = Stopping::HandingOver(moves);
                 let is_late = now.since(moves.changed_at) >= self.with_slow_syncs(STANDSTILL_MAX)
                     || now.since(moves.begun_at) >= HAND_OVER_MAX;
                 // Without the mark it could be given new roles.
-                let awaits_mark = self.lacks_stop_mark() && self.ecs.is_ready();
+                let awaits_mark = self.lacks_stop_mark() && self.membership.ecs.is_ready();
                 let is_done = moves.value == 0 && !awaits_mark;
                 if is_done || is_late && !mutant!("a stop that waits for the ECS") {
                     self.begin_drain(StopReason::Asked, cx);
                 }
             }
-            Phase::Lingering(mut log) => {
+            Stopping::Lingering(mut log) => {
                 log.note(cx.storage.appended(), now);
-                self.stopping.0 = Phase::Lingering(log);
+                self.membership.stopping = Stopping::Lingering(log);
                 if now.since(log.changed_at) >= self.with_slow_syncs(QUIET_MIN)
                     || now.since(log.begun_at) >= LINGER_MAX
                 {
@@ -143,32 +160,28 @@ impl Server {
     }
 
     /// Answers all operations that wait, and takes no more events.
-    pub(in crate::server) fn halt(&mut self, cx: &mut Context<'_>) {
-        for index in 0..self.replicas.len() {
-            self.drop_waiters(index, cx);
-        }
+    pub(super) fn halt(&mut self, cx: &mut Context<'_>) {
+        self.drop_all_waiters(cx);
         self.refuse_deferred(cx);
-        while let Some(slot) = self.locks.keys().next().copied() {
-            self.drop_locks(slot, cx);
-        }
+        self.drop_all_locks(cx);
         self.permits.withdraw_all();
-        self.stopping.0 = Phase::Stopped;
+        self.membership.stopping = Stopping::Stopped;
     }
 
     /// Returns a time limit, extended for the slowest disk of this server and its peers (R28).
     fn with_slow_syncs(&self, limit: Duration) -> Duration {
-        let peers = self.wanted.iter().filter_map(|id| self.peers.get(id));
+        let peers = self.wanted_peers.iter().filter_map(|id| self.peers.get(id));
         let limits = peers.map(|peer| progress::answer_max(limit, peer.health.syncs()));
-        limits.fold(progress::answer_max(limit, self.syncs), Ord::max)
+        limits.fold(progress::answer_max(limit, self.liveness.own_syncs()), Ord::max)
     }
 
     /// Returns whether this server is registered with a cluster that knows the mark (R48).
     fn can_hand_over(&self) -> bool {
-        self.map.has_stop_marks() && self.ecs.incarnation.is_some() && !self.config.is_standalone
+        self.map.has_stop_marks() && self.membership.is_registered() && !self.config.is_standalone
     }
 
     /// Returns whether the ECS has yet to mark this server as stopping.
-    pub(in crate::server) fn lacks_stop_mark(&self) -> bool {
+    pub(super) fn lacks_stop_mark(&self) -> bool {
         self.is_stopping() && self.can_hand_over() && !self.map.is_stopping(self.me())
     }
 
@@ -189,16 +202,13 @@ impl Server {
     }
 
     fn can_spare_member(&self, slot: &Slot) -> bool {
-        slot.members().count() > self.ecs.min_copies || mutant!("a stop below --min-copies")
+        slot.members().count() > self.membership.ecs.min_copies
+            || mutant!("a stop below --min-copies")
     }
 
     /// As the primary of a slot with a stopping member, takes the next step to relieve that member.
     /// Returns whether the slot's other moves must wait.
-    pub(in crate::server) fn relieve_stopping_member(
-        &mut self,
-        slot: SlotId,
-        cx: &mut Context<'_>,
-    ) -> bool {
+    pub(super) fn relieve_stopping_member(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
         if self.map.is_stopping(self.me()) {
             if let Some(successor) = self.successor(slot, cx.now) {
                 self.hand_over(slot, successor, cx);

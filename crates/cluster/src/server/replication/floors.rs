@@ -1,23 +1,27 @@
-//! Decides when tombstones (R5) and remembered requests (R24) may be forgotten: when they are below the slot's *floor*.
+//! Decides when tombstones (R5) and remembered requests (R24) may be forgotten: when they are below
+//! the slot's *floor*.
 //!
-//! The slot's primary raises both floors with time and sends them with the commit point, so all members forget the same. When an age
-//! begins, the primary notes the commit point. When the age has passed, that becomes the floor. So a tombstone is kept for one to two
-//! ages, and so is the last request of a silent client.
+//! The slot's primary raises both floors with time and sends them with the commit point, so all
+//! members forget the same. When an age begins, the primary notes the commit point. When the age
+//! has passed, that becomes the floor. So a tombstone is kept for one to two ages, and so is the
+//! last request of a silent client.
 //!
 //! ```text
 //! age begins: next = commit          age has passed: floor = next, next = commit
 //! ───────────┬───────────────────────────────┬──────────────────▶ time
 //! ```
 //!
-//! Tombstones are kept for servers that come back. If the copy of such a server is older than the floor, it gets a whole new one
-//! (see `catch_up`). A longer age avoids some of these copies. For the same reason the tombstone floor does not rise while a copy
-//! of the slot is missing, for [`WAITS_MAX`] ages at most.
+//! Tombstones are kept for servers that come back. If the copy of such a server is older than the
+//! floor, it gets a whole new one (see `catch_up`). A longer age avoids some of these copies. For
+//! the same reason the tombstone floor does not rise while a copy of the slot is missing, for
+//! [`WAITS_MAX`] ages at most.
 //!
-//! A floor applies at once on the primary, and on the followers with the next commit point. A crash may undo it, together with
-//! everything that was forgotten because of it. Then it rises again with the next age.
+//! A floor applies at once on the primary, and on the followers with the next commit point. A crash
+//! may undo it, together with everything that was forgotten because of it. Then it rises again with
+//! the next age.
 
-use crate::map::listed::Standing;
-use crate::server::replica::Phase;
+use super::replica::Phase;
+use crate::map::listed::{Server as ServerInfo, Standing};
 use crate::server::server_machine::{Context, Server};
 use crate::types::Lsn;
 
@@ -25,28 +29,30 @@ use crate::types::Lsn;
 const WAITS_MAX: u32 = 10;
 
 impl Server {
-    pub(in crate::server) fn raise_floors(&mut self, cx: &mut Context<'_>) {
+    /// Raises the floors whose age has passed.
+    pub(crate) fn raise_floors(&mut self, cx: &mut Context<'_>) {
         self.age_tombstones(cx);
         self.age_requests(cx);
     }
 
     /// Raises the tombstone floors to the commit points of an age ago.
     fn age_tombstones(&mut self, cx: &mut Context<'_>) {
-        if cx.now.since(self.floors_at) < self.config.tombstone_age {
+        if cx.now.since(self.replication.floors_at) < self.config.tombstone_age {
             return;
         }
-        self.floors_at = cx.now;
+        self.replication.floors_at = cx.now;
         // An absent server may come back, and one that has left does not.
-        let may_hold = |server: &&crate::map::listed::Server| {
-            matches!(server.standing, Standing::Serving | Standing::Away)
-        };
+        let may_hold =
+            |server: &&ServerInfo| matches!(server.standing, Standing::Serving | Standing::Away);
         let holder_count = self.map.servers().values().filter(may_hold).count();
         let copy_count = holder_count.min(self.map.replica_count());
         let mut risen = Vec::new();
         for replica in &mut self.replicas {
-            let (slot, commit) = (replica.slot, replica.commit);
+            let slot = replica.slot;
+            let commit = replica.commit;
             let Some(primary) = replica.primary_mut() else { continue };
-            // The floor does not rise while a learner copies the slot, because it decided where the copy begins (R5).
+            // The floor does not rise while a learner copies the slot, because it decided where the
+            // copy begins (R5).
             let has_learner = primary.followers.values().any(|follower| follower.is_learner);
             if primary.phase == Phase::Reconciling || has_learner {
                 continue;
@@ -56,14 +62,15 @@ impl Server {
             if (1..=WAITS_MAX).contains(&primary.floor_waits) {
                 continue;
             }
-            // The floor is never above the commit point, because a learner with a complete copy has stored nothing more. Otherwise
-            // it would have to start a new copy when its connection breaks, although it may be a member by then. So one tombstone
-            // of each slot can remain.
+            // The floor is never above the commit point, because a learner with a complete copy has
+            // stored nothing more. Otherwise it would have to start a new copy when its connection
+            // breaks, although it may be a member by then. So one tombstone of each slot can
+            // remain.
             let floor = std::mem::replace(&mut primary.next_floor, commit);
             if floor > cx.storage.tombstone_floor(slot) {
                 risen.push((slot, floor));
                 primary.resend_commit_points();
-                self.unsent_commits.insert(slot);
+                self.replication.unsent_commits.insert(slot);
             }
         }
         if !risen.is_empty() {
@@ -73,13 +80,14 @@ impl Server {
 
     /// Raises the request floors to the commit points of an age ago.
     fn age_requests(&mut self, cx: &mut Context<'_>) {
-        if cx.now.since(self.request_floors_at) < self.config.request_age {
+        if cx.now.since(self.replication.request_floors_at) < self.config.request_age {
             return;
         }
-        self.request_floors_at = cx.now;
+        self.replication.request_floors_at = cx.now;
         let mut risen = Vec::new();
         for replica in &mut self.replicas {
-            let (slot, commit) = (replica.slot, replica.commit);
+            let slot = replica.slot;
+            let commit = replica.commit;
             let Some(primary) = replica.primary_mut() else { continue };
             if primary.phase == Phase::Reconciling {
                 continue;
@@ -88,7 +96,7 @@ impl Server {
             if floor > Lsn(0) {
                 risen.push((slot, floor));
                 primary.resend_commit_points();
-                self.unsent_commits.insert(slot);
+                self.replication.unsent_commits.insert(slot);
                 replica.request_floor = replica.request_floor.max(floor);
             }
         }

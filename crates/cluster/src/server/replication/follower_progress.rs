@@ -1,51 +1,56 @@
 //! A slot's followers, as its primary sees them.
 //!
-//! They are kept in a sorted list, because there are two or three of them and each put uses them ten times. A tree would take two
-//! kilobytes for each slot, and these would not fit into the processor's cache.
+//! They are kept in a sorted list, because there are two or three of them and each put uses them
+//! ten times. A tree would take two kilobytes for each slot, and these would not fit into the
+//! processor's cache.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::rules::membership;
 use crate::types::{Bytes, Lsn, Request, ServerId, Time};
 
 /// Another member or learner of the slot, as its primary sees it in this epoch and session.
 #[derive(Debug, Default)]
 pub(crate) struct Follower {
-    pub(crate) is_learner: bool,
-    /// When it was listed, or when this server became primary. Its silence is counted from here at the earliest (R15).
-    pub(crate) listed_at: Time,
+    pub(super) is_learner: bool,
+    /// When it was listed, or when this server became primary. Its silence is counted from here at
+    /// the earliest (R15).
+    pub(super) listed_at: Time,
     /// Changes with each session and epoch. Acknowledgements of an earlier life do not count.
-    pub(crate) life: u64,
-    pub(crate) stage: Stage,
+    pub(super) life: u64,
+    pub(super) stage: Stage,
     /// Up to here, every record of the primary's log is durable at the follower.
-    pub(crate) acked: Lsn,
-    /// Since when an acknowledgement is missing. The time starts again with each one that arrives (R16).
-    pub(crate) owes_since: Option<Time>,
+    pub(super) acked: Lsn,
+    /// Since when an acknowledgement is missing. The time starts again with each one that arrives
+    /// (R16).
+    pub(super) owes_since: Option<Time>,
     /// How many messages it has not acknowledged.
-    pub(crate) owes: usize,
+    pub(super) owes: usize,
     /// The last commit point that it was sent in this session and epoch.
-    pub(crate) sent_commit: Option<Lsn>,
+    pub(super) sent_commit: Option<Lsn>,
     /// Whether it was told that it may serve reads.
-    pub(crate) sent_has_reads: bool,
+    pub(super) sent_has_reads: bool,
     /// Whether a learner has acknowledged that its copy is complete.
-    pub(crate) knows_complete: bool,
-    /// Whether its copy is complete, so that it may be sent commit points. A member's is as soon as it is live.
-    pub(crate) is_complete: bool,
+    pub(super) knows_complete: bool,
+    /// Whether its copy is complete, so that it may be sent commit points. A member's is as soon as
+    /// it is live.
+    pub(super) is_complete: bool,
     /// Since when commits wait for it although it is still a learner (R22).
-    pub(crate) counted_at: Option<Time>,
+    pub(super) counted_at: Option<Time>,
     /// Whether it was told to stop serving reads (R21).
-    pub(crate) was_stopped: bool,
+    pub(super) was_stopped: bool,
     /// Whether it has confirmed that it no longer serves reads (R21).
-    pub(crate) has_stopped_reads: bool,
-    /// Records that replace its leftovers. They must be committed, and durable at the learner, before its copy is complete
-    /// (R20).
-    pub(crate) replacements: BTreeSet<Lsn>,
+    pub(super) has_stopped_reads: bool,
+    /// Records that replace its leftovers. They must be committed, and durable at the learner,
+    /// before its copy is complete (R20).
+    pub(super) replacements: BTreeSet<Lsn>,
     /// The commit point when a learner's copy began. It is sent all later records as new ones.
-    pub(crate) sent_above: Lsn,
+    pub(super) sent_above: Lsn,
 }
 
 /// How far a follower has been brought up to date.
 #[derive(Debug, Default)]
-pub(crate) enum Stage {
+pub(super) enum Stage {
     /// Not connected, or not asked yet which records it holds.
     #[default]
     Away,
@@ -59,18 +64,21 @@ pub(crate) enum Stage {
 
 /// What a follower has reported: the records above its commit point, without their values.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RecordReport {
-    pub(crate) commit: Lsn,
-    pub(crate) held: Lsn,
-    pub(crate) is_empty: bool,
+pub(super) struct RecordReport {
+    pub(super) commit: Lsn,
+    pub(super) held: Lsn,
+    pub(super) is_empty: bool,
     /// The lsn up to which the report has arrived.
-    pub(crate) upto: Lsn,
-    pub(crate) records: BTreeMap<(Lsn, Bytes), Option<Request>>,
+    pub(super) upto: Lsn,
+    pub(super) records: RecordNames,
 }
+
+/// Records without their values: by lsn and key, each with its request id.
+pub(super) type RecordNames = BTreeMap<(Lsn, Bytes), Option<Request>>;
 
 /// How far the committed records have been copied to a learner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Transfer {
+pub(super) enum Transfer {
     /// Copied up to `above`. The next page is being read, or waits for its turn.
     At { number: u64, above: Lsn, is_reading: bool },
     /// All are sent, and the last ones are not acknowledged yet.
@@ -80,8 +88,22 @@ pub(crate) enum Transfer {
 }
 
 impl Follower {
-    pub(crate) fn new(is_learner: bool, listed_at: Time) -> Self {
-        Self { is_learner, listed_at, ..Self::default() }
+    pub(crate) fn is_learner(&self) -> bool {
+        self.is_learner
+    }
+
+    pub(crate) fn listed_at(&self) -> Time {
+        self.listed_at
+    }
+
+    /// Returns since when its primary waits for an acknowledgement or an answer.
+    pub(crate) fn owes_since(&self) -> Option<Time> {
+        self.owes_since
+    }
+
+    /// Returns whether it has yet to be asked which records it holds.
+    pub(crate) fn is_away(&self) -> bool {
+        matches!(self.stage, Stage::Away)
     }
 
     /// Returns whether it is sent every new record.
@@ -95,14 +117,55 @@ impl Follower {
     }
 
     /// Returns whether all records that were committed when copying began are durable there.
-    pub(crate) fn is_copied(&self) -> bool {
+    pub(super) fn is_copied(&self) -> bool {
         matches!(self.stage, Stage::Live { transfer: Transfer::Done })
     }
 
+    /// Returns whether a learner knows that its copy is complete, as it must before it joins (R22).
+    pub(crate) fn may_join(&self) -> bool {
+        membership::may_join(self.knows_complete, self.is_complete)
+    }
+
+    /// Returns whether it has acknowledged all records up to the commit point.
+    pub(crate) fn is_caught_up(&self, commit: Lsn) -> bool {
+        membership::is_caught_up(self.acked, commit)
+    }
+
+    /// Makes commits wait for a learner that is about to join (R22).
+    pub(crate) fn count_for_writes(&mut self, now: Time) {
+        membership::count_for_writes(&mut self.counted_at, now);
+    }
+
+    /// Returns since when commits wait for it although it is a learner.
+    pub(crate) fn counted_since(&self) -> Option<Time> {
+        self.counted_at
+    }
+
+    /// Lets commits go on without a learner.
+    pub(crate) fn stop_counting(&mut self) {
+        self.counted_at = None;
+    }
+
+    /// Returns whether the slot can be handed over to it.
+    pub(crate) fn can_take_over(&self) -> bool {
+        self.is_live() && self.is_complete
+    }
+
+    /// Returns whether a healthy replica has stopped reading, as it must before its removal (R21).
+    pub(crate) fn may_be_removed(&self) -> bool {
+        membership::may_let_go(self.has_stopped_reads)
+    }
+
+    /// Undoes what was prepared for its promotion or its removal.
+    pub(crate) fn cancel_move(&mut self) {
+        self.stop_counting();
+        self.was_stopped = false;
+    }
+
     /// Resets everything that belonged to the last session or epoch.
-    pub(crate) fn reset(&mut self, life: u64) {
-        let (counted_at, is_learner) = (self.counted_at, self.is_learner);
-        *self = Self { counted_at, life, ..Self::new(is_learner, self.listed_at) };
+    pub(super) fn reset(&mut self, life: u64) {
+        let Self { is_learner, listed_at, counted_at, .. } = *self;
+        *self = Self { is_learner, listed_at, counted_at, life, ..Self::default() };
     }
 }
 
@@ -114,7 +177,7 @@ impl Followers {
         self.0.binary_search_by_key(id, |(at, _)| *at)
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
@@ -132,13 +195,13 @@ impl Followers {
     }
 
     /// Adds a follower, or replaces the one with the same id.
-    pub(crate) fn insert(&mut self, id: ServerId, follower: Follower) {
+    pub(super) fn insert(&mut self, id: ServerId, follower: Follower) {
         self.remove(&id);
         let (Ok(place) | Err(place)) = self.place(&id);
         self.0.insert(place, (id, follower));
     }
 
-    pub(crate) fn remove(&mut self, id: &ServerId) -> Option<Follower> {
+    pub(super) fn remove(&mut self, id: &ServerId) -> Option<Follower> {
         let place = self.place(id).ok()?;
         Some(self.0.remove(place).1)
     }
@@ -147,7 +210,12 @@ impl Followers {
         self.0.iter().map(|(id, follower)| (id, follower))
     }
 
-    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (&ServerId, &mut Follower)> {
+    /// Returns all but the learner.
+    pub(crate) fn members(&self) -> impl Iterator<Item = (&ServerId, &Follower)> {
+        self.iter().filter(|(_, follower)| !follower.is_learner)
+    }
+
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (&ServerId, &mut Follower)> {
         self.0.iter_mut().map(|(id, follower)| (&*id, follower))
     }
 
@@ -167,7 +235,9 @@ impl Followers {
 impl FromIterator<(ServerId, Follower)> for Followers {
     fn from_iter<I: IntoIterator<Item = (ServerId, Follower)>>(all: I) -> Self {
         let mut followers = Self::default();
-        all.into_iter().for_each(|(id, follower)| followers.insert(id, follower));
+        for (id, follower) in all {
+            followers.insert(id, follower);
+        }
         followers
     }
 }
@@ -178,7 +248,7 @@ mod tests {
 
     #[test]
     fn followers_stand_in_the_order_of_their_ids_and_each_once() {
-        let follower = |life| Follower { life, ..Follower::new(false, Time(0)) };
+        let follower = |life| Follower { life, ..Follower::default() };
         let ids = [5, 2, 9, 2].map(ServerId);
         let mut followers: Followers = ids.into_iter().zip((1..).map(follower)).collect();
         let lives = |followers: &Followers| {

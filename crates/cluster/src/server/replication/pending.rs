@@ -1,15 +1,17 @@
 //! The pending records of one slot: records that are in its log but not known to be committed (R2).
 //!
-//! The values stay in the storage, because a slow backup can cause a long backlog. Records are found by lsn for commits, by key for
-//! reads and conditions, and by client for repeated requests (R24).
+//! The values stay in the storage, because a slow replica can cause a long backlog. Records are
+//! found by lsn for commits, by key for reads and conditions, and by client for repeated requests
+//! (R24).
 //!
 //! ```text
 //! in the order of (lsn, key):  [ 7 a ][ 8 b ][ 9 a ] …      new records are added at the end, commits take from the front
 //! more than a few:             by key: a → 7, 9             by client: 41 → 8
 //! ```
 //!
-//! Most slots have only a few pending records, for the milliseconds of a commit. These are searched one by one. Beyond [`FEW_COUNT_MAX`]
-//! the first search builds indexes of keys and clients, which stay until the slot has no pending records again.
+//! Most slots have only a few pending records, for the milliseconds of a commit. These are searched
+//! one by one. Beyond [`FEW_COUNT_MAX`] the first search builds indexes of keys and clients, which
+//! stay until the slot has no pending records again.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -32,8 +34,9 @@ const KEPT_COUNT_MAX: usize = 64;
 pub(crate) struct Item {
     /// Its key; empty if it only carries a request id.
     pub(crate) info: PendingInfo,
-    /// The position of its end in the storage. It is durable when the storage is durable up to there.
-    pub(crate) position: Position,
+    /// The position of its end in the storage. It is durable when the storage is durable up to
+    /// there.
+    pub(super) position: Position,
 }
 
 /// The pending records of a slot.
@@ -82,7 +85,7 @@ impl Index {
 }
 
 impl Pending {
-    pub(crate) fn insert(&mut self, info: PendingInfo, position: Position) {
+    pub(super) fn insert(&mut self, info: PendingInfo, position: Position) {
         self.len += info.record_len;
         self.may_have_clearing |= *info.key == *CLEARING;
         if let Some(index) = self.index.get_mut() {
@@ -101,24 +104,31 @@ impl Pending {
     }
 
     /// Inserts the records of an atomic batch. In another order each would move many others.
-    pub(crate) fn insert_batch(
+    pub(super) fn insert_batch(
         &mut self,
         infos: impl Iterator<Item = PendingInfo>,
         position: Position,
     ) {
         let mut infos: Vec<_> = infos.collect();
         infos.sort_by(|a, b| a.key.cmp(&b.key));
-        infos.into_iter().for_each(|info| self.insert(info, position));
+        for info in infos {
+            self.insert(info, position);
+        }
     }
 
     /// Returns the index, unless there are only a few records.
     fn index(&self) -> Option<&Index> {
+        if self.items.len() <= FEW_COUNT_MAX {
+            return None;
+        }
         let build = || {
             let mut index = Box::<Index>::default();
-            self.items.iter().for_each(|item| index.insert(&item.info));
+            for item in &self.items {
+                index.insert(&item.info);
+            }
             index
         };
-        (self.items.len() > FEW_COUNT_MAX).then(|| &**self.index.get_or_init(build))
+        Some(self.index.get_or_init(build))
     }
 
     /// Returns the place of a record, or where it belongs. New ones belong at the end.
@@ -131,15 +141,17 @@ impl Pending {
     }
 
     /// Removes and returns the record with the lowest lsn, if that is not above `upto`.
-    pub(crate) fn pop_upto(&mut self, upto: Lsn) -> Option<Item> {
-        self.items.front().filter(|first| first.info.lsn <= upto)?;
+    pub(super) fn pop_upto(&mut self, upto: Lsn) -> Option<Item> {
+        if self.items.front()?.info.lsn > upto {
+            return None;
+        }
         let item = self.items.pop_front()?;
         self.forget(&item.info);
         Some(item)
     }
 
     /// Forgets the records above an lsn. Only a planted defect does this.
-    pub(crate) fn cut_above(&mut self, lsn: Lsn) {
+    pub(super) fn cut_above(&mut self, lsn: Lsn) {
         while self.last().is_some_and(|last| last > lsn)
             && let Some(item) = self.items.pop_back()
         {
@@ -163,22 +175,22 @@ impl Pending {
         self.items.iter()
     }
 
-    pub(crate) fn above(&self, lsn: Lsn) -> impl Iterator<Item = &Item> {
+    pub(super) fn above(&self, lsn: Lsn) -> impl Iterator<Item = &Item> {
         let place = self.items.partition_point(|item| item.info.lsn <= lsn);
         self.items.iter().skip(place)
     }
 
     /// Returns the position up to which the storage must be durable for all of them to be.
-    pub(crate) fn end(&self) -> Option<Position> {
+    pub(super) fn end(&self) -> Option<Position> {
         self.items.iter().map(|item| item.position).max()
     }
 
-    pub(crate) fn count(&self) -> usize {
+    pub(super) fn count(&self) -> usize {
         self.items.len()
     }
 
-    /// Returns how many writes a primary's records belong to. Those of an atomic batch have one lsn,
-    /// and a primary's lsns have no gaps.
+    /// Returns how many writes a primary's records belong to. Those of an atomic batch have one
+    /// lsn, and a primary's lsns have no gaps.
     pub(crate) fn write_count(&self) -> usize {
         let ends = self.items.front().zip(self.items.back());
         let lsn_count = ends.map_or(0, |(first, last)| last.info.lsn.0 - first.info.lsn.0 + 1);
@@ -194,7 +206,7 @@ impl Pending {
         self.items.is_empty()
     }
 
-    pub(crate) fn contains(&self, lsn: Lsn, key: &[u8]) -> bool {
+    pub(super) fn contains(&self, lsn: Lsn, key: &[u8]) -> bool {
         self.place(lsn, key).is_ok()
     }
 

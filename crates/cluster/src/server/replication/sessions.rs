@@ -1,24 +1,21 @@
 //! Connections between servers (R9, R12).
 //!
-//! Each connection is a numbered session, and a new one ends the one before. Messages about slots are handled in order. One that
-//! needs a newer map waits for it, and so do all messages after it. An acknowledgement covers every message before it.
+//! Each connection is a numbered session, and a new one ends the one before. Messages about slots
+//! are handled in order. One that needs a newer map waits for it, and so do all messages after it.
+//! An acknowledgement covers every message before it.
 
+use super::replica::{Replica, SlotEpoch};
+use super::session_state::{Inward, Outward};
 use crate::capabilities::LEGACY_GROUPS;
 use crate::event::{Action, Link};
-use crate::map::listed::Server as ServerInfo;
 use crate::message::{Message, SlotMessage};
 use crate::rules::{commits, old_messages};
-use crate::server::peer::{Inward, Outward, Peer};
-use crate::server::replica::Replica;
+use crate::server::peer::Peer;
 use crate::server::server_machine::{Context, Server};
-use crate::types::{Epoch, Incarnation, ServerId, Session, SlotId, Time, Version};
+use crate::types::{Epoch, ServerId, Session, SlotId, Time, Version};
 
-/// Returns a server's incarnation and address in the map.
-fn life_of(server: &ServerInfo) -> (Incarnation, String) {
-    (server.incarnation, server.address.clone())
-}
-
-/// Returns whether this server knows the epochs that a message names. If not, the message waits for the map.
+/// Returns whether this server knows the epochs that a message names. If not, the message waits for
+/// the map.
 fn is_known(replicas: &[Replica], message: &Message) -> bool {
     let is_known = |slot: SlotId, epoch: Epoch| {
         let replica = replicas.get(usize::from(slot.index()));
@@ -39,109 +36,101 @@ fn is_known(replicas: &[Replica], message: &Message) -> bool {
 
 impl Server {
     /// Opens missing sessions.
-    pub(in crate::server) fn connect_peers(&mut self, cx: &mut Context<'_>) {
-        let Some(incarnation) = self.ecs.incarnation else { return };
-        let missing: Vec<ServerId> = self
-            .wanted
-            .iter()
-            .filter(|id| {
-                let peer = self.peers.get(id);
-                peer.is_none_or(|p| p.outward.is_none() && p.connect_at <= cx.now)
-            })
-            .copied()
-            .collect();
-        for id in missing {
-            let Some(to) = self.map.servers().get(&id).map(life_of) else { continue };
-            let session = Session { incarnation, number: self.next_number() };
-            let peer = self.peers.entry(id).or_default();
-            peer.connect_at = cx.now + self.config.retry_every;
-            let address = to.1.clone();
-            peer.outward = Some(Outward::new(session, to));
+    pub(crate) fn connect_peers(&mut self, cx: &mut Context<'_>) {
+        let Some(incarnation) = self.membership.registered_as() else { return };
+        for &id in &self.wanted_peers {
+            let Some(server) = self.map.servers().get(&id) else { continue };
+            let sessions = &mut self.peers.entry(id).or_default().sessions;
+            if sessions.outward.is_some() || cx.now < sessions.connect_at {
+                continue;
+            }
+            let session = Session { incarnation, number: self.serials.draw() };
+            sessions.connect_at = cx.now + self.config.retry_every;
+            sessions.outward = Some(Outward::new(session, server));
+            let address = server.address.clone();
             cx.actions.push(Action::Connect { link: Link::Out(id, session), address });
         }
         self.connect_heartbeats(cx);
     }
 
-    /// Closes the sessions to servers that have restarted or moved, according to the map. Such a connection could otherwise look
-    /// open for a long time.
-    pub(in crate::server) fn leave_old_lives(&mut self, cx: &mut Context<'_>) {
+    /// Closes the sessions to servers that have restarted or moved, according to the map. Such a
+    /// connection could otherwise look open for a long time.
+    pub(crate) fn close_outdated_sessions(&mut self, cx: &mut Context<'_>) {
         let servers = self.map.servers();
-        let is_old = |(id, peer): (&ServerId, &Peer)| {
-            let outward = peer.outward.as_ref()?;
-            let is_same = servers.get(id).is_some_and(|server| outward.to == life_of(server));
+        let old_link = |(id, peer): (&ServerId, &Peer)| {
+            let outward = peer.sessions.outward.as_ref()?;
+            let is_same = servers.get(id).is_some_and(|server| outward.leads_to(server));
             (!is_same).then_some(Link::Out(*id, outward.session))
         };
-        let old: Vec<Link> = self.peers.iter().filter_map(is_old).collect();
+        let old: Vec<Link> = self.peers.iter().filter_map(old_link).collect();
         for link in old {
             self.close(link, cx);
-            if let Link::Out(id, _) = link
-                && let Some(peer) = self.peers.get_mut(&id)
-            {
-                peer.connect_at = cx.now;
+            if let Some(peer) = self.peers.get_mut(&link.peer()) {
+                peer.sessions.connect_at = cx.now;
             }
         }
     }
 
-    pub(in crate::server) fn handle_connected(&mut self, link: Link, cx: &mut Context<'_>) {
+    /// Begins to use a connection that this server has opened.
+    pub(crate) fn handle_connected(&mut self, link: Link, cx: &mut Context<'_>) {
         let Link::Out(id, session) = link else { return };
         let version = self.version();
         if let Some(peer) = self.peers.get_mut(&id) {
-            peer.health.is_refusing = false;
+            peer.health.note_connected();
         }
         if self.note_heartbeats_connected(link) {
             return self.send_beacon(id, cx);
         }
-        match self.peers.get_mut(&id).and_then(|peer| peer.outward.as_mut()) {
+        match self.peers.get_mut(&id).and_then(|peer| peer.sessions.outward.as_mut()) {
             Some(outward) if outward.session == session => outward.is_connected = true,
             _ => return cx.actions.push(Action::Close(link)),
         }
         self.send(id, Message::Hello { session, version }, cx);
         self.send_beacon(id, cx);
-        self.open_followers(id, cx);
+        self.request_reports_from(id, cx);
     }
 
     /// Handles a connection that was refused: probably the peer's process has ended (R27).
-    pub(in crate::server) fn handle_refused_connection(&mut self, link: Link, now: Time) {
-        if let Some(peer) = self.peers.get_mut(&link.peer()) {
-            let session = peer.outward.as_ref().map(|outward| outward.session);
-            peer.health.is_refusing |= session.is_some_and(|it| link == Link::Out(link.peer(), it));
+    pub(crate) fn handle_refused_connection(&mut self, link: Link, now: Time) {
+        if let Link::Out(id, session) = link
+            && let Some(peer) = self.peers.get_mut(&id)
+            && peer.sessions.outward_session() == Some(session)
+        {
+            peer.health.note_refused();
         }
         self.handle_closed(link, now);
     }
 
-    pub(in crate::server) fn handle_closed(&mut self, link: Link, now: Time) {
+    /// Forgets a connection, and all that was under way on it.
+    pub(crate) fn handle_closed(&mut self, link: Link, now: Time) {
         self.note_heartbeats_closed(link, now);
         match link {
             Link::Out(id, session) => {
                 let Some(peer) = self.peers.get_mut(&id) else { return };
-                if let Some(outward) = peer.outward.take_if(|it| it.session == session) {
+                if let Some(outward) =
+                    peer.sessions.outward.take_if(|outward| outward.session == session)
+                {
                     // A break gives no new time for answers that were owed before it (R16).
-                    peer.health
-                        .broken_at
-                        .get_or_insert(outward.window.oldest_sent_at().unwrap_or(now));
-                    self.has_new_credit = true;
-                    peer.connect_at = now + self.config.retry_every / 4;
+                    peer.health.note_broken(outward.window.oldest_sent_at().unwrap_or(now));
+                    self.requests.wake_waiting();
+                    peer.sessions.connect_at = now + self.config.retry_every / 4;
                     self.reset_followers(id);
                 }
             }
             Link::In(id, session) => {
                 let Some(peer) = self.peers.get_mut(&id) else { return };
-                if peer.inward.as_ref().is_some_and(|i| i.session == session) {
-                    peer.inward = None;
+                if peer.sessions.inward.as_ref().is_some_and(|inward| inward.session == session) {
+                    peer.sessions.inward = None;
                 }
             }
         }
     }
 
-    /// Sends a message on the session that this server opened, if it is open. Returns whether it is.
-    pub(in crate::server) fn send(
-        &mut self,
-        id: ServerId,
-        message: Message,
-        cx: &mut Context<'_>,
-    ) -> bool {
-        let outward = self.peers.get_mut(&id).and_then(|peer| peer.outward.as_mut());
-        let Some(outward) = outward.filter(|it| it.is_connected) else { return false };
+    /// Sends a message on the session that this server opened, if it is open. Returns whether it
+    /// is.
+    pub(crate) fn send(&mut self, id: ServerId, message: Message, cx: &mut Context<'_>) -> bool {
+        let outward = self.peers.get_mut(&id).and_then(|peer| peer.sessions.outward.as_mut());
+        let Some(outward) = outward.filter(|outward| outward.is_connected) else { return false };
         outward.sent += 1;
         if matches!(message, Message::Slot { .. }) {
             outward.slot_sent = outward.sent;
@@ -152,28 +141,26 @@ impl Server {
         true
     }
 
-    pub(in crate::server) fn send_slot(
+    /// Sends a message about a slot to a follower. Returns whether the session is open.
+    pub(super) fn send_slot(
         &mut self,
         id: ServerId,
-        (slot, epoch): (SlotId, Epoch),
+        at: SlotEpoch,
         body: SlotMessage,
         cx: &mut Context<'_>,
     ) -> bool {
-        self.send(id, Message::Slot { slot, epoch, body }, cx)
+        self.send(id, Message::Slot { slot: at.slot, epoch: at.epoch, body }, cx)
     }
 
-    pub(in crate::server) fn handle_message(
-        &mut self,
-        link: Link,
-        message: Message,
-        cx: &mut Context<'_>,
-    ) {
-        if self.ecs.incarnation.is_none() {
+    /// Handles a message from a data connection.
+    pub(crate) fn handle_message(&mut self, link: Link, message: Message, cx: &mut Context<'_>) {
+        if !self.membership.is_registered() {
             // This server is not registered yet. The peer will try again.
             return cx.actions.push(Action::Close(link));
         }
         if message.is_nonsense() {
-            // This is invalid. As a commit point, it would make all later records look as if they were already here.
+            // This is invalid. As a commit point, it would make all later records look as if they
+            // were already here.
             return self.close(link, cx);
         }
         match link {
@@ -182,6 +169,7 @@ impl Server {
         }
     }
 
+    /// Handles a peer's answer on the session that this server opened.
     fn handle_outward_message(
         &mut self,
         id: ServerId,
@@ -189,25 +177,30 @@ impl Server {
         message: Message,
         cx: &mut Context<'_>,
     ) {
-        let outward = self.peers.get(&id).and_then(|peer| peer.outward.as_ref());
+        let outward = self.peers.get(&id).and_then(|peer| peer.sessions.outward.as_ref());
         if !old_messages::is_of_newest(outward.map(|outward| outward.session), session) {
             return;
         }
-        // A peer that is blocked by a missing map asks for it again and again, so a pull is no answer.
+        // A peer that is blocked by a missing map asks for it again and again, so a pull is no
+        // answer.
         let is_answer = !matches!(message, Message::Pull { .. }) || message == LEGACY_GROUPS;
-        if let Some(peer) = self.peers.get_mut(&id).filter(|_| is_answer) {
-            (peer.health.answered_at, peer.health.broken_at) = (cx.now, None);
+        if is_answer && let Some(peer) = self.peers.get_mut(&id) {
+            peer.health.note_answer(cx.now);
         }
         match message {
             Message::Ack { upto } => self.handle_acknowledgement(id, upto, cx),
             Message::Pull { .. } if message == LEGACY_GROUPS => {
-                if let Some(outward) = self.peers.get_mut(&id).and_then(|p| p.outward.as_mut()) {
+                if let Some(outward) =
+                    self.peers.get_mut(&id).and_then(|peer| peer.sessions.outward.as_mut())
+                {
                     outward.has_legacy_groups = true;
                 }
             }
             Message::Pull { version } => self.send_newer_map(id, version, cx),
             Message::Push(delta) => self.take_delta(delta, cx),
-            Message::Slot { slot, epoch, body } => self.handle_answer(id, (slot, epoch), body, cx),
+            Message::Slot { slot, epoch, body } => {
+                self.handle_answer(id, SlotEpoch { slot, epoch }, body, cx)
+            }
             // Only the opener of a connection sends these.
             Message::Hello { .. } | Message::Beacon(_) | Message::Commits(_) => {}
             // These belong on heartbeat connections.
@@ -215,6 +208,7 @@ impl Server {
         }
     }
 
+    /// Handles a message on the session that the peer opened.
     fn handle_inward_message(
         &mut self,
         id: ServerId,
@@ -225,7 +219,7 @@ impl Server {
         if let Message::Hello { version, .. } = message {
             self.begin_inward_session(id, session, version, cx);
         }
-        let inward = self.peers.get_mut(&id).and_then(|peer| peer.inward.as_mut());
+        let inward = self.peers.get_mut(&id).and_then(|peer| peer.sessions.inward.as_mut());
         let is_newest =
             |inward: &&mut Inward| old_messages::is_of_newest(Some(inward.session), session);
         let Some(inward) = inward.filter(is_newest) else {
@@ -236,7 +230,7 @@ impl Server {
         match message {
             Message::Hello { .. } | Message::Terms(_) | Message::Heartbeat(_) => {}
             Message::Beacon(beacon) => {
-                self.handle_beacon((id, session.incarnation), beacon, cx.now, cx);
+                self.handle_beacon(id, session.incarnation, beacon, cx.now, cx);
             }
             Message::Push(delta) => self.take_delta(delta, cx),
             Message::Slot { .. } | Message::Commits(_) => {
@@ -253,8 +247,8 @@ impl Server {
         }
     }
 
-    /// Begins a new session of a peer, and ends every earlier one. A peer that the map does not know yet is ignored, and will
-    /// try again.
+    /// Begins a new session of a peer, and ends every earlier one. A peer that the map does not
+    /// know yet is ignored, and will try again.
     fn begin_inward_session(
         &mut self,
         id: ServerId,
@@ -266,37 +260,38 @@ impl Server {
             return;
         };
         let peer = self.peers.entry(id).or_default();
-        let is_late = peer.inward.as_ref().is_some_and(|inward| inward.session >= session);
+        let is_late = peer.sessions.inward.as_ref().is_some_and(|inward| inward.session >= session);
         if is_late || session.incarnation < newest {
             return;
         }
-        if let Some(old) = peer.inward.replace(Inward::new(session)) {
+        if let Some(old) = peer.sessions.inward.replace(Inward::new(session)) {
             cx.actions.push(Action::Close(Link::In(id, old.session)));
         }
-        peer.version = peer.version.max(version);
-        let link = Link::In(id, session);
-        cx.actions.extend(peer.legacy_greeting().map(|greeting| Action::Send(link, greeting)));
+        if !peer.health.capabilities().has_groups {
+            // It may be of version 0.1.1, which sends atomic batches only after this greeting.
+            cx.actions.push(Action::Send(Link::In(id, session), LEGACY_GROUPS));
+        }
         self.pull_if_behind(id, version, cx);
     }
 
     /// Closes a connection at once.
-    pub(in crate::server) fn close(&mut self, link: Link, cx: &mut Context<'_>) {
+    pub(crate) fn close(&mut self, link: Link, cx: &mut Context<'_>) {
         cx.actions.push(Action::Close(link));
         self.handle_closed(link, cx.now);
     }
 
-    pub(in crate::server) fn close_inward(&mut self, id: ServerId, cx: &mut Context<'_>) {
-        let inward = self.peers.get_mut(&id).and_then(|peer| peer.inward.take());
+    pub(super) fn close_inward(&mut self, id: ServerId, cx: &mut Context<'_>) {
+        let inward = self.peers.get_mut(&id).and_then(|peer| peer.sessions.inward.take());
         if let Some(inward) = inward {
             cx.actions.push(Action::Close(Link::In(id, inward.session)));
         }
     }
 
     /// Handles the waiting messages of a peer, up to the first one that needs a newer map.
-    pub(in crate::server) fn unblock(&mut self, id: ServerId, cx: &mut Context<'_>) {
+    pub(crate) fn unblock(&mut self, id: ServerId, cx: &mut Context<'_>) {
         loop {
             let replicas = &self.replicas;
-            let inward = self.peers.get_mut(&id).and_then(|peer| peer.inward.as_mut());
+            let inward = self.peers.get_mut(&id).and_then(|peer| peer.sessions.inward.as_mut());
             let Some(inward) = inward else { return };
             let Some((position, message)) = inward.unblock(|message| is_known(replicas, message))
             else {
@@ -319,24 +314,20 @@ impl Server {
     ) {
         match message {
             Message::Slot { slot, epoch, body } => {
-                self.take_slot_message(id, (slot, epoch), body, cx);
+                self.take_slot_message(id, SlotEpoch { slot, epoch }, body, cx);
                 self.resume(slot, cx);
             }
             Message::Commits(points) => return self.take_commit_points(id, &points, cx),
             _ => unreachable!("other messages wait for nothing"),
         }
-        let inward = self.peers.get_mut(&id).and_then(|peer| peer.inward.as_mut());
+        let inward = self.peers.get_mut(&id).and_then(|peer| peer.sessions.inward.as_mut());
         if let Some(inward) = inward {
             inward.owe(position, cx.storage.appended());
         }
     }
 
-    pub(in crate::server) fn pull_if_behind(
-        &mut self,
-        id: ServerId,
-        version: Version,
-        cx: &mut Context<'_>,
-    ) {
+    /// Asks a peer for its map, if `version` is newer than this server's.
+    pub(crate) fn pull_if_behind(&mut self, id: ServerId, version: Version, cx: &mut Context<'_>) {
         if version > self.version() {
             self.pull(id, cx);
         }
@@ -347,11 +338,11 @@ impl Server {
         let version = self.version();
         let Some(peer) = self.peers.get_mut(&id) else { return };
         let wait = self.config.beacon_every / 5;
-        if peer.pulled_at.is_some_and(|at| cx.now.since(at) < wait) {
+        if peer.sessions.pulled_at.is_some_and(|at| cx.now.since(at) < wait) {
             return;
         }
-        let Some(inward) = &peer.inward else { return };
-        peer.pulled_at = Some(cx.now);
+        let Some(inward) = &peer.sessions.inward else { return };
+        peer.sessions.pulled_at = Some(cx.now);
         cx.actions.push(Action::Send(Link::In(id, inward.session), Message::Pull { version }));
     }
 
@@ -362,11 +353,14 @@ impl Server {
         }
     }
 
-    pub(in crate::server) fn send_acks(&mut self, cx: &mut Context<'_>) {
-        let durable = commits::acknowledged_upto(self.durable, cx.storage);
+    /// Acknowledges the messages whose records have become durable.
+    pub(crate) fn send_acks(&mut self, cx: &mut Context<'_>) {
+        let durable = commits::acknowledged_upto(self.disk.durable(), cx.storage);
         for (id, peer) in &mut self.peers {
-            let Some(inward) = &mut peer.inward else { continue };
-            if let Some(upto) = inward.due(durable).filter(|_| !self.has_failed) {
+            let Some(inward) = &mut peer.sessions.inward else { continue };
+            if let Some(upto) = inward.due(durable)
+                && !self.disk.has_failed()
+            {
                 let link = Link::In(*id, inward.session);
                 cx.actions.push(Action::Send(link, Message::Ack { upto }));
             }

@@ -1,21 +1,23 @@
 //! Copies the committed records of a slot to a learner, in pages and at a limited rate.
 //!
-//! Each transfer has one page under way at a time. The next page is read when the learner has stored the one before, so a slow
-//! learner is never flooded. All transfers of a server share the rate `move_rate`, and at most `transfer_count_max` run at a time.
-//! Together they have little more under way than what is sent in 1/[`ON_WAY_PART`] of a second, because clients' writes go to the
+//! Each transfer has one page under way at a time. The next page is read when the learner has
+//! stored the one before, so a slow learner is never flooded. All transfers of a server share the
+//! rate `move_rate`, and at most `transfer_count_max` run at a time. Together they have little more
+//! under way than what is sent in 1/[`ON_WAY_PART`] of a second, because clients' writes go to the
 //! learner on the same connections.
 
+use super::follower_progress::{Follower, Stage, Transfer};
+use super::session_state::Meaning;
+use super::window::Credit;
 use crate::event::{Action, PageTicket};
 use crate::message::SlotMessage;
 use crate::rules::complete_copies;
-use crate::server::peer::Meaning;
-use crate::server::replication::follower_progress::{Follower, Stage, Transfer};
-use crate::server::replication::window::Credit;
 use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Page;
 use crate::types::{Record, ServerId, SlotId};
 
-/// All transfers together may have under way what `move_rate` sends in this part of a second, and at least two chunks.
+/// All transfers together may have under way what `move_rate` sends in this part of a second, and
+/// at least two chunks.
 const ON_WAY_PART: u64 = 50;
 
 impl Server {
@@ -27,23 +29,19 @@ impl Server {
         }
     }
 
-    pub(in crate::server) fn follower_mut(
-        &mut self,
-        slot: SlotId,
-        id: ServerId,
-    ) -> Option<&mut Follower> {
+    pub(super) fn follower_mut(&mut self, slot: SlotId, id: ServerId) -> Option<&mut Follower> {
         self.primary_mut(slot)?.followers.get_mut(&id)
     }
 
     /// Requests the next pages, as far as the rate allows.
-    pub(in crate::server) fn request_pages(&mut self, cx: &mut Context<'_>) {
-        self.throttle.fill(cx.now, self.config.move_rate);
-        let mut queue = std::mem::take(&mut self.throttle.queue);
+    pub(crate) fn request_pages(&mut self, cx: &mut Context<'_>) {
+        self.replication.throttle.fill(cx.now, self.config.move_rate);
+        let mut queue = std::mem::take(&mut self.replication.throttle.queue);
         queue
             .retain(|(slot, id)| matches!(self.transfer_of(*slot, *id), Some(Transfer::At { .. })));
         let chunk_len = u64::try_from(self.config.chunk_len).unwrap_or(u64::MAX);
         let on_way_max = (self.config.move_rate / ON_WAY_PART).max(2 * chunk_len);
-        let expected_len = chunk_len.max(self.throttle.page_len);
+        let expected_len = chunk_len.max(self.replication.throttle.page_len);
         let page_len = |slot: SlotId| cx.storage.slot_len(slot).min(expected_len);
         let is_on_way = |(slot, id): &&(SlotId, ServerId)| {
             matches!(self.transfer_of(*slot, *id), Some(Transfer::At { is_reading: true, .. }))
@@ -56,7 +54,7 @@ impl Server {
             else {
                 continue;
             };
-            if self.throttle.budget <= 0 || on_way_len >= on_way_max {
+            if self.replication.throttle.budget <= 0 || on_way_len >= on_way_max {
                 break;
             }
             if !self.has_credit_for_pages(*id) {
@@ -69,20 +67,18 @@ impl Server {
             let ticket = PageTicket { slot: *slot, peer: *id, transfer: number, above, len_max };
             cx.actions.push(Action::ReadPage(ticket));
         }
-        self.throttle.queue = queue;
+        self.replication.throttle.queue = queue;
     }
 
     fn has_credit_for_pages(&self, id: ServerId) -> bool {
-        self.peers.get(&id).is_none_or(|peer| peer.credit(&self.config) == Credit::Any)
+        self.peers.get(&id).is_none_or(|peer| peer.sessions.credit(&self.config) == Credit::Any)
     }
 
-    pub(in crate::server) fn handle_page(
-        &mut self,
-        ticket: PageTicket,
-        page: Page,
-        cx: &mut Context<'_>,
-    ) {
-        let (slot, id) = (ticket.slot, ticket.peer);
+    /// Sends a learner the page that the host has read, unless its transfer has ended or begun
+    /// anew.
+    pub(crate) fn handle_page(&mut self, ticket: PageTicket, page: Page, cx: &mut Context<'_>) {
+        let slot = ticket.slot;
+        let id = ticket.peer;
         let Some(Transfer::At { number, above, .. }) = self.transfer_of(slot, id) else { return };
         if number != ticket.transfer || above != ticket.above {
             return;
@@ -91,21 +87,23 @@ impl Server {
         let has_rest = self.follower_mut(slot, id).is_some_and(|it| above >= it.sent_above);
         let page = if has_rest { Page::default() } else { page };
         if complete_copies::must_stop_at(page.has_unreadable) {
-            // The transfer stops, because a learner would not notice that it lacks this record (R4). Another transfer takes its
-            // turn.
-            self.throttle.queue.retain(|transfer| *transfer != (slot, id));
+            // The transfer stops, because a learner would not notice that it lacks this record
+            // (R4). Another transfer takes its turn.
+            self.replication.throttle.queue.retain(|transfer| *transfer != (slot, id));
             return self.note_damage(slot);
         }
         let Some(replica) = self.replica(slot) else { return };
-        let (at, commit) = ((slot, replica.epoch), replica.commit);
+        let at = replica.slot_epoch();
+        let commit = replica.commit;
         let len: usize = page.records.iter().map(Record::byte_len).sum();
-        self.throttle.page_len = len as u64;
+        self.replication.throttle.page_len = len as u64;
         if len > self.config.window_len_min && !self.has_credit_for_pages(id) {
-            // Many pages were requested before their length was known. This one is read again later (R26).
+            // Many pages were requested before their length was known. This one is read again later
+            // (R26).
             let transfer = Transfer::At { number, above, is_reading: false };
             return self.set_stage(slot, id, Stage::Live { transfer });
         }
-        self.throttle.budget -= i64::try_from(len).unwrap_or(i64::MAX);
+        self.replication.throttle.budget -= i64::try_from(len).unwrap_or(i64::MAX);
         // Records that were committed since the transfer began have been sent as new records.
         let upto = page.next.unwrap_or(commit).min(commit);
         let meaning = match page.next {
@@ -125,7 +123,7 @@ impl Server {
     }
 
     /// Continues a transfer when the learner has stored a chunk.
-    pub(in crate::server) fn continue_transfer(
+    pub(super) fn continue_transfer(
         &mut self,
         id: ServerId,
         slot: SlotId,
@@ -149,9 +147,10 @@ impl Server {
         self.request_pages(cx);
     }
 
-    /// Tells a learner that its copy is complete: all records are there, and its leftovers are overwritten (R20).
-    pub(in crate::server) fn complete_learner(&mut self, slot: SlotId, cx: &mut Context<'_>) {
-        if !self.is_moving {
+    /// Tells a learner that its copy is complete: all records are there, and its leftovers are
+    /// overwritten (R20).
+    pub(crate) fn complete_learner(&mut self, slot: SlotId, cx: &mut Context<'_>) {
+        if !self.membership.is_moving() {
             return;
         }
         let Some(replica) = self.replica(slot) else { return };
@@ -165,7 +164,8 @@ impl Server {
                 && follower.is_live()
                 && complete_copies::is_complete(
                     follower.is_copied(),
-                    (follower.acked, commit),
+                    follower.acked,
+                    commit,
                     has_replacements,
                 )
         };

@@ -7,9 +7,10 @@
 //! So the queue at the peer holds about [`QUEUE_FOR`] of work, whether the network, the disk or the
 //! processor is the limit. A round trip ends with an acknowledgement, so it includes a sync.
 //!
-//! Throughput is measured as in BBR: what was acknowledged between the last acknowledgement before a
-//! message was sent and its own. Only a message that was sent with nothing before it can show that
-//! the round trip has grown. Otherwise a queue would lengthen the round trip, and that the queue.
+//! Throughput is measured as in BBR: what was acknowledged between the last acknowledgement before
+//! a message was sent and its own. Only a message that was sent with nothing before it can show
+//! that the round trip has grown. Otherwise a queue would lengthen the round trip, and that the
+//! queue.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -43,7 +44,7 @@ pub(crate) enum Credit {
 
 /// The unacknowledged messages of one session.
 #[derive(Debug, Default)]
-pub(crate) struct Window {
+pub(super) struct Window {
     flights: VecDeque<Flight>,
     /// Bytes of all flights, and of their small messages.
     len: usize,
@@ -79,7 +80,7 @@ pub(crate) fn is_small(len: usize, len_min: usize) -> bool {
 
 impl Window {
     /// Charges a message of `len` bytes.
-    pub(crate) fn charge(&mut self, now: Time, position: u64, len: usize, len_min: usize) {
+    pub(super) fn charge(&mut self, now: Time, position: u64, len: usize, len_min: usize) {
         let small_len = if is_small(len, len_min) { len } else { 0 };
         if self.len == 0 {
             self.delivered_at = now;
@@ -105,7 +106,7 @@ impl Window {
     }
 
     /// Returns the credit of the messages up to a position, and adjusts the window.
-    pub(crate) fn acknowledge(&mut self, now: Time, upto: u64) {
+    pub(super) fn acknowledge(&mut self, now: Time, upto: u64) {
         let mut last = None;
         while self.flights.front().is_some_and(|first| first.position <= upto)
             && let Some(flight) = self.flights.pop_front()
@@ -116,7 +117,9 @@ impl Window {
             if flight.was_first {
                 // One slow round trip alone is a hiccup.
                 let took = now.since(flight.sent_at);
-                self.round_trip = Some(took.min(self.unqueued_trip.replace(took).unwrap_or(took)));
+                let took_before = self.unqueued_trip.unwrap_or(took);
+                self.unqueued_trip = Some(took);
+                self.round_trip = Some(took.min(took_before));
             }
             last = Some(flight);
         }
@@ -135,7 +138,8 @@ impl Window {
         self.round_trip = Some(round_trip);
         let delivered_len = self.delivered_len.wrapping_sub(flight.delivered_before_len) as u128;
         let allowed = flow_control::counted_round_trip(round_trip) + QUEUE_FOR;
-        // Its own round trip is too short a time if it was sent just before a large message arrived.
+        // Its own round trip is too short a time if it was sent just before a large message
+        // arrived.
         let span = now.since(flight.delivered_before_at);
         let len = delivered_len * allowed.as_nanos() / span.as_nanos().max(1);
         let kept_len = self.measured_len - self.measured_len / SHRINK_PART;
@@ -143,7 +147,7 @@ impl Window {
     }
 
     /// Returns which writes may begin now. One that may begin can be of any length.
-    pub(crate) fn credit(&self, len_min: usize) -> Credit {
+    pub(super) fn credit(&self, len_min: usize) -> Credit {
         let window_len = self.measured_len.clamp(len_min, len_min.saturating_mul(GROWTH_MAX));
         if self.len < window_len {
             Credit::Any
@@ -155,7 +159,7 @@ impl Window {
     }
 
     /// Returns when the oldest unacknowledged message was sent.
-    pub(crate) fn oldest_sent_at(&self) -> Option<Time> {
+    pub(super) fn oldest_sent_at(&self) -> Option<Time> {
         self.flights.front().map(|flight| flight.sent_at)
     }
 }
@@ -166,7 +170,8 @@ mod tests {
 
     #[test]
     fn a_small_message_just_behind_a_large_one_does_not_widen_the_window_r26() {
-        let (mut window, len_min) = (Window::default(), 64 << 10);
+        let mut window = Window::default();
+        let len_min = 64 << 10;
         let at = |ms: u64| Time(ms * 1_000_000);
         window.charge(at(0), 1, len_min, len_min);
         window.charge(at(995), 2, 10, len_min);

@@ -7,109 +7,140 @@
 //!             wait, in order of arrival ────┴─ after WAIT_MAX: refuse. Nothing was done
 //! ```
 //!
-//! A write is charged its real length when it is sent (`window`). Small writes have credit of their
-//! own and pass large ones, except those of the same key or client.
+//! A write is charged its real length when it is sent (`replication/window.rs`). Small writes have
+//! credit of their own and pass large ones, except those of the same key or client.
 //!
-//! Scripts and transactions also wait here for their turn: a step runs one of them at most, and only a
-//! step that the host makes for clients. And operations wait here for keys that are locked (`locks`).
+//! Scripts and transactions also wait here for their turn: a step runs one of them at most, and
+//! only a step that the host makes for clients. And operations wait here for keys that are locked
+//! (`txn/lock_waits.rs`).
 
 use std::time::Duration;
 
-use crate::event::{Action, Ask, Refusal, Reply};
+use super::credit_queue::Waiting;
+use super::operation::Operation;
+use super::state::Blocked;
+use crate::event::{Action, Ask, Refusal};
 use crate::rules::flow_control;
-use crate::server::replication::follower_progress::{Follower, Stage};
-use crate::server::replication::window::{Credit, is_small};
-use crate::server::requests::credit_queue::Waiting;
+use crate::server::replication::{Credit, Follower, is_small};
 use crate::server::server_machine::{Context, Server};
+use crate::server::txn::KeyState;
 use crate::storage::Storage;
 use crate::types::{ServerId, SlotId};
 
 /// How long a write may wait. It is longer than a stalled follower remains a member.
-pub(in crate::server) const WAIT_MAX: Duration = Duration::from_secs(5);
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The most writes that a step checks and leaves waiting.
 const PASSED_COUNT_MAX: usize = 256;
 
+/// Where an operation joins the queue, if it must wait.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum QueueAt {
+    /// It was admitted before, so those that wait now came after it.
+    Front,
+    Back,
+}
+
 impl Server {
-    /// Begins an operation, or lets a write wait for credit. It waits before all others if it `has_waited` here once.
-    pub(in crate::server) fn admit(
-        &mut self,
-        write: Waiting,
-        has_waited: bool,
-        cx: &mut Context<'_>,
-    ) {
-        let index = if has_waited || write.is_step() { 0 } else { self.credit_queue.count() };
-        let may_begin = !write.is_write() || self.may_begin(&write, index, cx);
-        if may_begin && self.take_turn(write.is_script, cx) {
-            self.begin(write, index, cx);
-        } else if let Err(op) = self.credit_queue.insert(index, write) {
-            Self::reply(op, Reply::Refused(Refusal::Busy), cx);
+    /// Begins an operation, or lets it wait for credit or for a turn.
+    pub(super) fn admit(&mut self, waiting: Waiting, end: QueueAt, cx: &mut Context<'_>) {
+        let goes_first = end == QueueAt::Front || waiting.is_step();
+        let index = if goes_first { 0 } else { self.requests.credit_queue.count() };
+        if self.may_begin(&waiting, index, cx) && (!waiting.is_script || self.take_turn(cx)) {
+            self.begin_admitted(waiting, index, cx);
+        } else {
+            self.enqueue(waiting, index, cx);
         }
+    }
+
+    /// Lets an operation wait at `index`, or refuses it if the queue is full. Returns whether it
+    /// waits.
+    fn enqueue(&mut self, waiting: Waiting, index: usize, cx: &mut Context<'_>) -> bool {
+        if let Err(op) = self.requests.credit_queue.insert(index, waiting) {
+            cx.refuse(op, Refusal::Busy);
+            return false;
+        }
+        true
     }
 
     /// Begins an operation. If it meets a locked key, it waits at `index`. Returns whether it does.
-    fn begin(&mut self, write: Waiting, index: usize, cx: &mut Context<'_>) -> bool {
-        let Waiting { slot, asked, since, sender, is_script, awaited } = write;
-        let role_number = awaited.and_then(|awaited| awaited.upto).map(|(number, _)| number);
-        let has_seen_votes = role_number == self.replica(slot).map(|replica| replica.role_number);
+    fn begin_admitted(&mut self, waiting: Waiting, index: usize, cx: &mut Context<'_>) -> bool {
+        let Waiting { slot, asked, since, sender, is_script, awaited } = waiting;
         // Only the direct path can change keys of several slots.
-        self.is_admitted = self.config.is_standalone;
-        match self.is_admitted.then(|| self.execute_alone(slot, &asked, cx)).flatten() {
-            Some(reply) => Self::reply(asked.op, reply, cx),
-            None if !has_seen_votes
-                && asked.ask == Ask::Get
-                && self.holds_get(slot, asked.op, &asked.key) => {}
-            None => self.start_operation(slot, asked, cx),
+        self.requests.is_admitted = self.config.is_standalone;
+        if self.config.is_standalone
+            && let Some(reply) = self.execute_alone(slot, &asked, cx)
+        {
+            cx.reply(asked.op, reply);
+        } else if asked.ask == Ask::Get
+            && let Some(vote) = self.vote_before_get(slot, &asked.key, awaited.as_ref())
+        {
+            self.requests.block(asked, vote);
+        } else {
+            self.start_operation(slot, asked, cx);
         }
-        self.is_admitted = false;
-        let Some((asked, awaited)) = self.blocked.take() else { return false };
-        if self.is_hopeless(&awaited, cx.now) {
-            self.divert(&asked, cx.now);
-            Self::reply(asked.op, Reply::Refused(Refusal::Locked), cx);
+        self.requests.is_admitted = false;
+
+        let Some(Blocked { asked, awaited }) = self.requests.blocked.take() else { return false };
+        if self.stays_locked(&awaited, cx.now) {
+            self.refuse_locked(&asked, cx);
             return false;
         }
-        let write = Waiting { slot, asked, since, sender, is_script, awaited: Some(awaited) };
-        let inserted = self.credit_queue.insert(index, write);
-        inserted.map_err(|op| Self::reply(op, Reply::Refused(Refusal::Busy), cx)).is_ok()
+        let waiting = Waiting { slot, asked, since, sender, is_script, awaited: Some(awaited) };
+        self.enqueue(waiting, index, cx)
+    }
+
+    /// Refuses an operation whose key stays locked. Its router will try it again.
+    fn refuse_locked(&mut self, asked: &Operation, cx: &mut Context<'_>) {
+        self.divert(asked, cx.now);
+        cx.refuse(asked.op, Refusal::Locked);
     }
 
     /// Begins the waiting writes that have credit now, and refuses those that have waited too long.
-    pub(in crate::server) fn admit_waiting(&mut self, cx: &mut Context<'_>) {
-        if self.credit_queue.count() == 0 {
+    pub(crate) fn admit_waiting(&mut self, cx: &mut Context<'_>) {
+        if self.requests.credit_queue.count() == 0 {
             return;
         }
         // Otherwise writes would take all credit, and no copy would ever be finished.
         self.request_pages(cx);
         let mut index = 0;
-        while let Some(write) = self.credit_queue.get(index).filter(|_| index < PASSED_COUNT_MAX) {
+        while index < PASSED_COUNT_MAX
+            && let Some(waiting) = self.requests.credit_queue.get(index)
+        {
+            let is_script = waiting.is_script;
+            let is_late = cx.now.since(waiting.since) >= WAIT_MAX;
             // An earlier write of the slot may be waiting for leases.
-            let is_next = !self.deferred.unleased.contains(&write.slot);
-            let (is_script, is_late) = (write.is_script, cx.now.since(write.since) >= WAIT_MAX);
-            let awaits_turn = is_script && self.wants_turn && !self.has_turn;
-            let may_begin =
-                is_next && !awaits_turn && (!write.is_write() || self.may_begin(write, index, cx));
-            let is_free = write.awaited.clone().map_or(Ok(true), |it| self.is_free(&it, cx.now));
-            let may_begin = may_begin && is_free == Ok(true) && self.take_turn(is_script, cx);
-            if !may_begin && !is_late && is_free.is_ok() {
+            let is_next = !self.requests.deferred_writes.unleased.contains(&waiting.slot);
+            let awaits_turn = is_script && self.requests.wants_turn && !self.requests.has_turn;
+            let is_ready = is_next && !awaits_turn && self.may_begin(waiting, index, cx);
+            let key = match waiting.awaited.clone() {
+                Some(awaited) => self.check_awaited(&awaited, cx.now),
+                None => KeyState::Free,
+            };
+            let begins = is_ready && key == KeyState::Free && (!is_script || self.take_turn(cx));
+            if !begins && !is_late && key != KeyState::StaysLocked {
                 index += 1;
                 continue;
             }
-            let refusal = if is_free == Ok(true) { Refusal::Busy } else { Refusal::Locked };
-            match self.credit_queue.remove(index) {
-                Some(write) if may_begin => index += usize::from(self.begin(write, index, cx)),
-                Some(write) => {
-                    if refusal == Refusal::Locked {
-                        self.divert(&write.asked, cx.now);
-                    }
-                    Self::reply(write.asked.op, Reply::Refused(refusal), cx);
+            let Some(waiting) = self.requests.credit_queue.remove(index) else { return };
+            if begins {
+                let waits_again = self.begin_admitted(waiting, index, cx);
+                if waits_again {
+                    index += 1;
                 }
-                None => return,
+            } else if key == KeyState::Free {
+                cx.refuse(waiting.asked.op, Refusal::Busy);
+            } else {
+                self.refuse_locked(&waiting.asked, cx);
             }
         }
     }
 
     /// Returns whether a write may begin, although `before_count` earlier writes wait.
     fn may_begin(&self, write: &Waiting, before_count: usize, cx: &Context<'_>) -> bool {
+        if !write.is_write() {
+            return true;
+        }
         let has_credit = match self.credit(write.slot) {
             Credit::Any => true,
             Credit::Small if self.is_small_write(write, cx) => true,
@@ -118,69 +149,68 @@ impl Server {
         };
         // A standalone server's writes have no client id, and its scripts may use any slots.
         let is_behind = self.config.is_standalone
-            && self.credit_queue.has_same_sender(write, before_count)
-            || self.credit_queue.precedes(write, before_count);
+            && self.requests.credit_queue.has_same_sender(write, before_count)
+            || self.requests.credit_queue.precedes(write, before_count);
         flow_control::may_begin(has_credit)
             && !flow_control::must_stay_behind(is_behind && !write.is_step())
     }
 
-    /// Returns whether this step has time for a write. If not, it asks the host for another step.
-    fn take_turn(&mut self, is_script: bool, cx: &mut Context<'_>) -> bool {
-        if !is_script || flow_control::may_run_script(std::mem::take(&mut self.has_turn)) {
+    /// Uses this step's turn for a script. If it has none, asks the host for another step and
+    /// returns `false`.
+    fn take_turn(&mut self, cx: &mut Context<'_>) -> bool {
+        if flow_control::may_run_script(self.requests.has_turn) {
+            self.requests.end_turn();
             return true;
         }
-        if !std::mem::replace(&mut self.wants_turn, true) {
+        if !self.requests.wants_turn {
+            self.requests.wants_turn = true;
             cx.actions.push(Action::WantTurn);
         }
         false
     }
 
     /// Returns whether a write will be small. An update may write the key's whole value again.
-    fn is_small_write(&self, Waiting { slot, asked, .. }: &Waiting, cx: &Context<'_>) -> bool {
+    fn is_small_write(&self, write: &Waiting, cx: &Context<'_>) -> bool {
+        let Waiting { slot, asked, .. } = write;
         let is_update = matches!(asked.ask, Ask::Update { .. });
         let stored_len = if is_update { self.stored_len(*slot, &asked.key, cx.storage) } else { 0 };
         is_small(asked.byte_len() + stored_len, self.config.window_len_min)
     }
 
     /// Returns the bytes of a key's newest record, which may be pending.
-    pub(in crate::server) fn stored_len(
-        &self,
-        slot: SlotId,
-        key: &[u8],
-        storage: &dyn Storage,
-    ) -> usize {
-        let pending = self.replica(slot).and_then(|it| it.pending.newest(key));
+    pub(crate) fn stored_len(&self, slot: SlotId, key: &[u8], storage: &dyn Storage) -> usize {
+        let pending = self.replica(slot).and_then(|replica| replica.pending.newest(key));
         pending.map_or_else(|| storage.record_len(slot, key), |it| it.info.record_len)
     }
 
     /// Returns the least credit among the followers of a slot.
     fn credit(&self, slot: SlotId) -> Credit {
-        let followers = self.primary(slot).into_iter().flat_map(|it| it.followers.iter());
+        let followers = self.primary(slot).into_iter().flat_map(|primary| primary.followers.iter());
         let credits = followers.map(|(id, follower)| self.credit_of_follower(*id, follower));
         credits.min().unwrap_or(Credit::Any)
     }
 
     fn credit_of_follower(&self, id: ServerId, follower: &Follower) -> Credit {
         let peer = self.peers.get(&id);
-        let is_well = peer.is_some_and(|peer| peer.health.is_well && !peer.health.is_lagging);
+        let is_well = peer.is_some_and(|peer| peer.health.keeps_up());
         if !flow_control::waits_for(follower.counts(), is_well) {
             return Credit::Any;
         }
-        let credit = peer.map_or(Credit::Any, |peer| peer.credit(&self.config));
+        let credit = peer.map_or(Credit::Any, |peer| peer.sessions.credit(&self.config));
         // One that is not live yet will be sent all pending records in one piece.
-        let is_expected = follower.counts() || !matches!(follower.stage, Stage::Away);
+        let is_expected = follower.counts() || !follower.is_away();
         if is_expected && !follower.is_live() { credit.min(Credit::Small) } else { credit }
     }
 
-    /// Says which connection has sent the operations of the next steps. On a standalone server they then
-    /// pass those of other connections that wait for a lock. Without this, they pass none.
+    /// Says which connection has sent the operations of the next steps. On a standalone server they
+    /// then pass those of other connections that wait for a lock. Without this, they pass none.
     pub fn set_sender(&mut self, sender: u64) {
-        self.credit_queue.sender = Some(sender);
+        self.requests.credit_queue.sender = Some(sender);
     }
 
     /// Returns how many writes wait for credit.
     #[must_use]
     pub fn throttled_count(&self) -> usize {
-        self.credit_queue.count()
+        self.requests.credit_queue.count()
     }
 }

@@ -1,10 +1,11 @@
-//! Writes that wait for credit, and operations that wait for a locked key, in the order of their arrival.
+//! Writes that wait for credit, and operations that wait for a locked key, in the order of their
+//! arrival.
 
 use std::collections::{BTreeMap, VecDeque};
 
+use super::operation::Operation;
 use crate::event::{Ask, OpId};
-use crate::server::requests::wait_queue::Operation;
-use crate::server::txn::locks::Awaited;
+use crate::server::txn::Awaited;
 use crate::types::{SlotId, Time};
 
 /// The most writes that may wait: a full batch from each of 512 clients.
@@ -12,47 +13,44 @@ const COUNT_MAX: usize = 65_536;
 /// The most bytes of their keys and values: twice what the input buffers hold by default.
 const LEN_MAX: usize = 512 << 20;
 
-/// A write that has not begun.
+/// An operation that has not begun, or must begin again.
 #[derive(Debug)]
-pub(in crate::server) struct Waiting {
-    pub(in crate::server) slot: SlotId,
-    pub(in crate::server) asked: Operation,
-    pub(in crate::server) since: Time,
+pub(super) struct Waiting {
+    pub(super) slot: SlotId,
+    pub(super) asked: Operation,
+    pub(super) since: Time,
     /// The connection that has sent it, if that is known.
-    pub(in crate::server) sender: Option<u64>,
+    pub(super) sender: Option<u64>,
     /// Whether it is a script or a transaction, which may use any keys of its slot.
-    pub(in crate::server) is_script: bool,
+    pub(super) is_script: bool,
     /// The locked key that it has met.
-    pub(in crate::server) awaited: Option<Awaited>,
+    pub(super) awaited: Option<Awaited>,
 }
 
 /// The waiting writes.
 #[derive(Debug, Default)]
-pub(in crate::server) struct CreditQueue {
+pub(super) struct CreditQueue {
     writes: VecDeque<Waiting>,
     counts: BTreeMap<SlotId, usize>,
     len: usize,
     /// The connection whose operations arrive now, if the host says.
-    pub(in crate::server) sender: Option<u64>,
+    pub(super) sender: Option<u64>,
 }
 
 impl Waiting {
-    pub(in crate::server) fn new(slot: SlotId, asked: Operation, since: Time) -> Self {
-        let is_script = match &asked.ask {
-            Ask::Update { update, .. } => update.0.is_script(),
-            Ask::Get | Ask::Put { .. } | Ask::Delete { .. } | Ask::Step(_) => false,
-        };
+    pub(super) fn new(slot: SlotId, asked: Operation, since: Time) -> Self {
+        let is_script = asked.is_script();
         Self { slot, asked, since, sender: None, is_script, awaited: None }
     }
 
     /// Returns whether it is a step of a transaction. Steps and other operations pass each other,
     /// because a step may end the lock that the others wait for.
-    pub(in crate::server) fn is_step(&self) -> bool {
+    pub(super) fn is_step(&self) -> bool {
         matches!(self.asked.ask, Ask::Step(_))
     }
 
     /// Returns whether it may append records, and so needs credit.
-    pub(in crate::server) fn is_write(&self) -> bool {
+    pub(super) fn is_write(&self) -> bool {
         match &self.asked.ask {
             Ask::Get => false,
             Ask::Step(step) => step.is_write(),
@@ -62,7 +60,7 @@ impl Waiting {
 
     /// Returns whether the order of two writes matters: for a key, or for a client's request ids.
     fn is_related(&self, other: &Self) -> bool {
-        let client = |write: &Self| write.asked.request().map(|(client, _)| client);
+        let client = |write: &Self| write.asked.request().map(|request| request.client);
         self.slot == other.slot
             && !self.is_step()
             && (self.is_script
@@ -73,22 +71,23 @@ impl Waiting {
 }
 
 impl CreditQueue {
-    pub(in crate::server) fn count(&self) -> usize {
+    pub(super) fn count(&self) -> usize {
         self.writes.len()
     }
 
-    pub(in crate::server) fn get(&self, index: usize) -> Option<&Waiting> {
+    pub(super) fn get(&self, index: usize) -> Option<&Waiting> {
         self.writes.get(index)
     }
 
     /// Returns whether one of the first `count` writes must begin before `write`.
-    pub(in crate::server) fn precedes(&self, write: &Waiting, count: usize) -> bool {
+    pub(super) fn precedes(&self, write: &Waiting, count: usize) -> bool {
         self.counts.contains_key(&write.slot)
             && self.writes.iter().take(count).any(|earlier| earlier.is_related(write))
     }
 
-    /// Returns whether one of the first `count` writes may have come from the connection of `write`.
-    pub(in crate::server) fn has_same_sender(&self, write: &Waiting, count: usize) -> bool {
+    /// Returns whether one of the first `count` writes may have come from the connection of
+    /// `write`.
+    pub(super) fn has_same_sender(&self, write: &Waiting, count: usize) -> bool {
         let may_be_same =
             |earlier: &Waiting| earlier.sender.zip(write.sender).is_none_or(|(a, b)| a == b);
         self.writes.iter().take(count).any(|earlier| !earlier.is_step() && may_be_same(earlier))
@@ -98,7 +97,7 @@ impl CreditQueue {
     ///
     /// # Errors
     /// Its operation, if there is no room.
-    pub(in crate::server) fn insert(&mut self, index: usize, write: Waiting) -> Result<(), OpId> {
+    pub(super) fn insert(&mut self, index: usize, write: Waiting) -> Result<(), OpId> {
         let len = self.len.saturating_add(write.asked.byte_len());
         if self.count() >= COUNT_MAX || len > LEN_MAX {
             return Err(write.asked.op);
@@ -109,12 +108,14 @@ impl CreditQueue {
         Ok(())
     }
 
-    pub(in crate::server) fn remove(&mut self, index: usize) -> Option<Waiting> {
+    pub(super) fn remove(&mut self, index: usize) -> Option<Waiting> {
         let write = self.writes.remove(index)?;
         self.len -= write.asked.byte_len();
         match self.counts.get_mut(&write.slot) {
             Some(count) if *count > 1 => *count -= 1,
-            _ => drop(self.counts.remove(&write.slot)),
+            _ => {
+                self.counts.remove(&write.slot);
+            }
         }
         if self.writes.is_empty() {
             self.writes.shrink_to_fit();
@@ -138,7 +139,9 @@ mod tests {
     fn writes_wait_up_to_their_count_and_their_bytes_and_not_one_past() {
         for (len, count) in [(1, COUNT_MAX), (LEN_MAX / 512, 512)] {
             let (mut queue, value) = (CreditQueue::default(), Bytes::from(vec![0; len]));
-            (0..count).for_each(|_| queue.insert(0, put(&value)).unwrap());
+            for _ in 0..count {
+                queue.insert(0, put(&value)).unwrap();
+            }
             assert_eq!(queue.insert(0, put(&Bytes::from([0]))), Err(OpId(1)));
             assert!(queue.remove(0).is_some());
             assert_eq!(queue.insert(0, put(&value)), Ok(()));

@@ -10,57 +10,59 @@
 //!                   refuse: another member can answer
 //! ```
 //!
-//! When a slot's members change, its leases begin anew, and a server that was paused has none. Beacons bring new leases within
-//! milliseconds. A read that has waited is checked against the leases at the time when it is served, like any other read (R13).
+//! When a slot's members change, its leases begin anew, and a server that was paused has none.
+//! Beacons bring new leases within milliseconds. A read that has waited is checked against the
+//! leases at the time when it is served, like any other read (R13).
 //!
 //! | the slot cannot be read because | does the read wait? |
 //! |---|---|
 //! | it is being handed over, or its new primary reconciles (R23, R18) | yes |
 //! | a peer's lease is missing, and the peer was heard within `--silence-ms` | yes |
 //! | a peer's lease is missing, and the peer has been silent for longer | no: it is probably dead |
-//! | this is a backup, and the key has a record that is not committed yet (R14) | no: the primary can answer at once |
+//! | this is a replica, and the key has a record that is not committed yet (R14) | no: the primary can answer at once |
 //! | this copy is about to be given up | no |
 //!
-//! A waiting read blocks its whole connection. So after a slot's reads have waited in vain for [`DEFER_MAX`], they are refused at
-//! once, until no client has read the slot for that long.
+//! A waiting read blocks its whole connection. So after a slot's reads have waited in vain for
+//! [`DEFER_MAX`], they are refused at once, until no client has read the slot for that long.
 
+use super::credit::QueueAt;
+use super::credit_queue::Waiting;
+use super::operation::Operation;
+use super::wait_queue::DEFER_MAX;
 use crate::event::Reply;
-use crate::server::membership::member_changes::requested_learner;
-use crate::server::replica::{Phase, Primary, RoleState};
-use crate::server::requests::credit_queue::Waiting;
-use crate::server::requests::wait_queue::{DEFER_MAX, Operation};
+use crate::server::replication::{Phase, Primary, RoleState};
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Bytes, ServerId, SlotId, Time};
 
 impl Server {
     /// Returns whether the slot cannot be read now, but soon will be readable, here or elsewhere.
-    pub(in crate::server) fn is_read_soon(&mut self, slot: SlotId, key: &Bytes, now: Time) -> bool {
+    pub(super) fn must_read_wait(&mut self, slot: SlotId, key: &Bytes, now: Time) -> bool {
         if self.may_read(slot, now).is_ok() {
-            self.unserved.remove(slot);
+            self.requests.unserved.remove(slot);
             return false;
         }
-        self.expects_reads(slot, key, now) && self.unserved.note(slot, now) < DEFER_MAX
+        self.expects_reads(slot, key, now) && self.requests.unserved.note(slot, now) < DEFER_MAX
     }
 
     /// Returns whether the slot can probably be read within milliseconds.
     fn expects_reads(&self, slot: SlotId, key: &Bytes, now: Time) -> bool {
         let Some(replica) = self.replica(slot) else { return false };
-        if self.has_failed || self.resigning.contains_key(&slot) {
+        if self.disk.has_failed() || self.membership.is_resigning(slot) {
             return false;
         }
-        match &replica.state {
+        match replica.role() {
             // A server that has just started gets its incarnation within milliseconds.
             RoleState::None => {
-                self.ecs.incarnation.is_none() && self.map.slot(slot).is_member(self.me())
+                !self.membership.is_registered() && self.map.slot(slot).is_member(self.me())
             }
-            RoleState::Primary(primary) => match primary.phase {
+            RoleState::Primary(primary) => match primary.phase() {
                 Phase::HandingOver { since, .. } => now.since(since) < DEFER_MAX,
-                Phase::Reconciling => now.since(replica.listed_at) < DEFER_MAX,
+                Phase::Reconciling => now.since(replica.listed_at()) < DEFER_MAX,
                 Phase::Serving => self.expects_leases(slot, primary, now),
             },
             RoleState::Follower(role) => {
                 let may_have = !role.is_learner && !role.has_stopped;
-                let is_heard = || self.is_heard(role.primary, replica.listed_at, now);
+                let is_heard = || self.is_heard(role.primary, replica.listed_at(), now);
                 may_have && !replica.pending.is_dirty(key) && is_heard()
             }
         }
@@ -68,24 +70,17 @@ impl Server {
 
     /// Returns whether every peer whose lease is missing was heard lately.
     fn expects_leases(&self, slot: SlotId, primary: &Primary, now: Time) -> bool {
-        let joiner = requested_learner(primary);
+        let joiner = primary.moves.joiner();
         let counts = |id: &ServerId, is_learner: bool| !is_learner || joiner == Some(*id);
         let mut counted =
-            primary.followers.iter().filter(|(id, follower)| counts(id, follower.is_learner));
+            primary.followers.iter().filter(|(id, follower)| counts(id, follower.is_learner()));
         counted.all(|(id, follower)| {
-            self.has_lease(slot, *id, now) || self.is_heard(*id, follower.listed_at, now)
+            self.has_lease(slot, *id, now) || self.is_heard(*id, follower.listed_at(), now)
         })
     }
 
-    /// Returns whether a peer was heard or listed lately, not counting this server's own pauses. After a pause every peer counts as
-    /// heard until its messages have been read.
-    fn is_heard(&self, id: ServerId, listed_at: Time, now: Time) -> bool {
-        let is_awake = self.ticked_at.is_some_and(|at| now.since(at) < self.config.beacon_every);
-        !is_awake || self.silence(id, listed_at, now).0 < self.config.silence_max
-    }
-
     /// Begins a read that has waited, like one that has just arrived.
-    pub(in crate::server) fn start_delayed_read(
+    pub(super) fn start_delayed_read(
         &mut self,
         slot: SlotId,
         asked: Operation,
@@ -94,8 +89,8 @@ impl Server {
         if mutant!("a read that waited served without a look at the leases") {
             let record = cx.storage.read(slot, &asked.key);
             let value = record.and_then(|record| Some((record.value?, record.lsn)));
-            return Self::reply(asked.op, Reply::Value(value), cx);
+            return cx.reply(asked.op, Reply::Value(value));
         }
-        self.admit(Waiting::new(slot, asked, cx.now), false, cx);
+        self.admit(Waiting::new(slot, asked, cx.now), QueueAt::Back, cx);
     }
 }

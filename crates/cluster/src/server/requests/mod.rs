@@ -1,11 +1,45 @@
-//! Operations of clients.
+//! Operations of clients, from their arrival until they have a reply or a record.
+//!
+//! ```text
+//! unreplicated ─▶ defer ─▶ credit ─▶ operation ─▶ reads, writes, execute, or a step in txn/
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `unreplicated` | the short path for slots that no other server holds |
+//! | `defer`, `lease_waits`, `wait_queue` | waits until the slot is served again |
+//! | `credit`, `credit_queue` | waits for credit, for a turn or for a locked key |
+//! | `operation` | begins an operation |
+//! | `reads` | gets, and the permits of other threads |
+//! | `writes` | puts and deletes |
+//! | `execute`, `update_run` | updates: commands, transactions and scripts |
+//! | `repeats`, `packed_reply` | answers a repeated request with its first result |
+//! | `overtaking` | keeps writes behind one that was refused |
+//! | `state` | the queues, and how other folders wake them |
+//!
+//! **Owns** `Requests`: the operations that wait, and the turn for scripts. Only this folder gives
+//! permits.
+//!
+//! **May call** `replication/` to append records; `liveness/` for leases; `txn/` for locks and
+//! steps; `membership/` for damage and whether a slot may be served.
 
-pub(crate) mod credit;
-pub(crate) mod credit_queue;
-pub(crate) mod defer;
-pub(crate) mod execute;
-pub(crate) mod lease_waits;
-pub(crate) mod packed_reply;
-pub(crate) mod unreplicated;
-pub(crate) mod wait_queue;
-pub(crate) mod writes;
+mod credit;
+mod credit_queue;
+mod defer;
+mod execute;
+mod lease_waits;
+mod operation;
+mod overtaking;
+mod packed_reply;
+mod reads;
+mod repeats;
+mod state;
+mod unreplicated;
+mod update_run;
+mod wait_queue;
+mod writes;
+
+pub(super) use credit::WAIT_MAX;
+pub(super) use operation::{Begun, Operation};
+pub(super) use state::Requests;
+pub use wait_queue::Waits;

@@ -5,10 +5,11 @@
 //! outcome   | 1 | the reply's lower 7 bits |
 //! ```
 //!
-//! A slot keeps only a client's last entry. So this is for the last write of a round to its slot, whose
-//! number is the round times 128, plus 127.
+//! A slot keeps only a client's last entry. So this is for the last write of a round to its slot,
+//! whose number is the round times 128, plus 127.
 
 use crate::event::Outcome;
+use crate::request_id::RequestId;
 use crate::txn::ledger::REPLY_COUNT;
 use crate::types::Request;
 
@@ -16,27 +17,41 @@ const ROUND_BITS: u32 = 36;
 const LOW_BITS: u32 = 7;
 const IS_PACKED: u8 = 1 << LOW_BITS;
 
+/// The two parts of a request entry.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Unpacked {
+    /// The entry as it would be without a reply.
+    pub(super) entry: Request,
+    /// The reply, if it has one.
+    pub(super) code: Option<i64>,
+}
+
 /// Returns the entry of a request with this reply, if both fit.
-pub(crate) fn pack((client, number): (u64, u64), code: i64) -> Option<Request> {
-    let (round, high) = (number / REPLY_COUNT, (code >> LOW_BITS) << ROUND_BITS);
+pub(super) fn pack(request: RequestId, code: i64) -> Option<Request> {
+    let round = request.number / REPLY_COUNT;
+    let is_last_of_round = request.number % REPLY_COUNT == REPLY_COUNT - 1;
+    let high = (code >> LOW_BITS) << ROUND_BITS;
     let fits = round >> ROUND_BITS == 0 && high >> ROUND_BITS == code >> LOW_BITS;
-    let (packed, outcome) = (high.cast_unsigned() | round, code.to_le_bytes()[0] | IS_PACKED);
-    (fits && number % REPLY_COUNT == REPLY_COUNT - 1).then_some(Request {
-        client,
-        number: packed,
-        outcome,
+    if !is_last_of_round || !fits {
+        return None;
+    }
+    Some(Request {
+        client: request.client,
+        number: high.cast_unsigned() | round,
+        outcome: code.to_le_bytes()[0] | IS_PACKED,
     })
 }
 
-/// Returns an entry as it would be without its reply, and the reply if it has one.
-pub(crate) fn unpack(entry: Request) -> (Request, Option<i64>) {
+/// Separates an entry from its reply.
+pub(super) fn unpack(entry: Request) -> Unpacked {
     if entry.outcome < IS_PACKED {
-        return (entry, None);
+        return Unpacked { entry, code: None };
     }
     let number = entry.number % (1 << ROUND_BITS) * REPLY_COUNT + (REPLY_COUNT - 1);
     let high = entry.number.cast_signed() >> ROUND_BITS;
     let code = (high << LOW_BITS) | i64::from(entry.outcome - IS_PACKED);
-    (Outcome::Replaced.request((entry.client, number)), Some(code))
+    let request = RequestId { client: entry.client, number };
+    Unpacked { entry: request.entry(Outcome::Replaced), code: Some(code) }
 }
 
 #[cfg(test)]
@@ -45,18 +60,22 @@ mod tests {
 
     #[test]
     fn a_reply_of_35_bits_fits_into_the_entry_of_a_rounds_last_write_r47() {
-        let (last, limit) = ((1 << 43) - 1, 1 << 34);
+        let last = (1 << 43) - 1;
+        let limit = 1 << 34;
         for number in [127, last] {
             for code in [0, 1, -1, 127, 128, -129, limit - 1, -limit] {
                 let plain = Outcome::Replaced.request((7, number));
-                assert_eq!(unpack(pack((7, number), code).unwrap()), (plain, Some(code)));
-                assert_eq!(unpack(plain), (plain, None));
+                assert_eq!(
+                    unpack(pack(RequestId { client: 7, number }, code).unwrap()),
+                    Unpacked { entry: plain, code: Some(code) }
+                );
+                assert_eq!(unpack(plain), Unpacked { entry: plain, code: None });
             }
         }
         for (number, code) in
             [(127, limit), (127, -limit - 1), (127, i64::MIN), (126, 1), (last + 128, 1)]
         {
-            assert_eq!(pack((7, number), code), None);
+            assert_eq!(pack(RequestId { client: 7, number }, code), None);
         }
     }
 }

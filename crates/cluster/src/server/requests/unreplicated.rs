@@ -1,38 +1,25 @@
-//! Writes to slots that no other server holds. Such a record is committed as soon as it is written, so nothing is pending.
+//! Writes to slots that no other server holds. Such a record is committed as soon as it is written,
+//! so nothing is pending.
 //!
-//! This applies only if written data counts as durable ([`Config::is_durable_when_written`](crate::Config)). Special cases, such as
-//! a full disk, a repeated request or a slot that changes hands, are handled like all other writes.
+//! This applies only if written data counts as durable
+//! ([`Config::is_durable_when_written`](crate::Config)). Special cases, such as a full disk, a
+//! repeated request or a slot that changes hands, are handled like all other writes.
 
-use std::hint::black_box;
-
+use super::operation::Operation;
+use super::packed_reply;
 use crate::event::{Ask, Outcome, Reply};
-use crate::rules::commits;
-use crate::server::replica::{Phase, Replica};
-use crate::server::requests::packed_reply;
-use crate::server::requests::wait_queue::Operation;
+use crate::request_id::RequestId;
+use crate::server::replication::Replica;
 use crate::server::server_machine::{Context, Server};
+use crate::server::txn::Intent;
 use crate::storage::Storage;
 use crate::storage_types::Refused;
-use crate::types::{Lsn, SlotId, Time};
-use crate::write::Write;
+use crate::types::{SlotId, Time};
+use crate::write::{Effect, Write};
 
 impl Server {
-    /// Makes the processor fetch the state of slots that are written next. It waits for all of them at once here, and would wait for
-    /// one after the other later.
-    pub fn prefetch(&self, slots: impl Iterator<Item = SlotId> + Clone) {
-        let replicas = slots.filter_map(|slot| self.replica(slot));
-        for replica in replicas.clone() {
-            black_box((replica.primary().is_some(), replica.pending.count(), replica.epoch));
-        }
-        // These reads depend on the first ones, and would hold them up.
-        for replica in replicas {
-            let next = replica.primary().map(|primary| primary.next);
-            black_box((replica.is_alone(), replica.commit, replica.slot, next));
-        }
-    }
-
     /// Executes a write or an update if this also commits it.
-    pub(in crate::server) fn execute_alone(
+    pub(super) fn execute_alone(
         &mut self,
         slot: SlotId,
         asked: &Operation,
@@ -42,12 +29,13 @@ impl Server {
             Ask::Update { update, request } => {
                 self.update_alone(slot, &asked.key, &*update.0, *request, cx.storage)
             }
-            _ => asked.write().and_then(|write| self.write_alone(slot, &write, cx.storage)),
+            _ => self.write_alone(slot, &asked.write()?, cx.storage),
         }
     }
 
-    /// Carries out a write if this also commits it. The host sends the returned reply after writing what [`Storage::commit`]
-    /// accepted. `None`: nothing was done, and the host must send the write as an event.
+    /// Executes a write if this also commits it. The host sends the returned reply after writing
+    /// what [`Storage::commit`] accepted. `None`: nothing was done, and the host must send the
+    /// write as an event.
     pub fn write_alone(
         &mut self,
         slot: SlotId,
@@ -55,30 +43,38 @@ impl Server {
         storage: &mut dyn Storage,
     ) -> Option<Reply> {
         let has_room = write.value.is_none() || !storage.is_full();
-        let is_free = has_room && !self.is_locked(slot, write.key, true);
-        let replica = self.replica_alone(slot, write.request, storage).filter(|_| is_free)?;
-        let newest = storage.newest(slot, write.key).filter(|newest| newest.is_live);
-        match write.outcome(newest.map(|newest| newest.lsn)) {
-            Ok(outcome) => outcome.reply(replica.commit_write(write, outcome, storage)?),
-            Err(reply) => Some(reply),
+        if !has_room || self.is_locked(slot, write.key, Intent::Write) {
+            return None;
+        }
+        let replica = self.replica_alone(slot, write.request_id(), storage)?;
+        let live = storage.newest(slot, write.key).filter(|newest| newest.is_live);
+        match write.effect(live.map(|newest| newest.lsn)) {
+            Effect::Writes(outcome) => {
+                let lsn = replica.commit_write(write, outcome, storage)?;
+                outcome.reply(lsn)
+            }
+            Effect::Reports(reply) => Some(reply),
         }
     }
 
-    /// Executes a put without a condition as [`write_alone`](Self::write_alone) does, but does not look
-    /// whether the key has a value. The reply says that it has.
+    /// Executes a put without a condition as [`write_alone`](Self::write_alone) does, but does not
+    /// look whether the key has a value. The reply says that it has.
     pub fn put_alone(
         &mut self,
         slot: SlotId,
         write: &Write<'_>,
         storage: &mut dyn Storage,
     ) -> Option<Reply> {
-        let is_free = !storage.is_full() && !self.is_locked(slot, write.key, true);
-        let replica = self.replica_alone(slot, write.request, storage).filter(|_| is_free)?;
-        Outcome::Replaced.reply(replica.commit_write(write, Outcome::Replaced, storage)?)
+        if storage.is_full() || self.is_locked(slot, write.key, Intent::Write) {
+            return None;
+        }
+        let replica = self.replica_alone(slot, write.request_id(), storage)?;
+        let lsn = replica.commit_write(write, Outcome::Replaced, storage)?;
+        Outcome::Replaced.reply(lsn)
     }
 
     /// Writes an atomic batch if this also commits it. `None`: it does not, and nothing was done.
-    pub(in crate::server) fn commit_alone(
+    pub(crate) fn commit_alone(
         &mut self,
         now: Time,
         writes: &[(SlotId, Write<'_>)],
@@ -92,19 +88,17 @@ impl Server {
         }
         let mut placed = Vec::with_capacity(writes.len());
         for (slot, write) in writes {
-            let replica = self.replica_mut(*slot)?;
-            let epoch = replica.epoch;
-            let primary = replica.primary_mut()?;
-            placed.push((*slot, epoch.lsn(primary.next), *write));
-            primary.next += 1;
+            let lsn = self.replica_mut(*slot)?.take_lsn()?;
+            placed.push((*slot, lsn, *write));
             // The records become visible one after the other, and nobody may read between them.
             self.permits.withdraw(*slot);
         }
         let done = storage.commit_group(&placed);
         for (slot, lsn, _) in placed {
-            if let Some(replica) = self.replica_mut(slot).filter(|_| done.is_ok()) {
-                (replica.commit, replica.held) = (lsn, lsn);
-                replica.op_count += 1;
+            if done.is_ok()
+                && let Some(replica) = self.replica_mut(slot)
+            {
+                replica.note_direct_commit(lsn);
             }
             self.permit(slot, now);
         }
@@ -112,50 +106,29 @@ impl Server {
     }
 
     /// Returns the slot's replica if a write commits at once there, and `request` is no repetition.
-    pub(in crate::server) fn replica_alone(
+    pub(super) fn replica_alone(
         &mut self,
         slot: SlotId,
-        request: Option<(u64, u64)>,
+        request: Option<RequestId>,
         storage: &dyn Storage,
     ) -> Option<&mut Replica> {
         let is_usual = self.config.is_durable_when_written
-            && !self.has_failed
+            && !self.disk.has_failed()
             && !self.has_stopped()
-            && self.resigning.is_empty()
-            && self.deferred.is_empty()
-            && (self.credit_queue.count() == 0 || self.is_admitted)
-            && self.ecs.min_copies <= 1;
-        let replica = self.replica_mut(slot).filter(|replica| is_usual && replica.is_alone())?;
-        let last = request.and_then(|(client, _)| storage.request(slot, client));
-        let last = last.map(|last| packed_reply::unpack(last.request).0.number);
-        let is_known = last.is_some() && last >= request.map(|(_, number)| number);
-        (!is_known).then_some(replica)
-    }
-}
-
-impl Replica {
-    /// Returns whether this server serves the slot, no other server holds any part of it, and nothing of it is pending.
-    pub(in crate::server) fn is_alone(&self) -> bool {
-        self.pending.is_empty()
-            && self.primary().is_some_and(|primary| {
-                matches!(primary.phase, Phase::Serving)
-                    && commits::needs_nobody_else(!primary.followers.is_empty())
-            })
-    }
-
-    /// Writes a record, which also commits it, since no other server holds the slot.
-    pub(in crate::server) fn commit_write(
-        &mut self,
-        write: &Write<'_>,
-        outcome: Outcome,
-        storage: &mut dyn Storage,
-    ) -> Option<Lsn> {
-        let lsn = self.epoch.lsn(self.primary()?.next);
-        let request = write.request.map(|request| outcome.request(request));
-        storage.commit(self.slot, lsn, write, request).ok()?;
-        (self.commit, self.held) = (lsn, lsn);
-        self.op_count += 1;
-        self.primary_mut()?.next += 1;
-        Some(lsn)
+            && !self.membership.has_resignations()
+            && self.requests.deferred_writes.is_empty()
+            && (self.requests.credit_queue.count() == 0 || self.requests.is_admitted)
+            && self.membership.are_enough_copies(1);
+        let replica = self.replica_mut(slot)?;
+        if !is_usual || !replica.is_alone() {
+            return None;
+        }
+        if let Some(request) = request
+            && let Some(last) = storage.request(slot, request.client)
+            && packed_reply::unpack(last.request).entry.number >= request.number
+        {
+            return None;
+        }
+        Some(replica)
     }
 }

@@ -3,34 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::event::{Ask, OpId};
+use super::operation::Operation;
 use crate::types::{Bytes, SlotId, Time};
-use crate::write::Write;
 
-/// How long an operation may wait. This is shorter than the time after which clients look for another server.
-pub(in crate::server) const DEFER_MAX: Duration = Duration::from_millis(150);
+/// How long an operation may wait. This is shorter than the time after which clients look for
+/// another server.
+pub(super) const DEFER_MAX: Duration = Duration::from_millis(150);
 /// The most operations that may wait in one queue.
 const COUNT_MAX: usize = 4096;
 /// The most bytes of their keys and values: one value of the greatest length, and some more.
 const LEN_MAX: usize = 32 << 20;
 
-/// A client's operation that has not begun.
-#[derive(Debug)]
-pub(in crate::server) struct Operation {
-    pub(in crate::server) op: OpId,
-    pub(in crate::server) key: Bytes,
-    pub(in crate::server) ask: Ask,
-}
-
 /// Waiting reads, or waiting writes, by slot and in the order of their arrival.
 #[derive(Debug, Default)]
-pub(in crate::server) struct WaitQueue {
-    pub(in crate::server) slots: BTreeMap<SlotId, VecDeque<(Time, Operation)>>,
+pub(super) struct WaitQueue {
+    pub(super) slots: BTreeMap<SlotId, VecDeque<(Time, Operation)>>,
     /// Slots whose first operation waits for the leases of a read.
-    pub(in crate::server) unleased: BTreeSet<SlotId>,
-    pub(in crate::server) count: usize,
-    pub(in crate::server) len: usize,
-    pub(in crate::server) waited: WaitTimes,
+    pub(super) unleased: BTreeSet<SlotId>,
+    count: usize,
+    len: usize,
+    waited: WaitTimes,
 }
 
 /// How long reads, or writes, have waited for their slots since the start.
@@ -44,16 +36,17 @@ pub struct Waits {
     pub longest: Duration,
     /// The time that half of them did not exceed, rounded up to a millisecond.
     pub median: Duration,
-    /// The same for 99 %.
+    /// The time that 99 % of them did not exceed, rounded up to a millisecond.
     pub p99: Duration,
 }
 
 /// Statistics of the waits that are over.
 #[derive(Debug, Default)]
-pub(in crate::server) struct WaitTimes {
+struct WaitTimes {
     total: Duration,
     longest: Duration,
-    /// The number of waits by their length in milliseconds, rounded up. Waits longer than [`DEFER_MAX`] are counted there.
+    /// The number of waits by their length in milliseconds, rounded up. Waits longer than
+    /// [`DEFER_MAX`] are counted there.
     by_ms: BTreeMap<u128, u64>,
 }
 
@@ -66,42 +59,7 @@ struct Unserved {
 
 /// The slots that could not be read when a client asked.
 #[derive(Debug, Default)]
-pub(in crate::server) struct UnservedSlots(BTreeMap<SlotId, Unserved>);
-
-impl Operation {
-    /// Returns the operation as a write, if its effect does not depend on a computation.
-    pub(in crate::server) fn write(&self) -> Option<Write<'_>> {
-        let (value, expires_at_ms, condition, request) = match &self.ask {
-            Ask::Get | Ask::Update { .. } | Ask::Step(_) => return None,
-            Ask::Put { value, expires_at_ms, condition, request } => {
-                (Some(&**value), *expires_at_ms, *condition, *request)
-            }
-            Ask::Delete { request } => (None, None, None, *request),
-        };
-        Some(Write { key: &self.key, value, expires_at_ms, condition, request })
-    }
-
-    /// Returns the client's id and number.
-    pub(in crate::server) fn request(&self) -> Option<(u64, u64)> {
-        match &self.ask {
-            Ask::Get | Ask::Step(_) => None,
-            Ask::Put { request, .. } | Ask::Delete { request } | Ask::Update { request, .. } => {
-                *request
-            }
-        }
-    }
-
-    /// Returns the bytes of its key and its value.
-    pub(in crate::server) fn byte_len(&self) -> usize {
-        let value_len = match &self.ask {
-            Ask::Put { value, .. } => value.len(),
-            Ask::Update { update, .. } => update.0.byte_len(),
-            Ask::Step(step) => step.byte_len(),
-            Ask::Get | Ask::Delete { .. } => 0,
-        };
-        self.key.len() + value_len
-    }
-}
+pub(super) struct UnservedSlots(BTreeMap<SlotId, Unserved>);
 
 impl WaitTimes {
     fn note(&mut self, waited: Duration) {
@@ -131,7 +89,7 @@ impl WaitTimes {
 }
 
 impl WaitQueue {
-    pub(in crate::server) fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.count == 0
     }
 
@@ -139,7 +97,7 @@ impl WaitQueue {
     ///
     /// # Errors
     /// The operation, if there is no room.
-    pub(in crate::server) fn push(
+    pub(super) fn push(
         &mut self,
         slot: SlotId,
         asked: Operation,
@@ -149,7 +107,8 @@ impl WaitQueue {
         if self.count >= COUNT_MAX || len > LEN_MAX {
             return Err(asked);
         }
-        (self.count, self.len) = (self.count + 1, len);
+        self.count = self.count + 1;
+        self.len = len;
         self.slots.entry(slot).or_default().push_back((now, asked));
         Ok(())
     }
@@ -158,7 +117,7 @@ impl WaitQueue {
     ///
     /// # Errors
     /// The operation, if there is no room.
-    pub(in crate::server) fn push_unleased(
+    pub(super) fn push_unleased(
         &mut self,
         slot: SlotId,
         asked: Operation,
@@ -171,11 +130,11 @@ impl WaitQueue {
     }
 
     /// Returns the key of the first operation of a slot.
-    pub(in crate::server) fn first(&self, slot: SlotId) -> Option<&Bytes> {
+    pub(super) fn first(&self, slot: SlotId) -> Option<&Bytes> {
         self.slots.get(&slot)?.front().map(|(_, asked)| &asked.key)
     }
 
-    pub(in crate::server) fn pop(&mut self, slot: SlotId, now: Time) -> Option<Operation> {
+    pub(super) fn pop(&mut self, slot: SlotId, now: Time) -> Option<Operation> {
         let line = self.slots.get_mut(&slot)?;
         let (since, asked) = line.pop_front()?;
         self.unleased.remove(&slot);
@@ -188,11 +147,11 @@ impl WaitQueue {
         Some(asked)
     }
 
-    pub(in crate::server) fn slots(&self) -> Vec<SlotId> {
+    pub(super) fn slots(&self) -> Vec<SlotId> {
         self.slots.keys().copied().collect()
     }
 
-    pub(in crate::server) fn waits(&self) -> Waits {
+    pub(super) fn waits(&self) -> Waits {
         Waits {
             count: self.waited.count(),
             total: self.waited.total,
@@ -205,23 +164,23 @@ impl WaitQueue {
 
 impl UnservedSlots {
     /// Records that a slot cannot be read. Returns for how long this has been so.
-    pub(in crate::server) fn note(&mut self, slot: SlotId, now: Time) -> Duration {
+    pub(super) fn note(&mut self, slot: SlotId, now: Time) -> Duration {
         let fresh = Unserved { since: now, asked_at: now };
-        let trouble = self.0.entry(slot).or_insert(fresh);
-        if now.since(trouble.asked_at) >= DEFER_MAX {
-            *trouble = fresh;
+        let unserved = self.0.entry(slot).or_insert(fresh);
+        if now.since(unserved.asked_at) >= DEFER_MAX {
+            *unserved = fresh;
         }
-        trouble.asked_at = now;
-        now.since(trouble.since)
+        unserved.asked_at = now;
+        now.since(unserved.since)
     }
 
     /// Records that a slot can be read again.
-    pub(in crate::server) fn remove(&mut self, slot: SlotId) {
+    pub(super) fn remove(&mut self, slot: SlotId) {
         self.0.remove(&slot);
     }
 
     /// Forgets slots that no client has asked for lately.
-    pub(in crate::server) fn tidy(&mut self, now: Time) {
-        self.0.retain(|_, trouble| now.since(trouble.asked_at) < DEFER_MAX);
+    pub(super) fn tidy(&mut self, now: Time) {
+        self.0.retain(|_, unserved| now.since(unserved.asked_at) < DEFER_MAX);
     }
 }

@@ -8,10 +8,10 @@
 //! | a slot is *whole* if it still may be read in that epoch, and has had no vote since | safety |
 //!
 //! A transaction with changes in a whole copy was committed before that copy was sealed, so all its
-//! votes had reached all members before their last step. In every whole copy they are therefore older
-//! than the mark, and resolved.
+//! votes had reached all members before their last step. In every whole copy they are therefore
+//! older than the mark, and resolved.
 
-use crate::server::requests::writes::{Newest, newest};
+use crate::server::replication::Newest;
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
 use crate::storage_types::Entry;
@@ -22,33 +22,43 @@ use crate::types::{Epoch, Lsn, SlotId, Time};
 pub type Mark = (SlotId, Epoch, Lsn);
 
 impl Server {
-    /// Grants no locks and takes no votes before `until`. An attempt that wants to vote begins again.
+    /// Grants no locks and takes no votes before `until`. An attempt that wants to vote begins
+    /// again.
     pub fn pause_votes(&mut self, until: Time) {
-        self.votes_paused_until = until;
+        self.transactions.votes_paused_until = until;
     }
 
     /// Returns whether a slot that it leads has a vote whose end is not at all members.
     #[must_use]
     pub fn awaits_resolutions(&self, storage: &dyn Storage) -> bool {
         let led = self.replicas.iter().filter(|replica| replica.primary().is_some());
-        led.filter_map(|it| newest(it, &FIRST_VOTE, storage)).any(|it| it.is_live || it.is_pending)
+        let mut first_votes = led.filter_map(|replica| replica.newest(&FIRST_VOTE, storage));
+        first_votes.any(|vote| vote.is_live || vote.is_pending)
     }
 
     /// Marks the slots that it may read, and that have no open vote, pending or published.
     #[must_use]
     pub fn mark_slots(&self, now: Time, storage: &dyn Storage) -> Vec<Mark> {
-        let marks = self
-            .replicas
-            .iter()
-            .map(|it| (it.slot, it.epoch, it.pending.last().unwrap_or_default().max(it.commit)));
-        marks.filter(|mark| self.is_whole(*mark, now, storage)).collect()
+        let mut marks = Vec::new();
+        for replica in &self.replicas {
+            let last = replica.pending.last().unwrap_or_default().max(replica.commit_point());
+            let mark = (replica.slot(), replica.epoch(), last);
+            if self.is_whole(mark, now, storage) {
+                marks.push(mark);
+            }
+        }
+        marks
     }
 
     /// Returns whether it has been a member since a mark, and the slot has had no open vote.
     #[must_use]
-    pub fn is_whole(&self, (slot, epoch, last): Mark, now: Time, storage: &dyn Storage) -> bool {
-        let Some(replica) = self.replica(slot).filter(|it| it.epoch == epoch) else { return false };
-        let vote = newest(replica, &FIRST_VOTE, storage).map(Newest::entry);
+    pub fn is_whole(&self, mark: Mark, now: Time, storage: &dyn Storage) -> bool {
+        let (slot, epoch, last) = mark;
+        let Some(replica) = self.replica(slot) else { return false };
+        if replica.epoch() != epoch {
+            return false;
+        }
+        let vote = replica.newest(&FIRST_VOTE, storage).map(Newest::entry);
         let has_no_vote = vote.is_none_or(|vote| !vote.is_live)
             && Entry::version(vote, || storage.horizon(slot)) <= last;
         has_no_vote && !self.has_stopped() && self.may_read(slot, now).is_ok()

@@ -1,9 +1,21 @@
 //! What a primary knows of the transactions in one slot: locks, open votes, and commits that other
 //! slots may ask about. Locks are in memory only, so they end with the primary's term.
+//!
+//! The table asserts its invariants:
+//!
+//! * A key has one holder. Pages are exempt, because the lock of their head stands for them (R52).
+//! * The index of owners has the holders' keys, and no others.
+//! * Each open vote has one place, and each place in use names an open vote.
+//! * A lock with a vote ends only when the vote is resolved (R44).
+//!
+//! Steps are checked before they change the table, so no peer can break these. Stored votes can
+//! contradict each other after damage or a forced recovery. Such a table is used without the
+//! assertions, until it is empty.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use super::places::Places;
 use crate::event::OpId;
 use crate::rules::pages;
 use crate::txn::ledger::Vote;
@@ -12,144 +24,369 @@ use crate::types::{Bytes, Lsn, SlotId, Time};
 
 /// An attempt that has locks.
 #[derive(Debug)]
-pub(crate) struct Holder {
-    pub(crate) age: u64,
-    pub(crate) lifetime: Duration,
+pub(super) struct Holder {
+    pub(super) age: u64,
+    pub(super) lifetime: Duration,
     /// From then on, whoever wants one of its keys ends its locks, unless it has voted.
-    pub(crate) until: Time,
+    pub(super) until: Time,
     /// Its keys, and whether each had a value when it was read.
-    pub(crate) keys: BTreeMap<Bytes, bool>,
-    pub(crate) open: Option<OpenVote>,
+    pub(super) keys: BTreeMap<Bytes, bool>,
+    pub(super) open: Option<OpenVote>,
 }
 
 /// A vote whose outcome this slot does not know.
 #[derive(Debug)]
-pub(crate) struct OpenVote {
-    pub(crate) vote: Vote,
-    pub(crate) since: Time,
+pub(super) struct OpenVote {
+    pub(super) vote: Vote,
+    pub(super) since: Time,
     /// When the home slot is asked next.
-    pub(crate) due_at: Time,
+    pub(super) due_at: Time,
 }
 
 /// A commit that this slot, its home, must remember.
 #[derive(Debug)]
-pub(crate) struct Committed {
-    pub(crate) name: Name,
-    pub(crate) others: Vec<SlotId>,
+pub(super) struct Committed {
+    pub(super) name: Name,
+    pub(super) others: Vec<SlotId>,
     /// The lsn of its record. While that is pending, a failover may undo it.
-    pub(crate) lsn: Lsn,
+    pub(super) lsn: Lsn,
     /// When the others are told next.
-    pub(crate) due_at: Time,
+    pub(super) due_at: Time,
 }
 
 /// A request for locks that waits.
 #[derive(Debug)]
-pub(crate) struct Candidate {
-    pub(crate) op: OpId,
-    pub(crate) lock: Lock,
-    pub(crate) since: Time,
+pub(super) struct Candidate {
+    pub(super) op: OpId,
+    pub(super) lock: Lock,
+    pub(super) since: Time,
     /// When its coordinator was last heard. It waits no longer than its locks would last.
-    pub(crate) renewed_at: Time,
+    pub(super) renewed_at: Time,
+}
+
+/// The order of attempts in wound-wait. The lower rank is the older one, and goes first (R44).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank {
+    pub(super) age: u64,
+    pub(super) name: Name,
+}
+
+/// A vote that is resolved by a record which may still be pending.
+#[derive(Debug)]
+pub(super) struct Resolving {
+    pub(super) lsn: Lsn,
+    pub(super) open_since: Time,
 }
 
 /// The transactions of a slot.
 #[derive(Debug, Default)]
-pub(crate) struct LockTable {
+pub(super) struct LockTable {
+    holders: BTreeMap<Name, Holder>,
+    /// The holder of each locked key.
     owners: BTreeMap<Bytes, Name>,
-    pub(crate) holders: BTreeMap<Name, Holder>,
+    votes: Places<Name>,
+    /// Whether two stored votes had the same attempt or the same key.
+    has_contradiction: bool,
     /// The oldest first.
-    pub(crate) candidates: BTreeMap<(u64, Name), Candidate>,
-    /// The places that have a record. `None` is free.
-    pub(crate) votes: Vec<Option<Name>>,
-    pub(crate) commits: Vec<Option<Committed>>,
+    pub(super) candidates: BTreeMap<Rank, Candidate>,
+    pub(super) commits: Places<Committed>,
     /// When the records of free places for commits are deleted.
-    pub(crate) tidy_at: Time,
-    /// Votes that are resolved by a pending record: its lsn, and since when they were open.
-    pub(crate) resolving: VecDeque<(Lsn, Time)>,
+    pub(super) tidy_at: Time,
+    pub(super) resolving: VecDeque<Resolving>,
 }
 
-/// Returns the first free place, which may be the one after the last.
-pub(crate) fn free_place<T>(places: &[Option<T>]) -> usize {
-    places.iter().position(Option::is_none).unwrap_or(places.len())
-}
-
-/// Fills a [free place](free_place).
-pub(crate) fn fill<T>(places: &mut Vec<Option<T>>, place: usize, item: T) {
-    match places.get_mut(place) {
-        Some(free) => *free = Some(item),
-        None => places.push(Some(item)),
+impl Rank {
+    pub(super) fn of(lock: &Lock) -> Self {
+        Self { age: lock.age, name: lock.name }
     }
 }
 
 impl Holder {
-    pub(crate) fn has_expired(&self, now: Time) -> bool {
+    pub(super) fn has_expired(&self, now: Time) -> bool {
         self.open.is_none() && self.until <= now
     }
 }
 
 impl LockTable {
+    /// Returns a table with the votes that are stored in a slot's places. All are due to be asked
+    /// about.
+    pub(super) fn with_stored_votes(votes: Vec<Option<Vote>>, now: Time) -> Self {
+        let mut table = Self { votes: Places::all_free(votes.len()), ..Self::default() };
+        for (place, vote) in votes.into_iter().enumerate() {
+            let Some(vote) = vote else { continue };
+            table.has_contradiction |= !table.admits(&vote);
+            table.open(place, OpenVote { vote, since: now, due_at: now });
+        }
+        table
+    }
+
+    pub(super) fn holders(&self) -> &BTreeMap<Name, Holder> {
+        &self.holders
+    }
+
+    pub(super) fn votes(&self) -> &Places<Name> {
+        &self.votes
+    }
+
+    /// Returns an attempt's vote, if it is open.
+    pub(super) fn vote_of(&self, name: Name) -> Option<&OpenVote> {
+        self.holders.get(&name)?.open.as_ref()
+    }
+
     /// Returns the attempt that has a key's lock.
-    pub(crate) fn owner(&self, key: &[u8]) -> Option<(Name, &Holder)> {
+    pub(super) fn owner(&self, key: &[u8]) -> Option<(Name, &Holder)> {
         let name = self.owners.get(key)?;
         Some((*name, self.holders.get(name)?))
     }
 
     /// Returns an attempt's locks, unless it has lost them or has voted.
-    pub(crate) fn unvoted(&self, name: Name) -> Option<&Holder> {
+    pub(super) fn unvoted(&self, name: Name) -> Option<&Holder> {
         self.holders.get(&name).filter(|holder| holder.open.is_none())
     }
 
-    /// Adds free keys to an attempt's locks.
-    pub(crate) fn grant(&mut self, lock: &Lock, were_live: impl Iterator<Item = bool>, now: Time) {
-        let (age, lifetime) = (lock.age, Duration::from_millis(lock.lifetime_ms));
+    /// Adds keys to an attempt's locks. `were_live` says of each whether it has a value.
+    ///
+    /// # Panics
+    /// If another attempt holds one of them.
+    pub(super) fn grant(&mut self, lock: &Lock, were_live: impl Iterator<Item = bool>, now: Time) {
+        let is_exempt = self.is_exempt();
+        let age = lock.age;
+        let lifetime = Duration::from_millis(lock.lifetime_ms);
         let new = || Holder { age, lifetime, until: now, keys: BTreeMap::new(), open: None };
         let holder = self.holders.entry(lock.name).or_insert_with(new);
         holder.until = now + lifetime;
         let keys = lock.read.keys.iter().zip(were_live);
         for (key, was_live) in keys.filter(|(key, _)| pages::stands_for_itself(key)) {
             *holder.keys.entry(key.clone()).or_default() |= was_live;
-            self.owners.insert(key.clone(), lock.name);
+            let before = self.owners.insert(key.clone(), lock.name);
+            assert!(
+                is_exempt || before.is_none_or(|owner| owner == lock.name),
+                "a key has one holder"
+            );
         }
+        self.check_invariants();
     }
 
     /// Notes that an attempt's coordinator is still there.
-    pub(crate) fn renew(&mut self, name: Name, now: Time) {
-        self.holders.get_mut(&name).into_iter().for_each(|it| it.until = now + it.lifetime);
-        let waiting = self.candidates.values_mut().filter(|it| it.lock.name == name);
-        waiting.for_each(|candidate| candidate.renewed_at = now);
+    pub(super) fn renew(&mut self, name: Name, now: Time) {
+        if let Some(holder) = self.holders.get_mut(&name) {
+            holder.until = now + holder.lifetime;
+        }
+        for candidate in self.candidates.values_mut() {
+            if candidate.lock.name == name {
+                candidate.renewed_at = now;
+            }
+        }
     }
 
     /// Locks the keys of a vote until it is resolved.
-    pub(crate) fn open(&mut self, place: usize, open: OpenVote) {
-        let Vote { name, read, edits, .. } = &open.vote;
-        let keys = read.iter().chain(edits.iter().map(|edit| &edit.key));
-        let keys: BTreeMap<_, _> = keys.map(|key| (key.clone(), false)).collect();
-        self.owners.extend(keys.keys().map(|key| (key.clone(), *name)));
-        fill(&mut self.votes, place, *name);
-        let (name, lifetime, until) = (*name, Duration::ZERO, open.since);
-        self.holders.insert(name, Holder { age: 0, lifetime, until, keys, open: Some(open) });
+    ///
+    /// # Panics
+    /// If the attempt has voted, another holds one of the keys, or the place is not free.
+    pub(super) fn open(&mut self, place: usize, open: OpenVote) {
+        let is_exempt = self.is_exempt();
+        let name = open.vote.name;
+        assert!(is_exempt || self.vote_of(name).is_none(), "an attempt votes once");
+        for key in open.vote.keys() {
+            let before = self.owners.insert(key.clone(), name);
+            let is_shared =
+                before.is_some_and(|owner| owner != name) && pages::stands_for_itself(key);
+            assert!(is_exempt || !is_shared, "a key has one holder");
+        }
+        self.votes.fill(place, name);
+        // Once it has voted, its age, its lifetime and what it has read no longer matter.
+        let keys = open.vote.keys().map(|key| (key.clone(), false)).collect();
+        let holder =
+            Holder { age: 0, lifetime: Duration::ZERO, until: open.since, keys, open: Some(open) };
+        self.holders.insert(name, holder);
+        self.check_invariants();
     }
 
-    /// Ends an attempt's locks.
-    pub(crate) fn release(&mut self, name: Name) -> Option<Holder> {
+    /// Ends the vote in a place and its locks, because the record with this lsn resolves it.
+    ///
+    /// # Panics
+    /// If the place has no open vote.
+    pub(super) fn close(&mut self, place: usize, lsn: Lsn) {
+        let holder = self.votes.free(place).and_then(|name| self.remove_holder(name));
+        let Some(Holder { open: Some(open), .. }) = holder else {
+            unreachable!("only an open vote is resolved")
+        };
+        self.votes.drop_free_tail();
+        self.resolving.push_back(Resolving { lsn, open_since: open.since });
+        self.check_invariants();
+    }
+
+    /// Ends an attempt's locks. Returns whether it had any.
+    ///
+    /// # Panics
+    /// If it has an open vote.
+    pub(super) fn release(&mut self, name: Name) -> bool {
+        let Some(holder) = self.remove_holder(name) else { return false };
+        assert!(holder.open.is_none() || self.is_exempt(), "a lock with a vote is never taken");
+        self.check_invariants();
+        true
+    }
+
+    fn remove_holder(&mut self, name: Name) -> Option<Holder> {
         let holder = self.holders.remove(&name)?;
-        holder.keys.keys().for_each(|key| _ = self.owners.remove(key));
+        for key in holder.keys.keys() {
+            self.owners.remove(key);
+        }
         Some(holder)
     }
 
-    pub(crate) fn open_votes(&self) -> impl Iterator<Item = &OpenVote> {
+    pub(super) fn open_votes_mut(&mut self) -> impl Iterator<Item = &mut OpenVote> {
+        self.holders.values_mut().filter_map(|holder| holder.open.as_mut())
+    }
+
+    pub(super) fn open_votes(&self) -> impl Iterator<Item = &OpenVote> {
         self.holders.values().filter_map(|holder| holder.open.as_ref())
     }
 
-    pub(crate) fn has_committed(&self, name: Name) -> bool {
-        self.commits.iter().flatten().any(|commit| commit.name == name)
+    pub(super) fn has_committed(&self, name: Name) -> bool {
+        self.commits.iter().any(|commit| commit.name == name)
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.holders.is_empty()
             && self.candidates.is_empty()
             && self.votes.is_empty()
             && self.commits.is_empty()
             && self.resolving.is_empty()
+    }
+
+    /// Returns whether a stored vote fits to those that were loaded before it.
+    fn admits(&self, vote: &Vote) -> bool {
+        let is_taken = |key: &Bytes| pages::stands_for_itself(key) && self.owners.contains_key(key);
+        !self.holders.contains_key(&vote.name) && !vote.keys().any(is_taken)
+    }
+
+    /// Returns whether the invariants need not hold. Two planted defects break them, and tests must
+    /// find those by their effects.
+    fn is_exempt(&self) -> bool {
+        self.has_contradiction
+            || mutant!("a lock taken from a vote")
+            || mutant!("an attempt goes on without its locks")
+    }
+
+    /// Walks the whole table, in builds with debug assertions.
+    fn check_invariants(&self) {
+        debug_assert!(self.is_exempt() || self.do_owners_agree(), "owners and holders agree");
+        debug_assert!(self.is_exempt() || self.do_places_agree(), "places and open votes agree");
+    }
+
+    fn do_owners_agree(&self) -> bool {
+        let is_held = |(key, name): (&Bytes, &Name)| {
+            self.holders.get(name).is_some_and(|holder| holder.keys.contains_key(key))
+        };
+        let owns_its_keys = |(name, holder): (&Name, &Holder)| {
+            let mut keys = holder.keys.keys().filter(|key| pages::stands_for_itself(key));
+            keys.all(|key| self.owners.get(key) == Some(name))
+        };
+        self.owners.iter().all(is_held) && self.holders.iter().all(owns_its_keys)
+    }
+
+    fn do_places_agree(&self) -> bool {
+        self.votes.iter().all(|name| self.vote_of(*name).is_some())
+            && self.votes.iter().count() == self.open_votes().count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::txn::Read;
+
+    fn name(number: u64) -> Name {
+        Name { run: 1, number }
+    }
+
+    fn vote(number: u64, key: &str) -> Vote {
+        Vote {
+            name: name(number),
+            home: SlotId::FIRST,
+            read: vec![key.as_bytes().into()],
+            edits: Vec::new(),
+        }
+    }
+
+    fn grant(table: &mut LockTable, number: u64, key: &str) {
+        let read = Read { keys: vec![key.as_bytes().into()], ..Read::default() };
+        let lock = Lock { name: name(number), age: number, lifetime_ms: 1, is_first: true, read };
+        table.grant(&lock, std::iter::once(false), Time(0));
+    }
+
+    fn open(table: &mut LockTable, number: u64, key: &str) {
+        let place = table.votes.first_free().unwrap();
+        table.open(place, OpenVote { vote: vote(number, key), since: Time(0), due_at: Time(0) });
+    }
+
+    #[test]
+    #[should_panic(expected = "a key has one holder")]
+    fn a_second_lock_on_a_key_is_a_bug() {
+        let mut table = LockTable::default();
+        grant(&mut table, 1, "k");
+        grant(&mut table, 2, "k");
+    }
+
+    #[test]
+    #[should_panic(expected = "a key has one holder")]
+    fn a_vote_on_the_key_of_another_attempt_is_a_bug() {
+        let mut table = LockTable::default();
+        grant(&mut table, 1, "k");
+        open(&mut table, 2, "k");
+    }
+
+    #[test]
+    #[should_panic(expected = "an attempt votes once")]
+    fn a_second_vote_of_an_attempt_is_a_bug() {
+        let mut table = LockTable::default();
+        open(&mut table, 1, "k");
+        open(&mut table, 1, "k");
+    }
+
+    #[test]
+    #[should_panic(expected = "a lock with a vote is never taken")]
+    fn taking_a_lock_from_a_vote_is_a_bug() {
+        let mut table = LockTable::default();
+        open(&mut table, 1, "k");
+        table.release(name(1));
+    }
+
+    #[test]
+    #[should_panic(expected = "only an open vote is resolved")]
+    fn resolving_a_free_place_is_a_bug() {
+        let mut table = LockTable::default();
+        table.close(0, Lsn(1));
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "owners and holders agree")]
+    fn a_vote_that_leaves_out_a_locked_key_is_a_bug() {
+        let mut table = LockTable::default();
+        grant(&mut table, 1, "a");
+        open(&mut table, 1, "b");
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "places and open votes agree")]
+    fn a_place_without_an_open_vote_is_a_bug() {
+        let mut table = LockTable::default();
+        table.votes.fill(0, name(1));
+        grant(&mut table, 1, "k");
+    }
+
+    #[test]
+    fn stored_votes_that_contradict_each_other_cause_no_panic() {
+        for second in [vote(2, "k"), vote(1, "other")] {
+            let stored = vec![Some(vote(1, "k")), None, Some(second)];
+            let mut table = LockTable::with_stored_votes(stored, Time(0));
+            table.close(0, Lsn(1));
+            grant(&mut table, 3, "k");
+            open(&mut table, 3, "k");
+            assert!(table.vote_of(name(3)).is_some());
+        }
     }
 }

@@ -1,6 +1,39 @@
-//! Locks and votes.
+//! Transactions over several slots, as the primary of one. [`crate::txn`] has the protocol.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `steps` | executes a coordinator's step, and decides when it is answered |
+//! | `key_reads` | reads the keys of an attempt |
+//! | `lock_grants` | grants and ends locks, by wound-wait |
+//! | `lock_waits` | which reads and writes wait for a lock or a vote |
+//! | `votes` | casts a vote |
+//! | `commits` | records the decision in the home slot |
+//! | `vote_resolution` | resolves a vote |
+//! | `overdue` | finishes transactions without their coordinator |
+//! | `ledger_records` | loads votes and commits for a new primary |
+//! | `backup_cuts` | the moment of a cluster's backup |
+//! | `state`, `lock_table`, `places` | the state, and its invariants |
+//!
+//! **Owns** `Transactions`: the locks, open votes and commits of each slot.
+//!
+//! **May call** `replication/` to append records; `requests/` to check, block and answer
+//! operations; `membership/` to report damage; `liveness/` for how long syncs take.
 
-pub(crate) mod backup_cuts;
-pub(crate) mod lock_table;
-pub(crate) mod locks;
-pub(crate) mod votes;
+mod backup_cuts;
+mod commits;
+mod key_reads;
+mod ledger_records;
+mod lock_grants;
+mod lock_table;
+mod lock_waits;
+mod overdue;
+mod places;
+mod state;
+mod steps;
+mod vote_resolution;
+mod votes;
+
+pub use backup_cuts::Mark;
+pub(super) use lock_waits::{Awaited, Intent, KeyState};
+pub use state::TransactionCounts;
+pub(super) use state::Transactions;

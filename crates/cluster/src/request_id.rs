@@ -1,0 +1,41 @@
+//! The id by which a slot recognizes a repeated write (R24).
+
+use crate::event::Outcome;
+use crate::types::Request;
+
+/// Names a write. Public types have it as the pair `(client, number)`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RequestId {
+    pub(crate) client: u64,
+    /// Rises with each write of the client.
+    pub(crate) number: u64,
+}
+
+impl RequestId {
+    /// Returns the entry by which a slot remembers that this write had an outcome.
+    pub(crate) fn entry(self, outcome: Outcome) -> Request {
+        outcome.request(self.into())
+    }
+
+    /// Returns the entry that makes all tries of this write too old to be executed.
+    pub(crate) fn fence(self) -> Request {
+        Self { number: self.number.saturating_add(1), ..self }.entry(Outcome::Void)
+    }
+
+    /// Returns the entry that says that no write of a client is remembered.
+    pub(crate) fn blank_entry(client: u64) -> Request {
+        Self { client, number: 0 }.entry(Outcome::Void)
+    }
+}
+
+impl From<(u64, u64)> for RequestId {
+    fn from((client, number): (u64, u64)) -> Self {
+        Self { client, number }
+    }
+}
+
+impl From<RequestId> for (u64, u64) {
+    fn from(id: RequestId) -> Self {
+        (id.client, id.number)
+    }
+}

@@ -1,0 +1,59 @@
+//! How long a peer has not been heard, or has not heard this server. Times in which this server was
+//! paused do not count (R15).
+
+use std::time::Duration;
+
+use crate::rules::accusations;
+use crate::server::peer::Peer;
+use crate::server::server_machine::Server;
+use crate::types::{ServerId, Time};
+
+impl Server {
+    /// Returns how long a peer has been silent, from `listed_at` at the earliest.
+    pub(super) fn silence(&self, id: ServerId, listed_at: Time, now: Time) -> Duration {
+        let heard_at = self.peers.get(&id).and_then(Peer::heard_at);
+        accusations::silence(heard_at, listed_at, &self.liveness.pauses, now)
+    }
+
+    pub(super) fn was_heard_since(&self, id: ServerId, since: Time) -> bool {
+        self.peers.get(&id).and_then(Peer::heard_at).is_some_and(|at| at >= since)
+    }
+
+    /// Returns whether a peer was ever heard, and has been silent for less than `limit`.
+    pub(super) fn was_heard_within(&self, id: ServerId, limit: Duration, now: Time) -> bool {
+        self.was_heard_since(id, Time(0)) && self.silence(id, Time(0), now) < limit
+    }
+
+    /// Returns whether a peer was heard or listed lately, not counting this server's own pauses.
+    /// After a pause every peer counts as heard until its messages have been read.
+    pub(crate) fn is_heard(&self, id: ServerId, listed_at: Time, now: Time) -> bool {
+        let is_awake = self.ticked_at.is_some_and(|at| now.since(at) < self.config.beacon_every);
+        !is_awake || self.silence(id, listed_at, now) < self.config.silence_max
+    }
+
+    /// Returns how long a peer has not heard this server, as its echoes show.
+    pub(super) fn deafness(&self, id: ServerId, listed_at: Time, now: Time) -> Duration {
+        let echoed_at = self.peers.get(&id).and_then(Peer::echoed_at);
+        accusations::deafness(echoed_at, listed_at, &self.liveness.pauses, now)
+    }
+
+    /// Returns whether a peer was silent, or did not hear this server, for two beacons. No server
+    /// is accused after a shorter silence (see [`Config::check`]).
+    pub(crate) fn is_missed(&self, id: ServerId, now: Time) -> bool {
+        let missed_after = self.config.beacon_every * 2;
+        !self.was_heard_within(id, missed_after, now)
+            || self.deafness(id, Time(0), now) >= missed_after
+    }
+}
+
+impl Peer {
+    /// Returns when its newest beacon or heartbeat arrived.
+    fn heard_at(&self) -> Option<Time> {
+        self.lease.heard_at().max(self.health.heard_at())
+    }
+
+    /// Returns when this server sent the newest beacon or heartbeat that the peer has heard.
+    fn echoed_at(&self) -> Option<Time> {
+        self.lease.echoed_at().max(self.health.echoed_at)
+    }
+}

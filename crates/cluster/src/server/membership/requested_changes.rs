@@ -1,0 +1,144 @@
+//! Changes of members, from the decision to request one until its outcome is known.
+//!
+//! In that time the ECS may or may not have made the change, so a primary must be right in both
+//! cases (R21 to R23).
+
+use super::member_changes::QUIET;
+use crate::message::Change;
+use crate::rules::withdrawals;
+use crate::server::server_machine::{Context, Server};
+use crate::types::{Epoch, Number, ServerId, SlotId, Time};
+
+/// How far a primary is with changing the members of one slot.
+#[derive(Debug, Default)]
+pub(crate) struct Moves {
+    /// The change whose outcome is not known.
+    requested: Option<RequestedChange>,
+    /// No new move begins before this time, because one was refused or given up.
+    pub(super) quiet_until: Time,
+    /// The healthy replica that is about to be removed (R21).
+    pub(super) leaving_replica: Option<ServerId>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct RequestedChange {
+    change: Change,
+    /// The number of the request, once it is sent.
+    number: Option<Number>,
+}
+
+impl Moves {
+    /// Returns the state of a server that becomes primary now.
+    pub(crate) fn new(now: Time) -> Self {
+        Self { quiet_until: now, ..Self::default() }
+    }
+
+    /// Returns whether a change is requested, and its outcome is not known.
+    pub(crate) fn awaits_outcome(&self) -> bool {
+        self.requested.is_some()
+    }
+
+    /// Returns the learner that the ECS may already have made a member.
+    pub(crate) fn joiner(&self) -> Option<ServerId> {
+        match self.requested?.change {
+            Change::Promote { learner: (id, _), .. } => Some(id),
+            _ => None,
+        }
+    }
+
+    /// Returns the member that the ECS may already have removed.
+    pub(crate) fn requested_removal(&self) -> Option<ServerId> {
+        match self.requested?.change {
+            Change::Remove { member, .. } => Some(member),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a replica must not read, because it is about to be removed (R21).
+    pub(crate) fn is_leaving(&self, id: ServerId) -> bool {
+        self.leaving_replica == Some(id)
+    }
+
+    /// Forgets the change that was under way, because its outcome is known.
+    pub(crate) fn forget_request(&mut self) {
+        self.requested = None;
+        self.leaving_replica = None;
+    }
+}
+
+impl Server {
+    /// As a slot's primary, requests a change from the ECS. The request is sent when the step ends.
+    pub(crate) fn request_change(&mut self, slot: SlotId, change: Change) {
+        withdrawals::before_asking(&self.permits, slot);
+        if let Some(primary) = self.primary_mut(slot) {
+            primary.moves.requested = Some(RequestedChange { change, number: None });
+            self.membership.unsent.insert(slot);
+        }
+    }
+
+    /// As a slot's replica, requests that the primary of this epoch is replaced.
+    pub(crate) fn request_new_primary(&mut self, slot: SlotId, epoch: Epoch) {
+        self.membership.urgent_changes.push(Change::Depose { slot, epoch });
+    }
+
+    /// Returns whether there is a change to request for which clients wait.
+    pub(super) fn has_urgent_change(&self) -> bool {
+        let change = |slot: &SlotId| self.primary(*slot)?.moves.requested.map(|asked| asked.change);
+        let is_urgent = |change| matches!(change, Change::Remove { .. } | Change::HandOver { .. });
+        !self.membership.urgent_changes.is_empty()
+            || self.membership.unsent.iter().filter_map(change).any(is_urgent)
+    }
+
+    /// Returns the changes for the next request, and records the number of that request.
+    pub(super) fn collect_requested_changes(&mut self, number: Number, now: Time) -> Vec<Change> {
+        let mut changes = self.own_changes(now);
+        changes.append(&mut self.membership.urgent_changes);
+        for slot in std::mem::take(&mut self.membership.unsent) {
+            if let Some(asked) =
+                self.primary_mut(slot).and_then(|primary| primary.moves.requested.as_mut())
+            {
+                asked.number = Some(number);
+                changes.push(asked.change);
+                self.membership.requested.insert(slot);
+            }
+        }
+        changes
+    }
+
+    /// Forgets the requests whose outcome is known. The map shows whether the change was made.
+    pub(super) fn forget_settled(&mut self, cx: &mut Context<'_>) {
+        self.forget_settled_accusations();
+        self.forget_resignations(cx.now);
+        for slot in std::mem::take(&mut self.membership.requested) {
+            match self.primary(slot).and_then(|primary| primary.moves.requested?.number) {
+                Some(number) if !self.membership.ecs.is_settled(number) => {
+                    self.membership.requested.insert(slot);
+                }
+                Some(_) => self.handle_refused_change(slot, cx.now),
+                None => {}
+            }
+        }
+    }
+
+    /// Handles a refused change: the slot still has the epoch that the request named.
+    fn handle_refused_change(&mut self, slot: SlotId, now: Time) {
+        let Some(primary) = self.primary_mut(slot) else { return };
+        primary.moves.forget_request();
+        primary.moves.quiet_until = now + QUIET;
+        primary.cancel_hand_over();
+        for follower in primary.followers.values_mut() {
+            follower.cancel_move();
+        }
+        self.touched.insert(slot);
+    }
+
+    /// Returns whether this server still lacks a lease from a joining server, in a slot in which
+    /// `replica` follows it. Then the replica gets no read lease either (R14, R22).
+    pub(crate) fn lacks_joiners_lease(&self, replica: ServerId, now: Time) -> bool {
+        self.membership.requested.iter().chain(&self.membership.unsent).any(|slot| {
+            let Some(primary) = self.primary(*slot) else { return false };
+            let follows = primary.followers.contains_key(&replica);
+            follows && primary.moves.joiner().is_some_and(|id| !self.has_lease(*slot, id, now))
+        })
+    }
+}

@@ -1,0 +1,129 @@
+//! The state of membership, and what the other mechanisms may ask of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::ecs_link::Ecs;
+use super::stopping::Stopping;
+use crate::map::Delta;
+use crate::message::Change;
+use crate::server::slot_set::SlotSet;
+use crate::types::{Incarnation, Number, SlotId, Time};
+
+/// The state of membership that belongs to no single slot.
+#[derive(Debug, Default)]
+pub(crate) struct Membership {
+    pub(super) ecs: Ecs,
+    /// The change of the map that is being made durable.
+    pub(super) persisting: Option<Delta>,
+    pub(super) persisting_since: Time,
+    /// Later changes, joined into one. They wait until the one before is durable.
+    pub(super) next_delta: Option<Delta>,
+
+    /// Slots with this server as primary that may have a missing, surplus or unconnected follower.
+    pub(super) unsettled: SlotSet,
+    /// When moves of slots were last continued.
+    pub(super) moved_at: Time,
+    /// Whether moves are continued in this step.
+    pub(super) is_moving: bool,
+    /// Slots that are being handed over. Some may be finished: the list is cleaned up when it is
+    /// needed.
+    pub(super) handing_over: Vec<SlotId>,
+
+    /// Slots with a change that has yet to be requested from the ECS.
+    pub(super) unsent: BTreeSet<SlotId>,
+    /// Slots with a change that was requested and whose outcome is not known.
+    pub(super) requested: BTreeSet<SlotId>,
+    /// Accusations of primaries, and resignations. They are sent when the step ends.
+    pub(super) urgent_changes: Vec<Change>,
+    /// The last request for a change of the whole server.
+    pub(super) own_request: Option<SentRequest>,
+
+    /// Slots whose copy here may be damaged.
+    pub(super) damaged: SlotSet,
+    /// Slots that this server has asked to resign from, with the number of the request.
+    pub(super) resigning: BTreeMap<SlotId, Number>,
+    /// Slots that this server may drop, because other servers hold all copies.
+    pub(super) surplus: SlotSet,
+    pub(super) dropped_at: Time,
+
+    pub(super) wants_to_leave: bool,
+    pub(super) stopping: Stopping,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SentRequest {
+    pub(super) number: Number,
+    pub(super) sent_at: Time,
+}
+
+impl Membership {
+    /// Returns this server's incarnation, once its registration has taken effect.
+    pub(crate) fn registered_as(&self) -> Option<Incarnation> {
+        self.ecs.incarnation
+    }
+
+    pub(crate) fn is_registered(&self) -> bool {
+        self.ecs.incarnation.is_some()
+    }
+
+    /// Returns whether this server is registered, and connected to the ECS.
+    pub(crate) fn can_request_changes(&self) -> bool {
+        self.ecs.is_ready()
+    }
+
+    /// Returns the number of the request that will carry this step's changes.
+    pub(crate) fn next_request_number(&self) -> Number {
+        self.ecs.next_number()
+    }
+
+    /// Returns whether the map shows all that a request to the ECS will ever change.
+    pub(crate) fn knows_outcome(&self, request: Number) -> bool {
+        self.ecs.is_settled(request)
+    }
+
+    /// Returns whether `--min-copies` allows a write that is on so many complete copies.
+    pub(crate) fn are_enough_copies(&self, count: usize) -> bool {
+        count >= self.ecs.min_copies
+    }
+
+    /// Returns since when a map waits for the disk, if one does.
+    pub(crate) fn storing_map_since(&self) -> Option<Time> {
+        self.persisting.is_some().then_some(self.persisting_since)
+    }
+
+    /// Returns whether this server has asked to give up a damaged copy. It does not serve the slot
+    /// until the outcome is known (R4).
+    pub(crate) fn is_resigning(&self, slot: SlotId) -> bool {
+        self.resigning.contains_key(&slot)
+    }
+
+    pub(crate) fn has_resignations(&self) -> bool {
+        !self.resigning.is_empty()
+    }
+
+    /// Has a slot checked regularly, until it has the right members and all are connected.
+    pub(crate) fn note_unsettled(&mut self, slot: SlotId) {
+        self.unsettled.insert(slot);
+    }
+
+    /// Records that a slot has a new epoch, which settles a resignation from it.
+    pub(crate) fn note_new_epoch(&mut self, slot: SlotId) {
+        self.resigning.remove(&slot);
+        self.note_unsettled(slot);
+    }
+
+    /// Returns whether moves are continued in this step.
+    pub(crate) fn is_moving(&self) -> bool {
+        self.is_moving
+    }
+
+    /// Lets all moves rest until their next common step.
+    pub(crate) fn pause_moves(&mut self) {
+        self.is_moving = false;
+    }
+
+    /// Has the ECS asked to take this server off the ring.
+    pub(crate) fn begin_leaving(&mut self) {
+        self.wants_to_leave = true;
+    }
+}

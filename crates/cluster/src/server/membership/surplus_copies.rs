@@ -1,0 +1,62 @@
+//! Drops the copies of slots that have moved to other servers (R6).
+
+use std::time::Duration;
+
+use crate::server::replication::{Replica, RoleState};
+use crate::server::server_machine::{Context, Server};
+use crate::types::SlotId;
+
+/// How often surplus slots are dropped.
+const DROP_EVERY: Duration = Duration::from_secs(1);
+
+impl Server {
+    /// Records a slot whose copy on this server is surplus, because all the servers that the ring
+    /// asks for hold it.
+    pub(crate) fn note_surplus(&mut self, slot: SlotId) {
+        if self.is_surplus(slot) {
+            self.membership.surplus.insert(slot);
+        }
+    }
+
+    fn is_surplus(&self, slot: SlotId) -> bool {
+        let me = self.me();
+        let listed = self.map.slot(slot);
+        let ideal = self.map.ideal(slot);
+        // A server that was given up in a recovery may have records that no other has.
+        let is_elsewhere = listed.primary.is_some()
+            && !listed.former.contains(&me)
+            && !ideal.is_empty()
+            && ideal.iter().all(|id| listed.is_member(*id))
+            && !listed.is_holder(me)
+            && !ideal.contains(&me);
+        let is_here =
+            |replica: &Replica| replica.is_stored() && matches!(replica.role(), RoleState::None);
+        is_elsewhere && self.replica(slot).is_some_and(is_here)
+    }
+
+    /// Drops the surplus copies (R6), after a while, because a slot may come back while data moves.
+    pub(crate) fn drop_surplus(&mut self, cx: &mut Context<'_>) {
+        if cx.now.since(self.membership.dropped_at) < DROP_EVERY {
+            return;
+        }
+        self.membership.dropped_at = cx.now;
+        self.drop_surplus_now(cx);
+    }
+
+    pub(super) fn drop_surplus_now(&mut self, cx: &mut Context<'_>) {
+        let mut dropped = Vec::new();
+        while let Some(slot) = self.membership.surplus.pop_first() {
+            // This server may hold the slot again.
+            if !self.is_surplus(slot) {
+                continue;
+            }
+            if let Some(replica) = self.replica_mut(slot) {
+                replica.note_dropped();
+                dropped.push(slot);
+            }
+        }
+        if !dropped.is_empty() {
+            cx.storage.drop_slots(&dropped);
+        }
+    }
+}

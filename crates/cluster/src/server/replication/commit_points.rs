@@ -1,0 +1,92 @@
+//! A primary tells its followers what is committed, and whether they may serve reads (R14, R21).
+
+use std::collections::BTreeMap;
+
+use super::replica::{Phase, Replica};
+use crate::message::{CommitPoint, Message, SlotMessage};
+use crate::server::server_machine::{Context, Server};
+use crate::types::{ServerId, SlotId};
+
+impl Server {
+    /// Sends followers the new commit points since the last tick, and whether they may serve reads.
+    ///
+    /// With evenly distributed keys nearly every write is in another slot, and each would need its
+    /// own message. So commit points that need no other information are sent together.
+    pub(crate) fn send_commit_points(&mut self, cx: &mut Context<'_>) {
+        let mut brief: BTreeMap<ServerId, Vec<CommitPoint>> = BTreeMap::new();
+        while let Some(slot) = self.replication.unsent_commits.pop_first() {
+            self.collect_commit_point(slot, &mut brief);
+            self.send_commit_point(slot, cx);
+        }
+        for (id, points) in brief {
+            self.send(id, Message::Commits(points), cx);
+        }
+    }
+
+    /// Collects a slot's commit point for the followers that already know the rest.
+    fn collect_commit_point(
+        &mut self,
+        slot: SlotId,
+        brief: &mut BTreeMap<ServerId, Vec<CommitPoint>>,
+    ) {
+        let Some(replica) = self.replica_mut(slot) else { return };
+        let commit = replica.commit;
+        let epoch = replica.epoch;
+        let primary = replica.primary_mut().filter(|primary| primary.phase != Phase::Reconciling);
+        let Some(primary) = primary else { return };
+
+        for (id, follower) in primary.followers.iter_mut() {
+            let has_reads = !follower.is_learner && !primary.moves.is_leaving(*id);
+            let knows_rest = has_reads && follower.sent_has_reads && follower.sent_commit.is_some();
+            if knows_rest && follower.sent_commit != Some(commit) {
+                follower.sent_commit = Some(commit);
+                brief.entry(*id).or_default().push(CommitPoint { slot, epoch, commit });
+            }
+        }
+    }
+
+    /// Sends followers the commit point with the floors, and whether they may serve reads, unless
+    /// they know all of this.
+    pub(super) fn send_commit_point(&mut self, slot: SlotId, cx: &mut Context<'_>) {
+        let Some(replica) = self.replica_mut(slot) else { return };
+        let commit = replica.commit;
+        let at = replica.slot_epoch();
+        let request_floor = replica.request_floor;
+        let Some(primary) = replica.primary_mut() else { return };
+        if primary.phase == Phase::Reconciling {
+            return;
+        }
+
+        let mut receivers = Vec::new();
+        for (id, follower) in primary.followers.iter_mut() {
+            let has_reads = !follower.is_learner && !primary.moves.is_leaving(*id);
+            let is_news =
+                follower.sent_commit != Some(commit) || follower.sent_has_reads != has_reads;
+            if follower.is_complete && is_news {
+                follower.sent_commit = Some(commit);
+                follower.sent_has_reads = has_reads;
+                receivers.push((*id, has_reads));
+            }
+        }
+        if receivers.is_empty() {
+            return;
+        }
+        let floor = cx.storage.tombstone_floor(slot);
+        for (id, has_reads) in receivers {
+            let body = SlotMessage::Commit { commit, floor, request_floor, has_reads };
+            self.send_slot(id, at, body, cx);
+        }
+    }
+
+    /// Tells a replica to serve no more reads, unless it was told before. It must confirm that
+    /// before it is removed (R21).
+    pub(crate) fn tell_to_stop_reads(&mut self, slot: SlotId, id: ServerId, cx: &mut Context<'_>) {
+        let Some(at) = self.replica(slot).map(Replica::slot_epoch) else { return };
+        let Some(follower) = self.follower_mut(slot, id) else { return };
+        if follower.is_live() && !follower.was_stopped {
+            follower.was_stopped = true;
+            follower.sent_has_reads = false;
+            self.send_slot(id, at, SlotMessage::StopReads, cx);
+        }
+    }
+}

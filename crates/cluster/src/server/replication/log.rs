@@ -1,0 +1,226 @@
+//! This server's copy of a slot: appends records as pending, and publishes them when they are
+//! committed (R2).
+
+use super::pending::Pending;
+use super::replica::Replica;
+use crate::rules::whole_groups;
+use crate::slot_copies::SlotCopy;
+use crate::storage::Storage;
+use crate::storage_types::{Entry, PendingInfo};
+use crate::txn::ledger::FIRST_VOTE;
+use crate::types::{Lsn, Record, SlotId};
+
+/// The newest record of a key on its primary.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Newest {
+    pub(crate) lsn: Lsn,
+    pub(crate) is_live: bool,
+    pub(crate) is_pending: bool,
+}
+
+impl Newest {
+    pub(crate) fn entry(self) -> Entry {
+        Entry { lsn: self.lsn, is_live: self.is_live }
+    }
+}
+
+impl Replica {
+    /// Appends new records of the primary, and publishes what the primary has committed. Returns
+    /// whether there was room.
+    pub(super) fn keep_prepared(
+        &mut self,
+        records: &[Record],
+        commit: Option<Lsn>,
+        storage: &mut dyn Storage,
+    ) -> bool {
+        if mutant!("resend not idempotent: it cuts the log")
+            && let Some(record) = records.first()
+        {
+            self.pending.cut_above(record.lsn);
+        }
+        let has_room = self.keep_all(records, storage);
+        if has_room && let Some(commit) = commit {
+            self.publish_upto(commit, storage);
+        }
+        has_room
+    }
+
+    /// Appends records as pending, atomic batches in one piece (R25), unless this server has them
+    /// or newer committed ones of their keys. Returns whether there was room.
+    pub(super) fn keep_all(&mut self, records: &[Record], storage: &mut dyn Storage) -> bool {
+        for batch in whole_groups::groups(records, whole_groups::are_one) {
+            if !self.keep_batch(batch, storage) {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Appends those records of one lsn that this server lacks. Returns whether there was room.
+    fn keep_batch(&mut self, batch: &[Record], storage: &mut dyn Storage) -> bool {
+        if let [record] = batch {
+            return self.keep(record, storage);
+        }
+        let lacking: Vec<Record> =
+            batch.iter().filter(|record| !self.has(record, storage)).cloned().collect();
+        match lacking.as_slice() {
+            [] => true,
+            [record] => self.keep(record, storage),
+            several => {
+                let Ok(position) = whole_groups::append(storage, self.slot, several) else {
+                    return false;
+                };
+                self.pending.insert_batch(several.iter().map(pending_info), position);
+                true
+            }
+        }
+    }
+
+    /// Appends a record as pending, unless this server [has](Self::has) it. Returns whether there
+    /// was room.
+    pub(super) fn keep(&mut self, record: &Record, storage: &mut dyn Storage) -> bool {
+        if self.has(record, storage) {
+            return true;
+        }
+        match storage.append(self.slot, record) {
+            Ok(position) => {
+                self.pending.insert(pending_info(record), position);
+                true
+            }
+            Err(_) => false,
+        }
+    }
+
+    /// Returns whether this server has a record, or a newer committed one of its key.
+    ///
+    /// A record up to the commit point that this server lacks has been replaced, perhaps by a
+    /// tombstone that is gone. Appending it would bring a deleted key back (R5). Above the commit
+    /// point, records are published only in a learner's copy, or in an unfinished one that became a
+    /// member's in a recovery. So only these copies are searched.
+    fn has(&self, record: &Record, storage: &dyn Storage) -> bool {
+        let is_here = record.lsn <= self.commit
+            || self.pending.contains(record.lsn, &record.key)
+            || (self.is_learner() || self.is_unfinished)
+                && is_published(storage, self.slot, record);
+        debug_assert!(is_here || !is_published(storage, self.slot, record), "{record:?}");
+        is_here
+    }
+
+    /// Publishes pending records up to an lsn, which becomes the commit point. The commit point
+    /// never falls (R12).
+    pub(super) fn publish_upto(&mut self, commit: Lsn, storage: &mut dyn Storage) {
+        while let Some(item) = self.pending.pop_upto(commit) {
+            storage.publish(self.slot, item.info.lsn, &item.info.key);
+            if *item.info.key == FIRST_VOTE {
+                self.note_votes(storage);
+            }
+        }
+        if commit > self.commit {
+            // A server that receives a commit point has everything up to it.
+            self.is_unfinished = false;
+            self.commit = commit;
+            self.held = self.held.max(commit);
+            storage.set_commit_point(self.slot, commit);
+        }
+    }
+
+    /// Looks whether the slot has an open vote.
+    pub(crate) fn note_votes(&mut self, storage: &dyn Storage) {
+        self.has_votes = storage.newest(self.slot, &FIRST_VOTE).is_some_and(|it| it.is_live);
+    }
+
+    /// Drops the copy and begins with an empty one.
+    pub(crate) fn begin_anew(&mut self, storage: &mut dyn Storage) {
+        storage.drop_slots(&[self.slot]);
+        storage.create(&[self.slot]);
+        self.forget_data();
+    }
+
+    /// Loads the state that the storage has recovered.
+    pub(crate) fn recover(&mut self, storage: &dyn Storage) {
+        self.is_stored = true;
+        self.commit = storage.commit_point(self.slot);
+        self.held = self.commit;
+        let position = storage.appended();
+        for info in storage.pending(self.slot) {
+            self.pending.insert(info, position);
+        }
+    }
+
+    /// Resets the replica to an empty copy.
+    fn forget_data(&mut self) {
+        self.commit = Lsn(0);
+        self.held = Lsn(0);
+        self.request_floor = Lsn(0);
+        self.damage.forget();
+        self.is_unfinished = false;
+        self.pending = Pending::default();
+    }
+
+    /// Records that the slot is created in the storage.
+    pub(crate) fn note_created(&mut self) {
+        self.is_stored = true;
+    }
+
+    /// Records that the slot is dropped from the storage.
+    pub(crate) fn note_dropped(&mut self) {
+        self.forget_data();
+        self.is_stored = false;
+    }
+
+    /// Describes the stored copy, if it has data or had some before.
+    pub(crate) fn describe_copy(&self, storage: &dyn Storage) -> Option<SlotCopy> {
+        if !self.is_stored {
+            return None;
+        }
+        let last = self.pending.last().unwrap_or_default().max(self.commit).max(self.held);
+        if last == Lsn(0) && storage.is_empty(self.slot) {
+            return None;
+        }
+        Some(SlotCopy {
+            slot: self.slot.index(),
+            commit: self.commit.0,
+            last: last.0,
+            bytes: storage.slot_len(self.slot) + self.pending.byte_len() as u64,
+            is_damaged: self.damage.is_found(),
+        })
+    }
+
+    /// Returns the newest record of a key, published or pending.
+    pub(crate) fn newest(&self, key: &[u8], storage: &dyn Storage) -> Option<Newest> {
+        let published = storage.newest(self.slot, key).map(|entry| Newest {
+            lsn: entry.lsn,
+            is_live: entry.is_live,
+            is_pending: false,
+        });
+        let pending = self.pending.newest(key).map(|item| Newest {
+            lsn: item.info.lsn,
+            is_live: item.info.is_live,
+            is_pending: true,
+        });
+        pending.into_iter().chain(published).max_by_key(|newest| newest.lsn)
+    }
+}
+
+/// Returns whether the record or a newer one of its key is published. If the record only carries a
+/// request id, this means the client's newest request.
+pub(super) fn is_published(storage: &dyn Storage, slot: SlotId, record: &Record) -> bool {
+    let newest = match record.request {
+        Some(request) if record.is_request_only() => {
+            storage.request(slot, request.client).map(|entry| entry.lsn)
+        }
+        _ => storage.newest(slot, &record.key).map(|entry| entry.lsn),
+    };
+    newest.is_some_and(|lsn| lsn >= record.lsn)
+}
+
+/// Returns the part of a pending record that is kept in memory.
+pub(super) fn pending_info(record: &Record) -> PendingInfo {
+    PendingInfo {
+        lsn: record.lsn,
+        key: record.key.clone(),
+        is_live: record.value.is_some(),
+        request: record.request,
+        record_len: record.byte_len(),
+    }
+}

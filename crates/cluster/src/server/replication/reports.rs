@@ -1,0 +1,168 @@
+//! A follower tells its primary which records it holds (R18, R20). The report goes out in parts,
+//! each when the primary asks for it.
+
+use std::collections::BTreeMap;
+
+use super::replica::{Replica, SlotEpoch};
+use crate::message::{SlotMessage, State};
+use crate::rules::reconciliation;
+use crate::server::server_machine::{Context, Server};
+use crate::storage::Storage;
+use crate::types::{Lsn, Record, ServerId};
+
+/// Approximate bytes of records in one part of a report.
+const PART_LEN: usize = 64 << 10;
+
+/// A learner with more pending records than this drops its copy instead of reporting them, if they
+/// are most of it. Sending them all would copy the slot in the wrong direction.
+const REPORTED_COUNT_MAX: usize = 10_000;
+
+/// The contents of [`SlotMessage::Open`].
+#[derive(Clone, Copy)]
+pub(super) struct ReportRequest {
+    /// The primary's commit point.
+    pub(super) commit: Lsn,
+    /// Where the last part has ended; zero for the first.
+    pub(super) above: Lsn,
+    pub(super) is_learner: bool,
+}
+
+/// One part of a report.
+struct ReportPart {
+    records: Vec<Record>,
+    has_more: bool,
+}
+
+impl Server {
+    /// Reports the next records above the lower of both commit points.
+    pub(super) fn send_report(
+        &mut self,
+        to: ServerId,
+        at: SlotEpoch,
+        request: ReportRequest,
+        cx: &mut Context<'_>,
+    ) {
+        let ReportRequest { commit, above, is_learner } = request;
+        let Some(replica) = self.replica_mut(at.slot) else { return };
+        let from = if above > Lsn(0) { above } else { commit.min(replica.commit) };
+        if is_learner && replica.is_mostly_pending(cx.storage) {
+            replica.begin_anew(cx.storage);
+        }
+        let part = if is_learner {
+            // Its published records were committed when they were copied.
+            replica.pending_above(from, cx.storage)
+        } else {
+            replica.records_above(from, cx.storage)
+        };
+        let part = part.map(|part| (part.records, !part.has_more));
+        let (records, is_last) = match reconciliation::reported_records(part) {
+            Some(part) => part,
+            // A learner can always start again.
+            None if is_learner => {
+                replica.begin_anew(cx.storage);
+                (Vec::new(), true)
+            }
+            // A member must not report less than it holds. It sends no report, and asks to resign
+            // (R4).
+            None => return self.note_damage(at.slot),
+        };
+        // A primary cannot continue a copy that another one began (R5).
+        if is_learner && replica.held_from != Some(to) {
+            replica.held_from = Some(to);
+            replica.held = replica.commit;
+        }
+        let state = State {
+            commit: replica.commit,
+            held: replica.held.max(replica.commit),
+            is_empty: is_learner && cx.storage.is_empty(at.slot),
+            records,
+            is_last,
+        };
+        self.answer_primary(to, at, SlotMessage::State(state), cx);
+    }
+}
+
+impl Replica {
+    /// Returns whether the pending records are many, and outweigh the rest of the slot.
+    fn is_mostly_pending(&self, storage: &dyn Storage) -> bool {
+        self.pending.count() > REPORTED_COUNT_MAX
+            && self.pending.byte_len() as u64 > storage.slot_len(self.slot)
+    }
+
+    /// Returns a member's first records above an lsn, or `None` if one cannot be read.
+    fn records_above(&self, from: Lsn, storage: &dyn Storage) -> Option<ReportPart> {
+        if self.is_unfinished {
+            return self.unfinished_records_above(from, storage);
+        }
+        // A member has published nothing above its commit point.
+        let mut above = if from < self.commit { Some(from) } else { None };
+        while let Some(at) = above {
+            let page = storage.page(self.slot, at, PART_LEN);
+            if page.has_unreadable {
+                return None;
+            }
+            if !page.records.is_empty() {
+                let has_more = page.next.is_some() || !self.pending.is_empty();
+                return Some(ReportPart { records: page.records, has_more });
+            }
+            above = page.next;
+        }
+        self.pending_above(from, storage)
+    }
+
+    /// Returns the first pending records above an lsn, or `None` if one cannot be read.
+    fn pending_above(&self, from: Lsn, storage: &dyn Storage) -> Option<ReportPart> {
+        let mut records = Vec::new();
+        let mut len = 0;
+        for item in self.pending.above(from) {
+            if ends_before(item.info.lsn, &records, len) {
+                return Some(ReportPart { records, has_more: true });
+            }
+            let record = storage.read_pending(self.slot, item.info.lsn, &item.info.key)?;
+            len += record.byte_len();
+            records.push(record);
+        }
+        Some(ReportPart { records, has_more: false })
+    }
+
+    /// Returns the first records above an lsn in an unfinished copy, where published and pending
+    /// ones are mixed. `None`: one cannot be read.
+    fn unfinished_records_above(&self, from: Lsn, storage: &dyn Storage) -> Option<ReportPart> {
+        let mut above = from;
+        loop {
+            let page = storage.page(self.slot, above, PART_LEN);
+            if page.has_unreadable {
+                return None;
+            }
+            let upto = page.next.unwrap_or(Lsn(u64::MAX));
+            // Pending records are read only when it is known that they fit.
+            let mut sorted = BTreeMap::new();
+            for record in page.records {
+                sorted.insert((record.lsn, record.key.clone()), Some(record));
+            }
+            for item in self.pending.above(above).take_while(|item| item.info.lsn <= upto) {
+                sorted.insert((item.info.lsn, item.info.key.clone()), None);
+            }
+            let mut records = Vec::new();
+            let mut len = 0;
+            for ((lsn, key), published) in sorted {
+                if ends_before(lsn, &records, len) {
+                    return Some(ReportPart { records, has_more: true });
+                }
+                let record = published.or_else(|| storage.read_pending(self.slot, lsn, &key))?;
+                len += record.byte_len();
+                records.push(record);
+            }
+            if page.next.is_none() || !records.is_empty() {
+                return Some(ReportPart { records, has_more: page.next.is_some() });
+            }
+            above = upto;
+        }
+    }
+}
+
+/// Returns whether a part with `records` of `len` bytes ends before a record with the lsn `next`.
+/// It never ends between two records of one lsn.
+fn ends_before(next: Lsn, records: &[Record], len: usize) -> bool {
+    len >= PART_LEN && records.last().is_some_and(|last| last.lsn < next)
+}

@@ -1,0 +1,151 @@
+//! Reads of clients, and the permits by which other threads read (R13, R14).
+//!
+//! If this server may read the slot, the host fetches the value without holding a lock. The value
+//! is returned only if the server's role and its leases still hold afterwards.
+
+use super::operation::{Begun, Operation};
+use crate::event::{Action, Ask, OpId, ReadTicket, Refusal, Reply};
+use crate::rules::{hand_over, reconciliation, safe_reads};
+use crate::server::replication::{Phase, Replica, RoleNumber, RoleState};
+use crate::server::server_machine::{Context, Server};
+use crate::txn::ledger::FIRST_VOTE;
+use crate::types::{Bytes, Lsn, SlotId, Time};
+
+impl Server {
+    /// Asks the host for a key's value, if this server may read it.
+    pub(super) fn begin_read(
+        &mut self,
+        op: OpId,
+        slot: SlotId,
+        key: Bytes,
+        cx: &mut Context<'_>,
+    ) -> Result<Begun, Refusal> {
+        let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
+        let is_dirty = replica.pending.is_dirty(&key);
+        let has_votes = || replica.has_votes() || replica.pending.is_dirty(&FIRST_VOTE);
+        // Only the primary knows whether a pending record is committed, and which keys a vote
+        // writes (R14, R42).
+        if replica.as_follower().is_some()
+            && (safe_reads::must_backup_refuse(is_dirty)
+                || has_votes() && !mutant!("a replica reads over a vote"))
+        {
+            return Err(Refusal::NotResponsible);
+        }
+        self.may_read(slot, cx.now)?;
+        let RoleNumber(role_number) = replica.role_number();
+        if is_dirty && mutant!("dirty read at the primary") {
+            let item = replica.pending.newest(&key);
+            let record = item.and_then(|item| cx.storage.read_pending(slot, item.info.lsn, &key));
+            let value = record.and_then(|record| Some((record.value?, record.lsn)));
+            return Ok(Begun::Answered(Reply::Value(value)));
+        }
+        let ticket = ReadTicket { op, slot, role_number, key: Bytes::clone(&key) };
+        cx.actions.push(Action::Read { ticket, key });
+        Ok(Begun::Waits)
+    }
+
+    /// Replies with the value that the host has read, if the role and the leases still hold (R13).
+    pub(crate) fn finish_read(
+        &mut self,
+        ticket: ReadTicket,
+        value: Option<(Bytes, Lsn)>,
+        cx: &mut Context<'_>,
+    ) {
+        let role_number = self.replica(ticket.slot).map(Replica::role_number);
+        let is_same = role_number == Some(RoleNumber(ticket.role_number));
+        self.permit_and_renew(ticket.slot, cx.now);
+        let is_current = is_same && self.may_read(ticket.slot, cx.now).is_ok();
+        if safe_reads::may_return(is_current) {
+            return cx.reply(ticket.op, Reply::Value(value));
+        }
+        // The slot changed while the value was read, so the read begins again.
+        let ReadTicket { op, slot, key, .. } = ticket;
+        self.take_operation(slot, Operation { op, key, ask: Ask::Get }, cx);
+    }
+
+    /// Returns whether the slot may be read now, or why not (R13, R14).
+    pub(crate) fn may_read(&self, slot: SlotId, now: Time) -> Result<(), Refusal> {
+        if now < self.reads_until(slot)? {
+            Ok(())
+        } else if self.primary(slot).is_some() {
+            Err(Refusal::Stopped)
+        } else {
+            Err(Refusal::NotResponsible)
+        }
+    }
+
+    /// Lets other threads read the slot while its leases last, unless it has an open vote, or this
+    /// is a replica with a pending record.
+    pub(super) fn permit(&self, slot: SlotId, now: Time) {
+        let is_dirty = |replica: &Replica| {
+            replica.as_follower().is_some() && !replica.pending.is_empty()
+                || replica.has_votes() && !mutant!("a permit given over a vote")
+        };
+        if let Ok(until) = self.reads_until(slot)
+            && now < until
+            && !self.replica(slot).is_none_or(is_dirty)
+        {
+            self.permits.grant(slot, until);
+        }
+    }
+
+    /// Gives a permit if it can, and has it renewed while it is in use.
+    pub(crate) fn permit_and_renew(&mut self, slot: SlotId, now: Time) {
+        self.requests.permits_used.note(slot, now);
+        self.permit(slot, now);
+    }
+
+    /// Renews permits that are in use and end soon.
+    pub(crate) fn renew_permits(&mut self, now: Time) {
+        let mut used = std::mem::take(&mut self.requests.permits_used);
+        used.check_next(&self.permits, now, self.config.beacon_every);
+        for slot in used.ending(&self.permits, now, self.config.lease / 2) {
+            self.permit(slot, now);
+        }
+        self.requests.permits_used = used;
+    }
+
+    /// Returns the time until which the slot may be read, or why it may not be read (R13, R14).
+    fn reads_until(&self, slot: SlotId) -> Result<Time, Refusal> {
+        let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
+        // A server with a failed disk has asked to be removed, and its successor does not wait for
+        // its leases. If no other server has the slot, this one may continue to read, because
+        // committed records are durable (P8).
+        if self.disk.has_failed() && !self.is_only_member(slot) {
+            return Err(Refusal::Failed);
+        }
+        if self.membership.is_resigning(slot) {
+            return Err(match replica.primary() {
+                Some(_) => Refusal::Stopped,
+                None => Refusal::NotResponsible,
+            });
+        }
+        match replica.role() {
+            RoleState::None => Err(self.refusal_elsewhere()),
+            RoleState::Primary(primary) => match primary.phase() {
+                Phase::Reconciling if reconciliation::comes_before_serving() => {
+                    Err(Refusal::Stopped)
+                }
+                Phase::HandingOver { .. } => Err(Refusal::Stopped),
+                Phase::Serving | Phase::Reconciling => {
+                    let until = safe_reads::primary_until(self.leases_until(slot, primary));
+                    until.ok_or(Refusal::Stopped)
+                }
+            },
+            RoleState::Follower(role) if role.is_learner || !role.has_reads => {
+                Err(Refusal::NotResponsible)
+            }
+            RoleState::Follower(role) => {
+                let until = self.read_lease_until(slot, role.primary);
+                let until = hand_over::reads_until(role.was_primary, until);
+
+                until.ok_or(Refusal::NotResponsible)
+            }
+        }
+    }
+
+    /// Returns the refusal for a slot that this server does not hold.
+    pub(super) fn refusal_elsewhere(&self) -> Refusal {
+        if self.membership.is_registered() { Refusal::NotResponsible } else { Refusal::Stopped }
+    }
+}

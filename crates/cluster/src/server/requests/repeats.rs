@@ -1,0 +1,151 @@
+//! Answers a repeated request with its first result, so that it is done once (R24, R47).
+//!
+//! A slot remembers each client's last request with its outcome. An update's reply is packed into
+//! that entry, or has a record of its own.
+
+use super::operation::Operation;
+use super::packed_reply;
+use crate::event::{Ask, Outcome, Refusal, Reply};
+use crate::message::RequestEntry;
+use crate::request_id::RequestId;
+use crate::rules::old_messages;
+use crate::server::replication::Proposal;
+use crate::server::server_machine::{Context, Server};
+use crate::storage::Storage;
+use crate::txn::ledger;
+use crate::types::{Bytes, Lsn, SlotId};
+use crate::update::Compute;
+
+/// The result of a request that has come before.
+pub(super) struct KnownOutcome {
+    pub(super) reply: Reply,
+    /// The record that must be committed before the reply is sent.
+    pub(super) pending: Option<Lsn>,
+}
+
+impl Server {
+    /// Returns a client's last request, including pending ones (R24).
+    pub(crate) fn newest_request(
+        &self,
+        slot: SlotId,
+        client: u64,
+        storage: &dyn Storage,
+    ) -> Option<RequestEntry> {
+        let pending = self.replica(slot).and_then(|replica| replica.pending.request(client));
+        let published = storage.request(slot, client);
+        let last = pending.into_iter().chain(published).max_by_key(|entry| entry.lsn);
+        old_messages::remembered(last)
+    }
+
+    /// Returns whether a request must not be executed, because the slot has seen it or a later one
+    /// of its client.
+    pub(crate) fn is_repeated(
+        &self,
+        slot: SlotId,
+        request: RequestId,
+        storage: &dyn Storage,
+    ) -> bool {
+        self.known_outcome(slot, request, storage).is_some()
+    }
+
+    /// Returns what the client's entry says of a request, unless the request is new.
+    pub(super) fn known_outcome(
+        &self,
+        slot: SlotId,
+        request: RequestId,
+        storage: &dyn Storage,
+    ) -> Option<KnownOutcome> {
+        let replica = self.replica(slot)?;
+        let last = self.newest_request(slot, request.client, storage)?;
+        let entry = packed_reply::unpack(last.request).entry;
+        let outcome = Outcome::from_code(entry.outcome)?;
+        if entry.number > request.number {
+            // The request may have been done before the later one, whose outcome has replaced it.
+            return Some(KnownOutcome { reply: Reply::Unknown, pending: None });
+        }
+        if entry.number < request.number {
+            return None;
+        }
+        let reply = outcome.reply(last.lsn)?;
+        let is_pending =
+            replica.pending.request(entry.client).is_some_and(|pending| pending.lsn == last.lsn);
+        Some(KnownOutcome { reply, pending: is_pending.then_some(last.lsn) })
+    }
+
+    /// Returns the result of a repeated update, if the slot has its reply or knows that it did
+    /// nothing.
+    pub(super) fn outcome_of_repeated_update(
+        &mut self,
+        slot: SlotId,
+        asked: &Operation,
+        cx: &mut Context<'_>,
+    ) -> Option<KnownOutcome> {
+        let Ask::Update { update, .. } = &asked.ask else { return None };
+        let request = asked.request()?;
+        let pending = self.replica(slot)?.pending.last();
+        if let Some(kept) = self.reply_to_repeat(slot, request, &*update.0, cx.storage) {
+            let reply = Reply::Updated { reply: kept[..].into(), has_written: true };
+            return Some(KnownOutcome { reply, pending });
+        }
+        if update.0.is_retry() && self.is_fenced_off(slot, request, cx.storage) {
+            // No try with this number has done anything, or ever will. This refusal tells the
+            // router so, and it sends the request with a new number (R46).
+            self.divert(asked, cx.now);
+            return Some(KnownOutcome { reply: Reply::Refused(Refusal::NeedsLocks), pending });
+        }
+        None
+    }
+
+    /// Returns whether a request meets the fence of its own earlier try, whose reply was lost
+    /// (R24).
+    fn is_fenced_off(&self, slot: SlotId, request: RequestId, storage: &dyn Storage) -> bool {
+        if !self.map.has_transactions() {
+            return false;
+        }
+        let last = self.newest_request(slot, request.client, storage);
+        last.is_some_and(|last| last.request == request.fence())
+    }
+
+    /// Returns the reply to an update that was executed before, from its request entry or its
+    /// record (R47).
+    fn reply_to_repeat(
+        &self,
+        slot: SlotId,
+        request: RequestId,
+        compute: &dyn Compute,
+        storage: &mut dyn Storage,
+    ) -> Option<Bytes> {
+        let last = self.newest_request(slot, request.client, storage)?;
+        let last = packed_reply::unpack(last.request);
+        if last.entry.number == request.number
+            && let Some(code) = last.code
+        {
+            return Some(compute.reply_of(code).into());
+        }
+        self.kept_reply(slot, request, storage)
+    }
+
+    /// Returns the reply that was recorded with a request's changes (R47).
+    pub(crate) fn kept_reply(
+        &self,
+        slot: SlotId,
+        request: RequestId,
+        storage: &mut dyn Storage,
+    ) -> Option<Bytes> {
+        let Ok(Some(value)) = self.read_ledger(slot, &ledger::reply_key(request), storage) else {
+            return None;
+        };
+        ledger::reply_in(&value, request.number).map(Bytes::from)
+    }
+
+    /// Replaces the remembered request of a client that no longer needs it (R24).
+    pub(crate) fn forget_client(&mut self, slot: SlotId, client: u64, cx: &mut Context<'_>) {
+        let is_known = self.newest_request(slot, client, cx.storage).is_some();
+        if !is_known || self.may_write(slot).is_err() {
+            return;
+        }
+        let proposal = Proposal::request_only(RequestId::blank_entry(client));
+        // If the disk is full, the entry stays until it is old enough to be forgotten.
+        self.propose(slot, proposal, cx).ok();
+    }
+}

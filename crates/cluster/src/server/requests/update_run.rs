@@ -1,0 +1,281 @@
+//! Runs an update on the newest records, pending ones included, and collects its changes. Nothing
+//! is written here.
+
+use std::collections::BTreeSet;
+
+use names::{is_page, token_of};
+use smallvec::SmallVec;
+
+use crate::event::{Outcome, Refusal};
+use crate::server::replication::{Newest, Replica};
+use crate::server::server_machine::Server;
+use crate::server::txn::{Awaited, Intent};
+use crate::storage::Storage;
+use crate::storage_types::Entry;
+use crate::txn::steps::{CHANGES_LEN_MAX, Edit, READ_LEN_MAX};
+use crate::types::{Bytes, Lsn, Record, SlotId};
+use crate::update::{Compute, Current, NewState, Records};
+use crate::write::Write;
+
+/// Shorter values do not count against [`READ_LEN_MAX`]: all keys of an update have 4 MiB of them.
+const COUNTED_LEN_MIN: usize = 4096;
+
+/// An update that reads more pages, or more bytes of them, runs as a transaction. That holds up no
+/// other key, and has memory claimed for its reply.
+const PAGE_COUNT_MAX: usize = 256;
+const PAGES_LEN_MAX: usize = 512 << 10;
+
+/// A change of one key.
+#[derive(Debug)]
+pub(super) struct KeyChange {
+    pub(super) slot: SlotId,
+    /// `None` stands for the operation's own key, which needs no copy.
+    pub(super) key: Option<Bytes>,
+    pub(super) state: NewState,
+}
+
+/// Most updates change one key.
+pub(super) type Changes = SmallVec<[KeyChange; 1]>;
+
+/// What a run of an update has brought.
+#[derive(Debug, Default)]
+pub(super) struct Ran {
+    pub(super) changes: Changes,
+    pub(super) reply: Vec<u8>,
+    /// The newest pending record that it has read.
+    pub(super) pending: Option<Lsn>,
+    /// The locked key that it has met. The run then counts for nothing.
+    pub(super) locked: Option<Awaited>,
+}
+
+/// The newest records, while an update runs.
+struct Run<'a> {
+    server: &'a Server,
+    storage: &'a mut dyn Storage,
+    /// The slot and the key of the operation.
+    own_slot: SlotId,
+    own_key: &'a [u8],
+    ran: Ran,
+    refusal: Option<Refusal>,
+    /// The keys whose values count against [`READ_LEN_MAX`], and the bytes of these.
+    counted: BTreeSet<Bytes>,
+    counted_len: usize,
+    /// How many pages it has read, and their bytes.
+    page_count: usize,
+    pages_len: usize,
+}
+
+impl KeyChange {
+    pub(super) fn as_write<'a>(&'a self, own_key: &'a [u8]) -> Write<'a> {
+        let (value, expires_at_ms) = self.state.parts();
+        let key = self.key.as_deref().unwrap_or(own_key);
+        Write { key, value, expires_at_ms, condition: None, request: None }
+    }
+}
+
+/// Returns what the request table remembers of an update.
+pub(super) fn outcome_of(changes: &[KeyChange]) -> Outcome {
+    let is_delete = matches!(changes, [KeyChange { state: NewState::Absent, .. }]);
+    if is_delete { Outcome::Deleted } else { Outcome::Replaced }
+}
+
+impl Ran {
+    pub(super) fn has_put(&self) -> bool {
+        let is_put = |change: &KeyChange| change.state != NewState::Absent;
+        let is_pop = || mutant!("a pop on a full disk") && !self.changes.iter().all(is_put);
+        self.changes.iter().any(is_put) && !is_pop()
+    }
+
+    /// Returns the bytes of its changes, as [`CHANGES_LEN_MAX`] counts them.
+    pub(super) fn changes_len(&self, own_key: &[u8]) -> usize {
+        let writes = self.changes.iter().map(|change| change.as_write(own_key));
+        writes.map(|it| Edit::HEAD_LEN + it.key.len() + it.value.map_or(0, <[u8]>::len)).sum()
+    }
+}
+
+impl Run<'_> {
+    /// Fails the run. Its first refusal counts, even if the update goes on.
+    fn refuse<T>(&mut self, refusal: Refusal) -> Result<T, Refusal> {
+        Err(*self.refusal.get_or_insert(refusal))
+    }
+
+    /// Checks that a key is in reach, and not locked.
+    #[inline]
+    fn check(&mut self, slot: SlotId, key: &[u8], intent: Intent) -> Result<(), Refusal> {
+        if slot != self.own_slot && !self.server.config.is_standalone {
+            let refusal = if self.leave() { Refusal::NeedsLocks } else { Refusal::CrossSlot };
+            return self.refuse(refusal);
+        }
+        if self.server.is_locked(slot, key, intent) && !mutant!("a sweep passes locks") {
+            self.ran.locked.get_or_insert_with(|| Awaited::new(slot, key.into(), intent));
+            return self.refuse(Refusal::Locked);
+        }
+        Ok(())
+    }
+
+    /// Returns the key's newest record if that is pending, or why the key cannot be used.
+    fn pending(&mut self, slot: SlotId, key: &[u8]) -> Result<Option<Newest>, Refusal> {
+        self.check(slot, key, Intent::Read)?;
+        let replica =
+            self.server.replica(slot).filter(|replica| slot == self.own_slot || replica.is_alone());
+        let Some(replica) = replica else { return self.refuse(Refusal::Stopped) };
+        if replica.pending.is_empty() || mutant!("pending pages overlooked") && is_page(key) {
+            return Ok(None);
+        }
+        let pending = replica.newest(key, self.storage).filter(|newest| newest.is_pending);
+        self.ran.pending = self.ran.pending.max(pending.map(|newest| newest.lsn));
+        Ok(pending)
+    }
+
+    /// Returns a pending record, if it is a value.
+    fn value_of(&mut self, key: &[u8], newest: Newest) -> Result<Option<Record>, Refusal> {
+        if !newest.is_live {
+            return Ok(None);
+        }
+        match self.storage.read_pending(self.own_slot, newest.lsn, key) {
+            Some(record) => Ok(Some(record)),
+            // It exists and cannot be read (R4).
+            None => self.refuse(Refusal::Broken),
+        }
+    }
+
+    /// Counts a page that was read. After too many, the update must run as a transaction (R53).
+    fn count_page(&mut self, len: usize) -> Result<(), Refusal> {
+        self.page_count += 1;
+        self.pages_len += len;
+        let is_long = self.page_count > PAGE_COUNT_MAX || self.pages_len > PAGES_LEN_MAX;
+        if is_long && !mutant!("many pages read in the state machine") && self.leave() {
+            return Err(Refusal::NeedsLocks);
+        }
+        Ok(())
+    }
+
+    /// Counts a value against [`READ_LEN_MAX`], once for each key.
+    fn count_value(&mut self, key: &[u8], len: usize) -> Result<(), Refusal> {
+        let is_counted = len >= COUNTED_LEN_MIN && !self.server.config.is_standalone;
+        if is_counted && self.counted.insert(key.into()) {
+            self.counted_len += len;
+        }
+        if self.counted_len > READ_LEN_MAX { self.refuse(Refusal::TooLarge) } else { Ok(()) }
+    }
+}
+
+impl Records for Run<'_> {
+    fn slot_of(&self, key: &[u8]) -> SlotId {
+        if key == self.own_key {
+            self.own_slot
+        } else {
+            self.server.map.ring().slot_of(token_of(key))
+        }
+    }
+
+    fn read(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> Result<(), Refusal> {
+        if self.refusal == Some(Refusal::NeedsLocks) {
+            return Err(Refusal::NeedsLocks);
+        }
+        let mut len = 0;
+        let mut look = |current: Option<Current<'_>>| {
+            len = current.map_or(0, |current| current.value.len());
+            look(current);
+        };
+        if let Some(newest) = self.pending(slot, key)? {
+            let record = self.value_of(key, newest)?;
+            look(record.as_ref().and_then(Record::current));
+        } else {
+            let is_readable = self.storage.look_at(slot, key, &mut look);
+            if !is_readable {
+                return self.refuse(Refusal::Broken);
+            }
+        }
+        if is_page(key) { self.count_page(len) } else { self.count_value(key, len) }
+    }
+
+    fn newest(&mut self, slot: SlotId, key: &[u8], now_ms: u64) -> Result<Option<Entry>, Refusal> {
+        if let Some(newest) = self.pending(slot, key)? {
+            let is_live = self.value_of(key, newest)?.is_some_and(|record| {
+                record.expires_at_ms.is_none_or(|expires_at_ms| expires_at_ms > now_ms)
+            });
+            return Ok(Some(Entry { lsn: newest.lsn, is_live }));
+        }
+        if self.server.disk.has_failed() {
+            // Only a read shows whether the failure has lost this record.
+            self.read(slot, key, &mut |_| ())?;
+        }
+        let newest = self.storage.newest(slot, key);
+        let lsn = Entry::version(newest, || self.storage.horizon(slot));
+        Ok(Some(Entry { lsn, is_live: newest.is_some_and(|it| it.is_live) }))
+    }
+
+    fn write(&mut self, slot: SlotId, key: &[u8], state: NewState) {
+        if state != NewState::Same && self.check(slot, key, Intent::Write).is_ok() {
+            let is_own = slot == self.own_slot && key == self.own_key;
+            let key = if is_own { None } else { Some(key.into()) };
+            self.ran.changes.push(KeyChange { slot, key, state });
+        }
+    }
+
+    fn peek(&mut self, slot: SlotId, key: &[u8]) -> Result<Option<Record>, Refusal> {
+        if self.server.is_locked(slot, key, Intent::Write) && !mutant!("a sweep passes locks") {
+            return Err(Refusal::Locked);
+        }
+        match self.pending(slot, key)? {
+            Some(newest) => self.value_of(key, newest),
+            None if self.storage.newest(slot, key).is_none() => Ok(None),
+            None => match self.storage.read(slot, key) {
+                Some(record) => Ok(Some(record).filter(|record| record.value.is_some())),
+                None => self.refuse(Refusal::Broken),
+            },
+        }
+    }
+
+    fn commit_point(&self, slot: SlotId) -> Lsn {
+        self.server.replica(slot).map(Replica::commit_point).unwrap_or_default()
+    }
+
+    fn leave(&mut self) -> bool {
+        let may_leave = self.server.map.has_transactions();
+        if may_leave {
+            self.refusal.get_or_insert(Refusal::NeedsLocks);
+        }
+        may_leave
+    }
+}
+
+impl Server {
+    /// Runs an update whose operation names `key`, and returns its changes and its reply.
+    pub(super) fn run_update(
+        &self,
+        slot: SlotId,
+        key: &[u8],
+        compute: &dyn Compute,
+        storage: &mut dyn Storage,
+    ) -> Result<Ran, Refusal> {
+        let mut run = Run {
+            server: self,
+            storage,
+            own_slot: slot,
+            own_key: key,
+            ran: Ran::default(),
+            refusal: None,
+            counted: BTreeSet::new(),
+            counted_len: 0,
+            page_count: 0,
+            pages_len: 0,
+        };
+        run.ran.reply = compute.run(slot, key, &mut run);
+        // An atomic batch must fit into one message to the replicas.
+        let is_limited = run.ran.changes.len() > 1 && !self.config.is_standalone;
+        match run.refusal {
+            None if is_limited && run.ran.changes_len(key) > CHANGES_LEN_MAX => {
+                Err(Refusal::TooManyBytes)
+            }
+            None | Some(Refusal::Locked) => Ok(run.ran),
+            Some(refusal) => Err(refusal),
+        }
+    }
+}

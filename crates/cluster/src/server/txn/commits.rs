@@ -1,0 +1,191 @@
+//! The home slot's side of two-phase commit: it records the decision, and tells it to slots that
+//! ask (R41, R43).
+
+use super::ledger_records::{place_record, place_tombstone};
+use super::lock_table::Committed;
+use super::overdue::TELL_EVERY;
+use super::steps::{Done, reply_with_record, reply_without_record};
+use crate::event::{Outcome, Refusal, Reply};
+use crate::request_id::RequestId;
+use crate::server::replication::Proposal;
+use crate::server::server_machine::{Context, Server};
+use crate::storage::Storage;
+use crate::storage_types::Refused;
+use crate::txn::codec::Wire as _;
+use crate::txn::ledger;
+use crate::txn::ledger::commit_key;
+use crate::txn::steps::{Answer, Commit, Edit, Name};
+use crate::types::SlotId;
+use crate::write::Write;
+
+impl Server {
+    /// Commits an attempt, unless it has lost its locks or its request was executed before.
+    pub(super) fn commit_attempt(
+        &mut self,
+        slot: SlotId,
+        mut commit: Commit,
+        cx: &mut Context<'_>,
+    ) -> Result<Done, Refusal> {
+        self.may_write(slot)?;
+        let name = commit.name;
+        if self.transactions.tables.get(&slot).is_some_and(|table| table.has_committed(name)) {
+            return Ok(Done::Told(Answer::Yes));
+        }
+        if let Some(answer) = self.why_not_commit(slot, &commit, cx.storage) {
+            // No coordinator commits where it has voted. If a peer does, the vote still binds the
+            // slot.
+            if self.transactions.tables.get(&slot).is_none_or(|table| table.vote_of(name).is_none())
+            {
+                self.release_locks(slot, name);
+            }
+            return Ok(Done::Told(answer));
+        }
+        if commit.edits.iter().any(|(_, edit)| edit.value.is_some()) {
+            self.check_free_space(slot, cx.storage)?;
+        }
+        if let Some(request) = commit.request
+            && let Some((reply, until_ms)) = &commit.reply
+        {
+            commit.edits.push((slot, ledger::reply_record(request.into(), reply, *until_ms)));
+        }
+        let done = if self.config.is_standalone {
+            self.commit_all_slots(&commit, cx)?
+        } else {
+            self.commit_home(slot, commit, cx)?
+        };
+        self.release_locks(slot, name);
+        self.transactions.counts.commit_count += 1;
+        Ok(done)
+    }
+
+    /// Returns the answer to an attempt that must not commit.
+    fn why_not_commit(
+        &self,
+        home: SlotId,
+        commit: &Commit,
+        storage: &mut dyn Storage,
+    ) -> Option<Answer> {
+        if let Some(request) = commit.request.map(RequestId::from) {
+            let kept =
+                if commit.reply.is_some() { self.kept_reply(home, request, storage) } else { None };
+            let is_repeated = self.is_repeated(home, request, storage) || kept.is_some();
+            if is_repeated && !mutant!("a repeated request committed again") {
+                return Some(Answer::Repeated(kept));
+            }
+        }
+        let holds =
+            |slot: &SlotId| self.still_holds(*slot, commit.name, edits_in(commit, *slot), storage);
+        // On a standalone server the other slots have not voted, so their locks are checked here.
+        let unvoted = if self.config.is_standalone { &commit.others[..] } else { &[] };
+        if holds(&home) && unvoted.iter().all(holds) { None } else { Some(Answer::No) }
+    }
+
+    /// Appends the decision: the home slot's changes, and the record that the other slots may ask
+    /// for.
+    fn commit_home(
+        &mut self,
+        slot: SlotId,
+        commit: Commit,
+        cx: &mut Context<'_>,
+    ) -> Result<Done, Refusal> {
+        let Commit { name, request, others, edits, .. } = commit;
+        // Without other slots, nobody will ask.
+        let place =
+            if others.is_empty() { None } else { Some(self.place_for_commit(slot, cx.storage)?) };
+        let mut proposals = Vec::with_capacity(edits.len() + 1);
+        proposals.extend(edits.into_iter().map(|(_, edit)| Proposal::from(edit)));
+        if let Some(place) = place
+            && !mutant!("a commit kept in memory only")
+        {
+            proposals.push(place_record(commit_key(place), (name, others.clone()).to_bytes()));
+        }
+        let Some(first) = proposals.first_mut() else { return Ok(Done::Told(Answer::Yes)) };
+        first.request = request.map(|request| Outcome::Replaced.request(request));
+        let lsn = self.propose_batch(slot, proposals, cx)?;
+        if let Some(place) = place {
+            let due_at = cx.now + TELL_EVERY;
+            let table = self.transactions.tables.entry(slot).or_default();
+            table.commits.fill(place, Committed { name, others, lsn, due_at });
+            table.tidy_at = due_at;
+        }
+        Ok(Done::Written(lsn))
+    }
+
+    /// Returns a free place for a commit, if the disks have space for its record.
+    fn place_for_commit(&self, slot: SlotId, storage: &dyn Storage) -> Result<usize, Refusal> {
+        self.check_free_space(slot, storage)?;
+        self.transactions.tables.get(&slot).map_or(Ok(0), |table| table.commits.first_free())
+    }
+
+    /// Writes the changes of a standalone server as one atomic batch, and ends the locks in the
+    /// other slots. It needs no votes.
+    fn commit_all_slots(&mut self, commit: &Commit, cx: &mut Context<'_>) -> Result<Done, Refusal> {
+        let mut writes = Vec::with_capacity(commit.edits.len());
+        for (slot, edit) in &commit.edits {
+            let write = Write {
+                key: &edit.key,
+                value: edit.value.as_deref(),
+                expires_at_ms: edit.expires_at_ms,
+                condition: None,
+                request: None,
+            };
+            writes.push((*slot, write));
+        }
+        let reply = match self.commit_alone(cx.now, &writes, cx.storage) {
+            None => return Err(Refusal::Stopped),
+            Some(Err(Refused::Full)) => return Err(Refusal::Full),
+            // Some of it may be in the log, and count after a restart (R11).
+            Some(Err(Refused::Failed)) => Reply::Unknown,
+            Some(Ok(())) => reply_with_record(),
+        };
+        for slot in &commit.others {
+            self.release_locks(*slot, commit.name);
+        }
+        Ok(Done::Now(reply))
+    }
+
+    /// Says whether an attempt is committed. Once its locks are gone here, it can never commit
+    /// (R41).
+    pub(super) fn decide(&mut self, slot: SlotId, name: Name, cx: &Context<'_>) -> Done {
+        let Some(table) = self.transactions.tables.get(&slot) else {
+            return Done::Told(Answer::No);
+        };
+        if table.has_committed(name) {
+            return Done::Told(Answer::Yes);
+        }
+        if mutant!("a no that leaves the locks standing") {
+            return Done::Told(Answer::No);
+        }
+        if table.holders().get(&name).is_some_and(|holder| !holder.has_expired(cx.now)) {
+            return Done::Now(reply_without_record(Answer::Undecided));
+        }
+        self.revoke_locks(slot, name);
+        Done::Told(Answer::No)
+    }
+
+    /// Frees the place of a commit that all other slots have recorded (R43).
+    pub(super) fn forget_commit(&mut self, slot: SlotId, name: Name) {
+        let Some(table) = self.transactions.tables.get_mut(&slot) else { return };
+        while let Some(place) = table.commits.position(|commit| commit.name == name) {
+            table.commits.free(place);
+        }
+    }
+
+    /// Deletes the records of commits that nobody will ask for, as far as that leaves no gap.
+    pub(super) fn delete_forgotten_commits(&mut self, slot: SlotId, cx: &mut Context<'_>) {
+        let Some(table) = self.transactions.tables.get(&slot) else { return };
+        if self.may_write(slot).is_err() {
+            return;
+        }
+        let tombstones = table.commits.free_tail().map(commit_key).map(place_tombstone).collect();
+        if self.propose_batch(slot, tombstones, cx).is_ok() {
+            self.transactions.tables.entry(slot).or_default().commits.drop_free_tail();
+        }
+    }
+}
+
+/// Returns a commit's changes in one slot. They are sorted by slot.
+fn edits_in(commit: &Commit, slot: SlotId) -> impl Iterator<Item = &Edit> {
+    let first = commit.edits.partition_point(|(of, _)| *of < slot);
+    commit.edits.iter().skip(first).take_while(move |(of, _)| *of == slot).map(|(_, edit)| edit)
+}

@@ -1,0 +1,93 @@
+//! Reads and makes the records of votes, commits and replies. Their format is in
+//! [`ledger`](crate::txn::ledger).
+
+use super::key_reads::Detail;
+use super::lock_table::{Committed, LockTable};
+use super::places::Places;
+use crate::event::Refusal;
+use crate::server::replication::Proposal;
+use crate::server::server_machine::{Context, Server};
+use crate::storage::Storage;
+use crate::txn::codec::Wire as _;
+use crate::txn::ledger::{Vote, commit_key, vote_key};
+use crate::txn::steps::Name;
+use crate::types::{Bytes, Lsn, SlotId};
+
+/// The records of a slot's places for votes, or for commits.
+struct StoredPlaces {
+    /// One that cannot be read is empty, like that of a free place.
+    values: Vec<Bytes>,
+    has_unreadable: bool,
+}
+
+/// Returns the record of a place.
+pub(super) fn place_record(key: Bytes, value: Vec<u8>) -> Proposal {
+    Proposal { key, value: Some(value.into()), expires_at_ms: None, request: None }
+}
+
+/// Returns the tombstone of a place.
+pub(super) fn place_tombstone(key: Bytes) -> Proposal {
+    Proposal { key, value: None, expires_at_ms: None, request: None }
+}
+
+impl Server {
+    /// Takes over the votes and commits of a slot, before this server serves it (R41). Returns
+    /// whether it could read them all.
+    pub(crate) fn load_ledger(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
+        if let Some(replica) = self.replica_mut(slot) {
+            replica.note_votes(cx.storage);
+        }
+        let votes = self.read_places(slot, vote_key, cx.storage);
+        let commits = self.read_places(slot, commit_key, cx.storage);
+        let decode = |value: &Bytes| {
+            if mutant!("votes lost at a failover") { None } else { Vote::from_bytes(value) }
+        };
+        let mut table =
+            LockTable::with_stored_votes(votes.values.iter().map(decode).collect(), cx.now);
+        table.commits = Places::all_free(commits.values.len());
+        for (place, value) in commits.values.iter().enumerate() {
+            if let Some((name, others)) = <(Name, Vec<SlotId>)>::from_bytes(value) {
+                // The reconciliation has committed all records, so the lsn no longer matters.
+                table.commits.fill(place, Committed { name, others, lsn: Lsn(0), due_at: cx.now });
+            }
+        }
+        if !table.is_empty() {
+            self.transactions.tables.insert(slot, table);
+        }
+        !votes.has_unreadable && !commits.has_unreadable
+    }
+
+    /// Reads places from zero on, until one has no record.
+    fn read_places(
+        &self,
+        slot: SlotId,
+        key_of: fn(usize) -> Bytes,
+        storage: &mut dyn Storage,
+    ) -> StoredPlaces {
+        let mut places = StoredPlaces { values: Vec::new(), has_unreadable: false };
+        loop {
+            match self.read_ledger(slot, &key_of(places.values.len()), storage) {
+                Ok(Some(value)) => places.values.push(value),
+                Ok(None) => return places,
+                Err(_) => {
+                    places.values.push(Bytes::from([]));
+                    places.has_unreadable = true;
+                }
+            }
+        }
+    }
+
+    /// Returns the newest value of a key of the ledger. A pending one never counts as expired.
+    ///
+    /// # Errors
+    /// `Broken`, if it cannot be read.
+    pub(crate) fn read_ledger(
+        &self,
+        slot: SlotId,
+        key: &[u8],
+        storage: &mut dyn Storage,
+    ) -> Result<Option<Bytes>, Refusal> {
+        let now_ms = 0;
+        Ok(self.find(slot, key, Detail::Value, now_ms, storage)?.value)
+    }
+}

@@ -1,0 +1,160 @@
+//! Grants and ends the locks of transactions (R40, R44).
+//!
+//! Wound-wait: an older attempt takes the locks of a younger one that has not voted, and a younger
+//! one waits. So there are no deadlocks. A request gets all its locks or none.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::lock_table::{Candidate, Holder, Rank};
+use super::steps::reply_without_record;
+use crate::event::{OpId, Refusal, Reply};
+use crate::server::requests::WAIT_MAX;
+use crate::server::server_machine::{Context, Server};
+use crate::txn::steps::{Answer, Lock, Name};
+use crate::types::{Bytes, SlotId, Time};
+
+impl Server {
+    /// Lets a request for locks wait until the end of the step at least.
+    pub(super) fn ask_for_locks(&mut self, slot: SlotId, op: OpId, lock: Lock, now: Time) {
+        self.transactions.age_max = self.transactions.age_max.max(lock.age);
+        let rank = Rank::of(&lock);
+        let candidate = Candidate { op, lock, since: now, renewed_at: now };
+        self.transactions.tables.entry(slot).or_default().candidates.insert(rank, candidate);
+        self.transactions.grants_due.insert(slot);
+    }
+
+    /// Answers the requests for locks that need not wait, the oldest first.
+    pub(crate) fn grant_locks(&mut self, cx: &mut Context<'_>) {
+        if cx.now < self.transactions.votes_paused_until {
+            return;
+        }
+        while let Some(slot) = self.transactions.grants_due.pop_first() {
+            let Some(table) = self.transactions.tables.get_mut(&slot) else { continue };
+            let mut candidates = std::mem::take(&mut table.candidates);
+            // A younger attempt must not take what an older one waits for.
+            let mut reserved = BTreeSet::new();
+            candidates.retain(|_, candidate| {
+                if let Some(reply) = self.try_candidate(slot, candidate, &reserved, cx) {
+                    cx.reply(candidate.op, reply);
+                    return false;
+                }
+                reserved.extend(candidate.lock.read.keys.iter().cloned());
+                true
+            });
+            self.transactions.tables.entry(slot).or_default().candidates = candidates;
+        }
+    }
+
+    /// Grants or refuses a request for locks, and returns its reply. `None`: it goes on waiting.
+    fn try_candidate(
+        &mut self,
+        slot: SlotId,
+        candidate: &Candidate,
+        reserved: &BTreeSet<Bytes>,
+        cx: &mut Context<'_>,
+    ) -> Option<Reply> {
+        let lock = &candidate.lock;
+        // Without this check all requests of a dead server would have their turn, each for a
+        // lifetime.
+        let is_gone = cx.now.since(candidate.renewed_at) >= Duration::from_millis(lock.lifetime_ms);
+        if is_gone && !mutant!("locks granted to a coordinator that is gone") {
+            return Some(Reply::Refused(Refusal::Locked));
+        }
+        if !lock.read.keys.iter().any(|key| reserved.contains(key)) {
+            match self.try_lock(slot, lock, cx) {
+                Ok(Some(answer)) => return Some(reply_without_record(answer)),
+                Ok(None) => {}
+                Err(refusal) => return Some(Reply::Refused(self.note_refusal(slot, refusal))),
+            }
+        }
+        if cx.now.since(candidate.since) >= WAIT_MAX {
+            return Some(Reply::Refused(Refusal::Locked));
+        }
+        None
+    }
+
+    /// Grants a request all its locks, or none if it must wait.
+    ///
+    /// The values may be pending, and no lease is checked. That is safe because nothing follows
+    /// from them unless the locks still stand at a later step, whose answer waits for both.
+    fn try_lock(
+        &mut self,
+        slot: SlotId,
+        lock: &Lock,
+        cx: &mut Context<'_>,
+    ) -> Result<Option<Answer>, Refusal> {
+        self.may_take_steps(slot)?;
+        let Some(table) = self.transactions.tables.get(&slot) else { return Ok(None) };
+        let has_lost = !lock.is_first && table.unvoted(lock.name).is_none();
+        if has_lost && !mutant!("lost locks granted anew") {
+            return Ok(Some(Answer::No));
+        }
+        let owners = lock.read.keys.iter().filter_map(|key| table.owner(key));
+        let mut wounded = Vec::new();
+        for (name, holder) in owners.filter(|(name, _)| *name != lock.name) {
+            if self.is_stuck(holder, cx.now) {
+                return Err(Refusal::Locked);
+            }
+            if !must_yield(name, holder, lock, cx.now) {
+                return Ok(None);
+            }
+            wounded.push(name);
+        }
+        for name in wounded {
+            self.revoke_locks(slot, name);
+        }
+        let answer = self.read_keys(slot, &lock.read, cx.storage)?;
+        if let Answer::Found(found, _) = &answer
+            && let Some(table) = self.transactions.tables.get_mut(&slot)
+        {
+            table.grant(lock, found.iter().map(|found| found.is_live), cx.now);
+        }
+        Ok(Some(answer))
+    }
+
+    /// Has all that wait for a key of the slot checked when this step ends.
+    pub(super) fn wake_lock_waiters(&mut self, slot: SlotId) {
+        self.requests.wake_waiting();
+        self.transactions.grants_due.insert(slot);
+    }
+
+    /// Ends the locks of an attempt that has no open vote in the slot. Returns whether it had any.
+    pub(super) fn release_locks(&mut self, slot: SlotId, name: Name) -> bool {
+        self.wake_lock_waiters(slot);
+        let Some(table) = self.transactions.tables.get_mut(&slot) else { return false };
+        table.release(name)
+    }
+
+    /// Ends an attempt's locks against its will. It learns that when it votes or commits.
+    pub(super) fn revoke_locks(&mut self, slot: SlotId, name: Name) {
+        let had_locks = self.release_locks(slot, name);
+        if had_locks {
+            self.transactions.counts.conflict_count += 1;
+        }
+    }
+
+    /// Forgets a slot's locks, because this server's term as its primary has ended.
+    pub(crate) fn drop_locks(&mut self, slot: SlotId, cx: &mut Context<'_>) {
+        let Some(table) = self.transactions.tables.remove(&slot) else { return };
+        for candidate in table.candidates.values() {
+            cx.refuse(candidate.op, Refusal::Stopped);
+        }
+    }
+
+    /// Forgets the locks of all slots, because this server stops.
+    pub(crate) fn drop_all_locks(&mut self, cx: &mut Context<'_>) {
+        while let Some(slot) = self.transactions.tables.keys().next().copied() {
+            self.drop_locks(slot, cx);
+        }
+    }
+}
+
+/// Returns whether the attempt `name` loses its locks to a request for one of its keys.
+fn must_yield(name: Name, holder: &Holder, request: &Lock, now: Time) -> bool {
+    if holder.open.is_some() {
+        return mutant!("a lock taken from a vote");
+    }
+    let is_younger = Rank { age: holder.age, name } > Rank::of(request);
+    is_younger || holder.has_expired(now) || mutant!("a lock taken from an older attempt")
+}

@@ -1,0 +1,176 @@
+//! Which operations wait for a lock or a vote, and for how long (R42).
+//!
+//! | who meets a key | that is locked | that an open vote reads | that an open vote writes |
+//! |---|---|---|---|
+//! | a read | goes on | goes on | waits |
+//! | a write | waits | waits | waits |
+//! | the clearing of its slot | waits | waits | waits |
+//! | a younger attempt | waits | waits | waits |
+//! | an older attempt | takes the lock | waits | waits |
+//!
+//! Reads and writes wait among the writes that wait for credit, which keeps their order. Locks are
+//! granted at the end of a step, after those have had their turn, so that they go between two
+//! holders.
+
+use std::time::Duration;
+
+use super::lock_table::Holder;
+use crate::rules::clearings;
+use crate::server::replication::{Phase, Replica, RoleNumber};
+use crate::server::server_machine::Server;
+use crate::txn::steps::{LONG_AGE, Name};
+use crate::types::{Bytes, Lsn, SlotId, Time};
+
+/// A vote that is open for this long waits for a slot that is unavailable.
+const STUCK_AFTER: Duration = Duration::from_secs(2);
+
+/// What an operation wants to do with a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Intent {
+    Read,
+    Write,
+}
+
+/// A key that an operation waits for.
+#[derive(Clone, Debug)]
+pub(crate) struct Awaited {
+    slot: SlotId,
+    key: Bytes,
+    intent: Intent,
+    /// For a get that has seen the key's vote end: the change that must be published.
+    change: Option<PendingChange>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct PendingChange {
+    lsn: Lsn,
+    /// In another role of this server the lsn says nothing.
+    role_number: RoleNumber,
+}
+
+/// The state of a key that an operation waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KeyState {
+    Free,
+    Locked,
+    /// It may be locked for seconds, so it is no use to wait.
+    StaysLocked,
+}
+
+impl Awaited {
+    pub(crate) fn new(slot: SlotId, key: Bytes, intent: Intent) -> Self {
+        Self { slot, key, intent, change: None }
+    }
+}
+
+impl Server {
+    /// Returns the attempt that keeps a read or a write from a key.
+    fn holder_of(&self, slot: SlotId, key: &[u8], intent: Intent) -> Option<(Name, &Holder)> {
+        let table = self.transactions.tables.get(&slot)?;
+        if clearings::needs_all_locks(key) {
+            return table.holders().first_key_value().map(|(name, holder)| (*name, holder));
+        }
+        let (name, holder) = table.owner(key)?;
+        let is_write = intent == Intent::Write;
+        let must_wait = match &holder.open {
+            Some(open) if open.vote.writes(key) && !is_write => !mutant!("a read passes a vote"),
+            Some(open) if open.vote.writes(key) => !mutant!("a write passes a vote"),
+            Some(_) => is_write && !mutant!("a write passes what a vote has read"),
+            None => is_write && !mutant!("a write passes a lock"),
+        };
+        must_wait.then_some((name, holder))
+    }
+
+    /// Returns whether a read or a write of a key must wait.
+    #[inline]
+    pub(crate) fn is_locked(&self, slot: SlotId, key: &[u8], intent: Intent) -> bool {
+        !self.transactions.tables.is_empty() && self.holder_of(slot, key, intent).is_some()
+    }
+
+    /// Returns what a get at the primary must wait for: the end of a vote that writes its key, and
+    /// then the publication of that change. `before` is what it has last waited for.
+    pub(crate) fn vote_before_get(
+        &self,
+        slot: SlotId,
+        key: &Bytes,
+        before: Option<&Awaited>,
+    ) -> Option<Awaited> {
+        let replica = self.replica(slot)?;
+        let primary = replica.primary()?;
+        let role_number = replica.role_number();
+        // Later votes do not concern a get that has seen one end.
+        let seen = before.and_then(|awaited| awaited.change);
+        if !replica.has_votes() || seen.is_some_and(|change| change.role_number == role_number) {
+            return None;
+        }
+        // A new primary has not read the votes yet, and refuses the get.
+        if primary.phase() == Phase::Reconciling
+            && !mutant!("a get waits by votes that are not read")
+        {
+            return None;
+        }
+        if self.is_locked(slot, key, Intent::Read) {
+            return Some(Awaited::new(slot, key.clone(), Intent::Read));
+        }
+        if mutant!("a get passes a vote's pending changes") {
+            return None;
+        }
+        let lsn = replica.pending.newest(key)?.info.lsn;
+        let change = Some(PendingChange { lsn, role_number });
+        Some(Awaited { slot, key: key.clone(), intent: Intent::Read, change })
+    }
+
+    /// Returns the state of a key that an operation waits for. It ends locks that have expired.
+    pub(crate) fn check_awaited(&mut self, awaited: &Awaited, now: Time) -> KeyState {
+        if let Some(change) = awaited.change
+            && let Some(replica) = self.replica(awaited.slot)
+        {
+            let is_pending =
+                replica.role_number() == change.role_number && replica.commit_point() < change.lsn;
+            return if is_pending { KeyState::Locked } else { KeyState::Free };
+        }
+        match self.holder_of(awaited.slot, &awaited.key, awaited.intent) {
+            None => KeyState::Free,
+            Some((name, holder)) if holder.has_expired(now) => {
+                self.revoke_locks(awaited.slot, name);
+                KeyState::Free
+            }
+            Some(_) if self.stays_locked(awaited, now) => KeyState::StaysLocked,
+            Some(_) => KeyState::Locked,
+        }
+    }
+
+    /// Returns whether a key may stay locked for seconds. A command that waited for it would hold
+    /// up all others on the link that has brought it, so it is refused, and its router tries again.
+    pub(crate) fn stays_locked(&self, awaited: &Awaited, now: Time) -> bool {
+        let Some((_, holder)) = self.holder_of(awaited.slot, &awaited.key, awaited.intent) else {
+            return false;
+        };
+        let runs_long = holder.open.is_none() && holder.age == LONG_AGE && !holder.has_expired(now);
+        self.is_stuck(holder, now) || runs_long && !self.config.is_standalone
+    }
+
+    /// Returns whether an attempt has a vote whose home slot seems to be unavailable.
+    pub(super) fn is_stuck(&self, holder: &Holder, now: Time) -> bool {
+        holder.open.as_ref().is_some_and(|open| now.since(open.since) >= self.stuck_after())
+    }
+
+    /// Returns how long a vote may be open: it needs a sync here, one at home, and may follow
+    /// others.
+    pub(super) fn stuck_after(&self) -> Duration {
+        STUCK_AFTER + 4 * self.liveness.own_syncs().slowest
+    }
+
+    /// Returns whether a vote from before `at` may have changes that are not published, and will
+    /// soon be. Its client may have been answered, so a list of keys waits for that.
+    #[must_use]
+    pub fn has_vote_from_before(&self, at: Time, now: Time) -> bool {
+        let counts = |since: Time| since <= at && now.since(since) < self.stuck_after();
+        self.transactions.tables.iter().any(|(slot, table)| {
+            let commit = self.replica(*slot).map(Replica::commit_point);
+            let mut unpublished = table.resolving.iter().filter(|vote| Some(vote.lsn) > commit);
+            unpublished.any(|vote| counts(vote.open_since))
+                || table.open_votes().any(|open| counts(open.since))
+        })
+    }
+}

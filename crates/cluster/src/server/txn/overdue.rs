@@ -1,0 +1,101 @@
+//! Finishes transactions whose coordinator has gone silent (R41, R43).
+//!
+//! A slot with an old vote asks the home slot for the outcome, and a home slot with an old commit
+//! tells the others. So no coordinator has to come back.
+
+use std::time::Duration;
+
+use super::lock_table::LockTable;
+use crate::event::Action;
+use crate::server::replication::Replica;
+use crate::server::server_machine::{Context, Server};
+use crate::txn::ledger::Vote;
+use crate::txn::settlement::Settlement;
+use crate::types::{Lsn, SlotId, Time};
+
+/// How often an old vote is asked about, and how often all tables are checked.
+pub(super) const ASK_EVERY: Duration = Duration::from_millis(100);
+
+/// How long a commit waits for its coordinator's word before the home slot resolves the others.
+pub(super) const TELL_EVERY: Duration = Duration::from_secs(1);
+
+/// Locks that nobody else wants end this long after their lifetime.
+const UNWANTED_FOR: Duration = Duration::from_secs(30);
+
+impl Server {
+    /// Has old votes and commits settled, and removes what is over.
+    pub(crate) fn settle_overdue_transactions(&mut self, cx: &mut Context<'_>) {
+        if cx.now.since(self.transactions.checked_at) < ASK_EVERY {
+            return;
+        }
+        self.transactions.checked_at = cx.now;
+        self.forget_old_diversions(cx.now);
+        let mut untidy = Vec::new();
+        for (&slot, table) in &mut self.transactions.tables {
+            let commit_point =
+                self.replicas.get(usize::from(slot.index())).map(Replica::commit_point);
+            table.resolving.retain(|vote| Some(vote.lsn) > commit_point);
+            ask_about_votes(slot, table, cx);
+            end_abandoned_locks(table, cx.now);
+            tell_of_commits(slot, commit_point, table, cx);
+            // The locks that they wait for may have expired.
+            if !table.candidates.is_empty() {
+                self.transactions.grants_due.insert(slot);
+            }
+            if table.tidy_at <= cx.now && !table.commits.free_tail().is_empty() {
+                untidy.push(slot);
+            }
+        }
+        for slot in untidy {
+            self.delete_forgotten_commits(slot, cx);
+        }
+        self.transactions.tables.retain(|_, table| !table.is_empty());
+    }
+}
+
+/// Asks the home slots about the open votes that are due.
+fn ask_about_votes(slot: SlotId, table: &mut LockTable, cx: &mut Context<'_>) {
+    for open in table.open_votes_mut() {
+        if open.due_at <= cx.now {
+            open.due_at = cx.now + ASK_EVERY;
+            let Vote { name, home, .. } = open.vote;
+            cx.actions.push(Action::Settle(Settlement::Decide { name, home, slot }));
+        }
+    }
+}
+
+/// Ends the locks that expired long ago, and that nobody has wanted since.
+fn end_abandoned_locks(table: &mut LockTable, now: Time) {
+    let mut abandoned = Vec::new();
+    for (name, holder) in table.holders() {
+        if holder.open.is_none() && holder.until + UNWANTED_FOR <= now {
+            abandoned.push(*name);
+        }
+    }
+    for name in abandoned {
+        table.release(name);
+    }
+}
+
+/// Has the other slots resolve their votes for the commits that are due.
+fn tell_of_commits(
+    home: SlotId,
+    commit_point: Option<Lsn>,
+    table: &mut LockTable,
+    cx: &mut Context<'_>,
+) {
+    for commit in table.commits.iter_mut() {
+        // A failover may still undo a pending record (R41).
+        let is_decided =
+            Some(commit.lsn) <= commit_point || mutant!("a pending commit told to the others");
+        if is_decided && commit.due_at <= cx.now {
+            commit.due_at = cx.now + TELL_EVERY;
+            cx.actions.push(Action::Settle(Settlement::Resolve {
+                name: commit.name,
+                slots: commit.others.clone(),
+                is_committed: true,
+                home: Some(home),
+            }));
+        }
+    }
+}

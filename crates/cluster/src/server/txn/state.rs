@@ -1,0 +1,70 @@
+//! The state of the transactions at one server, and its metrics.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::lock_table::LockTable;
+use crate::server::server_machine::Server;
+use crate::server::slot_set::SlotSet;
+use crate::types::{SlotId, Time};
+
+/// The transactions in the slots with this server as primary.
+#[derive(Debug, Default)]
+pub(crate) struct Transactions {
+    /// Only slots that have a transaction have a table.
+    pub(super) tables: BTreeMap<SlotId, LockTable>,
+    /// Slots whose requests for locks are checked when this step ends.
+    pub(super) grants_due: SlotSet,
+    /// When all tables were last checked for what is overdue.
+    pub(super) checked_at: Time,
+    /// Until when it grants no locks and takes no votes, for a backup (R49).
+    pub(super) votes_paused_until: Time,
+    /// The highest age of an attempt that it has seen: its Lamport clock.
+    pub(super) age_max: u64,
+    pub(super) counts: TransactionCounts,
+}
+
+/// What a server has counted of transactions, as the primary of their slots.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TransactionCounts {
+    /// Commits in its slots since its start.
+    pub commit_count: u64,
+    /// Attempts that have lost their locks to another request since its start.
+    pub conflict_count: u64,
+    /// Votes since its start.
+    pub vote_count: u64,
+    /// Attempts whose locks stand now, with or without a vote.
+    pub holder_count: usize,
+    /// Votes that are open now.
+    pub open_count: usize,
+    /// Those that stay open: the slot of each, the home slot that it waits for, and for how long.
+    pub stuck: Vec<(SlotId, SlotId, Duration)>,
+}
+
+impl Transactions {
+    /// Returns whether no slot has a transaction.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.tables.is_empty()
+    }
+}
+
+impl Server {
+    /// Returns what it has counted of transactions.
+    #[must_use]
+    pub fn transaction_counts(&self, now: Time) -> TransactionCounts {
+        let mut counts = self.transactions.counts.clone();
+        for (slot, table) in &self.transactions.tables {
+            counts.holder_count +=
+                table.holders().values().filter(|holder| !holder.has_expired(now)).count();
+            counts.open_count += table.open_votes().count();
+            for open in table.open_votes() {
+                let age = now.since(open.since);
+                if age >= self.stuck_after() {
+                    counts.stuck.push((*slot, open.vote.home, age));
+                }
+            }
+        }
+        counts
+    }
+}
