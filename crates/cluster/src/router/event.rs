@@ -44,18 +44,21 @@ pub struct Command {
     pub slot: SlotId,
     /// A [hash](Self::hash_of) of its key; `None` if it may be multi-key.
     pub key: Option<u64>,
-    /// Equal for writes that are the same command, the same script, or transactions of the same ones.
+    /// Equal for writes that are the same command, the same script, or transactions of the same
+    /// ones.
     pub shape: u64,
     /// What it does.
     pub access: Access,
     /// Whether it may hold up its server.
     pub is_script: bool,
-    /// Whether no single primary can execute it, so that it must run as a [transaction](crate::txn).
+    /// Whether no single primary can execute it, so that it must run as a
+    /// [transaction](crate::txn).
     pub is_spanning: bool,
 }
 
 impl Command {
-    /// Returns the first half of a key's token. Keys that share it have one slot, so they keep their order.
+    /// Returns the first half of a key's token. Keys that share it have one slot, so they keep
+    /// their order.
     #[must_use]
     pub fn hash_of(token: Token) -> u64 {
         u64::try_from(token.0 >> u64::BITS).unwrap_or_default()
@@ -77,8 +80,8 @@ pub enum Place {
     Replica,
     /// To the primary, which may be this server.
     Primary(ServerId),
-    /// To a [transaction](crate::txn) at this server, as the only try of its round. It has time limits of
-    /// its own, and never says *unknown* if another try could tell more.
+    /// To a [transaction](crate::txn) at this server, as the only try of its round. It has time
+    /// limits of its own, and never says *unknown* if another try could tell more.
     Coordinator,
 }
 
@@ -97,7 +100,7 @@ pub struct Try {
     pub is_retry: bool,
     /// Whether memory for large values is claimed.
     pub may_be_large: bool,
-    /// How much.
+    /// The bytes that are claimed.
     pub claimed_len: usize,
 }
 

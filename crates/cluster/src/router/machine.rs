@@ -1,19 +1,24 @@
 //! The router's state machine: rounds of tries, request ids, and time limits.
 //!
 //! A time limit that is over makes a write's outcome *unknown*. That is right when a server has
-//! failed and nobody replaces it. It is wrong when the cluster is only slow, because the outcome will
-//! come. So the limit counts from the last moment at which this server and its peers made progress.
+//! failed and nobody replaces it. It is wrong when the cluster is only slow, because the outcome
+//! will come. So the limit counts from the last moment at which this server and its peers made
+//! progress.
 
 use std::time::Duration;
 
 use super::event::{Access, Action, Command, Event, Outcome, Place, Settings, Try, TryId, View};
+use super::key_order;
+use super::routed::{NextRound, Routed, State};
 use super::runs::Runs;
-use crate::event::{Refusal, Reply};
+use crate::event::Reply;
+use crate::request_id::RequestId;
 use crate::rules::pipelines;
 use crate::txn::ledger::REPLY_COUNT;
 use crate::types::Time;
 
-/// The longest wait of all, in case a server that is no peer has failed. Hardly any client waits longer.
+/// The longest wait of all, in case a server that is no peer has failed. Hardly any client waits
+/// longer.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// How often the map is checked while tries are under way. A machine that has lost its power does
@@ -28,8 +33,8 @@ const SCRIPT_TRY_MAX: Duration = Duration::from_millis(2500);
 #[derive(Debug)]
 pub struct Router {
     settings: Settings,
-    /// The id under which its writes are known, and the number of the last one (R24).
-    ids: (u64, u64),
+    /// The id of its last write. All its writes have this client (R24).
+    last_request: RequestId,
     runs: Runs,
     commands: Vec<Routed>,
     /// How many of them are answered.
@@ -52,90 +57,18 @@ pub struct Memory(Vec<Routed>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Idle,
-    Trying { since: Time, left_count: usize, has_progress: bool },
-    Paused { until: Time },
+    /// A round is under way. It has progress if the next one may follow without a pause.
+    Trying {
+        since: Time,
+        left_count: usize,
+        has_progress: bool,
+    },
+    /// The last round has brought nothing.
+    Paused {
+        until: Time,
+    },
+    /// The host claims memory for a large reply.
     Claiming,
-}
-
-/// A command on its way.
-#[derive(Debug)]
-struct Routed {
-    command: Command,
-    run: u64,
-    state: State,
-    request: Option<(u64, u64)>,
-    /// Whether it is a write that an earlier try may have executed.
-    is_lost: bool,
-    /// Whether this server's replica could not answer it.
-    has_missed: bool,
-    claimed_len: Option<usize>,
-}
-
-#[derive(Debug, PartialEq, Eq)]
-enum State {
-    /// It needs a try. This is the reply if it gets none.
-    Open(Refusal),
-    Trying(Place),
-    Large(usize),
-    Ended(Reply),
-}
-
-impl Routed {
-    fn is_ended(&self) -> bool {
-        matches!(self.state, State::Ended(_))
-    }
-
-    fn may_have_written(&self) -> bool {
-        match &self.state {
-            State::Ended(reply) => !reply.is_reading() && !matches!(reply, Reply::Refused(_)),
-            State::Open(_) | State::Trying(_) | State::Large(_) => self.is_lost,
-        }
-    }
-
-    fn give_up(&mut self) {
-        let refusal =
-            if let State::Open(refusal) = self.state { refusal } else { Refusal::Stopped };
-        // A write that may have reached a log is never refused (R11).
-        self.state =
-            State::Ended(if self.is_lost { Reply::Unknown } else { Reply::Refused(refusal) });
-    }
-
-    /// Takes the outcome of its try. Returns whether another round may follow at once.
-    fn take(&mut self, outcome: Outcome, is_standalone: bool) -> bool {
-        let was_at_replica = self.state == State::Trying(Place::Replica);
-        let was_coordinated = self.state == State::Trying(Place::Coordinator);
-        self.state = State::Open(Refusal::Stopped);
-        match outcome {
-            Outcome::Replied(Reply::Refused(Refusal::NeedsLocks)) if !was_coordinated => {
-                (self.command.is_spanning, self.is_lost) = (true, false);
-            }
-            // A transaction finds the pages that it needs one by one, and may need more again.
-            Outcome::Large(len)
-                if self.claimed_len.is_none_or(|it| was_coordinated && len > it) =>
-            {
-                self.state = State::Large(len);
-            }
-            Outcome::Replied(Reply::Refused(_)) if was_at_replica => self.has_missed = true,
-            Outcome::Replied(Reply::Refused(refusal)) => {
-                self.state = State::Open(refusal);
-                if refusal.is_transient() {
-                    return false;
-                }
-                self.give_up();
-            }
-            Outcome::Large(_) => return false,
-            Outcome::Replied(Reply::Unknown) => {
-                self.is_lost |= self.command.access == Access::Write;
-                // Without a request id, nothing would recognize a second try.
-                if !is_standalone && !was_coordinated {
-                    return false;
-                }
-                self.give_up();
-            }
-            Outcome::Replied(reply) => (self.state, self.is_lost) = (State::Ended(reply), false),
-        }
-        true
-    }
 }
 
 impl Router {
@@ -150,7 +83,7 @@ impl Router {
     pub fn new(settings: Settings, ids: (u64, u64)) -> Self {
         Self {
             settings,
-            ids,
+            last_request: ids.into(),
             runs: Runs::default(),
             commands: Vec::new(),
             answered_count: 0,
@@ -166,7 +99,7 @@ impl Router {
     /// Returns its client id and last number, with which another router can go on.
     #[must_use]
     pub fn ids(&self) -> (u64, u64) {
-        self.ids
+        self.last_request.into()
     }
 
     /// Returns whether all commands are answered.
@@ -201,7 +134,8 @@ impl Router {
         match (event, self.phase) {
             (Event::Submit(command), _) => self.submit(command),
             (Event::PipelineEnded, Phase::Idle) => {
-                (self.has_written, self.is_late) = (false, false)
+                self.has_written = false;
+                self.is_late = false;
             }
             (Event::Tried(id, outcome), Phase::Trying { .. }) if id.round == self.round => {
                 self.end_try(id.index, outcome);
@@ -209,16 +143,14 @@ impl Router {
             }
             (Event::Tick, Phase::Trying { .. }) => {
                 self.abandon_tries(now, view);
-                if !self.end_round_if_complete(now, view, actions) {
-                    actions.push(Action::WakeAt(now + CHECK_EVERY));
-                }
+                self.await_round(now, view, actions);
             }
             (Event::Tick, Phase::Paused { until }) if now < until => {
                 actions.push(Action::WakeAt(until))
             }
             (Event::Tick, Phase::Paused { .. }) => self.begin_round(now, view, actions),
             (Event::Tick, Phase::Idle) | (Event::Claimed, Phase::Claiming) => {
-                (self.waiting_since, self.failing_since) = (now, None);
+                self.restart_timeout(now);
                 self.begin_round(now, view, actions);
             }
             _ => {}
@@ -226,134 +158,124 @@ impl Router {
     }
 
     fn submit(&mut self, command: Command) {
-        let (run, state) = (self.runs.add(&command, self.settings), State::Open(Refusal::Stopped));
-        let (request, is_lost, has_missed, claimed_len) = (None, false, false, None);
-        self.commands.push(Routed {
-            command,
-            run,
-            state,
-            request,
-            is_lost,
-            has_missed,
-            claimed_len,
-        });
+        let run = self.runs.add(&command, self.settings);
+        self.commands.push(Routed::new(command, run));
     }
 
+    fn restart_timeout(&mut self, now: Time) {
+        self.waiting_since = now;
+        self.failing_since = None;
+    }
+
+    /// Takes the outcome of a command's try, if one is under way.
     fn end_try(&mut self, index: usize, outcome: Outcome) {
-        let routed = self.commands.get_mut(index).filter(|it| matches!(it.state, State::Trying(_)));
-        if let (Some(routed), Phase::Trying { left_count, has_progress, .. }) =
-            (routed, &mut self.phase)
-        {
-            *has_progress |= routed.take(outcome, self.settings.is_standalone);
-            *left_count -= 1;
-            self.has_written |= routed.may_have_written();
-            let Command { is_spanning, is_script, shape, .. } = routed.command;
+        let Phase::Trying { left_count, has_progress, .. } = &mut self.phase else { return };
+        let Some(routed) = self.commands.get_mut(index) else { return };
+        if !matches!(routed.state, State::Trying(_)) {
+            return;
+        }
+        let next_round = routed.end_try(outcome, self.settings);
+        *has_progress |= next_round == NextRound::AtOnce;
+        *left_count -= 1;
+        self.has_written |= routed.may_have_written();
+        let Command { is_spanning, is_script, shape, .. } = routed.command;
+        if is_spanning && is_script {
             // The same script will probably need a transaction again, and each would cost a round.
-            let later = self.commands.iter_mut().skip(index).filter(|_| is_spanning && is_script);
-            let same = later.filter(|it| it.command.shape == shape && !it.is_lost);
-            let is_waiting = |it: &&mut Routed| matches!(it.state, State::Open(_));
-            same.filter(is_waiting).for_each(|it| it.command.is_spanning = true);
+            for later in self.commands.iter_mut().skip(index) {
+                if later.command.shape == shape && later.is_open() && !later.is_lost {
+                    later.command.is_spanning = true;
+                }
+            }
         }
     }
 
     /// Stops waiting for a server that has been replaced, and for all when the time is over.
     fn abandon_tries(&mut self, now: Time, view: View<'_>) {
-        let is_over = Self::has_timed_out(now, self.waiting_since, view.well_at, Self::RETRY_MAX);
-        let awaited = |routed: &Routed| match routed.state {
+        // A transaction has time limits of its own.
+        let has_transaction =
+            self.commands.iter().any(|routed| routed.state == State::Trying(Place::Coordinator));
+        let is_over = !has_transaction
+            && Self::has_timed_out(now, self.waiting_since, view.well_at, Self::RETRY_MAX);
+        let awaited_server = |routed: &Routed| match routed.state {
             State::Trying(Place::Primary(id)) => Some(id),
             _ => None,
         };
-        let primary = |routed: &Routed| view.map.slot(routed.command.slot).primary_id();
-        let leading =
-            self.commands.iter().filter_map(|it| awaited(it).filter(|id| primary(it) == Some(*id)));
-        let leading: Vec<_> = leading.chain([self.settings.own]).collect();
-        let is_coordinated = |it: &Routed| it.state == State::Trying(Place::Coordinator);
-        let is_over = is_over && !self.commands.iter().any(is_coordinated);
+        // A server that still leads the slot of one try will answer the others too.
+        let mut leading = vec![self.settings.own];
+        for routed in &self.commands {
+            if let Some(id) = awaited_server(routed)
+                && view.map.slot(routed.command.slot).primary_id() == Some(id)
+                && !leading.contains(&id)
+            {
+                leading.push(id);
+            }
+        }
         for index in self.answered_count..self.commands.len() {
-            let id = self.commands.get(index).and_then(awaited);
-            if is_over || id.is_some_and(|id| !leading.contains(&id)) {
+            let server = self.commands.get(index).and_then(awaited_server);
+            let is_replaced = server.is_some_and(|id| !leading.contains(&id));
+            if is_over || is_replaced {
                 self.end_try(index, Outcome::Replied(Reply::Unknown));
             }
         }
     }
 
-    /// Goes on if all tries have ended. Returns whether they have.
-    fn end_round_if_complete(
-        &mut self,
-        now: Time,
-        view: View<'_>,
-        actions: &mut Vec<Action>,
-    ) -> bool {
-        let Phase::Trying { since, left_count: 0, has_progress } = self.phase else { return false };
+    /// Ends the round if all tries have ended, and otherwise has it checked again later.
+    fn await_round(&mut self, now: Time, view: View<'_>, actions: &mut Vec<Action>) {
+        if let Phase::Trying { left_count: 0, .. } = self.phase {
+            self.end_round_if_complete(now, view, actions);
+        } else {
+            actions.push(Action::WakeAt(now + CHECK_EVERY));
+        }
+    }
+
+    /// If all tries have ended, begins the next round or the pause before it.
+    fn end_round_if_complete(&mut self, now: Time, view: View<'_>, actions: &mut Vec<Action>) {
+        let Phase::Trying { since, left_count: 0, has_progress } = self.phase else { return };
         let transaction =
-            self.commands.get(self.answered_count).filter(|it| it.command.is_spanning);
+            self.commands.get(self.answered_count).filter(|first| first.command.is_spanning);
+        let has_transaction_ended = transaction.is_some_and(Routed::is_ended);
         // A transaction stalls no server, however long it takes.
-        let has_stalled = now.since(since) >= SCRIPT_TRY_MAX && transaction.is_none();
-        let has_moved = transaction.is_some_and(Routed::is_ended);
-        if self.settle_order(has_stalled) || has_moved {
-            (self.waiting_since, self.failing_since) = (now, None);
+        let stalled_for = if transaction.is_some() { Duration::ZERO } else { now.since(since) };
+        let has_run_ended = self.settle_failures(stalled_for);
+        if has_run_ended || has_transaction_ended {
+            self.restart_timeout(now);
         } else {
             // A try may take long and then fail, such as one at a server whose disk hangs.
-            let failing_for = now.since(*self.failing_since.get_or_insert(now));
+            let failing_since = *self.failing_since.get_or_insert(now);
             let is_over =
                 Self::has_timed_out(now, self.waiting_since, view.well_at, Self::RETRY_MAX);
-            self.is_late |= is_over || failing_for >= Self::RETRY_MAX;
+            self.is_late |= is_over || now.since(failing_since) >= Self::RETRY_MAX;
             if !has_progress && !self.is_late {
-                self.phase = Phase::Paused { until: now + Self::RETRY_PAUSE };
-                actions.push(Action::WakeAt(now + Self::RETRY_PAUSE));
-                return true;
+                let until = now + Self::RETRY_PAUSE;
+                self.phase = Phase::Paused { until };
+                actions.push(Action::WakeAt(until));
+                return;
             }
         }
         self.begin_round(now, view, actions);
-        true
     }
 
-    /// Keeps the order of each key's commands after a round in which some have failed: it gives up
-    /// those that a write has overtaken, and repeats reads that came too early. Returns whether the
+    /// Gives up the failed commands that cannot be tried again, and repeats reads that came too
+    /// early. `stalled_for` is how long the round may have held up a server. Returns whether the
     /// run has ended.
-    fn settle_order(&mut self, has_stalled: bool) -> bool {
-        let is_standalone = self.settings.is_standalone;
+    fn settle_failures(&mut self, stalled_for: Duration) -> bool {
         let run = first_run(&mut self.commands, self.answered_count);
+        // From the last to the first, because a write that is given up overtakes those before it.
         for index in (0..run.len()).rev() {
             let (earlier, [routed, later @ ..]) = run.split_at_mut(index) else { continue };
             if routed.is_ended() {
                 continue;
             }
-            let own = routed.command;
-            let shares_key = |it: &Command| is_standalone || have_one_key(it, &own);
-            // Two lost writes keep their order, because a slot takes no lower number after a higher one.
-            let is_overtaken = later
-                .iter()
-                .filter(|it| shares_key(&it.command))
-                .any(|it| it.may_have_written() && (it.is_ended() || !routed.is_lost));
-            let is_forgotten = earlier.iter().chain(&*later).any(|it| {
-                routed.is_lost
-                    && it.is_ended()
-                    && it.command.slot == own.slot
-                    && it.request > routed.request
-            });
+            let is_overtaken = key_order::is_overtaken(routed, later, self.settings);
+            let is_forgotten =
+                key_order::is_forgotten(routed, earlier) || key_order::is_forgotten(routed, later);
             // This ends the pipeline like any other time limit (R31).
-            let is_late = has_stalled && own.is_script;
+            let is_late = routed.command.is_script && stalled_for >= SCRIPT_TRY_MAX;
             self.is_late |= is_late;
             if pipelines::is_given_up(is_overtaken) || is_forgotten || is_late {
                 routed.give_up();
-                continue;
-            }
-            let mut rest = later;
-            while let [read, behind @ ..] = rest {
-                if shares_key(&read.command)
-                    && matches!(&read.state, State::Ended(it) if it.is_reading())
-                {
-                    // It came too early. A second try may come too late.
-                    read.state = State::Open(Refusal::Stopped);
-                    let overtakes = |it: &Routed| {
-                        it.may_have_written() && have_one_key(&it.command, &read.command)
-                    };
-                    if pipelines::is_given_up(behind.iter().any(overtakes)) {
-                        read.give_up();
-                    }
-                }
-                rest = behind;
+            } else {
+                key_order::repeat_early_reads(&routed.command, later, self.settings);
             }
         }
         run.iter().all(Routed::is_ended)
@@ -375,85 +297,86 @@ impl Router {
         }
         self.commands.clear();
         self.runs.end();
-        (self.answered_count, self.phase) = (0, Phase::Idle);
+        self.answered_count = 0;
+        self.phase = Phase::Idle;
     }
 
+    /// Answers the commands that have ended, and tries the next ones.
     fn begin_round(&mut self, now: Time, view: View<'_>, actions: &mut Vec<Action>) {
         self.answer(actions);
-        let run = first_run(&mut self.commands, self.answered_count);
-        let count = match run.first_mut() {
-            None => return,
-            Some(first @ &mut Routed { state: State::Large(len), .. }) => {
-                (first.state, first.claimed_len) = (State::Open(Refusal::Stopped), Some(len));
-                self.phase = Phase::Claiming;
-                return actions.push(Action::Claim(len));
-            }
-            // One large value at most is in memory.
-            Some(first) if first.claimed_len.is_some() || first.command.is_spanning => 1,
-            Some(_) => {
-                let is_apart =
-                    |it: &Routed| matches!(it.state, State::Large(_)) || it.command.is_spanning;
-                run.iter().take_while(|it| !is_apart(it)).count()
-            }
-        };
-        let is_open = |routed: &Routed| matches!(routed.state, State::Open(_));
-        let is_update =
-            run.iter().take(count).any(|it| is_open(it) && it.command.access != Access::Read);
-        let Settings { own, is_standalone, .. } = self.settings;
-        let mut left_count = 0;
+        let Some(first) = self.commands.get_mut(self.answered_count) else { return };
+        if let State::Large(len) = first.state {
+            first.reopen();
+            first.claimed_len = Some(len);
+            self.phase = Phase::Claiming;
+            actions.push(Action::Claim(len));
+            return;
+        }
         self.round += 1;
-        // A number's remainder is its place among the round's writes to its slot, and names its reply (R47).
-        let last_number = (self.ids.1 + count as u64) | (REPLY_COUNT - 1);
-        for (index, position) in (self.answered_count..).zip(0..count) {
-            let Some([routed, later @ ..]) = run.get_mut(position..count) else { break };
-            if !is_open(routed) {
+        let left_count = self.send_tries(view, actions);
+        self.phase = Phase::Trying { since: now, left_count, has_progress: false };
+        self.await_round(now, view, actions);
+    }
+
+    /// Sends a try for each open command of the round whose slot has a primary. Returns how many.
+    fn send_tries(&mut self, view: View<'_>, actions: &mut Vec<Action>) -> usize {
+        let round = first_round(first_run(&mut self.commands, self.answered_count));
+        // Reads go with the round's writes, so that they keep their order.
+        let is_update =
+            round.iter().any(|routed| routed.is_open() && routed.command.access != Access::Read);
+        // A number's remainder is its place among the round's writes to its slot, and names its
+        // reply (R47).
+        let last_number = (self.last_request.number + round.len() as u64) | (REPLY_COUNT - 1);
+        let mut sent_count = 0;
+        for position in 0..round.len() {
+            let Some([routed, later @ ..]) = round.get_mut(position..) else { break };
+            if !routed.is_open() {
                 continue;
             }
-            let slot = view.map.slot(routed.command.slot);
-            let has_copy =
-                !is_update && !std::mem::take(&mut routed.has_missed) && slot.is_member(own);
-            // The map is too large for the processor's cache.
-            let place = match if is_standalone { Some(own) } else { slot.primary_id() } {
-                _ if routed.command.is_spanning => Place::Coordinator,
-                Some(id) if id != own && has_copy => Place::Replica,
-                Some(id) => Place::Primary(id),
-                None => continue,
+            let place = if is_update {
+                routed.place_for_update(view.map, self.settings)
+            } else {
+                routed.choose_place_for_read(view.map, self.settings)
             };
-            let needs_number = routed.command.access == Access::Write && !is_standalone;
+            let Some(place) = place else { continue };
+            let needs_number = routed.is_write() && !self.settings.is_standalone;
             if needs_number && !pipelines::keeps_its_number(routed.is_lost) {
-                let is_behind = |it: &&Routed| {
-                    it.command.slot == routed.command.slot && it.command.access == Access::Write
-                };
+                let is_behind =
+                    |other: &&Routed| other.command.slot == routed.command.slot && other.is_write();
                 let number = last_number - later.iter().filter(is_behind).count() as u64;
-                (routed.request, self.ids.1) = (Some((self.ids.0, number)), last_number);
+                routed.request = Some(RequestId { number, ..self.last_request });
+                self.last_request.number = last_number;
             }
-            (routed.state, left_count) = (State::Trying(place), left_count + 1);
-            let Routed { request, is_lost: is_retry, claimed_len, .. } = *routed;
-            let id = TryId { index, round: self.round };
+            routed.state = State::Trying(place);
+            sent_count += 1;
             actions.push(Action::Try(Try {
-                id,
+                id: TryId { index: self.answered_count + position, round: self.round },
                 place,
                 is_update,
-                request,
-                is_retry,
-                may_be_large: claimed_len.is_some(),
-                claimed_len: claimed_len.unwrap_or(0),
+                request: routed.request.map(RequestId::into),
+                is_retry: routed.is_lost,
+                may_be_large: routed.claimed_len.is_some(),
+                claimed_len: routed.claimed_len.unwrap_or(0),
             }));
         }
-        self.phase = Phase::Trying { since: now, left_count, has_progress: false };
-        if !self.end_round_if_complete(now, view, actions) {
-            actions.push(Action::WakeAt(now + CHECK_EVERY));
-        }
+        sent_count
     }
-}
-
-/// Returns whether two commands may use the same key.
-fn have_one_key(a: &Command, b: &Command) -> bool {
-    a.slot == b.slot && a.key.zip(b.key).is_none_or(|(a, b)| a == b)
 }
 
 /// Returns the commands of the first run that is not answered yet.
 fn first_run(commands: &mut [Routed], answered_count: usize) -> &mut [Routed] {
     let rest = commands.get_mut(answered_count..).unwrap_or_default();
     rest.chunk_by_mut(|a, b| a.run == b.run).next().unwrap_or_default()
+}
+
+/// Returns the first commands of a run that can be tried together. A transaction has a round of its
+/// own. So has a large value, so that one at most is in memory.
+fn first_round(run: &mut [Routed]) -> &mut [Routed] {
+    let is_apart =
+        |routed: &Routed| matches!(routed.state, State::Large(_)) || routed.command.is_spanning;
+    let count = match run.first() {
+        Some(first) if first.claimed_len.is_some() || first.command.is_spanning => 1,
+        _ => run.iter().position(is_apart).unwrap_or(run.len()),
+    };
+    run.get_mut(..count).unwrap_or_default()
 }

@@ -13,9 +13,17 @@
 //! | `event` | commands, events and actions |
 //! | `runs` | decides which commands may overlap (R30) |
 //! | `machine` | rounds, retries, request ids and time limits (R24, R31) |
+//! | `routed` | one command: where its try goes, and what the outcome means |
+//! | `key_order` | which failed commands may be tried again (R30) |
+//!
+//! **Owns** one connection's open commands, and the numbers of its writes.
+//!
+//! **May call** `map/` and `rules/`; `txn/` for the number of replies that a slot keeps.
 
 mod event;
+mod key_order;
 mod machine;
+mod routed;
 mod runs;
 
 pub use event::{Access, Action, Command, Event, Outcome, Place, Settings, Try, TryId, View};

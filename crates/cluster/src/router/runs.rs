@@ -18,14 +18,21 @@ use crate::rules::pipelines;
 #[derive(Debug, Default)]
 pub(super) struct Runs {
     number: u64,
-    /// The shapes of its first command and of the follow-ups; `None` is a read.
-    pattern: Vec<Option<u64>>,
+    /// The shapes of its first command and of the follow-ups.
+    pattern: Vec<Shape>,
     /// The last command's position in the pattern, and its key.
     position: usize,
     key: Option<u64>,
-    /// Whether it has a script that only reads. That may have to run again as a transaction, and has no
-    /// number by which the writes behind it could be held back.
+    /// Whether it has a script that only reads. That may have to run again as a transaction, and
+    /// has no number by which the writes behind it could be held back.
     has_reading_script: bool,
+}
+
+/// What makes two commands the same in a pattern.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Shape {
+    Read,
+    Write(u64),
 }
 
 impl Runs {
@@ -39,26 +46,36 @@ impl Runs {
         if settings.is_standalone {
             return self.number;
         }
-        let shape = (command.access == Access::Write).then_some(command.shape);
+        let shape = match command.access {
+            Access::Write => Shape::Write(command.shape),
+            Access::Read | Access::Inspect => Shape::Read,
+        };
         let is_follow_up = command.key.is_some() && command.key == self.key;
         self.key = command.key;
         let repeats = self.pattern.first() == Some(&shape) && (is_follow_up || !settings.is_strict);
         let fits = self.pattern.get(self.position + 1).is_none_or(|next| *next == shape);
         let follows = is_follow_up && !self.pattern.is_empty() && (fits || settings.is_strict);
-        let is_apart = command.is_spanning || self.has_reading_script && shape.is_some();
+        let is_apart = command.is_spanning || self.has_reading_script && shape != Shape::Read;
         if repeats && !is_apart {
             self.position = 0;
         } else if follows && !is_apart {
             self.position += 1;
-            self.pattern.extend((self.position == self.pattern.len()).then_some(shape));
+            if self.position == self.pattern.len() {
+                self.pattern.push(shape);
+            }
         } else {
-            self.number += u64::from(pipelines::waits_for_earlier_run());
+            if pipelines::waits_for_earlier_run() {
+                self.number += 1;
+            }
             self.position = 0;
             self.pattern.clear();
-            self.pattern.extend((!command.is_spanning).then_some(shape));
+            // No command can join a run that has no pattern.
+            if !command.is_spanning {
+                self.pattern.push(shape);
+            }
             self.has_reading_script = false;
         }
-        self.has_reading_script |= command.is_script && shape.is_none();
+        self.has_reading_script |= command.is_script && shape == Shape::Read;
         self.number
     }
 }

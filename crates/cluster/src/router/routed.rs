@@ -1,0 +1,158 @@
+//! One command on its way: where its next try goes, and what the outcome of a try means for it.
+
+use super::event::{Access, Command, Outcome, Place, Settings};
+use crate::event::{Refusal, Reply};
+use crate::map::Map;
+use crate::request_id::RequestId;
+
+/// A command on its way.
+#[derive(Debug)]
+pub(super) struct Routed {
+    pub(super) command: Command,
+    pub(super) run: u64,
+    pub(super) state: State,
+    pub(super) request: Option<RequestId>,
+    /// Whether it is a write that an earlier try may have executed.
+    pub(super) is_lost: bool,
+    /// Whether this server's replica could not answer it.
+    has_missed: bool,
+    pub(super) claimed_len: Option<usize>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum State {
+    /// It needs a try. This is the reply if it gets none.
+    Open(Refusal),
+    Trying(Place),
+    /// Its reply needs so many bytes of memory claimed.
+    Large(usize),
+    Ended(Reply),
+}
+
+/// When the outcome of a try lets the next round begin.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum NextRound {
+    AtOnce,
+    /// The same try would fail again now.
+    AfterPause,
+}
+
+impl Routed {
+    pub(super) fn new(command: Command, run: u64) -> Self {
+        Self {
+            command,
+            run,
+            state: State::Open(Refusal::Stopped),
+            request: None,
+            is_lost: false,
+            has_missed: false,
+            claimed_len: None,
+        }
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        matches!(self.state, State::Open(_))
+    }
+
+    pub(super) fn is_ended(&self) -> bool {
+        matches!(self.state, State::Ended(_))
+    }
+
+    pub(super) fn is_write(&self) -> bool {
+        self.command.access == Access::Write
+    }
+
+    pub(super) fn may_have_written(&self) -> bool {
+        match &self.state {
+            State::Ended(reply) => !reply.is_reading() && !matches!(reply, Reply::Refused(_)),
+            State::Open(_) | State::Trying(_) | State::Large(_) => self.is_lost,
+        }
+    }
+
+    /// Makes it need another try.
+    pub(super) fn reopen(&mut self) {
+        self.state = State::Open(Refusal::Stopped);
+    }
+
+    /// Ends it without another try.
+    pub(super) fn give_up(&mut self) {
+        let reply = if self.is_lost {
+            // A write that may have reached a log is never refused (R11).
+            Reply::Unknown
+        } else if let State::Open(refusal) = self.state {
+            Reply::Refused(refusal)
+        } else {
+            Reply::Refused(Refusal::Stopped)
+        };
+        self.state = State::Ended(reply);
+    }
+
+    /// Returns where it is executed in order with writes, or `None` if its slot has no primary.
+    pub(super) fn place_for_update(&self, map: &Map, settings: Settings) -> Option<Place> {
+        if self.command.is_spanning {
+            Some(Place::Coordinator)
+        } else if settings.is_standalone {
+            // This spares a look at the map, which is too large for the processor's cache.
+            Some(Place::Primary(settings.own))
+        } else {
+            map.slot(self.command.slot).primary_id().map(Place::Primary)
+        }
+    }
+
+    /// Chooses where it goes in a round of reads: to this server's replica, unless that has refused
+    /// the last try.
+    pub(super) fn choose_place_for_read(&mut self, map: &Map, settings: Settings) -> Option<Place> {
+        let has_missed = std::mem::take(&mut self.has_missed);
+        let place = self.place_for_update(map, settings)?;
+        let is_remote = matches!(place, Place::Primary(id) if id != settings.own);
+        if is_remote && !has_missed && map.slot(self.command.slot).is_member(settings.own) {
+            return Some(Place::Replica);
+        }
+        Some(place)
+    }
+
+    /// Takes the outcome of its try.
+    pub(super) fn end_try(&mut self, outcome: Outcome, settings: Settings) -> NextRound {
+        let was_at_replica = self.state == State::Trying(Place::Replica);
+        let was_coordinated = self.state == State::Trying(Place::Coordinator);
+        self.reopen();
+        match outcome {
+            Outcome::Large(len) => {
+                // A transaction finds the pages that it needs one by one, and may need more again.
+                let may_claim =
+                    self.claimed_len.is_none_or(|claimed| was_coordinated && len > claimed);
+                if !may_claim {
+                    return NextRound::AfterPause;
+                }
+                self.state = State::Large(len);
+            }
+            Outcome::Replied(Reply::Refused(Refusal::NeedsLocks)) if !was_coordinated => {
+                self.command.is_spanning = true;
+                // The primary has fenced off all earlier tries (R46).
+                self.is_lost = false;
+            }
+            Outcome::Replied(Reply::Refused(_)) if was_at_replica => self.has_missed = true,
+            Outcome::Replied(Reply::Refused(refusal)) => {
+                self.state = State::Open(refusal);
+                if refusal.is_transient() {
+                    return NextRound::AfterPause;
+                }
+                self.give_up();
+            }
+            Outcome::Replied(Reply::Unknown) => {
+                self.is_lost |= self.is_write();
+                if !settings.is_standalone && !was_coordinated {
+                    return NextRound::AfterPause;
+                }
+                // A standalone server has no request id to recognize a second try by, and a
+                // transaction has made its own tries.
+                self.give_up();
+            }
+            Outcome::Replied(reply) => {
+                self.state = State::Ended(reply);
+                self.is_lost = false;
+            }
+        }
+        NextRound::AtOnce
+    }
+}
