@@ -36,6 +36,10 @@
 //! anew after each election.
 //!
 //! Based on PacificA's configuration manager (Lin et al., 2008, section 2.2).
+//!
+//! **Owns** the newest map, and what the ECS knows of each server.
+//!
+//! **May call** `map/` and `rules/`.
 
 mod check;
 mod command;

@@ -50,6 +50,10 @@
 //!
 //! Times and limits are in [`Settings`], and measurements in `docs/PERFORMANCE.md`. Not supported: SWIM's regular exchange of the
 //! full state (the map replaces it), and encryption (left to the connections).
+//!
+//! **Owns** one server's view of the others, and the rumours and reports that it has yet to send.
+//!
+//! **May call** `map/` and `rules/`; `lines/` for the length of a message.
 
 mod event;
 mod gossip_machine;
@@ -65,12 +69,12 @@ pub(crate) mod settings;
 mod unanimous_suspects;
 mod views;
 
-pub use crate::gossip::message::{Kind, Life, Load, Message, Report, Rumor, Status};
-pub use crate::gossip::settings::{
+pub use event::{Action, Event, Seen};
+pub use gossip_machine::{Gossip, Identity};
+pub use message::{Kind, Life, Load, Message, Report, Rumor, Status};
+pub use settings::{
     ACCUSER_COUNT_MAX, CONFIRMATION_COUNT_MAX, HEALTH_MAX, MEMBER_COUNT_MAX, MESSAGE_LEN_MAX,
     RELAY_COUNT_MAX, REPORT_COUNT_MAX, RUMOR_COUNT_MAX, Settings, UNANIMOUS_SUSPECT_COUNT_MAX,
     URGENT_COUNT_MAX,
 };
-pub use event::{Action, Event, Seen};
-pub use gossip_machine::{Gossip, Identity};
 pub use views::View;

@@ -82,6 +82,10 @@
 //!
 //! Not supported: compression and binary numbers. A line has about 75 bytes besides key and value, and costs less than the system
 //! call that sends it.
+//!
+//! **Owns** the text form of messages, and the part of a message that a [`Reader`] has read so far.
+//!
+//! **May call** `gossip/` and `map/`, for the types that it converts.
 
 mod announcement;
 mod beacon;

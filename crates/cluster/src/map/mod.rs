@@ -1,4 +1,15 @@
 //! The map: which servers are on the ring, and which hold each slot.
+//!
+//! | file | what it has |
+//! |---|---|
+//! | `cluster_map` | the map, and the changes between two of its versions |
+//! | `listed` | a server and a slot, as the map lists them |
+//! | `level`, `zone` | the cluster's format level, and the names of zones |
+//! | `json_map`, `json_ids` | the form in which it is stored and sent |
+//!
+//! **Owns** the form of a map, and the checks that a change of it must pass.
+//!
+//! **May call** no other folder.
 
 mod cluster_map;
 pub(crate) mod json_ids;

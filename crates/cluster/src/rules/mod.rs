@@ -26,6 +26,10 @@
 //! | `pages` | how the pages of a collection are read with its head | R53 |
 //! | `swim` | how gossip finds out which servers are alive | SWIM, Lifeguard |
 //! | `scaling` | when the cluster grows, shrinks and moves data | |
+//!
+//! **Owns** no state.
+//!
+//! **May call** no other folder.
 
 pub(crate) mod accusations;
 pub(crate) mod agreed_time;

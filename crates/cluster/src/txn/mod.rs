@@ -21,8 +21,16 @@
 //! | `event` | requests, events and actions |
 //! | `machine` | the coordinator: rounds of steps, attempts and time limits |
 //! | `fetched` | runs the update on the keys that have been read |
+//! | `steps` | what a coordinator asks of a primary, and the answers |
+//! | `settlement` | resolves the votes after the client is answered |
+//! | `ledger` | the records of votes, commits and replies |
+//! | `codec` | the bytes of steps and records |
 //!
 //! The primaries' side is in `server/txn/`, and the end in [`Settlement`].
+//!
+//! **Owns** a coordinator's attempts, and the formats of steps and of their records.
+//!
+//! **May call** `map/` and `rules/`; `router/` for its time limits.
 
 pub(crate) mod codec;
 mod event;
@@ -32,13 +40,13 @@ mod machine;
 pub(crate) mod settlement;
 pub(crate) mod steps;
 
-pub use crate::txn::codec::Wire;
-pub use crate::txn::ledger::FIRST_VOTE;
-pub use crate::txn::settlement::Settlement;
-pub use crate::txn::steps::{
+pub use codec::Wire;
+pub use event::{Action, Event, Names, Plan, StepId, View};
+pub use fetched::Ran;
+pub use ledger::FIRST_VOTE;
+pub use machine::Transaction;
+pub use settlement::Settlement;
+pub use steps::{
     Answer, CHANGES_LEN_MAX, Commit, Edit, Found, KEY_COUNT_MAX, Lock, Name, READ_LEN_MAX, Read,
     Step,
 };
-pub use event::{Action, Event, Names, Plan, StepId, View};
-pub use fetched::Ran;
-pub use machine::Transaction;
