@@ -38,8 +38,8 @@ impl Server {
         for id in &self.wanted_peers {
             let Some(server) = self.map.servers().get(id) else { continue };
             let peer = self.peers.entry(*id).or_default();
-            let is_quiet = |it: &mut HeartbeatLink| {
-                self.liveness.pauses.awake(it.heard_at, cx.now) >= self.config.grace
+            let is_quiet = |own: &mut HeartbeatLink| {
+                self.liveness.pauses.awake(own.heard_at, cx.now) >= self.config.grace
             };
             if let Some(quiet) = peer.health.link.take_if(is_quiet) {
                 cx.actions.push(Action::Close(quiet.link));
@@ -81,7 +81,7 @@ impl Server {
 
     /// Returns the state of `link` if it is a heartbeat connection that this server opened.
     fn heartbeat_link(&mut self, link: Link) -> Option<&mut HeartbeatLink> {
-        self.peers.get_mut(&link.peer())?.health.link.as_mut().filter(|it| it.link == link)
+        self.peers.get_mut(&link.peer())?.health.link.as_mut().filter(|own| own.link == link)
     }
 
     /// Records that a connection is open. Returns whether it is a heartbeat connection.
@@ -94,7 +94,7 @@ impl Server {
     /// Records that a connection has ended, if it is a heartbeat connection.
     pub(crate) fn note_heartbeats_closed(&mut self, link: Link, now: Time) {
         let Some(peer) = self.peers.get_mut(&link.peer()) else { return };
-        let Some(closed) = peer.health.link.take_if(|it| it.link == link) else { return };
+        let Some(closed) = peer.health.link.take_if(|own| own.link == link) else { return };
         // A peer that has never stated terms probably has an older version.
         let is_known = closed.is_connected || peer.health.terms.is_some();
         let pause = if is_known { self.config.retry_every } else { self.config.grace };

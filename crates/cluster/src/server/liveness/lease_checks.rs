@@ -33,7 +33,6 @@ impl Server {
     pub(crate) fn read_lease_until(&self, slot: SlotId, primary: ServerId) -> Option<Time> {
         let listed = self.map.slot(slot);
         let backups = lease_terms::primary_needs(&listed.backups);
-
         self.peers.get(&primary)?.lease.read_until(
             self.config.read_lease,
             listed.changed,

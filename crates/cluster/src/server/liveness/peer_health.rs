@@ -78,7 +78,9 @@ impl Health {
         if before.is_some_and(|before| before.sent_at >= heartbeat.sent_at) {
             return;
         }
-        if progress::has_advanced(before.is_some_and(|it| it.progress != heartbeat.progress)) {
+        if progress::has_advanced(
+            before.is_some_and(|before| before.progress != heartbeat.progress),
+        ) {
             self.advanced_at = arrived_at;
         }
         self.newest = Some((heartbeat, arrived_at));

@@ -82,7 +82,7 @@ impl Server {
     /// are dead too.
     fn is_lagging(&self, peer: &Peer, now: Time) -> bool {
         let owes_since = peer.sessions.owes_since();
-        self.waited(peer, owes_since, now).is_some_and(|it| it >= self.answer_max(peer) / 3)
+        self.waited(peer, owes_since, now).is_some_and(|waited| waited >= self.answer_max(peer) / 3)
     }
 
     /// Returns how long a peer that owes an answer has shown no progress.

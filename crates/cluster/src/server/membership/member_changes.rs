@@ -141,7 +141,6 @@ impl Server {
         }
         withdrawals::before_hand_over(&self.permits, slot);
         let Some(primary) = self.primary_mut(slot) else { return };
-
         if primary.followers.get(&to).is_some_and(Follower::can_take_over) {
             primary.begin_hand_over(to, cx.now);
             self.membership.handing_over.push(slot);

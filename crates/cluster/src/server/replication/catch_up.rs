@@ -12,6 +12,8 @@
 //!   records, and then every new one. The committed records follow in the background (see
 //!   `transfer`). If the learner has records that the primary lacks, they were never committed. The
 //!   primary overwrites them with its own newest value (R20) or request (R24).
+//!
+//! The adoption is in `reconciliation`, and the overwriting in `leftovers`.
 
 use bitcask::reserved::CLEARING;
 

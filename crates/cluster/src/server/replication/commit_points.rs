@@ -34,7 +34,6 @@ impl Server {
         let epoch = replica.epoch;
         let primary = replica.primary_mut().filter(|primary| primary.phase != Phase::Reconciling);
         let Some(primary) = primary else { return };
-
         for (id, follower) in primary.followers.iter_mut() {
             let has_reads = !follower.is_learner && !primary.moves.is_leaving(*id);
             let knows_rest = has_reads && follower.sent_has_reads && follower.sent_commit.is_some();
@@ -56,7 +55,6 @@ impl Server {
         if primary.phase == Phase::Reconciling {
             return;
         }
-
         let mut receivers = Vec::new();
         for (id, follower) in primary.followers.iter_mut() {
             let has_reads = !follower.is_learner && !primary.moves.is_leaving(*id);

@@ -33,7 +33,7 @@ impl Replica {
         commit: Option<Lsn>,
         storage: &mut dyn Storage,
     ) -> bool {
-        if mutant!("resend not idempotent: it cuts the log")
+        if mutant!("resend not idempotent: vote cuts the log")
             && let Some(record) = records.first()
         {
             self.pending.cut_above(record.lsn);
@@ -126,7 +126,7 @@ impl Replica {
 
     /// Looks whether the slot has an open vote.
     pub(crate) fn note_votes(&mut self, storage: &dyn Storage) {
-        self.has_votes = storage.newest(self.slot, &FIRST_VOTE).is_some_and(|it| it.is_live);
+        self.has_votes = storage.newest(self.slot, &FIRST_VOTE).is_some_and(|vote| vote.is_live);
     }
 
     /// Drops the copy and begins with an empty one.

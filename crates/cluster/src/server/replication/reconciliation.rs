@@ -101,8 +101,10 @@ fn keys_below(storage: &dyn Storage, slot: SlotId, lsn: Lsn) -> Vec<Bytes> {
     let mut above = Some(Lsn(0));
     while let Some(from) = above.filter(|from| *from < lsn) {
         let page = storage.page(slot, from, PAGE_LEN);
-        let ended =
-            page.records.into_iter().filter(|it| it.lsn < lsn && clearings::covers(&it.key));
+        let ended = page
+            .records
+            .into_iter()
+            .filter(|record| record.lsn < lsn && clearings::covers(&record.key));
         keys.extend(ended.map(|record| record.key));
         above = page.next;
     }

@@ -183,7 +183,6 @@ impl Replica {
             request_floor: Lsn(0),
             damage: Damage::default(),
             has_votes: false,
-
             op_count: 0,
             pending: Pending::default(),
         }

@@ -272,9 +272,7 @@ mod tests {
     fn a_mark_is_reached_by_the_acknowledgement_of_the_message_before_it() {
         let slot = SlotId::new(1).unwrap();
         let mark = Mark { slot, life: 1, meaning: Meaning::Chunk };
-        let mut outward = Outward::default();
-        outward.sent = 3;
-        outward.slot_sent = 3;
+        let mut outward = Outward { sent: 3, slot_sent: 3, ..Outward::default() };
         assert!(!outward.mark(mark));
         outward.sent = 5;
         outward.slot_sent = 4;

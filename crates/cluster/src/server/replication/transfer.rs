@@ -84,7 +84,8 @@ impl Server {
             return;
         }
         // The learner has all later records. A busy slot would always have more of them (R55).
-        let has_rest = self.follower_mut(slot, id).is_some_and(|it| above >= it.sent_above);
+        let has_rest =
+            self.follower_mut(slot, id).is_some_and(|learner| above >= learner.sent_above);
         let page = if has_rest { Page::default() } else { page };
         if complete_copies::must_stop_at(page.has_unreadable) {
             // The transfer stops, because a learner would not notice that it lacks this record

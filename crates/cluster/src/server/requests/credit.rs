@@ -180,7 +180,7 @@ impl Server {
     /// Returns the bytes of a key's newest record, which may be pending.
     pub(crate) fn stored_len(&self, slot: SlotId, key: &[u8], storage: &dyn Storage) -> usize {
         let pending = self.replica(slot).and_then(|replica| replica.pending.newest(key));
-        pending.map_or_else(|| storage.record_len(slot, key), |it| it.info.record_len)
+        pending.map_or_else(|| storage.record_len(slot, key), |item| item.info.record_len)
     }
 
     /// Returns the least credit among the followers of a slot.

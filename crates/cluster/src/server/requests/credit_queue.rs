@@ -138,7 +138,8 @@ mod tests {
     #[test]
     fn writes_wait_up_to_their_count_and_their_bytes_and_not_one_past() {
         for (len, count) in [(1, COUNT_MAX), (LEN_MAX / 512, 512)] {
-            let (mut queue, value) = (CreditQueue::default(), Bytes::from(vec![0; len]));
+            let mut queue = CreditQueue::default();
+            let value = Bytes::from(vec![0; len]);
             for _ in 0..count {
                 queue.insert(0, put(&value)).unwrap();
             }

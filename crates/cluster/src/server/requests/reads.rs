@@ -138,7 +138,6 @@ impl Server {
             RoleState::Follower(role) => {
                 let until = self.read_lease_until(slot, role.primary);
                 let until = hand_over::reads_until(role.was_primary, until);
-
                 until.ok_or(Refusal::NotResponsible)
             }
         }

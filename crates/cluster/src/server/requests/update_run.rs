@@ -89,7 +89,9 @@ impl Ran {
     /// Returns the bytes of its changes, as [`CHANGES_LEN_MAX`] counts them.
     pub(super) fn changes_len(&self, own_key: &[u8]) -> usize {
         let writes = self.changes.iter().map(|change| change.as_write(own_key));
-        writes.map(|it| Edit::HEAD_LEN + it.key.len() + it.value.map_or(0, <[u8]>::len)).sum()
+        writes
+            .map(|write| Edit::HEAD_LEN + write.key.len() + write.value.map_or(0, <[u8]>::len))
+            .sum()
     }
 }
 
@@ -208,7 +210,7 @@ impl Records for Run<'_> {
         }
         let newest = self.storage.newest(slot, key);
         let lsn = Entry::version(newest, || self.storage.horizon(slot));
-        Ok(Some(Entry { lsn, is_live: newest.is_some_and(|it| it.is_live) }))
+        Ok(Some(Entry { lsn, is_live: newest.is_some_and(|entry| entry.is_live) }))
     }
 
     fn write(&mut self, slot: SlotId, key: &[u8], state: NewState) {

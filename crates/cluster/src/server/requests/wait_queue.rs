@@ -107,7 +107,7 @@ impl WaitQueue {
         if self.count >= COUNT_MAX || len > LEN_MAX {
             return Err(asked);
         }
-        self.count = self.count + 1;
+        self.count += 1;
         self.len = len;
         self.slots.entry(slot).or_default().push_back((now, asked));
         Ok(())

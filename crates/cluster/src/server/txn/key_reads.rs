@@ -107,7 +107,7 @@ impl Server {
         };
         if newest.is_live && newest.is_pending {
             let record = storage.read_pending(slot, newest.lsn, key).ok_or(Refusal::Broken)?;
-            take(record.current().filter(|it| it.expires_at_ms.is_none_or(|at| at > now_ms)));
+            take(record.current().filter(|value| value.expires_at_ms.is_none_or(|at| at > now_ms)));
         } else if newest.is_live && detail == Detail::Value {
             let is_readable = storage.look_at(slot, key, &mut take);
             if !is_readable {
