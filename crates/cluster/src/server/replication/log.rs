@@ -33,7 +33,7 @@ impl Replica {
         commit: Option<Lsn>,
         storage: &mut dyn Storage,
     ) -> bool {
-        if mutant!("resend not idempotent: vote cuts the log")
+        if mutant!("resend not idempotent: it cuts the log")
             && let Some(record) = records.first()
         {
             self.pending.cut_above(record.lsn);
