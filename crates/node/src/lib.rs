@@ -49,14 +49,14 @@ pub use peer::audience;
 pub use peer::broadcast::Broadcast;
 pub use request::batch::{Batch, Outcome};
 pub use request::key_pages::CURSOR_END;
-pub use request::local::{Attempt, Routable};
 pub use request::multi_key::{COLLECTION_REASON, MultiKey};
 pub use request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 #[doc(hidden)]
 pub use request::optimistic_reads;
 pub use request::permitted_reads::KeyRead;
-pub use request::pipeline::{Client, Pipeline};
+pub use request::pipeline::Pipeline;
 pub use request::pool::Pool;
+pub use request::routable::{Attempt, Client, Routable};
 pub use storage::adapter::{NodeStorage, engine_slot};
 pub use storage::backups::{Cut, CutProgress};
 pub use storage::descriptors;

@@ -230,7 +230,7 @@ impl Core {
         let mut done_count = 0;
         let mut scripts_since = None;
         for operation @ Operation { index, slot, task } in operations {
-            let is_late = operation.is_script()
+            let is_late = operation.may_run_long()
                 && scripts_since.get_or_insert_with(Instant::now).elapsed() >= TURN_MAX;
             let reply = match task {
                 Task::Write(write) => self.machine.write_alone(slot, &write, &mut self.storage),

@@ -36,17 +36,19 @@ impl Queued {
         batch: &Arc<Batch>,
         operations: impl Iterator<Item = Operation<'a>>,
     ) -> Vec<Self> {
-        let (mut all, mut is_full) = (Vec::<Self>::new(), true);
+        let mut all = Vec::<Self>::new();
+        let mut is_full = true;
         let count = operations.size_hint().1.unwrap_or(0).min(BATCH_COUNT_MAX);
         for operation in operations {
             if is_full {
-                let count = if operation.is_script() { 1 } else { count };
-                let (indexes, operations) = (Vec::with_capacity(count), Vec::with_capacity(count));
+                let count = if operation.may_run_long() { 1 } else { count };
+                let indexes = Vec::with_capacity(count);
+                let operations = Vec::with_capacity(count);
                 all.push(Self { batch: Arc::clone(batch), indexes, operations, len: 0 });
             }
             let Some(last) = all.last_mut() else { unreachable!("one was just added") };
             last.push(operation);
-            is_full = operation.is_script() || last.indexes.len() >= BATCH_COUNT_MAX;
+            is_full = operation.may_run_long() || last.indexes.len() >= BATCH_COUNT_MAX;
         }
         all
     }
@@ -122,7 +124,8 @@ impl OpenOperations {
         let Some(place) = self.places.get_mut(at as usize) else {
             unreachable!("the place was just found")
         };
-        let (turn, open) = (place.turn.wrapping_add(1), u128::MAX >> (BATCH_COUNT_MAX - count));
+        let turn = place.turn.wrapping_add(1);
+        let open = u128::MAX >> (BATCH_COUNT_MAX - count);
         *place = Place { turn, batch: Some(batch), indexes, open };
         OpId(u64::from(turn) << 32 | u64::from(at) << INDEX_BITS)
     }
@@ -134,13 +137,17 @@ impl OpenOperations {
         let at = u32::try_from(number >> INDEX_BITS).unwrap_or(u32::MAX);
         let Some(place) = self.places.get_mut(at as usize) else { return };
         let is_open = u64::from(place.turn) == op.0 >> 32 && place.open >> bit & 1 == 1;
-        let found = place.batch.as_ref().zip(place.indexes.get(bit));
-        let Some((batch, index)) = found.filter(|_| is_open) else { return };
+        if !is_open {
+            return;
+        }
+        let Some(batch) = &place.batch else { return };
+        let Some(index) = place.indexes.get(bit) else { return };
         answers.push(batch, *index, outcome);
         self.open_count -= 1;
         place.open &= !(1 << bit);
         if place.open == 0 {
-            (place.batch, place.indexes) = (None, Vec::new());
+            place.batch = None;
+            place.indexes = Vec::new();
             self.free.push(at);
         }
     }
@@ -179,7 +186,9 @@ impl Answers {
 
     /// Makes replies *unknown* that depend on records which could not be written.
     pub(super) fn give_up(&mut self) {
-        self.outcomes.iter_mut().for_each(|(_, outcome)| outcome.give_up());
+        for (_, outcome) in &mut self.outcomes {
+            outcome.give_up();
+        }
     }
 
     /// Adds the outcomes to their batches. No client may learn of them before `unsynced` is synced.

@@ -52,15 +52,17 @@ impl Node {
         let is_write = operations.clone().any(|operation| operation.needs_sync());
         // These operations must wait anyway, so copy them before taking the lock.
         let has_sole_copies = self.host.has_sole_copies.load(Ordering::Relaxed);
-        let copied = (!has_sole_copies).then(|| Queued::copy(batch, operations.clone()));
-        let must_wait = is_write && self.host.inbox.is_paused();
+        let copied =
+            if has_sole_copies { None } else { Some(Queued::copy(batch, operations.clone())) };
         // Waiting for the lock pays only if it saves a copy that costs about as much as the work.
         let is_quick =
-            copied.is_none() && !operations.clone().next().is_some_and(|it| it.is_script());
-        let core = match (must_wait, is_quick) {
-            (true, _) => None,
-            (false, true) => self.lock_soon(operations.len()),
-            (false, false) => self.try_lock(),
+            copied.is_none() && !operations.clone().next().is_some_and(|it| it.may_run_long());
+        let core = if is_write && self.host.inbox.is_paused() {
+            None
+        } else if is_quick {
+            self.lock_soon(operations.len())
+        } else {
+            self.try_lock()
         };
         let core = match core {
             Some(core) => core,
@@ -82,10 +84,10 @@ impl Node {
                     if is_next { core.commit_first(operations.clone(), batch) } else { 0 };
                 Queued::copy(batch, operations.skip(done_count))
             });
-            match steps.len() {
-                0 => {}
-                1 if is_next => steps.drain(..).for_each(|queued| core.submit(queued)),
-                _ => self.host.inbox.push(steps),
+            if is_next && steps.len() == 1 {
+                core.submit(steps.remove(0));
+            } else if !steps.is_empty() {
+                self.host.inbox.push(steps);
             }
         });
         self.execute(effects, SyncBy::ThisThread);
@@ -114,11 +116,13 @@ impl Node {
 
     /// Handles the inbox once, unless another thread does, and leaves the sync to the helper thread.
     pub(crate) fn serve_inbox_without_sync(self: &Arc<Self>) {
-        if let Some(core) = self.host.inbox.has_more().then(|| self.try_lock()).flatten() {
-            self.execute(
-                Self::step(core, |core| _ = self.host.inbox.deliver_some_to(core)),
-                SyncBy::Helper,
-            );
+        if self.host.inbox.has_more()
+            && let Some(core) = self.try_lock()
+        {
+            let effects = Self::step(core, |core| {
+                self.host.inbox.deliver_some_to(core);
+            });
+            self.execute(effects, SyncBy::Helper);
             self.host.inbox.wake_helper();
         }
     }

@@ -85,16 +85,31 @@ impl Node {
         self.ecs.as_ref().map(|_| self.welcome.cluster)
     }
 
+    /// Returns the servers that are the primary of some slot, each with the first of these.
+    #[doc(hidden)]
+    pub fn all_primaries(&self) -> BTreeMap<ServerId, SlotId> {
+        let mut primaries = BTreeMap::new();
+        for (id, slot) in self.map().slots() {
+            if let Some(primary) = slot.primary_id() {
+                primaries.entry(primary).or_insert(id);
+            }
+        }
+        primaries
+    }
+
+    /// Like [`all_primaries`](Self::all_primaries), without those that gossip has found dead.
+    #[doc(hidden)]
+    pub fn live_primaries(&self) -> BTreeMap<ServerId, SlotId> {
+        let mut primaries = self.all_primaries();
+        let dead = self.dead_servers();
+        primaries.retain(|id, _| *id == self.id || !dead.contains(id));
+        primaries
+    }
+
     /// Returns the servers that are the primary of some slot, each with the first of these. One that
     /// gossip has found dead is left out if `is_alive`.
     pub fn primaries(&self, is_alive: bool) -> BTreeMap<ServerId, SlotId> {
-        let (map, mut primaries) = (self.map(), BTreeMap::new());
-        for (slot, id) in map.slots().filter_map(|(slot, it)| Some((slot, it.primary_id()?))) {
-            primaries.entry(id).or_insert(slot);
-        }
-        let dead = if is_alive { self.dead_servers() } else { Default::default() };
-        primaries.retain(|id, _| *id == self.id || !dead.contains(id));
-        primaries
+        if is_alive { self.live_primaries() } else { self.all_primaries() }
     }
 
     /// Returns the slots of a whole ring whose state here is wanted, in order.

@@ -50,19 +50,30 @@ impl net::Session for PeerConnection {
     }
 }
 
+/// Who has sent a first line.
+enum Admission {
+    Client,
+    Peer {
+        from: ServerId,
+        handshake: Opening,
+    },
+    /// A server that is refused for this reason.
+    Refused(String),
+}
+
 impl Node {
     /// Returns whether a connection with this first line is that of a server of this cluster.
     #[must_use]
     pub fn is_of_peer(&self, line: &[u8]) -> bool {
-        matches!(self.admit(line), Some(Ok(_)))
+        matches!(self.admit(line), Admission::Peer { .. })
     }
 
     /// Takes the first line of a connection.
     pub fn accept(self: &Arc<Self>, line: &[u8], replies: &mut Replies) -> Accepted {
         let (handshake, from) = match self.admit(line) {
-            None => return Accepted::Client,
-            Some(Ok(admitted)) => admitted,
-            Some(Err(why)) => {
+            Admission::Client => return Accepted::Client,
+            Admission::Peer { handshake, from } => (handshake, from),
+            Admission::Refused(why) => {
                 log::warn!("refused a connection from a server: {why}");
                 replies.buffer().extend_from_slice(&refusal_line(&why));
                 return Accepted::Refused;
@@ -83,29 +94,31 @@ impl Node {
         })))
     }
 
-    /// Returns a server's handshake and its id, or why it is refused; `None` if it is a client's line.
-    fn admit(&self, line: &[u8]) -> Option<Result<(Opening, ServerId), String>> {
-        // A standalone server has no peers, so this is an invalid line of a client.
-        let line = Some(line).filter(|_| !self.is_standalone())?;
-        let handshake = read_opening(line.strip_suffix(b"\n").unwrap_or(line))?;
-        Some(handshake.map_err(|error| error.to_string()).and_then(|handshake| {
-            let (Opening::Peer { from, to, secret }
-            | Opening::Gossip { from, to, secret }
-            | Opening::Heartbeats { from, to, secret }
-            | Opening::Steps { from, to, secret }
-            | Opening::Redis { from, to, secret }) = &handshake
-            else {
-                return Err("this is no ECS but a server".into());
-            };
-            if *to != self.id {
-                return Err("another server listens here now".into());
-            }
-            let (from, is_known) = (*from, self.secret.is_none() || *secret == self.secret);
-            if is_known {
-                Ok((handshake, from))
-            } else {
-                Err("the secret is not this cluster's".into())
-            }
-        }))
+    /// Checks the first line of a connection.
+    fn admit(&self, line: &[u8]) -> Admission {
+        if self.is_standalone() {
+            // It has no peers, so even a handshake is an invalid line of a client.
+            return Admission::Client;
+        }
+        let handshake = match read_opening(line.strip_suffix(b"\n").unwrap_or(line)) {
+            None => return Admission::Client,
+            Some(Err(error)) => return Admission::Refused(error.to_string()),
+            Some(Ok(handshake)) => handshake,
+        };
+        let (Opening::Peer { from, to, secret }
+        | Opening::Gossip { from, to, secret }
+        | Opening::Heartbeats { from, to, secret }
+        | Opening::Steps { from, to, secret }
+        | Opening::Redis { from, to, secret }) = &handshake
+        else {
+            return Admission::Refused("this is no ECS but a server".into());
+        };
+        if *to != self.id {
+            return Admission::Refused("another server listens here now".into());
+        }
+        if self.secret.is_some() && *secret != self.secret {
+            return Admission::Refused("the secret is not this cluster's".into());
+        }
+        Admission::Peer { from: *from, handshake }
     }
 }

@@ -9,7 +9,7 @@
 //! publishes next comes later everywhere. [`Audience`] decides whom it waits for. The thread
 //! `hints` sends hints, so no writer waits for them, and asks silent servers whether they are back.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -20,9 +20,8 @@ use resp::{Arg, write_request};
 
 use crate::node::Node;
 use crate::peer::audience::{Audience, Cargo};
-use crate::peer::forwarding::Lane;
-use crate::request::batch::Outcome;
-use crate::request::transactions::batch_of;
+use crate::peer::forwarding::{Lane, Route};
+use crate::request::batch::{Batch, Outcome, ReplyTo};
 
 const WORDS: &[u8] = b"broadcast";
 const HINTS: &[u8] = b"hints";
@@ -70,12 +69,14 @@ pub(crate) struct Broadcasts {
     audience: Arc<Mutex<Audience>>,
     hints: Mutex<BTreeSet<Vec<u8>>>,
     /// Wakes the thread `hints`.
-    wake: (Sender<()>, Receiver<()>),
+    wake: Sender<()>,
+    woken: Receiver<()>,
 }
 
 impl Default for Broadcasts {
     fn default() -> Self {
-        Self { audience: Arc::default(), hints: Mutex::default(), wake: bounded(1) }
+        let (wake, woken) = bounded(1);
+        Self { audience: Arc::default(), hints: Mutex::default(), wake, woken }
     }
 }
 
@@ -83,47 +84,71 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A request in both of its forms, which are written when they are first needed.
-struct Frames<'w> {
+/// A request for several servers.
+struct Request<'w> {
     name: &'static [u8],
     words: &'w [&'w [u8]],
-    by_gap: BTreeMap<bool, Vec<u8>>,
+    /// Whether its loss leaves a gap.
+    has_messages: bool,
+    /// Its bytes, written when they are first needed.
+    frame: Option<Vec<u8>>,
+    /// Its bytes for a server that must be told of a gap.
+    frame_after_gap: Option<Vec<u8>>,
 }
 
-impl<'w> Frames<'w> {
+impl<'w> Request<'w> {
     fn new(name: &'static [u8], words: &'w [&'w [u8]]) -> Self {
-        Self { name, words, by_gap: BTreeMap::new() }
+        Self { name, words, has_messages: false, frame: None, frame_after_gap: None }
     }
 
-    fn get(&mut self, has_gap: bool) -> &[u8] {
-        self.by_gap.entry(has_gap).or_insert_with(|| {
-            let (head, mut frame) = ([self.name, if has_gap { b"1" } else { b"0" }], Vec::new());
-            write_request(&mut frame, [&head, self.words].concat());
-            frame
-        })
+    fn frame(&mut self) -> &[u8] {
+        self.frame.get_or_insert_with(|| frame_of([self.name, b"0"], self.words))
+    }
+
+    fn frame_after_gap(&mut self) -> &[u8] {
+        self.frame_after_gap.get_or_insert_with(|| frame_of([self.name, b"1"], self.words))
     }
 }
 
-/// A server's answer; `None` if its link has ended.
-type Answer = (ServerId, Option<Vec<u8>>);
+fn frame_of(head: [&[u8]; 2], words: &[&[u8]]) -> Vec<u8> {
+    let mut frame = Vec::new();
+    write_request(&mut frame, [&head, words].concat());
+    frame
+}
+
+/// A server's answer.
+struct Answer {
+    from: ServerId,
+    /// `None` if it is an error, or if the link has ended.
+    reply: Option<Vec<u8>>,
+}
 
 impl Node {
     /// Sends words to all other servers, and returns the answers that come in time. If they
     /// `have_messages`, a server that misses them learns of that later (R56).
     pub fn broadcast(self: &Arc<Self>, words: &[&[u8]], have_messages: bool) -> Vec<Vec<u8>> {
-        let (map, until) = (self.map(), Instant::now() + ANSWER_WAIT_MAX);
-        let (mut frames, mut answers) = (Frames::new(WORDS, words), Vec::new());
+        let map = self.map();
+        let until = Instant::now() + ANSWER_WAIT_MAX;
+        let mut request = Request { has_messages: have_messages, ..Request::new(WORDS, words) };
         let (sender, receiver) = bounded(map.servers().len());
-        let mut awaited: BTreeSet<_> = self.others(&map).collect();
-        awaited.retain(|to| self.send_to((*to, &map), &mut frames, have_messages, Some(&sender)));
+        let mut awaited = BTreeSet::new();
+        for to in self.others(&map) {
+            let is_awaited = self.send_to(to, &map, &mut request, Some(&sender));
+            if is_awaited {
+                awaited.insert(to);
+            }
+        }
+        let mut replies = Vec::new();
         while !awaited.is_empty()
-            && let Ok((from, answer)) = receiver.recv_deadline(until)
+            && let Ok(Answer { from, reply }) = receiver.recv_deadline(until)
         {
             awaited.remove(&from);
-            answers.extend(answer);
+            replies.extend(reply);
         }
-        awaited.into_iter().for_each(|late| lock(&self.peers.broadcasts.audience).note_late(late));
-        answers
+        for late in awaited {
+            lock(&self.peers.broadcasts.audience).note_late(late);
+        }
+        replies
     }
 
     /// Tells the other servers soon that clients who wait for this name may try again.
@@ -136,7 +161,7 @@ impl Node {
         drop(hints);
         if is_new {
             // If the channel is full, the thread is being woken already.
-            self.peers.broadcasts.wake.0.try_send(()).unwrap_or_default();
+            self.peers.broadcasts.wake.try_send(()).unwrap_or_default();
         }
     }
 
@@ -147,9 +172,10 @@ impl Node {
             let is_probe = crossbeam_channel::select! {
                 recv(stopped) -> _ => return,
                 recv(probes) -> _ => true,
-                recv(self.peers.broadcasts.wake.1) -> _ => false,
+                recv(self.peers.broadcasts.woken) -> _ => false,
             };
-            let (map, mut hints) = (self.map(), BTreeSet::new());
+            let map = self.map();
+            let mut hints = BTreeSet::new();
             let mut audience = lock(&self.peers.broadcasts.audience);
             let servers: Vec<_> = if is_probe {
                 audience.retain(|id| map.servers().contains_key(&id));
@@ -160,43 +186,47 @@ impl Node {
             };
             drop(audience);
             let names: Vec<_> = hints.iter().map(Vec::as_slice).collect();
-            let mut frames = Frames::new(HINTS, &names);
-            servers
-                .into_iter()
-                .for_each(|to| _ = self.send_to((to, &map), &mut frames, false, None));
+            let mut request = Request::new(HINTS, &names);
+            for to in servers {
+                self.send_to(to, &map, &mut request, None);
+            }
             thread::sleep(HINT_PAUSE);
         }
     }
 
     fn others<'m>(&self, map: &'m Map) -> impl Iterator<Item = ServerId> + use<'m> {
-        let (own, is_ending) = (self.id, self.is_ending());
+        let own = self.id;
+        let is_ending = self.is_ending();
         map.servers().keys().copied().filter(move |id| *id != own && !is_ending)
     }
 
     /// Sends a request to one server. Returns whether its answer is worth waiting for.
     fn send_to(
         self: &Arc<Self>,
-        (to, map): (ServerId, &Map),
-        frames: &mut Frames<'_>,
-        has_messages: bool,
+        to: ServerId,
+        map: &Map,
+        request: &mut Request<'_>,
         answers: Option<&Sender<Answer>>,
     ) -> bool {
-        let cargo = Cargo { len: frames.get(false).len(), has_messages };
-        let Some(sending) = lock(&self.peers.broadcasts.audience).begin(to, cargo) else {
-            return false;
-        };
-        let (batch, audience) = (batch_of(1), Arc::clone(&self.peers.broadcasts.audience));
+        let audience = Arc::clone(&self.peers.broadcasts.audience);
+        let cargo = Cargo { len: request.frame().len(), has_messages: request.has_messages };
+        let Some(sending) = lock(&audience).begin(to, cargo) else { return false };
         let answers = answers.cloned();
+        let batch = Batch::unordered(1);
         batch.then(Box::new(move |mut outcomes, _| {
-            let answer = match outcomes.pop() {
-                Some(Outcome::Forwarded(answer)) if !answer.starts_with(b"-") => Some(answer),
+            let reply = match outcomes.pop() {
+                Some(Outcome::Forwarded(reply)) if !reply.starts_with(b"-") => Some(reply),
                 _ => None,
             };
-            lock(&audience).end(sending, answer.is_some());
-            // The client may have stopped waiting.
-            answers.inspect(|answers| answers.try_send((to, answer)).unwrap_or_default());
+            lock(&audience).end(sending, reply.is_some());
+            if let Some(answers) = answers {
+                // The client may have stopped waiting.
+                answers.try_send(Answer { from: to, reply }).unwrap_or_default();
+            }
         }));
-        self.forward((to, map), (0, Lane::Broadcasts), frames.get(sending.has_gap), (&batch, 0..1));
+        let frame = if sending.has_gap { request.frame_after_gap() } else { request.frame() };
+        let route = Route::single(to, map, Lane::Broadcasts);
+        self.forward(route, frame, ReplyTo { batch, indexes: 0..1 });
         sending.is_awaited
     }
 }

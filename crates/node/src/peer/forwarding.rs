@@ -1,4 +1,4 @@
-//! Links: the connections on which this server forwards requests to other servers.
+//! The links: connections on which this server forwards requests to other servers.
 //!
 //! ```text
 //! opened here:  `redis 1 <me> <peer> [<secret>]`, and after the reply `+OK` requests in Redis's protocol
@@ -9,7 +9,6 @@
 //! has links of its own. If a link ends, the outcome of what it carried is unknown.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -19,11 +18,11 @@ use resp::{Reply, read_reply};
 
 use crate::node::Node;
 use crate::peer::dialer::{Purpose, TUM_GREETING, Target};
-use crate::peer::step_link::read_frame;
-use crate::request::batch::{Batch, Outcome};
+use crate::peer::step_link::{StepTag, read_frame};
+use crate::request::batch::{Outcome, ReplyTo};
 
 /// Links to each server for each [`Lane`].
-const LANE_COUNT: u64 = 2;
+const LINKS_PER_LANE: u64 = 2;
 
 /// The kinds of requests that share links.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,69 +45,151 @@ const REDIAL_PAUSE: Duration = Duration::from_millis(50);
 /// The same if the server does not know these connections: it has an older version, and will have it for a while.
 const REFUSED_PAUSE: Duration = Duration::from_secs(2);
 
-/// The links of a server, by the other server and the lane, each with the run id of the process that it leads to.
-#[derive(Debug, Default)]
-pub(crate) struct Links(Mutex<BTreeMap<LinkName, (u64, Arc<Link>)>>);
+/// The way that requests take to another server.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Route<'m> {
+    pub(crate) to: ServerId,
+    /// The map with that server's address.
+    pub(crate) map: &'m Map,
+    pub(crate) lane: Lane,
+    /// Selects one of the lane's links, so that a connection's requests stay in order.
+    pub(crate) connection_number: u64,
+}
 
-type LinkName = (ServerId, Lane, u64);
+impl<'m> Route<'m> {
+    /// Returns the route of a lane that has only one link.
+    pub(super) fn single(to: ServerId, map: &'m Map, lane: Lane) -> Self {
+        Self { to, map, lane, connection_number: 0 }
+    }
+}
+
+/// How replies are matched with their requests.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Matching {
+    InOrder,
+    ByTag(StepTag),
+}
+
+/// The links of a server.
+#[derive(Debug, Default)]
+pub(super) struct Links(Mutex<BTreeMap<LinkName, Arc<Link>>>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct LinkName {
+    to: ServerId,
+    lane: Lane,
+    index: u64,
+}
+
+/// A link that was looked up.
+struct FoundLink {
+    link: Arc<Link>,
+    /// Whether the caller must dial it.
+    is_new: bool,
+}
 
 /// A connection to another server.
-#[derive(Debug, Default)]
-struct Link(Mutex<LinkState>);
+#[derive(Debug)]
+struct Link {
+    name: LinkName,
+    /// The run id of the process that it leads to.
+    run_id: u64,
+    state: Mutex<LinkState>,
+}
 
 #[derive(Debug, Default)]
 struct LinkState {
-    /// It is there when the other server has accepted the connection. Before, nothing is sent.
+    /// `None` until the other server has accepted the connection.
     sender: Option<Sender>,
-    /// Requests from before that.
+    /// Requests that wait until it has.
     queued: Vec<u8>,
     /// Where the replies go, in the order of the requests.
-    waiting: VecDeque<(Arc<Batch>, Range<usize>)>,
-    /// The same for steps, by the numbers of their requests.
-    tagged: BTreeMap<u64, (Arc<Batch>, Range<usize>)>,
-    /// It has ended, and no other one is tried before this time.
+    waiting: VecDeque<ReplyTo>,
+    /// Where the replies to steps go.
+    tagged: BTreeMap<StepTag, ReplyTo>,
+    /// Set when the link has ended. No other one is dialled before this time.
     ended_until: Option<Instant>,
-}
-
-/// Ends tries that get no reply.
-fn lose(batch: &Batch, indexes: Range<usize>, was_sent: bool) {
-    let reply = if was_sent {
-        cluster::Reply::Unknown
-    } else {
-        cluster::Reply::Refused(cluster::Refusal::Stopped)
-    };
-    batch.add(indexes.map(|index| (index, Outcome::Replied(reply.clone()))), None);
 }
 
 impl Link {
     fn lock(&self) -> MutexGuard<'_, LinkState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Closes it. The next one's time comes after `pause` at the earliest.
+    /// Sends requests, or queues them until the link is open. Returns `false` if it has ended.
+    fn send(&self, requests: &[u8], reply_to: ReplyTo, matching: Matching) -> bool {
+        let mut state = self.lock();
+        if state.ended_until.is_some() {
+            drop(state);
+            reply_to.refuse();
+            return false;
+        }
+        match matching {
+            Matching::InOrder => state.waiting.push_back(reply_to),
+            Matching::ByTag(tag) => {
+                state.tagged.insert(tag, reply_to);
+            }
+        }
+        if let Some(sender) = state.sender.clone() {
+            // Queued under the lock, so that the requests have the order of `waiting`.
+            sender.queue(|out| out.extend_from_slice(requests));
+            drop(state);
+            sender.flush();
+        } else {
+            state.queued.extend_from_slice(requests);
+        }
+        true
+    }
+
+    /// Sends what is queued, because the other server has accepted the connection. Returns `false` if
+    /// the link was given up while it was being dialled.
+    fn open(&self, sender: &Sender) -> bool {
+        let mut state = self.lock();
+        if state.ended_until.is_some() {
+            sender.close();
+            return false;
+        }
+        let queued = std::mem::take(&mut state.queued);
+        sender.queue(|out| out.extend_from_slice(&queued));
+        state.sender = Some(sender.clone());
+        drop(state);
+        sender.flush();
+        true
+    }
+
+    /// Closes the link and ends its requests. The next link is dialled after `pause` at the earliest.
     fn end(&self, pause: Duration) {
         let mut state = self.lock();
         state.ended_until = state.ended_until.max(Some(Instant::now() + pause));
         state.queued = Vec::new();
-        let (sender, waiting) = (state.sender.take(), std::mem::take(&mut state.waiting));
-        let tagged = std::mem::take(&mut state.tagged).into_values();
+        let sender = state.sender.take();
+        let waiting = std::mem::take(&mut state.waiting);
+        let tagged = std::mem::take(&mut state.tagged);
+        // A batch that is complete may send further requests.
         drop(state);
-        waiting
-            .into_iter()
-            .chain(tagged)
-            .for_each(|(batch, indexes)| lose(&batch, indexes, sender.is_some()));
-        sender.inspect(Sender::close);
+        let was_open = sender.is_some();
+        for reply_to in waiting.into_iter().chain(tagged.into_values()) {
+            if was_open {
+                reply_to.give_up();
+            } else {
+                reply_to.refuse();
+            }
+        }
+        if let Some(sender) = sender {
+            sender.close();
+        }
     }
 
     /// Gives replies to those who wait for them. Returns `false` if nobody does.
-    fn deliver(&self, replies: Vec<&[u8]>) -> bool {
+    fn deliver_in_order(&self, replies: Vec<&[u8]>) -> bool {
         let mut replies = replies.into_iter();
         while replies.len() > 0 {
             let mut state = self.lock();
-            let Some((batch, indexes)) = state.waiting.pop_front() else { return false };
+            let Some(ReplyTo { batch, indexes }) = state.waiting.pop_front() else { return false };
             let end = indexes.end.min(indexes.start + replies.len());
             if end < indexes.end {
-                state.waiting.push_front((Arc::clone(&batch), end..indexes.end));
+                // The other replies of this batch come with a later read.
+                state.waiting.push_front(ReplyTo::new(&batch, end..indexes.end));
             }
             drop(state);
             let outcomes = replies.by_ref().map(|reply| Outcome::Forwarded(reply.to_vec()));
@@ -118,185 +199,181 @@ impl Link {
     }
 
     /// Gives the replies to steps to those who wait for them. Returns `false` if nobody does.
-    fn deliver_tagged(&self, frame: &[u8]) -> bool {
-        let Some((tag, replies)) = read_frame::<Vec<cluster::Reply>>(frame) else { return false };
-        let Some((batch, indexes)) = self.lock().tagged.remove(&tag) else { return false };
-        let replies = replies.into_iter().chain(std::iter::repeat(cluster::Reply::Unknown));
-        batch.add(indexes.zip(replies.map(Outcome::Replied)), None);
+    fn deliver_by_tag(&self, frames: Vec<&[u8]>) -> bool {
+        for frame in frames {
+            let Some((tag, replies)) = read_frame::<Vec<cluster::Reply>>(frame) else {
+                return false;
+            };
+            let Some(ReplyTo { batch, indexes }) = self.lock().tagged.remove(&tag) else {
+                return false;
+            };
+            // The batch must end even if the frame has too few replies.
+            let replies = replies.into_iter().chain(std::iter::repeat(cluster::Reply::Unknown));
+            batch.add(indexes.zip(replies.map(Outcome::Replied)), None);
+        }
         true
     }
 }
 
 impl Links {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<LinkName, (u64, Arc<Link>)>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<LinkName, Arc<Link>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the link to one run of a server, and whether it has yet to be dialled.
-    fn get(&self, name: LinkName, run_id: u64) -> (Arc<Link>, bool) {
+    /// Returns the link to one run of a server. One that has ended is replaced after its pause.
+    fn find_or_add(&self, name: LinkName, run_id: u64) -> FoundLink {
         let mut links = self.lock();
-        if let Some((_, link)) = links.get(&name).filter(|(known, _)| *known == run_id)
+        if let Some(link) = links.get(&name)
+            && link.run_id == run_id
             && link.lock().ended_until.is_none_or(|until| Instant::now() < until)
         {
-            return (Arc::clone(link), false);
+            return FoundLink { link: Arc::clone(link), is_new: false };
         }
-        let link = Arc::new(Link::default());
-        let old = links.insert(name, (run_id, Arc::clone(&link)));
+        let link = Arc::new(Link { name, run_id, state: Mutex::default() });
+        let old = links.insert(name, Arc::clone(&link));
         drop(links);
-        // A process that hangs keeps its connections open, also when its successor runs elsewhere.
-        old.inspect(|(_, old)| old.end(Duration::ZERO));
-        (link, true)
+        if let Some(old) = old {
+            // A process that hangs keeps its connections open, also when its successor runs elsewhere.
+            old.end(Duration::ZERO);
+        }
+        FoundLink { link, is_new: true }
     }
 
     /// Closes all links.
-    pub(crate) fn end_all(&self) {
+    pub(super) fn end_all(&self) {
         let links = std::mem::take(&mut *self.lock());
-        links.into_values().for_each(|(_, link)| link.end(REDIAL_PAUSE));
+        for link in links.into_values() {
+            link.end(REDIAL_PAUSE);
+        }
     }
 }
 
 impl Node {
-    /// Sends requests to another server. Their replies go to these positions of a batch. `number` selects
-    /// the link, or is that of a request with steps.
-    pub(crate) fn forward(
+    /// Sends requests to another server, which answers them in order. It does not wait.
+    pub(crate) fn forward(self: &Arc<Self>, route: Route<'_>, requests: &[u8], reply_to: ReplyTo) {
+        self.send_on_link(route, requests, reply_to, Matching::InOrder);
+    }
+
+    /// Sends requests on the route's link, and dials it if necessary.
+    pub(super) fn send_on_link(
         self: &Arc<Self>,
-        (to, map): (ServerId, &Map),
-        (number, lane): (u64, Lane),
+        route: Route<'_>,
         requests: &[u8],
-        (batch, indexes): (&Arc<Batch>, Range<usize>),
+        reply_to: ReplyTo,
+        matching: Matching,
     ) {
-        let Some(server) = map.servers().get(&to) else { return lose(batch, indexes, false) };
-        let is_steps = lane == Lane::Steps;
-        let name = (to, lane, if is_steps { 0 } else { number % LANE_COUNT });
-        let (link, is_new) = self.peers.links.get(name, server.life);
-        let mut state = link.lock();
-        if state.ended_until.is_some() {
-            drop(state);
-            return lose(batch, indexes, false);
-        }
-        match is_steps {
-            true => _ = state.tagged.insert(number, (Arc::clone(batch), indexes)),
-            false => state.waiting.push_back((Arc::clone(batch), indexes)),
-        }
-        let sender = state.sender.clone();
-        match &sender {
-            Some(sender) => drop(sender.queue(|out| out.extend_from_slice(requests))),
-            None => state.queued.extend_from_slice(requests),
-        }
-        drop(state);
-        sender.inspect(Sender::flush);
-        if is_new {
-            self.dial_link((to, is_steps), &server.address, &link);
+        let Route { to, map, lane, connection_number } = route;
+        let Some(server) = map.servers().get(&to) else { return reply_to.refuse() };
+        let name = LinkName { to, lane, index: connection_number % LINKS_PER_LANE };
+        let FoundLink { link, is_new } = self.peers.links.find_or_add(name, server.life);
+        let is_taken = link.send(requests, reply_to, matching);
+        if is_new && is_taken {
+            self.dial_link(link, server.address.clone());
         }
     }
 
-    fn dial_link(
-        self: &Arc<Self>,
-        (to, is_steps): (ServerId, bool),
-        address: &str,
-        link: &Arc<Link>,
-    ) {
-        let purpose = if is_steps { Purpose::Steps } else { Purpose::Requests };
-        let of_session = Arc::clone(link);
-        let of_failure = Arc::clone(link);
+    fn dial_link(self: &Arc<Self>, link: Arc<Link>, address: String) {
+        let LinkName { to, lane, .. } = link.name;
+        let purpose = if lane == Lane::Steps { Purpose::Steps } else { Purpose::Requests };
+        let of_failure = Arc::clone(&link);
         self.dial(
-            Target { purpose, to, address: address.to_owned() },
-            move |_, replies| {
-                replies.frame_by_session();
-                LinkSession {
-                    to,
-                    is_steps,
-                    link: Arc::clone(&of_session),
-                    may_get_greeting: true,
-                    sender: Some(replies.sender()),
-                }
-            },
+            Target { purpose, to, address },
+            move |_, replies| LinkSession::new(&link, replies),
             move |_, _| of_failure.end(REDIAL_PAUSE),
         );
     }
 }
 
-/// A connection on which requests are forwarded.
+/// Reads the replies on a link.
 #[derive(Debug)]
 struct LinkSession {
-    to: ServerId,
-    is_steps: bool,
     link: Arc<Link>,
-    /// Whether the greeting that a server of the dialect `tum` sends on every connection may come.
+    /// Whether the greeting may come that a server of the dialect `tum` sends on every connection.
     may_get_greeting: bool,
-    /// It is here until the other server has accepted the connection. An older one would take lines in clients' values for requests.
-    sender: Option<Sender>,
+    /// The link gets this sender only when the other server has accepted the connection. A server
+    /// without such links would take lines in clients' values for requests.
+    withheld_sender: Option<Sender>,
+}
+
+/// What the other server has said to the first line.
+enum Handshake {
+    Accepted,
+    Incomplete,
+    Refused,
 }
 
 impl LinkSession {
-    /// Sends what waits, when the other server has accepted the connection. Returns the length of its word, or `None` if that is not complete.
-    fn begin(&mut self, input: &[u8]) -> Result<Option<usize>, resp::Invalid> {
-        let len = match read_reply(input)? {
-            None => return Ok(None),
-            Some((Reply::Simple(b"OK"), len)) => len,
-            Some(_) => return Err(resp::Invalid),
-        };
-        if let Some(sender) = self.sender.take() {
-            let mut state = self.link.lock();
-            if state.ended_until.is_some() {
-                // It was given up while it was being dialled.
-                sender.close();
-                return Ok(None);
-            }
-            let queued = std::mem::take(&mut state.queued);
-            sender.queue(|out| out.extend_from_slice(&queued));
-            state.sender = Some(sender.clone());
-            drop(state);
-            sender.flush();
+    fn new(link: &Arc<Link>, replies: &mut Replies) -> Self {
+        replies.frame_by_session();
+        Self {
+            link: Arc::clone(link),
+            may_get_greeting: true,
+            withheld_sender: Some(replies.sender()),
         }
-        Ok(Some(len))
+    }
+
+    /// Takes what is left of the handshake from the front of `input`, and opens the link after it.
+    fn read_handshake(&mut self, input: &mut &[u8]) -> Handshake {
+        if self.may_get_greeting && input.starts_with(TUM_GREETING) {
+            let Some(len) = memchr::memchr(b'\n', input) else { return Handshake::Incomplete };
+            *input = input.get(len + 1..).unwrap_or_default();
+        }
+        self.may_get_greeting = false;
+        if self.withheld_sender.is_none() {
+            return Handshake::Accepted;
+        }
+        let len = match read_reply(input) {
+            Ok(Some((Reply::Simple(b"OK"), len))) => len,
+            Ok(None) => return Handshake::Incomplete,
+            Ok(Some(_)) | Err(_) => return Handshake::Refused,
+        };
+        if let Some(sender) = self.withheld_sender.take()
+            && !self.link.open(&sender)
+        {
+            // The connection is closed now, so nothing more is read.
+            return Handshake::Incomplete;
+        }
+        *input = input.get(len..).unwrap_or_default();
+        Handshake::Accepted
     }
 }
 
+/// Takes all whole replies from the front of `input`.
+fn take_replies<'i>(input: &mut &'i [u8]) -> Result<Vec<&'i [u8]>, resp::Invalid> {
+    let mut whole = Vec::new();
+    while let Some((_, len)) = read_reply(input)? {
+        let (reply, rest) = input.split_at(len);
+        whole.push(reply);
+        *input = rest;
+    }
+    Ok(whole)
+}
+
 impl net::Session for LinkSession {
-    fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
-        let mut rest = input;
-        if self.may_get_greeting && rest.starts_with(TUM_GREETING) {
-            let Some(len) = memchr::memchr(b'\n', rest) else {
-                replies.keep_rest(rest.len());
+    fn handle(&mut self, mut input: &[u8], replies: &mut Replies) -> Next {
+        let LinkName { to, lane, .. } = self.link.name;
+        match self.read_handshake(&mut input) {
+            Handshake::Accepted => {}
+            Handshake::Incomplete => {
+                replies.keep_rest(input.len());
                 return Next::Continue;
-            };
-            rest = rest.get(len + 1..).unwrap_or_default();
-        }
-        self.may_get_greeting = false;
-        if self.sender.is_some() {
-            match self.begin(rest) {
-                Ok(Some(len)) => rest = rest.get(len..).unwrap_or_default(),
-                Ok(None) => {
-                    replies.keep_rest(rest.len());
-                    return Next::Continue;
-                }
-                Err(_) => {
-                    let line = rest.split(|byte| *byte == b'\n').next().unwrap_or_default();
-                    let line = String::from_utf8_lossy(line);
-                    log::warn!("server {} takes no commands of Redis clients: {line}", self.to);
-                    self.link.end(REFUSED_PAUSE);
-                    return Next::Close;
-                }
+            }
+            Handshake::Refused => {
+                let line = input.split(|byte| *byte == b'\n').next().unwrap_or_default();
+                let line = String::from_utf8_lossy(line);
+                log::warn!("server {to} takes no commands of Redis clients: {line}");
+                self.link.end(REFUSED_PAUSE);
+                return Next::Close;
             }
         }
-        let mut whole = Vec::new();
-        loop {
-            let len = match read_reply(rest) {
-                Ok(Some((_, len))) => len,
-                Ok(None) => break,
-                Err(_) => return Next::Close,
-            };
-            let (reply, tail) = rest.split_at(len);
-            whole.push(reply);
-            rest = tail;
-        }
-        replies.keep_rest(rest.len());
-        let is_awaited = match self.is_steps {
-            true => whole.into_iter().all(|frame| self.link.deliver_tagged(frame)),
-            false => self.link.deliver(whole),
+        let Ok(whole) = take_replies(&mut input) else { return Next::Close };
+        replies.keep_rest(input.len());
+        let was_awaited = if lane == Lane::Steps {
+            self.link.deliver_by_tag(whole)
+        } else {
+            self.link.deliver_in_order(whole)
         };
-        if is_awaited { Next::Continue } else { Next::Close }
+        if was_awaited { Next::Continue } else { Next::Close }
     }
 }
 

@@ -129,7 +129,9 @@ impl PeerSession {
             }
         }
         let consumed = self.reader.read_bytes(input, messages)?;
-        if let Some(link) = self.link.filter(|_| consumed.value_len > 0) {
+        if let Some(link) = self.link
+            && consumed.value_len > 0
+        {
             self.node.peers.heartbeats.count_received(link, consumed.value_len as u64);
         }
         Ok(input.len() - consumed.len)
@@ -143,16 +145,19 @@ impl PeerSession {
             replies.buffer().extend_from_slice(&refusal_line(why));
             return Next::Close;
         }
-        if let Some(link) = self.link.filter(|_| !messages.is_empty()) {
+        if let Some(link) = self.link
+            && !messages.is_empty()
+        {
             // Leases depend on lease renewals, so lease renewals do not wait behind writes.
             let has_lease_renewal =
                 messages.iter().any(|message| matches!(message, Message::Beacon(_)));
             let give = |core: &mut Core| {
                 core.step_all(messages.drain(..).map(|message| Event::Received(link, message)));
             };
-            match has_lease_renewal {
-                true => self.node.run(give),
-                false => self.node.run_bulk_work(give),
+            if has_lease_renewal {
+                self.node.run(give);
+            } else {
+                self.node.run_bulk_work(give);
             }
         }
         messages.clear();
@@ -173,15 +178,19 @@ impl PeerSession {
             return Err("a connection of a server begins with a hello");
         };
         let link = Link::In(self.peer, *session);
-        let (sender, mut is_new) = (replies.sender(), false);
+        let sender = replies.sender();
+        let mut is_new = false;
         self.node.run(|core| {
             is_new = !core.links.0.contains_key(&link);
             if is_new {
                 core.links.0.insert(link, sender);
             }
         });
-        self.link = Some(link).filter(|_| is_new);
-        if is_new { Ok(()) } else { Err("this session has a connection already") }
+        if !is_new {
+            return Err("this session has a connection already");
+        }
+        self.link = Some(link);
+        Ok(())
     }
 
     fn refuse(&self, error: &LineError, replies: &mut Replies) -> Next {

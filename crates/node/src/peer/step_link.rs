@@ -17,36 +17,42 @@ use net::{Next, Replies, Sender};
 use resp::{Protocol, Writer, read_reply};
 
 use crate::node::Node;
-use crate::peer::forwarding::Lane;
-use crate::request::batch::Batch;
-use crate::request::transactions::{Steps, batch_of, reply_of};
+use crate::peer::forwarding::{Lane, Matching, Route};
+use crate::request::batch::{Batch, Outcome, ReplyTo};
+use crate::request::steps::Steps;
 
 /// The longest request: far more than the changes and keys of a transaction.
 const REQUEST_LEN_MAX: usize = 256 << 20;
 
-fn write_frame(message: &impl Wire, out: &mut Vec<u8>) {
-    Writer::new(out, Protocol::Resp2).bulk(message.to_bytes());
+/// The number of a request, which its reply repeats.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct StepTag(u64);
+
+fn frame_of(tag: StepTag, message: impl Wire) -> Vec<u8> {
+    let mut frame = Vec::new();
+    Writer::new(&mut frame, Protocol::Resp2).bulk((tag.0, message).to_bytes());
+    frame
 }
 
 /// Returns the message in a whole frame.
-pub(crate) fn read_frame<T: Wire>(frame: &[u8]) -> Option<(u64, T)> {
+pub(super) fn read_frame<T: Wire>(frame: &[u8]) -> Option<(StepTag, T)> {
     let Ok(Some((resp::Reply::Bulk(bytes), _))) = read_reply(frame) else { return None };
-    Wire::from_bytes(bytes)
+    let (tag, message) = Wire::from_bytes(bytes)?;
+    Some((StepTag(tag), message))
 }
 
 impl Node {
-    /// Sends steps to another server. Their replies go to a batch, from position `first` on.
+    /// Sends steps to another server. It does not wait.
     pub(crate) fn forward_steps(
         self: &Arc<Self>,
-        to: (ServerId, &Map),
+        to: ServerId,
+        map: &Map,
         steps: Steps,
-        (batch, first): (&Arc<Batch>, usize),
+        reply_to: ReplyTo,
     ) {
-        let (tag, indexes) =
-            (self.peers.last_tag.fetch_add(1, Ordering::Relaxed), first..first + steps.len());
-        let mut request = Vec::new();
-        write_frame(&(tag, steps), &mut request);
-        self.forward(to, (tag, Lane::Steps), &request, (batch, indexes));
+        let tag = StepTag(self.peers.last_tag.fetch_add(1, Ordering::Relaxed));
+        let route = Route::single(to, map, Lane::Steps);
+        self.send_on_link(route, &frame_of(tag, steps), reply_to, Matching::ByTag(tag));
     }
 }
 
@@ -70,17 +76,17 @@ impl StepSession {
     }
 
     /// Leaves a request in the inbox. The thread that ends its last step sends the reply.
-    fn begin(&self, tag: u64, steps: &Steps) {
-        let (batch, sender) = (batch_of(steps.len()), self.sender.clone());
+    fn begin(&self, tag: StepTag, steps: &Steps) {
+        let batch = Batch::unordered(steps.len());
+        let sender = self.sender.clone();
         batch.then(Box::new(move |outcomes, _| {
-            let replies: Vec<Reply> = outcomes.into_iter().map(reply_of).collect();
-            let mut frame = Vec::new();
-            write_frame(&(tag, replies), &mut frame);
+            let replies: Vec<Reply> = outcomes.into_iter().map(Outcome::into_reply).collect();
+            let mut frame = frame_of(tag, replies);
             sender.queue(|out| out.append(&mut frame));
             sender.flush();
         }));
         self.node.fetch_for(steps);
-        self.node.queue_steps(steps, (&batch, 0));
+        self.node.queue_steps(steps, &batch, 0);
     }
 }
 

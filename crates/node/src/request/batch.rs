@@ -5,6 +5,7 @@
 //! adds the last one.
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Thread};
@@ -31,6 +32,11 @@ impl Outcome {
         Self::Replied(Reply::Refused(refusal))
     }
 
+    /// Returns the state machine's reply. Without one, the outcome is unknown.
+    pub(crate) fn into_reply(self) -> Reply {
+        if let Self::Replied(reply) = self { reply } else { Reply::Unknown }
+    }
+
     /// Makes it *unknown*, or a refusal if it wrote nothing, because what it depends on may be lost.
     pub fn give_up(&mut self) {
         if let Self::Replied(reply) = self {
@@ -46,9 +52,10 @@ type Then = Box<dyn FnOnce(Vec<Outcome>, Option<u64>) + Send>;
 #[derive(Default)]
 pub struct Batch {
     state: Mutex<State>,
+    /// Whether one of its updates must run as a transaction. Later ones must not overtake it.
     is_cut: AtomicBool,
     /// The number of the connection whose order its operations keep.
-    sender: u64,
+    connection_number: u64,
 }
 
 #[derive(Default)]
@@ -67,24 +74,33 @@ impl fmt::Debug for Batch {
 }
 
 impl Batch {
-    /// Makes `batch` an empty one for `count` outcomes of the connection number `sender`. It keeps its
+    /// Returns a batch for `count` outcomes of operations that belong to no connection.
+    pub(crate) fn unordered(count: usize) -> Arc<Self> {
+        let mut batch = Arc::default();
+        Self::renew(&mut batch, count, u64::MAX);
+        batch
+    }
+
+    /// Makes `batch` an empty one for `count` outcomes of one connection. It keeps its
     /// memory, unless others still hold it.
-    pub fn renew(batch: &mut Arc<Self>, count: usize, sender: u64) {
+    pub fn renew(batch: &mut Arc<Self>, count: usize, connection_number: u64) {
         if Arc::get_mut(batch).is_none() {
             *batch = Arc::default();
         }
         let Some(batch) = Arc::get_mut(batch) else { unreachable!("nobody else has it") };
-        (*batch.is_cut.get_mut(), batch.sender) = (false, sender);
+        *batch.is_cut.get_mut() = false;
+        batch.connection_number = connection_number;
         let state = batch.state.get_mut().unwrap_or_else(PoisonError::into_inner);
         state.outcomes.clear();
         state.outcomes.shrink_to(count.max(crate::BATCH_COUNT_MAX));
         state.outcomes.resize_with(count, || None);
-        (state.left_count, state.unsynced) = (count, None);
+        state.left_count = count;
+        state.unsynced = None;
     }
 
     /// Returns the number of the connection whose order its operations keep.
     pub(crate) fn connection_number(&self) -> u64 {
-        self.sender
+        self.connection_number
     }
 
     /// Notes that one of its updates must run as a transaction. It is called under the state machine's lock.
@@ -118,6 +134,7 @@ impl Batch {
         Self::finish(state);
     }
 
+    /// Wakes the waiting thread or calls the function, if all outcomes are there.
     fn finish(mut state: MutexGuard<'_, State>) {
         if state.left_count > 0 {
             return;
@@ -126,8 +143,8 @@ impl Batch {
             drop(state);
             waiter.unpark();
         } else if let Some(then) = state.then.take() {
-            let (outcomes, unsynced) =
-                (state.outcomes.drain(..).flatten().collect(), state.unsynced);
+            let outcomes = state.outcomes.drain(..).flatten().collect();
+            let unsynced = state.unsynced;
             drop(state);
             then(outcomes, unsynced);
         }
@@ -155,8 +172,11 @@ impl Batch {
     /// Gives the outcomes that have come since the last call to `take`, in order, with their positions.
     pub fn take(&self, mut take: impl FnMut(usize, Outcome)) {
         let mut state = self.lock();
-        let all = state.outcomes.iter_mut().enumerate();
-        all.for_each(|(index, place)| place.take().into_iter().for_each(|it| take(index, it)));
+        for (index, place) in state.outcomes.iter_mut().enumerate() {
+            if let Some(outcome) = place.take() {
+                take(index, outcome);
+            }
+        }
     }
 
     /// Has `then` called with all outcomes and their [position](Self::unsynced), now or by the thread
@@ -165,5 +185,28 @@ impl Batch {
         let mut state = self.lock();
         state.then = Some(then);
         Self::finish(state);
+    }
+}
+
+/// Where the outcomes of some requests go.
+#[derive(Debug)]
+pub(crate) struct ReplyTo {
+    pub(crate) batch: Arc<Batch>,
+    pub(crate) indexes: Range<usize>,
+}
+
+impl ReplyTo {
+    pub(crate) fn new(batch: &Arc<Batch>, indexes: Range<usize>) -> Self {
+        Self { batch: Arc::clone(batch), indexes }
+    }
+
+    /// Ends requests that were not sent, so another try is safe.
+    pub(crate) fn refuse(self) {
+        self.batch.add(self.indexes.map(|index| (index, Outcome::refused(Refusal::Stopped))), None);
+    }
+
+    /// Ends requests that were sent and will get no reply. They may have been executed.
+    pub(crate) fn give_up(self) {
+        self.batch.add(self.indexes.map(|index| (index, Outcome::Replied(Reply::Unknown))), None);
     }
 }

@@ -19,7 +19,7 @@ const CURSOR_BITS: u32 = 52;
 pub const CURSOR_END: u64 = 1 << CURSOR_BITS;
 
 /// A slot with more keys is returned in several pages.
-const SLOT_COUNT_MAX: usize = 10_000;
+const SLOT_KEY_COUNT_MAX: usize = 10_000;
 
 /// Each page looks at all keys of its slot, so a slot has only this many pages (R55), unless their
 /// keys would have more than [`PAGE_LEN_MAX`] bytes.
@@ -35,33 +35,47 @@ impl Node {
     /// next cursor, which is zero at the end. `None`: it is not the primary of the first slot.
     pub fn key_page(&self, database: u8, from: u64, count: usize) -> Option<(Vec<Vec<u8>>, u64)> {
         let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
-        let (mut keys, mut cursor) = (Vec::new(), from);
+        let mut keys = Vec::new();
+        let mut cursor = from;
         self.await_votes();
-        while let Some(slot) = self.slot_at(cursor).filter(|_| keys.len() < count) {
-            if !self.lists(slot) {
-                return (cursor > from).then_some((keys, cursor));
+        while keys.len() < count
+            && let Some(slot) = self.slot_at(cursor)
+        {
+            if !self.may_list(slot) {
+                if cursor == from {
+                    return None;
+                }
+                break;
             }
             let mut found = self.store.keys_in(database, engine_slot(slot));
-            let (begin, end) = (cursor, (cursor / slot_len + 1) * slot_len);
-            cursor = end;
-            if found.len() > SLOT_COUNT_MAX || begin % slot_len > 0 {
-                cursor = cut(&mut found, begin).unwrap_or(end);
+            let slot_end = (cursor / slot_len + 1) * slot_len;
+            let is_whole_slot =
+                found.len() <= SLOT_KEY_COUNT_MAX && cursor.is_multiple_of(slot_len);
+            cursor = if is_whole_slot {
+                slot_end
+            } else {
+                keep_one_page(&mut found, cursor).unwrap_or(slot_end)
+            };
+            if !self.await_slot_sync(slot) {
+                return None;
             }
             // If the slot was lost meanwhile, the keys may be old.
-            let is_synced = self.await_slot_sync(slot);
-            if !found.is_empty() && !self.lists(slot) || !is_synced {
+            if !found.is_empty() && !self.may_list(slot) {
                 return None;
             }
             if database > 0 {
-                found.iter_mut().for_each(|name| drop(name.drain(..DATABASE_PREFIX_LEN)));
+                for name in &mut found {
+                    name.drain(..DATABASE_PREFIX_LEN);
+                }
             }
             keys.append(&mut found);
         }
-        Some((keys, if cursor >= CURSOR_END { 0 } else { cursor }))
+        let next = if cursor >= CURSOR_END { 0 } else { cursor };
+        Some((keys, next))
     }
 
     /// Returns whether this server is the slot's primary, and may read it.
-    fn lists(&self, slot: SlotId) -> bool {
+    fn may_list(&self, slot: SlotId) -> bool {
         self.is_standalone()
             || self.is_primary(engine_slot(slot)) && self.may_read(engine_slot(slot))
     }
@@ -69,7 +83,10 @@ impl Node {
     /// Returns the slot at a cursor, unless that is the end.
     pub fn slot_at(&self, cursor: u64) -> Option<SlotId> {
         let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
-        u16::try_from(cursor / slot_len).ok().filter(|_| cursor < CURSOR_END).and_then(SlotId::new)
+        if cursor >= CURSOR_END {
+            return None;
+        }
+        SlotId::new(u16::try_from(cursor / slot_len).ok()?)
     }
 
     /// Counts the keys of a database in the slots whose primary this server is.
@@ -81,19 +98,21 @@ impl Node {
 }
 
 /// Keeps one page of a slot's keys from a cursor on. Returns the next cursor if there are more.
-fn cut(keys: &mut Vec<Vec<u8>>, from: u64) -> Option<u64> {
+fn keep_one_page(keys: &mut Vec<Vec<u8>>, from: u64) -> Option<u64> {
     let mean_len = keys.iter().map(Vec::len).sum::<usize>() / keys.len().max(1);
     let part_count = keys.len().div_ceil(PAGE_COUNT_MAX).min(PAGE_LEN_MAX / mean_len.max(1));
     let placed = keys.drain(..).map(|key| (cursor_of(&key), key));
     let mut found: Vec<_> = placed.filter(|(at, _)| *at >= from).collect();
     found.sort_unstable_by_key(|(at, _)| *at);
-    let next = found.get(part_count.max(SLOT_COUNT_MAX)).map(|(at, _)| *at).map(|next| {
+    let mut next = None;
+    if let Some(&(end, _)) = found.get(part_count.max(SLOT_KEY_COUNT_MAX)) {
         // Keys with the same cursor stay together.
-        found.retain(|(at, _)| *at < next);
-        // A cursor must not show the hash of a key that its user may not read, so it is as round as possible.
-        let spare_bits = found.last().map_or(0, |(last, _)| (last ^ next).ilog2());
-        next >> spare_bits << spare_bits
-    });
+        found.retain(|(at, _)| *at < end);
+        // A cursor must not show the hash of a key that its user may not read, so it is as round as
+        // possible.
+        let spare_bits = found.last().map_or(0, |(last, _)| (last ^ end).ilog2());
+        next = Some(end >> spare_bits << spare_bits);
+    }
     keys.extend(found.into_iter().map(|(_, key)| key));
     next
 }
@@ -104,10 +123,10 @@ mod tests {
 
     #[test]
     fn a_slot_with_many_tagged_keys_has_few_pages_r55() {
-        let count = PAGE_COUNT_MAX * (SLOT_COUNT_MAX + 1);
+        let count = PAGE_COUNT_MAX * (SLOT_KEY_COUNT_MAX + 1);
         let name = |index| names::of_key(1, format!("{{tag}}{index}").as_bytes()).into_owned();
         let mut keys: Vec<_> = (0..count).map(name).collect();
-        let next = cut(&mut keys, 0).unwrap();
+        let next = keep_one_page(&mut keys, 0).unwrap();
         assert_eq!(keys.len(), count / PAGE_COUNT_MAX);
         assert!(keys.iter().all(|key| cursor_of(key) < next));
     }

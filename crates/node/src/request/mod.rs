@@ -1,5 +1,22 @@
 //! The path of a client's request: to its primary, here or at another server, and back.
 //!
+//! ```text
+//! a front end ─▶ pipeline ─┬─▶ local ──────────────────▶ this server's state machine
+//!                    ▲     ├─▶ forward ────────────────▶ another server
+//!                  batch   └─▶ transactions ─▶ steps ──▶ both
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `routable` | what a front end implements |
+//! | `pipeline`, `client_ids`, `pool` | run a connection's router, and lend it an id and memory |
+//! | `forward` | sends tries to another server |
+//! | `local`, `ordered_reads` | execute tries here |
+//! | `operations`, `batch` | what the state machine is asked, and the outcomes |
+//! | `transactions`, `steps` | coordinate a request over several slots, and send its steps |
+//! | `multi_key` | executes `txn` and `snapshot` of the line protocol as such requests |
+//! | `permitted_reads`, `optimistic_reads`, `key_pages` | read and list keys without the lock |
+//!
 //! **Owns** each connection's router, the transactions that this server coordinates, and their ids.
 //!
 //! **May call** `host/` to submit operations, `peer/` to forward them, `storage/` to read and to
@@ -7,15 +24,19 @@
 
 pub(crate) mod batch;
 mod client_ids;
+mod forward;
 pub(crate) mod key_pages;
 pub(crate) mod local;
 pub(crate) mod multi_key;
 pub(crate) mod operations;
 #[doc(hidden)]
 pub mod optimistic_reads;
+mod ordered_reads;
 pub(crate) mod permitted_reads;
 pub(crate) mod pipeline;
 pub(crate) mod pool;
+pub(crate) mod routable;
+pub(crate) mod steps;
 pub(crate) mod transactions;
 
 use std::time::Duration;

@@ -15,10 +15,9 @@ use protocol::{Change, Dialect, MultiKeyReply, Snapshot, Transaction};
 use crate::metrics::failed_requests;
 use crate::node::Node;
 use crate::request::batch::Outcome;
-use crate::request::local::{Attempt, Routable};
 use crate::request::operations::{Program, Task};
-use crate::request::pipeline::{Client, Pipeline};
-use crate::request::transactions::reply_of;
+use crate::request::pipeline::Pipeline;
+use crate::request::routable::{Attempt, Client, Routable};
 use crate::wall_clock;
 
 /// How long the reply to a transaction with an id is kept for a repetition (R47).
@@ -146,8 +145,11 @@ fn transact(
         }
     }
     let mut changed = BTreeSet::new();
-    let last_changes = transaction.changes.iter().rev().filter(|it| changed.insert(&it.key));
-    for Change { key, value, ttl_ms, .. } in last_changes {
+    // Only the last change of a key counts.
+    for Change { key, value, ttl_ms, .. } in transaction.changes.iter().rev() {
+        if !changed.insert(key) {
+            continue;
+        }
         let expires_at_ms = ttl_ms.map(|ttl_ms| now_ms.saturating_add(ttl_ms));
         let state = match value {
             Some(value) => NewState::Value { value: value.to_vec(), expires_at_ms },
@@ -188,7 +190,7 @@ impl Job<'_> {
     /// Returns the transaction, if it may change keys.
     fn as_write(&self) -> Option<&Transaction<'_>> {
         let MultiKey::Transaction(transaction) = &self.request else { return None };
-        Some(transaction).filter(|it| !it.changes.is_empty())
+        if transaction.changes.is_empty() { None } else { Some(transaction) }
     }
 }
 
@@ -226,7 +228,7 @@ impl Routable for Job<'_> {
                 router::Outcome::Replied(Reply::Refused(Refusal::TooLarge))
             }
             Outcome::Large(len) => router::Outcome::Large(len),
-            outcome => router::Outcome::Replied(reply_of(outcome)),
+            outcome => router::Outcome::Replied(outcome.into_reply()),
         }
     }
 
@@ -241,7 +243,11 @@ impl Routable for Job<'_> {
             is_blind: matches!(self.request, MultiKey::Transaction(_)),
             is_write: self.as_write().is_some(),
             request,
-            reply_until_ms: request.map(|_| self.now_ms + REPLY_KEPT_MS),
+            reply_until_ms: if request.is_some() {
+                Some(self.now_ms + REPLY_KEPT_MS)
+            } else {
+                None
+            },
             ..Plan::default()
         }
     }
@@ -267,7 +273,7 @@ impl Compute for Job<'_> {
             MultiKey::Snapshot(it) => read(it, records, &mut reply),
         };
         // After an error the request is refused, whatever it replies.
-        ran.map(|()| reply).unwrap_or_default()
+        if ran.is_ok() { reply } else { Vec::new() }
     }
 }
 

@@ -57,7 +57,8 @@ impl Operation<'_> {
         }
     }
 
-    pub(crate) fn is_script(&self) -> bool {
+    /// Returns whether it may hold the lock for long: a script, or a command of a collection.
+    pub(crate) fn may_run_long(&self) -> bool {
         matches!(self.task, Task::Run { program, .. } if program.is_script())
     }
 }

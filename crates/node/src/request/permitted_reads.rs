@@ -35,8 +35,8 @@ impl Node {
         now
     }
 
-    /// Reads a key without the state machine's lock, if the state machine has permitted reads of the slot and the record has at most `len_max`
-    /// bytes, and gives the result to `answer`. Returns whether it could.
+    /// Reads a key without the state machine's lock, and gives the result to `answer`. Returns `false`
+    /// instead if the slot has no permit, or the record has more than `len_max` bytes.
     pub fn read_by_permit(
         &self,
         read: KeyRead<'_>,
@@ -49,7 +49,9 @@ impl Node {
         let found = self.by_permit(read.slot, read.begun_at, move || {
             self.store.get_up_to(slot, read.key, len_max, buf).ok()
         });
-        found.map(answer).is_some()
+        let Some(found) = found else { return false };
+        answer(found);
+        true
     }
 
     /// Returns whether a key has a value, if the slot may be read. It does not read the value.

@@ -5,36 +5,17 @@ use std::sync::Arc;
 use std::thread;
 
 use cluster::router::{Action, Event, Memory, Place, Router, Try, View};
-use cluster::{Map, Reply, Time};
+use cluster::{Map, ServerId, Time};
 
+use crate::host::BorrowedMap;
 use crate::node::Node;
-use crate::peer::forwarding::Lane;
-use crate::request::batch::Batch;
-use crate::request::local::{Attempt, Routable};
+use crate::request::batch::{Batch, ReplyTo};
 use crate::request::pool::Pool;
+use crate::request::routable::{Attempt, Client, Routable};
 use crate::{clock, wall_clock};
-
-/// Writes to one server count as large from this many bytes on, as they do for credit.
-const LARGE_WRITES_LEN: usize = 64 << 10;
-
-/// They count as huge from this many bytes on: a server of version 0.1.1 may close the connection.
-const HUGE_WRITES_LEN: usize = 16 << 20;
 
 /// The memory of pipelines that are not running.
 static SPARE: Pool<Box<Spare>> = Pool::empty();
-
-/// The front end of a connection.
-pub trait Client<R> {
-    /// Takes the reply to the next request. `may_repeat` says that it is a refusal after which the
-    /// client may send its whole pipeline again.
-    fn reply(&mut self, request: &R, reply: Reply, may_repeat: bool);
-
-    /// Says that the replies that follow must not be sent before this position is synced.
-    fn hold(&mut self, position: u64);
-
-    /// Waits for memory for the next reply. Returns `false` if the client is gone.
-    fn claim(&mut self, len: usize) -> bool;
-}
 
 /// The requests of one connection on their way.
 #[derive(Debug)]
@@ -60,13 +41,29 @@ struct Spare {
     batch: Arc<Batch>,
 }
 
+/// What the router needs before it can go on. If it needs nothing, all requests are answered.
+#[derive(Default)]
+struct Needs {
+    /// Memory for a reply of this length.
+    claim_len: Option<usize>,
+    /// The outcomes of its tries, or a tick at this time.
+    wake_at: Option<Time>,
+}
+
 impl Pipeline {
     /// Returns the pipeline of a connection with this number.
     #[must_use]
     pub fn new(node: &Arc<Node>, number: u64) -> Self {
         let router = Router::new(node.requests.routing, node.requests.free_ids.take());
-        let (actions, tries, batch) = Default::default();
-        Self { node: Arc::clone(node), number, router, actions, tries, batch, has_effect: false }
+        Self {
+            node: Arc::clone(node),
+            number,
+            router,
+            actions: Vec::new(),
+            tries: Vec::new(),
+            batch: Arc::default(),
+            has_effect: false,
+        }
     }
 
     /// Returns whether it refuses all requests until [`end`](Self::end), because their time is over.
@@ -100,45 +97,73 @@ impl Pipeline {
     pub fn run<R: Routable>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         let mut spare = SPARE.take();
         self.swap_memory(&mut spare);
-        let (begun_at, mut answered_count) = (clock::now(), 0);
-        let submits = requests.iter().map(|request| Event::Submit(request.command()));
-        let mut map = self.step(begun_at, submits.chain([Event::Tick]));
-        for round_count in 0_usize.. {
-            let (mut wake_at, mut claimed_len, old_count) = (None, None, self.tries.len());
-            for action in self.actions.drain(..) {
-                match action {
-                    Action::Try(new) => self.tries.push(new),
-                    Action::Claim(len) => claimed_len = Some(len),
-                    Action::WakeAt(at) => wake_at = Some(at),
-                    Action::Reply { reply, may_repeat } => {
-                        let Some(request) = requests.get(answered_count) else {
-                            unreachable!("each is answered once")
-                        };
-                        client.reply(request, reply, may_repeat && !self.has_effect);
-                        answered_count += 1;
-                    }
-                }
-            }
-            if self.tries.len() > old_count {
-                self.tries.drain(..old_count);
-                if round_count > 0 {
-                    let now_ms = wall_clock::now_ms();
-                    requests.iter_mut().for_each(|request| request.set_time(now_ms));
-                }
-                self.begin_tries(requests, &map);
-            }
-            map = match (claimed_len, wake_at) {
-                (Some(len), _) if client.claim(len) => self.step(clock::now(), [Event::Claimed]),
-                (None, Some(wake_at)) => self.wait(wake_at, requests, client),
-                _ => break,
-            };
-        }
+        self.run_rounds(requests, client);
         self.tries.clear();
         if !self.router.is_idle() {
+            // The client is gone. Its requests are dropped, but their numbers stay used.
             self.router = Router::new(self.node.requests.routing, self.router.ids());
         }
         self.swap_memory(&mut spare);
         SPARE.put(spare);
+    }
+
+    /// Steps the router until all requests are answered, or the client is gone.
+    fn run_rounds<R: Routable>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
+        let submits = requests.iter().map(|request| Event::Submit(request.command()));
+        let mut map = self.step(clock::now(), submits.chain([Event::Tick]));
+        let mut answered_count = 0;
+        let mut has_waited = false;
+        loop {
+            let old_count = self.tries.len();
+            let needs = self.take_actions(requests, &mut answered_count, client);
+            if self.tries.len() > old_count {
+                // A new round begins, so the router no longer waits for the tries of the last.
+                self.tries.drain(..old_count);
+                if has_waited {
+                    let now_ms = wall_clock::now_ms();
+                    for request in requests.iter_mut() {
+                        request.set_time(now_ms);
+                    }
+                }
+                self.begin_tries(requests, &map);
+            }
+            if let Some(len) = needs.claim_len {
+                if !client.claim(len) {
+                    return;
+                }
+                map = self.step(clock::now(), [Event::Claimed]);
+            } else if let Some(wake_at) = needs.wake_at {
+                map = self.wait(wake_at, requests, client);
+            } else {
+                return;
+            }
+            has_waited = true;
+        }
+    }
+
+    /// Gives the router's replies to the client, and appends its new tries to `self.tries`.
+    fn take_actions<R>(
+        &mut self,
+        requests: &[R],
+        answered_count: &mut usize,
+        client: &mut impl Client<R>,
+    ) -> Needs {
+        let mut needs = Needs::default();
+        for action in self.actions.drain(..) {
+            match action {
+                Action::Try(new) => self.tries.push(new),
+                Action::Claim(len) => needs.claim_len = Some(len),
+                Action::WakeAt(at) => needs.wake_at = Some(at),
+                Action::Reply { reply, may_repeat } => {
+                    let Some(request) = requests.get(*answered_count) else {
+                        unreachable!("each is answered once")
+                    };
+                    client.reply(request, reply, may_repeat && !self.has_effect);
+                    *answered_count += 1;
+                }
+            }
+        }
+        needs
     }
 
     fn swap_memory(&mut self, spare: &mut Spare) {
@@ -149,14 +174,12 @@ impl Pipeline {
     }
 
     /// Steps the router, and returns the map that it saw.
-    fn step(
-        &mut self,
-        now: Time,
-        events: impl IntoIterator<Item = Event>,
-    ) -> arc_swap::Guard<Arc<Map>> {
+    fn step(&mut self, now: Time, events: impl IntoIterator<Item = Event>) -> BorrowedMap {
         let map = self.node.borrow_map();
         let view = View { map: &map, well_at: self.node.well_at() };
-        events.into_iter().for_each(|event| self.router.step(now, event, view, &mut self.actions));
+        for event in events {
+            self.router.step(now, event, view, &mut self.actions);
+        }
         map
     }
 
@@ -166,9 +189,10 @@ impl Pipeline {
         wake_at: Time,
         requests: &[R],
         client: &mut impl Client<R>,
-    ) -> arc_swap::Guard<Arc<Map>> {
+    ) -> BorrowedMap {
         let mut now = clock::now();
         if self.tries.is_empty() {
+            // The router pauses before it tries again.
             thread::sleep(wake_at.since(now));
         }
         let mut is_complete = self.tries.is_empty();
@@ -181,14 +205,12 @@ impl Pipeline {
         self.batch.take(|position, outcome| {
             let Some(Try { id, .. }) = self.tries.get(position) else { return };
             let Some(request) = requests.get(id.index) else { return };
-            self.router.step(
-                now,
-                Event::Tried(*id, request.understand(outcome)),
-                view,
-                &mut self.actions,
-            );
+            let event = Event::Tried(*id, request.understand(outcome));
+            self.router.step(now, event, view, &mut self.actions);
         });
-        if let Some(position) = self.batch.unsynced().filter(|it| !self.node.is_synced(*it)) {
+        if let Some(position) = self.batch.unsynced()
+            && !self.node.is_synced(position)
+        {
             client.hold(position);
         }
         if is_complete {
@@ -203,53 +225,46 @@ impl Pipeline {
     /// Forwards the tries for other servers, and then executes those for this one.
     fn begin_tries<R: Routable>(&mut self, requests: &mut [R], map: &Map) {
         let node = &self.node;
-        let attempt = |it: &Try, is_first| {
-            let Try { is_update, request, is_retry, may_be_large, .. } = *it;
-            Attempt { is_update, request, is_retry, may_be_large, is_first }
-        };
         Batch::renew(&mut self.batch, self.tries.len(), self.number);
-        if let [only @ Try { place: Place::Coordinator, id, .. }] = &self.tries[..]
-            && let Some(request) = requests.get_mut(id.index)
+        if let [only] = &self.tries[..]
+            && only.place == Place::Coordinator
+            && let Some(request) = requests.get_mut(only.id.index)
         {
-            return node.transact(request, (attempt(only, true), only.claimed_len), &self.batch);
+            node.transact(request, only, &self.batch);
+            return;
         }
         let requests = &*requests;
-        let target = |it: &Try| match it.place {
-            Place::Primary(id) if id != node.id => Some(id),
-            Place::Primary(_) | Place::Replica | Place::Coordinator => None,
-        };
-        self.tries.sort_by_key(|it| std::cmp::Reverse(target(it)));
-        let mut first = 0;
+        let target = |tried: &Try| other_server(tried, node.id);
+        // This server comes last, because this thread may sync for it. The sort is stable, so each
+        // server gets its tries in the client's order.
+        self.tries.sort_by_key(|tried| std::cmp::Reverse(target(tried)));
+        let mut first_index = 0;
         for group in self.tries.chunk_by(|a, b| target(a) == target(b)) {
-            let tries = group.iter().enumerate().map(|(offset, it)| {
-                let Some(request) = requests.get(it.id.index) else {
+            let indexes = first_index..first_index + group.len();
+            first_index = indexes.end;
+            let tries = group.iter().enumerate().map(|(position, tried)| {
+                let Some(request) = requests.get(tried.id.index) else {
                     unreachable!("it was submitted")
                 };
-                (first + offset, request, attempt(it, offset == 0))
+                (request, Attempt::of(tried, position))
             });
-            match group.first().and_then(|it| Some((target(it)?, it))) {
-                None => node.try_here(tries, &self.batch, &mut false),
-                Some((id, Try { is_update, may_be_large, .. })) => {
-                    let mut bytes = Vec::new();
-                    tries.for_each(|(_, request, attempt)| {
-                        request.write_forwarded(attempt, &mut bytes)
-                    });
-                    let lane = match bytes.len() {
-                        HUGE_WRITES_LEN.. => Lane::HugeWrites,
-                        _ if !is_update => Lane::Reads,
-                        len if len >= LARGE_WRITES_LEN || *may_be_large => Lane::LargeWrites,
-                        _ => Lane::Writes,
-                    };
-                    node.forward(
-                        (id, map),
-                        (self.number, lane),
-                        &bytes,
-                        (&self.batch, first..first + group.len()),
-                    );
-                }
+            if let Some(to) = group.first().and_then(target) {
+                node.forward_tries(to, map, tries, ReplyTo::new(&self.batch, indexes));
+            } else {
+                let tries =
+                    indexes.zip(tries).map(|(index, (request, attempt))| (index, request, attempt));
+                let mut is_cut = false;
+                node.try_here(tries, &self.batch, &mut is_cut);
             }
-            first += group.len();
         }
+    }
+}
+
+/// Returns the server to which a try is forwarded; `None` if it is executed here.
+fn other_server(tried: &Try, own: ServerId) -> Option<ServerId> {
+    match tried.place {
+        Place::Primary(id) if id != own => Some(id),
+        Place::Primary(_) | Place::Replica | Place::Coordinator => None,
     }
 }
 

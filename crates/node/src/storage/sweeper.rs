@@ -18,9 +18,8 @@ use crossbeam_channel::{Receiver, RecvTimeoutError};
 use names::PagesId;
 
 use crate::node::Node;
-use crate::request::batch::Outcome;
+use crate::request::batch::{Batch, Outcome};
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
-use crate::request::transactions::batch_of;
 use crate::storage::adapter::engine_slot;
 use crate::wall_clock;
 
@@ -218,7 +217,7 @@ impl Sweeper<'_> {
 
     /// Gives updates to the state machine, and returns for each whether it was done.
     fn submit(&mut self, slot: SlotId, sweeps: &[Sweep]) -> Option<Vec<bool>> {
-        let (batch, mut done) = (batch_of(sweeps.len()), Vec::new());
+        let (batch, mut done) = (Batch::unordered(sweeps.len()), Vec::new());
         let anchors: Vec<_> = sweeps.iter().map(|sweep| sweep.id.anchor()).collect();
         let operations = sweeps.iter().zip(&anchors).enumerate().map(|(index, (program, key))| {
             let task = Task::Run { key, program, request: None, is_retry: false };

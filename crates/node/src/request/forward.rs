@@ -1,0 +1,53 @@
+//! Forwards tries whose primary is another server, and chooses the lane for them.
+//!
+//! The router has named that server. The front end writes the bytes, `peer/forwarding.rs` carries
+//! them, and the other server executes them in `local.rs`.
+
+use std::sync::Arc;
+
+use cluster::{Map, ServerId};
+
+use crate::node::Node;
+use crate::peer::forwarding::{Lane, Route};
+use crate::request::batch::ReplyTo;
+use crate::request::routable::{Attempt, Routable};
+
+/// Writes to one server count as large from this many bytes on, as they do for credit.
+const LARGE_WRITES_LEN: usize = 64 << 10;
+
+/// They count as huge from this many bytes on: a server of version 0.1.1 may close the connection.
+const HUGE_WRITES_LEN: usize = 16 << 20;
+
+impl Node {
+    /// Sends one connection's tries to their primary, in one write. It does not wait.
+    pub(super) fn forward_tries<'r, R: Routable + 'r>(
+        self: &Arc<Self>,
+        to: ServerId,
+        map: &Map,
+        tries: impl Iterator<Item = (&'r R, Attempt)>,
+        reply_to: ReplyTo,
+    ) {
+        let mut tries = tries.peekable();
+        let Some(&(_, first)) = tries.peek() else { return };
+        let mut bytes = Vec::new();
+        for (request, attempt) in tries {
+            request.write_forwarded(attempt, &mut bytes);
+        }
+        let lane = lane_for(first, bytes.len());
+        let connection_number = reply_to.batch.connection_number();
+        self.forward(Route { to, map, lane, connection_number }, &bytes, reply_to);
+    }
+}
+
+/// Returns the lane for tries of `len` bytes. They stay together, so the first one decides.
+fn lane_for(first: Attempt, len: usize) -> Lane {
+    if len >= HUGE_WRITES_LEN {
+        Lane::HugeWrites
+    } else if !first.is_update {
+        Lane::Reads
+    } else if len >= LARGE_WRITES_LEN || first.may_be_large {
+        Lane::LargeWrites
+    } else {
+        Lane::Writes
+    }
+}

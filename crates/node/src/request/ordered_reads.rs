@@ -1,0 +1,148 @@
+//! Answers the reads of one round in their order, and gets the permits that they lack.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::{Event, Refusal, Reply, SlotId, Time};
+
+use crate::clock;
+use crate::node::Node;
+use crate::request::batch::{Batch, Outcome};
+use crate::request::operations::{Operation, Task};
+use crate::request::routable::{Attempt, Routable};
+
+/// How long reads wait for the state machine: far longer than it lets them wait for leases.
+const PERMIT_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// A read that has no outcome yet.
+pub(super) struct WaitingRead<'r, R> {
+    /// The position of its outcome in its batch.
+    pub(super) index: usize,
+    pub(super) request: &'r R,
+}
+
+impl<R: Routable> WaitingRead<'_, R> {
+    fn slot(&self) -> SlotId {
+        self.request.command().slot
+    }
+
+    /// Returns `false` for a question about a whole server, for which there are no permits.
+    fn has_key(&self) -> bool {
+        !self.request.key().is_empty()
+    }
+
+    /// Returns its outcome, unless this server may not answer it now.
+    fn answer(&self, node: &Node) -> Option<Outcome> {
+        let reply = self.request.read(node)?.into();
+        Some(Outcome::Replied(Reply::Updated { reply, has_written: false }))
+    }
+
+    fn as_update(&self) -> Operation<'_> {
+        Operation {
+            index: self.index,
+            slot: self.slot(),
+            task: self.request.task(Attempt::default()),
+        }
+    }
+}
+
+/// A key that the state machine reads itself.
+struct Get<'a> {
+    /// The position of its read among those that wait.
+    position: usize,
+    operation: Operation<'a>,
+}
+
+impl Node {
+    /// Answers reads. From the first one that has no permit on, all wait, so that none overtakes it.
+    /// An outcome goes to `ended` if it is known at once, and otherwise to `batch`.
+    pub(super) fn read_in_order<R: Routable>(
+        self: &Arc<Self>,
+        mut reads: &[WaitingRead<'_, R>],
+        ended: &mut Vec<(usize, Outcome)>,
+        batch: &Arc<Batch>,
+    ) {
+        while let [read, rest @ ..] = reads
+            && let Some(outcome) = read.answer(self)
+        {
+            ended.push((read.index, outcome));
+            reads = rest;
+        }
+        if reads.is_empty() {
+            return;
+        }
+        let refusals = self.ask_for_permits(reads);
+        for (position, (read, refusal)) in reads.iter().zip(refusals).enumerate() {
+            if let Some(outcome) = read.answer(self).or(refusal) {
+                ended.push((read.index, outcome));
+            } else if read.has_key() && self.map().slot(read.slot()).primary_id() == Some(self.id) {
+                // A slot with an open vote has no permit, and in a busy one that may last (R42).
+                self.submit(reads.iter().skip(position).map(WaitingRead::as_update), batch);
+                return;
+            } else {
+                ended.push((read.index, Outcome::refused(Refusal::Stopped)));
+            }
+        }
+    }
+
+    /// Asks the state machine to permit these reads, and returns for each why it does not.
+    ///
+    /// The state machine reads the key itself at a primary, where it can wait for leases. It also does
+    /// where a read has failed in spite of a permit, so that it replaces a damaged copy (R4).
+    fn ask_for_permits<R: Routable>(
+        self: &Arc<Self>,
+        reads: &[WaitingRead<'_, R>],
+    ) -> Vec<Option<Outcome>> {
+        let map = self.map();
+        let now = clock::now();
+        let mut gets = Vec::new();
+        let mut wanted = Vec::new();
+        for (position, read) in reads.iter().enumerate() {
+            if !read.has_key() {
+                continue;
+            }
+            let slot = read.slot();
+            let has_permit = self.permits.snapshot(slot, now).is_some();
+            let needs_get = if has_permit {
+                read.request.read(self).is_none()
+            } else {
+                map.slot(slot).primary_id() == Some(self.id)
+            };
+            if needs_get {
+                let task = Task::Get(read.request.key());
+                gets.push(Get { position, operation: Operation { index: gets.len(), slot, task } });
+            } else {
+                wanted.push(Event::PermitWanted(slot));
+            }
+        }
+        if !wanted.is_empty() {
+            self.run(|core| core.step_all(wanted));
+        }
+        let mut refusals: Vec<_> = reads.iter().map(|_| None).collect();
+        if !gets.is_empty() {
+            self.execute_gets(&gets, now, &mut refusals);
+        }
+        refusals
+    }
+
+    /// Has the state machine read keys, and notes the outcomes that are no values in `refusals`.
+    fn execute_gets(
+        self: &Arc<Self>,
+        gets: &[Get<'_>],
+        begun_at: Time,
+        refusals: &mut [Option<Outcome>],
+    ) {
+        let batch = Batch::unordered(gets.len());
+        self.submit(gets.iter().map(|get| get.operation), &batch);
+        // A parked thread may wake early.
+        while !batch.wait(PERMIT_WAIT_MAX) && clock::now().since(begun_at) < PERMIT_WAIT_MAX {}
+        batch.take(|index, outcome| {
+            if !matches!(outcome, Outcome::Replied(Reply::Value(_)))
+                && let Some(get) = gets.get(index)
+                && let Some(refusal) = refusals.get_mut(get.position)
+            {
+                *refusal = Some(outcome);
+            }
+        });
+    }
+}

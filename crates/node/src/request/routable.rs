@@ -1,0 +1,101 @@
+//! What a front end implements to have its requests executed anywhere in the cluster.
+
+use std::time::Duration;
+
+use cluster::txn::Plan;
+use cluster::{Reply, Write, router};
+
+use crate::node::Node;
+use crate::request::batch::Outcome;
+use crate::request::operations::Task;
+
+/// How a request is tried.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Attempt {
+    /// Whether it is executed in order with writes. Otherwise it is a read.
+    pub is_update: bool,
+    /// The client's id and number (R24).
+    pub request: Option<(u64, u64)>,
+    /// Whether an earlier try may have been executed, or may still be.
+    pub is_retry: bool,
+    /// Whether memory for large values is claimed.
+    pub may_be_large: bool,
+    /// Whether it is the first of those that a connection sends to this server together.
+    pub is_first: bool,
+}
+
+/// A request of a front end that can be executed at any server.
+pub trait Routable {
+    /// Returns what the router must know of it.
+    fn command(&self) -> router::Command;
+
+    /// Returns its first key; it is empty if there is none.
+    fn key(&self) -> &[u8];
+
+    /// Gives each key whose value it reads to `visit`.
+    fn visit_read_keys(&self, visit: &mut dyn FnMut(&[u8]));
+
+    /// Returns it as an update.
+    fn task(&self, attempt: Attempt) -> Task<'_>;
+
+    /// Returns the reply to it as a read, unless this server may not answer now.
+    fn read(&self, node: &Node) -> Option<Vec<u8>>;
+
+    /// Appends it as another server expects it: one request of Redis's protocol.
+    fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>);
+
+    /// Returns what an outcome means for it.
+    fn understand(&self, outcome: Outcome) -> router::Outcome;
+
+    /// Tells it the time, because it has waited.
+    fn set_time(&mut self, now_ms: u64);
+
+    /// Fixes the time for its runs in a transaction, in microseconds since 1970-01-01 UTC.
+    fn fix_time(&mut self, now_us: u64) {
+        self.set_time(now_us / 1000);
+    }
+
+    /// Returns its keys and what it does with them, if it must run as a transaction.
+    fn plan(&self) -> Plan {
+        Plan::default()
+    }
+
+    /// Calls `run`, which runs it outside the state machine's lock, for `limit` if it has proved long.
+    /// All runs of a transaction have the same seed.
+    fn run_apart<T>(&self, _limit: Option<Duration>, _seed: u64, run: impl FnOnce() -> T) -> T {
+        run()
+    }
+}
+
+impl Attempt {
+    /// Returns how the router's try is made, at this position among those for the same server.
+    pub(super) fn of(tried: &router::Try, position: usize) -> Self {
+        let router::Try { is_update, request, is_retry, may_be_large, .. } = *tried;
+        Self { is_update, request, is_retry, may_be_large, is_first: position == 0 }
+    }
+
+    /// Returns the task of a put that does not depend on the present value.
+    #[must_use]
+    pub fn put<'a>(self, key: &'a [u8], value: &'a [u8], expires_at_ms: Option<u64>) -> Task<'a> {
+        Task::Put(Write {
+            key,
+            value: Some(value),
+            expires_at_ms,
+            condition: None,
+            request: self.request,
+        })
+    }
+}
+
+/// The front end of a connection.
+pub trait Client<R> {
+    /// Takes the reply to the next request. `may_repeat` says that it is a refusal after which the
+    /// client may send its whole pipeline again.
+    fn reply(&mut self, request: &R, reply: Reply, may_repeat: bool);
+
+    /// Says that the replies that follow must not be sent before this position is synced.
+    fn hold(&mut self, position: u64);
+
+    /// Waits for memory for the next reply. Returns `false` if the client is gone.
+    fn claim(&mut self, len: usize) -> bool;
+}
