@@ -8,6 +8,7 @@ mod keyspace;
 mod memory;
 mod pipelines;
 mod pubsub;
+mod refusals;
 pub(crate) mod replies;
 mod routing;
 mod scripts;

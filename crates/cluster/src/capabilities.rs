@@ -8,6 +8,9 @@
 //! | 0.1.0 | none | nothing of this list |
 //! | 0.1.1 | [`LEGACY_GROUPS`], which it also expects | atomic batches |
 //! | later | terms | unescaped values, and what it states |
+//!
+//! A server also forwards requests to servers with which it has no heartbeat connection. So each
+//! forwarded request states its sender's [`ForwardingCapabilities`] itself.
 
 use crate::message::Message;
 use crate::types::Version;
@@ -36,5 +39,35 @@ impl Capabilities {
     /// Adds a word of the handshake.
     pub(crate) fn add(&mut self, word: &[u8]) {
         self.has_groups |= word == b"groups";
+    }
+}
+
+/// What the sender of a forwarded request understands in the reply.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ForwardingCapabilities {
+    /// It reads refusals as codes, and errors for the client with a mark.
+    pub has_refusal_codes: bool,
+}
+
+impl ForwardingCapabilities {
+    /// Those of this version.
+    pub const OWN: Self = Self { has_refusal_codes: true };
+
+    /// Those of a server that states none.
+    pub const NONE: Self = Self { has_refusal_codes: false };
+
+    const REFUSAL_CODES_BIT: u64 = 1;
+
+    /// Returns them as the number in a request.
+    #[must_use]
+    pub fn to_bits(self) -> u64 {
+        if self.has_refusal_codes { Self::REFUSAL_CODES_BIT } else { 0 }
+    }
+
+    /// Reads that number. Unknown bits are ignored, so that later versions can state more.
+    #[must_use]
+    pub fn from_bits(bits: u64) -> Self {
+        Self { has_refusal_codes: bits & Self::REFUSAL_CODES_BIT != 0 }
     }
 }

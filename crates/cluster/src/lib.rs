@@ -72,7 +72,7 @@ mod update;
 mod write;
 
 pub use backup_label::BackupLabel;
-pub use capabilities::Capabilities;
+pub use capabilities::{Capabilities, ForwardingCapabilities};
 pub use clocks::{AgreedTime, SKEW_MAX_MS};
 pub use config::{Config, ConfigError};
 pub use event::{

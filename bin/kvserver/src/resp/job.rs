@@ -11,7 +11,8 @@ use names::token_of;
 use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, Task, wall_clock};
 use redis::{Current, Notices, Request, RunTime};
 
-use super::forwarded::{read_outcome, write_request};
+use super::link_replies::read_outcome;
+use super::link_requests::write_request;
 use super::run_time;
 use super::stored::Stored;
 
@@ -120,7 +121,7 @@ impl Routable for Job<'_> {
     }
 
     fn understand(&self, outcome: Outcome) -> router::Outcome {
-        read_outcome(outcome, self.command.access == Access::Write)
+        read_outcome(outcome, self.command.access)
     }
 
     fn set_time(&mut self, now_ms: u64) {

@@ -15,7 +15,11 @@
 
 mod forwarded;
 mod job;
+mod legacy_refusals;
+mod link_replies;
+mod link_requests;
 mod messages;
+mod questions;
 mod replies;
 mod run_time;
 mod scheduling;

@@ -13,16 +13,6 @@ use redis::{CROSS_SLOT, NOT_EXECUTED, RESULT_GONE, Request};
 pub(super) const UNKNOWN: &str =
     "ERR the command may or may not have been carried out, because servers or the disk failed";
 
-/// The refusals after which no other try follows.
-pub(super) const FINAL_REFUSALS: [Refusal; 6] = [
-    Refusal::Broken,
-    Refusal::FewCopies,
-    Refusal::Full,
-    Refusal::TooLarge,
-    Refusal::TooManyBytes,
-    Refusal::CrossSlot,
-];
-
 /// Returns the reply to a request. `may_repeat` says that the client may send its pipeline again.
 pub(super) fn encode<'r>(
     request: &Request<'_>,
