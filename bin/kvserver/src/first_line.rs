@@ -51,7 +51,8 @@ impl net::Service for MainService {
             replies.limit_idle(self.common.idle_timeouts.redis);
         }
         replies.limit_stranger(self.common.security.login(peer.remote).is_pending());
-        let (common, node) = (Arc::clone(&self.common), Arc::clone(&self.node));
+        let common = Arc::clone(&self.common);
+        let node = Arc::clone(&self.node);
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         Session { common, node, number, peer: *peer, chosen: None }
     }
@@ -79,7 +80,7 @@ impl net::Session for Session {
             return session.handle(input, replies);
         }
         if input.starts_with(b"*") {
-            let session = RespSession::new(common, node, (*number, peer), replies);
+            let session = RespSession::new(common, node, *number, peer, replies);
             return chosen.insert(Box::new(session)).handle(input, replies);
         }
         replies.limit_idle(common.idle_timeouts.lines);

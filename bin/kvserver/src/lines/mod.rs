@@ -8,6 +8,10 @@
 //! | `multi_key` | finds `txn` and `snapshot`, which the node executes |
 //! | `permissions` | what each request needs, and `auth` |
 //! | `unsettled_keys` | lets a connection see its own writes |
+//!
+//! **Owns** the connections of these clients, and the order and wording of their replies.
+//!
+//! **May call** the crates `protocol` and `node`, and no other folder.
 
 mod backups;
 mod multi_key;

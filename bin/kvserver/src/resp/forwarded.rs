@@ -36,6 +36,7 @@ struct Arrival<'a> {
 }
 
 /// What is left to do for a request.
+#[expect(clippy::large_enum_variant, reason = "most are jobs, and a box would allocate for each")]
 enum Incoming<'a> {
     /// The node must execute it.
     Job(Job<'a>, Attempt),

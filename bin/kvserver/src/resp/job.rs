@@ -38,23 +38,35 @@ pub(super) struct Job<'a> {
 
 impl<'a> Job<'a> {
     pub(super) fn new(node: &Node, request: Request<'a>) -> Self {
-        let cleared = request.cleared_position().and_then(SlotId::new);
-        let token = cleared.map_or_else(|| token_of(request.key()), SlotId::first_token);
-        let access = match (request.is_write(), request.is_simple()) {
-            (true, _) => Access::Write,
-            (false, true) => Access::Read,
-            (false, false) => Access::Inspect,
+        // A request that clears a slot names the slot instead of a key.
+        let token = match request.cleared_position().and_then(SlotId::new) {
+            Some(slot) => slot.first_token(),
+            None => token_of(request.key()),
+        };
+        // Scripts, transactions, and commands for collections or several keys.
+        let may_run_long = !request.is_simple();
+        let access = if request.is_write() {
+            Access::Write
+        } else if may_run_long {
+            Access::Inspect
+        } else {
+            Access::Read
         };
         let command = router::Command {
             slot: node.slot_of(token),
-            key: request.has_one_key().then_some(router::Command::hash_of(token)),
+            key: if request.has_one_key() { Some(router::Command::hash_of(token)) } else { None },
             shape: request.shape(),
             access,
-            is_script: !request.is_simple(),
-            is_spanning: !request.is_simple()
+            is_script: may_run_long,
+            is_spanning: may_run_long
                 && node.is_spanning(request.keys(), request.may_be_forwarded()),
         };
         Self { request, command, is_retry: false, fixed_time: None, text_end: 0, is_silent: false }
+    }
+
+    /// Returns whether it may hold the state machine's lock for long.
+    pub(super) fn may_run_long(&self) -> bool {
+        self.command.is_script
     }
 
     /// Returns whether it needs a transaction, and could also be executed key by key.
@@ -67,14 +79,16 @@ impl<'a> Job<'a> {
     pub(super) fn read_by_permit(
         &self,
         node: &Node,
-        (read, len_max): (KeyRead<'_>, usize),
+        read: KeyRead<'_>,
+        len_max: usize,
         buf: &mut Vec<u8>,
         out: &mut Vec<u8>,
     ) -> bool {
         if self.request.is_blind() {
-            let answer =
-                |is_there: bool| self.request.read(is_there.then_some(Current::UNSEEN), out);
-            return node.contains_by_permit(read).map(answer).is_some();
+            let Some(has_value) = node.contains_by_permit(read) else { return false };
+            let current = if has_value { Some(Current::UNSEEN) } else { None };
+            self.request.read(current, out);
+            return true;
         }
         node.read_by_permit(read, buf, len_max, |found| {
             let current = |Found { value, expires_at_ms, .. }| Current { value, expires_at_ms };
@@ -93,15 +107,21 @@ impl Routable for Job<'_> {
     }
 
     fn visit_read_keys(&self, visit: &mut dyn FnMut(&[u8])) {
-        match &self.request {
-            request if request.is_blind() => {}
-            request if request.is_simple() => visit(request.key()),
-            request => request.keys().for_each(visit),
+        if self.request.is_blind() {
+            return;
+        }
+        if self.request.is_simple() {
+            visit(self.request.key());
+        } else {
+            for key in self.request.keys() {
+                visit(key);
+            }
         }
     }
 
     fn task(&self, attempt: Attempt) -> Task<'_> {
-        let (key, Attempt { request, is_retry, .. }) = (self.key(), attempt);
+        let key = self.key();
+        let Attempt { request, is_retry, .. } = attempt;
         match self.request.as_put() {
             Some((value, expires_at_ms)) => attempt.put(key, value, expires_at_ms),
             None => Task::Run { key, program: self, request, is_retry },
@@ -109,9 +129,12 @@ impl Routable for Job<'_> {
     }
 
     fn read(&self, node: &Node) -> Option<Vec<u8>> {
-        let (slot, key, mut reply) = (self.command.slot, self.key(), Vec::new());
-        let read = KeyRead { slot, key, begun_at: node.begin_reads([].into_iter()) };
-        self.read_by_permit(node, (read, usize::MAX), &mut Vec::new(), &mut reply).then_some(reply)
+        // The node has prefetched the key, and checked the length of its value.
+        let begun_at = node.begin_reads(std::iter::empty());
+        let read = KeyRead { slot: self.command.slot, key: self.key(), begun_at };
+        let mut reply = Vec::new();
+        let is_answered = self.read_by_permit(node, read, usize::MAX, &mut Vec::new(), &mut reply);
+        if is_answered { Some(reply) } else { None }
     }
 
     fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>) {
@@ -133,9 +156,12 @@ impl Routable for Job<'_> {
     }
 
     fn plan(&self) -> Plan {
-        let keys = self.request.valid_keys().map(Into::into).collect();
-        let (is_blind, is_write) = (self.request.is_blind(), self.request.is_write());
-        Plan { keys, is_blind, is_write, ..Plan::default() }
+        Plan {
+            keys: self.request.valid_keys().map(Into::into).collect(),
+            is_blind: self.request.is_blind(),
+            is_write: self.request.is_write(),
+            ..Plan::default()
+        }
     }
 
     fn run_apart<T>(&self, limit: Option<Duration>, seed: u64, run: impl FnOnce() -> T) -> T {
@@ -168,11 +194,13 @@ impl Compute for Job<'_> {
         let time = self.fixed_time.unwrap_or_else(present);
         let must_check_expiry = self.fixed_time.is_none() && !self.request.is_simple();
         let mut stored = Stored { records, now_ms: time.now_ms, must_check_expiry };
-        self.request.run_at(time, &mut stored, &mut reply).around(reply)
+        let notices = self.request.run_at(time, &mut stored, &mut reply);
+        // Its messages and hints travel with the reply, because the client's server sends them.
+        notices.around(reply)
     }
 
     fn is_script(&self) -> bool {
-        self.command.is_script
+        self.may_run_long()
     }
 
     fn is_retry(&self) -> bool {
@@ -180,8 +208,11 @@ impl Compute for Job<'_> {
     }
 
     fn reply_until_ms(&self) -> Option<u64> {
-        let is_derivable = self.request.repeated_reply().is_some();
-        (!is_derivable).then(|| self.request.now_ms() + REPLY_KEPT_MS)
+        if self.request.repeated_reply().is_some() {
+            // The reply follows from the command, so it need not be kept.
+            return None;
+        }
+        Some(self.request.now_ms() + REPLY_KEPT_MS)
     }
 
     fn code_of(&self, reply: &[u8]) -> Option<i64> {

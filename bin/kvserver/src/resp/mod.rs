@@ -2,23 +2,34 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `session` | a connection: finds commands, and has the crate `redis` accept them |
-//! | `window` | collects its requests, executes them together, and sends the replies in order |
+//! | `session`, `connection` | a client: finds commands, and has the crate `redis` accept them |
+//! | `window` | collects its requests, and executes them together |
+//! | `output`, `replies` | send the node's replies in order, and in Redis's form |
+//! | `key_by_key`, `collector` | execute a command in parts, and collect their replies |
 //! | `job` | a request as the node sees it |
 //! | `run_time`, `stored` | the time of its run, and the records at that time |
-//! | `server` | what commands such as `SCAN` and `INFO` need from this server and the others |
-//! | `forwarded` | requests between servers, and the connections on which they arrive |
+//! | `server`, `questions` | what commands such as `SCAN` need from this server, and from the others |
+//! | `forwarded` | executes the requests that other servers forward |
+//! | `link_requests`, `link_replies`, `legacy_refusals` | their form, and that of their replies |
 //! | `messages` | how messages and hints reach subscribers and other servers |
-//! | `replies` | the node's replies in Redis's form |
-//! | `scheduling` | the priority of their threads |
+//! | `scheduling` | the priority of clients' threads |
 //! | `service` | the port `--redis-port` |
+//!
+//! **Owns** the connections of Redis clients, the order and wording of their replies, and the form
+//! of forwarded requests.
+//!
+//! **May call** the crates `redis` and `node`, and no other folder.
 
+mod collector;
+mod connection;
 mod forwarded;
 mod job;
+mod key_by_key;
 mod legacy_refusals;
 mod link_replies;
 mod link_requests;
 mod messages;
+mod output;
 mod questions;
 mod replies;
 mod run_time;

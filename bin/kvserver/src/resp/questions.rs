@@ -15,10 +15,10 @@ use node::{Attempt, Client, Node, Outcome, Pipeline, Routable, Task};
 use redis::KeyPage;
 use resp::{Arg, Protocol, Writer, parse_integer, read_reply};
 
+use super::connection::Connection;
 use super::link_replies::read_outcome;
 use super::link_requests::write_request;
 use super::replies::refusal_text;
-use super::window::Connection;
 use crate::context::ServerContext;
 
 pub(super) const CHANGING: &str = "ERR the servers of some keys are changing";

@@ -7,18 +7,28 @@
 use std::borrow::Cow;
 
 use cluster::{Refusal, Reply};
+use net::Replies;
+use node::failed_requests;
 use redis::{CROSS_SLOT, NOT_EXECUTED, RESULT_GONE, Request};
 
 /// The reply to a write whose outcome is unknown.
 pub(super) const UNKNOWN: &str =
     "ERR the command may or may not have been carried out, because servers or the disk failed";
 
-/// Returns the reply to a request. `may_repeat` says that the client may send its pipeline again.
-pub(super) fn encode<'r>(
+/// Returns the reply for the client, and counts it if it is a failure. `may_repeat` says that the
+/// client may send its pipeline again, as far as the router knows.
+pub(super) fn final_reply<'r>(
     request: &Request<'_>,
     reply: &'r Reply,
     may_repeat: bool,
+    replies: &Replies,
 ) -> Cow<'r, [u8]> {
+    failed_requests::note(reply);
+    // What has not been read yet is a part of the pipeline too, and may be executed.
+    encode(request, reply, may_repeat && !replies.has_more_input())
+}
+
+fn encode<'r>(request: &Request<'_>, reply: &'r Reply, may_repeat: bool) -> Cow<'r, [u8]> {
     match reply {
         Reply::Updated { reply, .. } => Cow::Borrowed(reply),
         Reply::Stored(_) | Reply::Replaced(_) | Reply::Deleted => {

@@ -1,10 +1,10 @@
 //! What commands such as `SCAN` and `INFO` need from this server and its cluster.
 
+use std::ops::ControlFlow;
 use std::time::Instant;
 
 use cluster::SlotId;
 use names::token_of;
-use node::Routable;
 use node::request_counts::{Kind, note_blocked};
 use redis::{Exchange, Facts, KeyPage, Member, Request, RunTime};
 use resp::Arg;
@@ -28,7 +28,7 @@ impl Window<'_, '_> {
         slots: impl IntoIterator<Item = SlotId>,
         words: &[Arg<'_>],
     ) -> Vec<redis::Outcome<Vec<u8>>> {
-        self.flush_count += 1;
+        self.wait_count += 1;
         questions::ask(self.connection, slots, words)
     }
 }
@@ -39,10 +39,11 @@ impl redis::Server for Window<'_, '_> {
     }
 
     fn execute(&mut self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>> {
-        let (count, mut all) = (requests.len(), Vec::new());
+        let count = requests.len();
+        let mut all = Vec::new();
         self.collect(requests.into_iter(), |reply, _| {
             all.push(reply.to_vec());
-            true
+            ControlFlow::Continue(())
         });
         // The client is gone if any is missing.
         all.resize(count, super::replies::error(CHANGING));
@@ -65,14 +66,14 @@ impl redis::Server for Window<'_, '_> {
 
     fn key_count(&mut self, database: u8) -> redis::Outcome<usize> {
         for _ in 0..COUNT_TRY_COUNT {
-            let primaries = self.connection.node.primaries(false);
+            let primaries = self.connection.node.all_primaries();
             let answers = self.ask(primaries.values().copied(), &about(database, b"dbsize", &[]));
             let mut sum = 0;
             for answer in answers {
                 sum += read_key_count(&answer?)?;
             }
-            // Otherwise a successor has answered twice, or before it had the slots.
-            if self.connection.node.primaries(false) == primaries {
+            // After a failover, a successor may have answered twice, or before it had the slots.
+            if self.connection.node.all_primaries() == primaries {
                 return Ok(sum);
             }
         }
@@ -86,17 +87,17 @@ impl redis::Server for Window<'_, '_> {
 
     fn clearable_slot_count(&self) -> Option<u16> {
         let map = self.connection.node.map();
-        map.has_transactions().then(|| map.slot_count())
+        if map.has_transactions() { Some(map.slot_count()) } else { None }
     }
 
     fn spread_script(&mut self, source: &[u8]) {
-        let slots = self.connection.node.primaries(true).into_values();
+        let slots = self.connection.node.live_primaries().into_values();
         self.ask(slots, &[b"script|load"[..].into(), source.into()]);
     }
 
     fn facts(&self) -> Facts {
-        let (ServerContext { facts, counts, .. }, node) =
-            (&*self.connection.common, &self.connection.node);
+        let ServerContext { facts, counts, .. } = &*self.connection.common;
+        let node = &self.connection.node;
         let (id, run_id) = node.identity();
         Facts {
             id: id.0,
@@ -115,11 +116,12 @@ impl redis::Server for Window<'_, '_> {
     }
 
     fn members(&self) -> Vec<Member> {
-        let (node, map) = (&self.connection.node, self.connection.node.map());
+        let node = &self.connection.node;
+        let map = node.map();
         let member = |id: cluster::ServerId| {
             Some(Member { id: id.0, address: map.servers().get(&id)?.address.parse().ok()? })
         };
-        node.primaries(true).into_keys().filter_map(member).collect()
+        node.live_primaries().into_keys().filter_map(member).collect()
     }
 
     fn unavailable_slots(&self) -> (usize, usize) {

@@ -28,7 +28,7 @@ impl net::Service for RedisService {
 
     fn open(&self, peer: &Peer, replies: &mut Replies) -> RespSession {
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
-        RespSession::new(&self.common, &self.node, (number, peer), replies)
+        RespSession::new(&self.common, &self.node, number, peer, replies)
     }
 
     fn refusal(&self, refusal: Refusal) -> Vec<u8> {

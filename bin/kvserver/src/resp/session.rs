@@ -12,8 +12,9 @@ use node::wall_clock::now_ms;
 use redis::{Accepted, Endpoints, NO_LOGIN, TOO_MANY_CLIENTS};
 use resp::{Arg, Limits, RequestReader};
 
+use super::connection::Connection;
 use super::replies::error;
-use super::window::{Connection, Window};
+use super::window::Window;
 use crate::context::ServerContext;
 
 /// Most arguments of a request.
@@ -21,6 +22,9 @@ const ARG_COUNT_MAX: usize = 1024 * 1024;
 
 /// A read of so many bytes may be a part of a pipeline. Clients write a shorter one in one piece.
 const PIPELINE_PART_LEN: usize = 4096;
+
+/// Memory that a connection keeps for replies that need no keys. Most are a word.
+const KEPT_TEXT_LEN_MAX: usize = 256;
 
 /// Redis's clients know this word as a reason to try again.
 const NO_MAP: &str = "LOADING the server has no map of its cluster yet";
@@ -40,7 +44,8 @@ impl RespSession {
     pub(crate) fn new(
         common: &Arc<ServerContext>,
         node: &Arc<Node>,
-        (number, peer): (u64, &Peer),
+        number: u64,
+        peer: &Peer,
         replies: &mut Replies,
     ) -> Self {
         super::scheduling::stop_preempting();
@@ -59,6 +64,36 @@ impl RespSession {
             session,
             text: Vec::new(),
         }
+    }
+
+    /// Takes all whole commands from the front of `input`, executes them, and replies.
+    fn execute_commands(&mut self, input: &mut &[u8], replies: &mut Replies) -> Next {
+        let Self { session, reader, connection, text } = self;
+        let mut window = Window::new(connection, replies);
+        session.cx.now_ms = now_ms();
+        session.login.refresh();
+        let next = loop {
+            let mut args = window.take_args();
+            match reader.read(input, &mut args) {
+                Ok(Some(len)) => *input = input.get(len..).unwrap_or_default(),
+                Ok(None) => {
+                    window.keep_args(args);
+                    break Next::Continue;
+                }
+                Err(why) => {
+                    window.push_text(&error(&format!("ERR {why}")));
+                    break Next::Close;
+                }
+            }
+            if !args.is_empty() {
+                accept(session, args, &mut window, text);
+            }
+            if session.is_closing() || window.replies.is_dead() {
+                break Next::Close;
+            }
+        };
+        window.finish();
+        next
     }
 
     /// Returns the refusal of the connection in Redis's form.
@@ -86,87 +121,67 @@ fn await_map(node: &Node) -> bool {
     has_map(node)
 }
 
-/// Takes one command.
+/// Adds one command to the window, or its reply if it needs no keys. `text` is memory for that.
 fn accept<'a>(
     session: &mut redis::Session,
     args: Vec<Arg<'a>>,
     window: &mut Window<'a, '_>,
     text: &mut Vec<u8>,
 ) {
-    let flush_count = window.flush_count;
+    let wait_count = window.wait_count;
     let accepted = session.accept(args, window, text);
     let has_failed = text.starts_with(b"-");
     if !session.is_silent() && !text.is_empty() {
         window.push_text(text);
     }
-    *text = recycled(std::mem::take(text));
+    text.clear();
+    text.shrink_to(KEPT_TEXT_LEN_MAX);
     match accepted {
         Accepted::Request(request) => window.push(request, session.is_silent()),
         Accepted::Message(call) => window.push_message(call, session.is_silent()),
         Accepted::Answered(call) => window.note_answered(call, has_failed),
-        Accepted::Queued(command) => window.note(Some(command), false),
-        Accepted::Rejected(command) => window.note(command, true),
+        Accepted::Queued(command) => window.connection.note_success(command),
+        Accepted::Rejected(Some(command)) => window.connection.meter.note_rejected(command),
+        // An unknown command has no statistics.
+        Accepted::Rejected(None) => {}
     }
-    if window.flush_count != flush_count {
-        // It may have waited for disks and other servers.
+    if window.wait_count != wait_count {
+        // Time may have passed, and later commands compute expiry from this clock.
         session.cx.now_ms = now_ms();
     }
-}
-
-/// Returns an empty buffer, with the memory of `text` if that is little.
-fn recycled(mut text: Vec<u8>) -> Vec<u8> {
-    text.clear();
-    text.shrink_to(256);
-    text
 }
 
 impl net::Session for RespSession {
     /// Answers all whole requests in `input`.
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
-        let Self { session, reader, connection, text } = self;
-        // The level never falls.
-        if !session.cx.has_collections {
-            if !await_map(&connection.node) {
+        // The format level never falls, so the map is only asked until it has collections.
+        if !self.session.cx.has_collections {
+            if !await_map(&self.connection.node) {
                 // The rest of a pipeline must not run without its `MULTI` or `SELECT`.
                 replies.buffer().extend(error(NO_MAP));
                 return Next::Close;
             }
-            session.cx.has_collections = connection.node.map().has_collections();
+            self.session.cx.has_collections = self.connection.node.map().has_collections();
         }
-        let (mut window, mut rest) = (Window::new(connection, replies), input);
-        session.cx.now_ms = now_ms();
-        session.login.refresh();
-        let next = loop {
-            let mut args = window.take_args();
-            match reader.read(rest, &mut args) {
-                Ok(Some(len)) => rest = rest.get(len..).unwrap_or_default(),
-                Ok(None) => {
-                    window.keep_args(args);
-                    break Next::Continue;
-                }
-                Err(why) => {
-                    window.push_text(&error(&format!("ERR {why}")));
-                    break Next::Close;
-                }
-            }
-            if !args.is_empty() {
-                accept(session, args, &mut window, text);
-            }
-            if session.is_closing() || window.replies.is_dead() {
-                break Next::Close;
-            }
-        };
-        window.finish();
+        let mut rest = input;
+        let next = self.execute_commands(&mut rest, replies);
+        let Self { session, connection, .. } = self;
         if session.is_http() {
+            // A web page may have made a browser connect, and must learn nothing.
             replies.buffer().clear();
         }
+        // Asking the socket costs a system call, so it is left out after a short read.
         let may_go_on = input.len() >= PIPELINE_PART_LEN || connection.pipeline.is_late();
-        if rest.is_empty() && !(may_go_on && replies.has_more_input()) {
+        let has_more_commands = !rest.is_empty() || (may_go_on && replies.has_more_input());
+        if !has_more_commands {
             connection.pipeline.end();
         }
         replies.keep_rest(rest.len());
-        let idle_timeout = connection.common.idle_timeouts.redis;
-        replies.limit_idle(idle_timeout.filter(|_| !session.is_subscribed()));
+        if session.is_subscribed() {
+            replies.limit_idle(None);
+        } else {
+            replies.limit_idle(connection.common.idle_timeouts.redis);
+        }
         replies.limit_stranger(session.login.is_pending());
         next
     }

@@ -54,8 +54,8 @@ impl redis::Records for Stored<'_> {
 
     fn version(&mut self, key: &[u8], now_ms: u64) -> redis::Outcome<Version> {
         let newest = self.newest(self.records.slot_of(key), key, now_ms).map_err(failure)?;
-        Ok(newest
-            .map_or_else(Version::default, |it| Version { number: it.lsn.0, is_live: it.is_live }))
+        let Some(entry) = newest else { return Ok(Version::default()) };
+        Ok(Version { number: entry.lsn.0, is_live: entry.is_live })
     }
 
     fn write(&mut self, key: &[u8], written: Written) {
@@ -64,8 +64,11 @@ impl redis::Records for Stored<'_> {
             // Readers may have seen the value go, so the request runs again at a later time.
             self.records.leave();
         }
-        let value = |(value, expires_at_ms)| NewState::Value { value, expires_at_ms };
-        self.records.write(slot, key, written.map_or(NewState::Absent, value));
+        let state = match written {
+            Some((value, expires_at_ms)) => NewState::Value { value, expires_at_ms },
+            None => NewState::Absent,
+        };
+        self.records.write(slot, key, state);
     }
 
     fn mark(&self, key: &[u8]) -> u64 {

@@ -60,7 +60,11 @@ mod tests {
         processors.set(sched_getcpu());
         sched_setaffinity(None, &processors).unwrap();
         let pool = Pool::empty();
-        (1..=SPARE_COUNT_MAX + 1).for_each(|item| pool.put(item));
-        (0..=SPARE_COUNT_MAX).rev().for_each(|item| assert_eq!(pool.take(), item));
+        for item in 1..=SPARE_COUNT_MAX + 1 {
+            pool.put(item);
+        }
+        for item in (0..=SPARE_COUNT_MAX).rev() {
+            assert_eq!(pool.take(), item);
+        }
     }
 }

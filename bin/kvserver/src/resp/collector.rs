@@ -1,0 +1,75 @@
+//! Executes requests whose replies are parts of another command's work, and do not go to the client
+//! as they are.
+
+use std::ops::ControlFlow;
+
+use cluster::Reply;
+use net::Replies;
+use node::{BATCH_COUNT_MAX, Client, Node};
+use redis::{Exchange, Request};
+
+use super::connection::Connection;
+use super::job::Job;
+use super::replies::final_reply;
+use super::window::Window;
+
+impl Window<'_, '_> {
+    /// Executes requests after all earlier ones, and gives their replies to `take` in order. If that
+    /// breaks, it still gets the rest of its batch, but no further batch is executed.
+    pub(super) fn collect<'r>(
+        &mut self,
+        mut requests: impl Iterator<Item = Request<'r>>,
+        take: impl FnMut(&[u8], &mut Replies) -> ControlFlow<()>,
+    ) {
+        self.flush();
+        self.wait_count += 1;
+        let Connection { node, pipeline, exchange, .. } = self.connection;
+        let mut collector = Collector {
+            node,
+            exchange,
+            replies: self.replies,
+            take,
+            is_synced: true,
+            wants_more: true,
+        };
+        while collector.wants_more && !collector.replies.is_dead() {
+            let batch = requests.by_ref().take(BATCH_COUNT_MAX);
+            let mut jobs: Vec<_> = batch.map(|request| Job::new(node, request)).collect();
+            if jobs.is_empty() {
+                return;
+            }
+            pipeline.run(&mut jobs, &mut collector);
+        }
+    }
+}
+
+/// Gives replies to a function, when they are as durable as `--sync` says.
+struct Collector<'w, F> {
+    node: &'w Node,
+    exchange: &'w Exchange,
+    replies: &'w mut Replies,
+    take: F,
+    is_synced: bool,
+    wants_more: bool,
+}
+
+impl<F: FnMut(&[u8], &mut Replies) -> ControlFlow<()>> Client<Job<'_>> for Collector<'_, F> {
+    fn reply(&mut self, job: &Job<'_>, reply: Reply, may_repeat: bool) {
+        let reply = if self.is_synced { reply } else { reply.given_up() };
+        let reply = final_reply(&job.request, &reply, may_repeat, self.replies);
+        // `hold` has waited for the sync already.
+        let await_sync = || true;
+        let reply = self.exchange.open(reply, await_sync);
+        if (self.take)(&reply, self.replies).is_break() {
+            self.wants_more = false;
+        }
+    }
+
+    fn hold(&mut self, position: u64) {
+        self.is_synced &= self.node.await_sync(position);
+    }
+
+    fn claim(&mut self, len: usize) -> bool {
+        self.replies.claim(len)
+    }
+}

@@ -1,0 +1,210 @@
+//! Sends the replies of a window in the order of its requests.
+//!
+//! On a standalone server a write is committed before it is synced. Its reply and all behind it are
+//! then *held*, and the thread that ends the sync sends them. The connection's thread goes on.
+
+use std::ops::Range;
+
+use cluster::router::Access;
+use cluster::{Refusal, Reply};
+use net::{LARGE_REPLY_LEN, Replies};
+use node::{Client, KeyRead, Node, Routable as _, failed_requests};
+use redis::{Exchange, Meter};
+
+use super::job::Job;
+use super::replies::{UNKNOWN, error, final_reply, refusal_text};
+
+/// How the execution of a window's requests has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Executed {
+    All,
+    /// The last one has no reply: a transaction cannot take it, so it must be executed key by key.
+    AllButLast,
+}
+
+/// The replies of one window on their way to the client.
+pub(super) struct Output<'w> {
+    node: &'w Node,
+    exchange: &'w Exchange,
+    meter: &'w mut Meter,
+    replies: &'w mut Replies,
+    /// The replies between the requests, such as `QUEUED`.
+    texts: &'w [u8],
+    /// How much of `texts` has been sent.
+    sent_text_len: usize,
+    held: Option<Held>,
+    /// Whether memory is claimed for the next reply.
+    has_claim: bool,
+    executed: Executed,
+}
+
+/// Replies that wait for a sync.
+#[derive(Default)]
+struct Held {
+    /// The position that must be synced.
+    position: u64,
+    bytes: Vec<u8>,
+    dependent: Vec<Dependent>,
+}
+
+/// A held reply that is only true if the sync succeeds.
+struct Dependent {
+    /// Its place among the held bytes.
+    range: Range<usize>,
+    has_written: bool,
+}
+
+impl Held {
+    /// Returns what is sent instead if the sync has failed.
+    fn into_errors(self) -> Vec<u8> {
+        let mut out = Vec::new();
+        let mut start = 0;
+        for Dependent { range, has_written } in self.dependent {
+            out.extend_from_slice(self.bytes.get(start..range.start).unwrap_or_default());
+            if has_written {
+                out.extend(error(UNKNOWN));
+                failed_requests::note_unknown(1);
+            } else {
+                out.extend(error(refusal_text(Refusal::Broken)));
+            }
+            start = range.end;
+        }
+        out.extend_from_slice(self.bytes.get(start..).unwrap_or_default());
+        out
+    }
+}
+
+impl<'w> Output<'w> {
+    pub(super) fn new(
+        node: &'w Node,
+        exchange: &'w Exchange,
+        meter: &'w mut Meter,
+        replies: &'w mut Replies,
+        texts: &'w [u8],
+    ) -> Self {
+        Self {
+            node,
+            exchange,
+            meter,
+            replies,
+            texts,
+            sent_text_len: 0,
+            held: None,
+            has_claim: false,
+            executed: Executed::All,
+        }
+    }
+
+    /// Answers the reads at the beginning of `jobs`, until one has no permit or is large. Returns how
+    /// many it has answered. `buf` is memory for reading values.
+    pub(super) fn answer_first_reads(&mut self, jobs: &[Job<'_>], buf: &mut Vec<u8>) -> usize {
+        let count = jobs.iter().take_while(|job| job.command.access == Access::Read).count();
+        if count == 0 {
+            return 0;
+        }
+        let reads = jobs.iter().take(count);
+        let keys = reads.clone().map(|job| (job.command.slot, job.key()));
+        let begun_at = self.node.begin_reads(keys);
+        for (index, job) in reads.enumerate() {
+            self.send_texts_up_to(job.text_end);
+            let read = KeyRead { slot: job.command.slot, key: job.key(), begun_at };
+            let out = self.replies.buffer();
+            let start = out.len();
+            if !job.read_by_permit(self.node, read, LARGE_REPLY_LEN - 1, buf, out) {
+                return index;
+            }
+            let has_failed = out.get(start) == Some(&b'-');
+            self.meter.note(job.request.call().command, has_failed);
+            if job.is_silent {
+                out.truncate(start);
+            }
+            self.replies.end_reply();
+        }
+        count
+    }
+
+    /// Sends what is left after the last request.
+    pub(super) fn finish(mut self) -> Executed {
+        self.release();
+        self.send_texts_up_to(self.texts.len());
+        self.executed
+    }
+
+    fn send_texts_up_to(&mut self, end: usize) {
+        let text = self.texts.get(self.sent_text_len..end).unwrap_or_default();
+        self.sent_text_len = end;
+        match &mut self.held {
+            Some(held) => held.bytes.extend_from_slice(text),
+            None => self.replies.buffer().extend_from_slice(text),
+        }
+    }
+
+    fn send_or_hold(&mut self, reply: &[u8], has_written: bool) {
+        if let Some(held) = &mut self.held {
+            let start = held.bytes.len();
+            held.bytes.extend_from_slice(reply);
+            held.dependent.push(Dependent { range: start..held.bytes.len(), has_written });
+        } else {
+            self.replies.push_value(reply, b"");
+            self.replies.end_reply();
+        }
+    }
+
+    /// Leaves the held replies to the thread that ends their sync.
+    fn release(&mut self) {
+        let Some(held) = self.held.take() else { return };
+        let ticket = self.replies.reserve();
+        self.node.when_synced(Some(held.position), move |is_synced| {
+            ticket.complete(if is_synced { held.bytes } else { held.into_errors() });
+        });
+    }
+}
+
+impl Client<Job<'_>> for Output<'_> {
+    fn reply(&mut self, job: &Job<'_>, reply: Reply, may_repeat: bool) {
+        self.send_texts_up_to(job.text_end);
+        let may_work_by_key =
+            matches!(reply, Reply::Refused(Refusal::CrossSlot | Refusal::TooLarge | Refusal::Full));
+        if may_work_by_key && job.may_split() {
+            self.executed = Executed::AllButLast;
+            return;
+        }
+        let has_written = !reply.is_reading() && !matches!(reply, Reply::Refused(_));
+        let reply = final_reply(&job.request, &reply, may_repeat, self.replies);
+        let unsynced = self.held.as_ref().map(|held| held.position);
+        // Subscribers must not hear of a write that may still be lost (R56).
+        let await_sync = || unsynced.is_none_or(|position| self.node.await_sync(position));
+        let reply = self.exchange.open(reply, await_sync);
+        self.meter.note(job.request.call().command, reply.starts_with(b"-"));
+        // Holding a large reply would copy it, so this thread waits for the sync instead.
+        if reply.len() >= LARGE_REPLY_LEN
+            && let Some(position) = unsynced
+            && self.node.await_sync(position)
+        {
+            self.release();
+        }
+        if !job.is_silent {
+            self.send_or_hold(&reply, has_written);
+        }
+        if self.has_claim {
+            // Other clients may be waiting for the memory that this reply has claimed.
+            self.has_claim = false;
+            self.release();
+            self.replies.flush_all();
+            if let Some(position) = unsynced {
+                self.hold(position);
+            }
+        }
+    }
+
+    fn hold(&mut self, position: u64) {
+        let held = self.held.get_or_insert_default();
+        held.position = held.position.max(position);
+    }
+
+    fn claim(&mut self, len: usize) -> bool {
+        self.release();
+        self.has_claim = self.replies.claim(len.min(redis::REPLY_LEN_MAX));
+        self.has_claim
+    }
+}
