@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use cluster::{
     Bytes, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, RequestEntry, SlotId, Storage,
+    Write,
 };
 use fastrand::Rng;
 
@@ -90,6 +91,17 @@ pub trait Ends {
 impl Ends for Record {
     fn is_over(&self, now_ms: u64) -> bool {
         self.value.is_none() || self.expires_at_ms.is_some_and(|end_ms| end_ms <= now_ms)
+    }
+}
+
+/// Returns the record of a write, without its request.
+pub(super) fn record_of(lsn: Lsn, write: &Write<'_>) -> Record {
+    Record {
+        lsn,
+        key: write.key.into(),
+        value: write.value.map(Into::into),
+        expires_at_ms: write.expires_at_ms,
+        request: None,
     }
 }
 
@@ -602,6 +614,18 @@ impl Storage for SimStorage {
             self.append(slot, record)?;
         }
         Ok(Position(self.appended))
+    }
+
+    fn commit_group(&mut self, writes: &[(SlotId, Lsn, Write<'_>)]) -> Result<(), Refused> {
+        let (slot, last, _) = writes[writes.len() - 1];
+        assert!(writes.iter().all(|(of, ..)| *of == slot), "in a cluster a batch has one slot");
+        let records: Vec<_> = writes.iter().map(|(_, lsn, write)| record_of(*lsn, write)).collect();
+        self.append_group(slot, &records)?;
+        for record in &records {
+            self.publish(slot, record.lsn, &record.key);
+        }
+        self.set_commit_point(slot, last);
+        Ok(())
     }
 
     fn appended(&self) -> Position {

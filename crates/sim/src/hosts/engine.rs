@@ -12,6 +12,7 @@
 //!
 //! What a server may rely on is checked here as well, at every publish, read and restart: bytes come back as they went in;
 //! what was durable is here after a crash, or something newer of its key, and so is a commit point that had to be kept.
+//! A batch that was committed at once is here whole or not at all.
 //!
 //! Left out: running out of space at the disk, since a file of this size is full long before the engine looks at the free space:
 //! puts are refused here, as the model does. Expiry of values, whose clock is not the simulator's: clients ask for none. Damaged
@@ -31,7 +32,7 @@ use cluster::{
 use fastrand::Rng;
 use node::{NodeStorage, engine_slot as id};
 
-use crate::hosts::disk::{Crash, Disk, Step};
+use crate::hosts::disk::{Crash, Disk, Step, record_of};
 use crate::workloads::clearings::is_cleared;
 
 /// A record of the ledger: before which position it was appended; 0: found at the start.
@@ -56,6 +57,8 @@ pub struct EngineStorage {
     rng: Rng,
     slot_count: u16,
     ledger: BTreeMap<SlotId, BTreeMap<Name, Noted>>,
+    /// The atomic batches that this life has committed at once.
+    batches: Vec<Vec<(SlotId, Name)>>,
     /// Commit points that are kept once their position is told durable.
     forced: VecDeque<(SlotId, Lsn, u64)>,
     /// Told durable under the policy.
@@ -74,7 +77,7 @@ fn record(from: bitcask::Record) -> Record {
 }
 
 /// Small files, so that rotations and merges are met.
-fn config(rng: &mut Rng) -> Config {
+pub(crate) fn config(rng: &mut Rng) -> Config {
     Config {
         sync: SyncPolicy::Always,
         file_len_max: rng.u64(600..6_000),
@@ -95,6 +98,7 @@ impl EngineStorage {
             rng,
             slot_count,
             ledger: BTreeMap::new(),
+            batches: Vec::new(),
             forced: VecDeque::new(),
             told: 0,
             synced: 0,
@@ -140,6 +144,13 @@ impl EngineStorage {
             Noted { position, record: record.clone(), is_pending, is_immediate: !is_pending };
         self.ledger.entry(slot).or_default().insert((record.lsn, record.key.clone()), noted);
         self.step.appends.push((slot, record.clone()));
+    }
+
+    /// Takes a record into the ledger that was committed as soon as it was written.
+    fn note_committed(&mut self, slot: SlotId, record: Record) {
+        // It has no position of its own: the sync of the next one includes it.
+        self.note(slot, &record, self.appended().0 + 1, false);
+        self.step.publishes.push((slot, record));
     }
 
     /// Opens the store in a new life and takes what it has into the ledger.
@@ -232,6 +243,17 @@ impl EngineStorage {
         for (slot, lsn, _) in kept {
             let found = self.commit_point(*slot);
             assert!(found >= *lsn, "slot {}: commit point {found}, kept {lsn}", slot.index());
+        }
+    }
+
+    /// Checks that a crash has left each batch whole, or nothing of it.
+    fn check_batches(&self) {
+        for batch in &self.batches {
+            // Below the floor, a key may be missing because its tombstone was merged away.
+            let known = batch.iter().filter(|(slot, (lsn, _))| *lsn >= self.tombstone_floor(*slot));
+            let (kept, lost): (Vec<_>, Vec<_>) =
+                known.partition(|(slot, (lsn, key))| self.newest_of(*slot, key) >= Some(*lsn));
+            assert!(kept.is_empty() || lost.is_empty(), "a crash left half a batch: {kept:?}");
         }
     }
 
@@ -378,6 +400,8 @@ impl Disk for EngineStorage {
         self.failed = false;
         self.open();
         self.check_survived(&names, synced);
+        self.check_batches();
+        self.batches.clear();
         self.forced.clear();
         self.told = 0;
         self.step = Step::default();
@@ -394,6 +418,10 @@ impl Disk for EngineStorage {
     }
 }
 
+#[warn(
+    clippy::missing_trait_methods,
+    reason = "a default would replace the method that is wrapped"
+)]
 impl Storage for EngineStorage {
     fn slots(&self) -> Vec<SlotId> {
         self.adapter().slots()
@@ -411,6 +439,7 @@ impl Storage for EngineStorage {
             step.appends.retain(|(of, _)| of != slot);
             step.publishes.retain(|(of, _)| of != slot);
             self.ledger.remove(slot);
+            self.batches.retain(|batch| batch.iter().all(|(of, _)| of != slot));
             self.forced.retain(|(of, ..)| of != slot);
         }
         self.adapter_mut().drop_slots(slots);
@@ -493,13 +522,24 @@ impl Storage for EngineStorage {
         write: &Write<'_>,
         request: Option<Request>,
     ) -> Result<(), Refused> {
-        let (key, value) = (Bytes::from(write.key), write.value.map(Bytes::from));
-        let record = Record { lsn, key, value, expires_at_ms: write.expires_at_ms, request };
+        let record = Record { request, ..record_of(lsn, write) };
         self.admit(slot, &record)?;
         self.adapter_mut().commit(slot, lsn, write, request)?;
-        // It has no position of its own: the sync of the next one includes it.
-        self.note(slot, &record, self.appended().0 + 1, false);
-        self.step.publishes.push((slot, record));
+        self.note_committed(slot, record);
+        Ok(())
+    }
+
+    fn commit_group(&mut self, writes: &[(SlotId, Lsn, Write<'_>)]) -> Result<(), Refused> {
+        for (slot, lsn, write) in writes {
+            self.admit(*slot, &record_of(*lsn, write))?;
+        }
+        self.adapter_mut().commit_group(writes)?;
+        let mut batch = Vec::new();
+        for (slot, lsn, write) in writes {
+            self.note_committed(*slot, record_of(*lsn, write));
+            batch.push((*slot, (*lsn, write.key.into())));
+        }
+        self.batches.push(batch);
         Ok(())
     }
 
@@ -549,6 +589,14 @@ impl Storage for EngineStorage {
 
     fn newest(&self, slot: SlotId, key: &[u8]) -> Option<Entry> {
         self.adapter().newest(slot, key)
+    }
+
+    fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
+        self.adapter().record_len(slot, key)
+    }
+
+    fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
+        self.adapter().expires_at_ms(slot, key)
     }
 
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {

@@ -57,6 +57,10 @@ impl<'a> Watch<'a> {
     }
 }
 
+#[warn(
+    clippy::missing_trait_methods,
+    reason = "a default would replace the method that is wrapped"
+)]
 impl Storage for Watch<'_> {
     fn slots(&self) -> Vec<SlotId> {
         self.disk.slots()
@@ -95,6 +99,10 @@ impl Storage for Watch<'_> {
         self.disk.tombstone_floor(slot)
     }
 
+    fn horizon(&self, slot: SlotId) -> Lsn {
+        self.disk.horizon(slot)
+    }
+
     fn raise_tombstone_floors(&mut self, floors: &[(SlotId, Lsn)]) {
         self.disk.raise_tombstone_floors(floors);
     }
@@ -127,18 +135,11 @@ impl Storage for Watch<'_> {
         self.disk.commit(slot, lsn, write, request)
     }
 
-    /// Only a standalone server has writes of several slots here.
     fn commit_group(&mut self, writes: &[(SlotId, Lsn, Write<'_>)]) -> Result<(), Refused> {
-        let record = |(_, lsn, write): &(SlotId, Lsn, Write<'_>)| {
-            let (key, value) = (write.key.into(), write.value.map(Into::into));
-            Record { lsn: *lsn, key, value, expires_at_ms: write.expires_at_ms, request: None }
-        };
-        let (slot, last, _) = writes[writes.len() - 1];
-        self.note(slot, "commits records");
-        self.disk.append_group(slot, &writes.iter().map(record).collect::<Vec<_>>())?;
-        writes.iter().for_each(|(_, lsn, write)| self.disk.publish(slot, *lsn, write.key));
-        self.disk.set_commit_point(slot, last);
-        Ok(())
+        for (slot, ..) in writes {
+            self.note(*slot, "commits records");
+        }
+        self.disk.commit_group(writes)
     }
 
     fn appended(&self) -> Position {
@@ -171,6 +172,14 @@ impl Storage for Watch<'_> {
 
     fn newest(&self, slot: SlotId, key: &[u8]) -> Option<Entry> {
         self.disk.newest(slot, key)
+    }
+
+    fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
+        self.disk.record_len(slot, key)
+    }
+
+    fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
+        self.disk.expires_at_ms(slot, key)
     }
 
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {
