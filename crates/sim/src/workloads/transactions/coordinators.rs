@@ -2,14 +2,14 @@
 
 use cluster::router::{Outcome, Try, TryId};
 use cluster::txn::{
-    Action, Answer, Event, Found, Names, Plan, Ran, Read, Settlement, Step, StepId, Transaction,
-    View,
+    Action, Answer, Event, Names, Plan, Ran, Read, Settlement, Step, StepId, Transaction, View,
 };
 use cluster::{Ask, Bytes, Refusal, Reply, ServerId, SlotId};
+use node::optimistic_reads::{OfStorage, answer_by_permit};
 
 use super::{Happening, Waiter};
 use crate::hosts::asks::Owner;
-use crate::hosts::disk::{Crash, Disk};
+use crate::hosts::disk::Crash;
 use crate::plan::Kind;
 use crate::queue::{MS, Nanos, What};
 use crate::tell;
@@ -50,22 +50,6 @@ pub struct Look {
     id: StepId,
     primary: ServerId,
     read: Read,
-}
-
-/// Returns the published state of a key; `None` if the primary must be asked.
-fn find(disk: &dyn Disk, slot: SlotId, key: &[u8], read: &Read) -> Option<Found> {
-    let wants_value = read.len_max.is_some();
-    let newest = disk.newest(slot, key);
-    let version = cluster::Entry::version(newest, || disk.horizon(slot));
-    let found = Found { version, is_live: newest.is_some_and(|it| it.is_live), ..Found::default() };
-    if !found.is_live && wants_value && disk.expires_at_ms(slot, key) > Some(read.now_ms) {
-        return None;
-    }
-    if !found.is_live || !wants_value {
-        return Some(found);
-    }
-    let record = disk.read(slot, key)?;
-    Some(Found { value: record.value, expires_at_ms: record.expires_at_ms, ..found })
 }
 
 impl World {
@@ -229,12 +213,18 @@ impl World {
         let host = &mut self.servers[node];
         let Some(machine) = host.machine.as_ref() else { return };
         host.disk.set_clock(self.now / MS);
-        let permit = machine.permits().snapshot(id.slot, host.local(self.now));
-        let find = |key: &Bytes| find(&*host.disk, id.slot, key, &read);
-        match permit.and_then(|_| read.keys.iter().map(find).collect()) {
-            Some(found) => {
-                tell!(self, "s{} looks by its permit: {found:?}", node + 1);
-                self.end_step(coordinator, id, Reply::answered(Answer::Found(found, 0), false));
+        let now = host.local(self.now);
+        let records = OfStorage(&*host.disk);
+        // In a cluster a record is published only when it is durable, so there is no sync to await.
+        match answer_by_permit(&records, &machine.permits(), id.slot, &read, || now, || true) {
+            Some(answer) => {
+                match &answer {
+                    Answer::Found(found, _) => {
+                        tell!(self, "s{} looks by its permit: {found:?}", node + 1)
+                    }
+                    other => tell!(self, "s{} looks by its permit: {other:?}", node + 1),
+                }
+                self.end_step(coordinator, id, Reply::answered(answer, false));
             }
             None => {
                 let waiter = Some(Waiter::Coordinator(coordinator, id));
