@@ -93,7 +93,7 @@ pub use mutant::is_planted;
 #[cfg(feature = "mutants")]
 pub use mutants::{
     COLLECTION_MUTANTS, ELASTIC_MUTANTS, GOSSIP_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted,
-    TRANSACTION_MUTANTS,
+    STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
 pub use server::{Identity, Role, Server, SlotStatus, TransactionCounts, Waits};

@@ -252,6 +252,17 @@ pub const GROUP_MUTANTS: &[(&str, &str)] = &[
     ("the old leader kept after a promise", "R39"),
 ];
 
+/// Every defect of a standalone server that can be planted, with the rule that it breaks.
+#[doc(hidden)]
+pub const STANDALONE_MUTANTS: &[(&str, &str)] = &[
+    ("a reply before its sync", "R3"),
+    ("a read of a write that is not synced", "R3"),
+    ("replies released by a failed sync", "R3"),
+    ("a write acknowledged that found no room", "R3"),
+    ("an epoch reused after a restart", "R19"),
+    ("a batch committed record by record", "R25"),
+];
+
 /// A defect that is active in this thread until this value is dropped.
 #[derive(Debug)]
 pub struct Planted {
@@ -272,6 +283,7 @@ impl Planted {
             GOSSIP_MUTANTS,
             GROUP_MUTANTS,
             ELASTIC_MUTANTS,
+            STANDALONE_MUTANTS,
         ];
         Self {
             _switch: mutant::Planted::new(

@@ -19,6 +19,7 @@
 //! | `metrics/` | counts and times, and what operators can ask |
 //!
 //! A [`Node`] holds them together. `clock` is the clock of leases, and [`wall_clock`] the time of day.
+//! `simulation` lets the simulator replace both, and decide which thread runs.
 
 #[macro_use]
 extern crate mutant;
@@ -30,6 +31,8 @@ mod metrics;
 mod node;
 mod peer;
 mod request;
+#[doc(hidden)]
+pub mod simulation;
 mod storage;
 pub mod wall_clock;
 

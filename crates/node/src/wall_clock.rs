@@ -5,11 +5,11 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cluster::AgreedTime;
 
-use crate::clock;
+use crate::{clock, simulation};
 
 /// Stands for a clock that is not known.
 const UNKNOWN: i64 = i64::MIN;
@@ -24,6 +24,10 @@ thread_local! {
 
 /// Sets the clocks to go by.
 pub fn set(agreed: AgreedTime) {
+    if simulation::is_on() {
+        // Simulated servers run side by side in one process, and their clocks are right.
+        return;
+    }
     MEDIAN_MS.store(agreed.median_ms.unwrap_or(UNKNOWN), Ordering::Relaxed);
     TRUSTED_MS.store(agreed.trusted_ms.unwrap_or(UNKNOWN), Ordering::Relaxed);
 }
@@ -33,10 +37,16 @@ fn agreed() -> AgreedTime {
     AgreedTime { median_ms: known(&MEDIAN_MS), trusted_ms: known(&TRUSTED_MS) }
 }
 
+fn own_time() -> Duration {
+    match simulation::with(|it| it.now()) {
+        Some(now) => Duration::from_nanos(now.0),
+        None => SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(),
+    }
+}
+
 /// Returns what this machine's own clock shows, in milliseconds since 1970-01-01 UTC.
 pub fn own_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+    u64::try_from(own_time().as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Returns the present time in milliseconds since 1970-01-01 UTC.
@@ -52,8 +62,7 @@ pub fn now_ms() -> u64 {
 
 /// Returns the present time in microseconds since 1970-01-01 UTC.
 pub fn now_us() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let own_us = u64::try_from(since.as_micros()).unwrap_or(u64::MAX);
+    let own_us = u64::try_from(own_time().as_micros()).unwrap_or(u64::MAX);
     let agreed = agreed();
     if agreed.median_ms.is_none() {
         return own_us;

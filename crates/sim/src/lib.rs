@@ -10,6 +10,7 @@
 //! | `check/` | what must hold at each step, and of the clients' histories |
 //! | `report`, `measure`, `trace`, `words` | what comes out |
 //! | `scenarios/` | tests with chosen seeds and plans |
+//! | `standalone/` | a whole standalone server, whose threads take turns |
 //! | `swim/` | gossip alone, among up to thousands of servers |
 //! | `one_server/` | one server, whose peers and ECS a test plays by hand |
 //! | `pool` | runs seeds on all processors |
@@ -54,6 +55,8 @@ pub mod report;
 pub mod run;
 #[cfg(test)]
 mod scenarios;
+#[cfg(feature = "simulator")]
+mod standalone;
 #[cfg(feature = "simulator")]
 pub mod swim;
 #[cfg(feature = "simulator")]

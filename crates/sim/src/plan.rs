@@ -110,6 +110,8 @@ pub const KINDS: [(Kind, u32); 21] = [
 pub struct Plan {
     /// What everything is drawn from.
     pub seed: u64,
+    /// Whether it has one standalone server in place of a cluster.
+    pub is_standalone: bool,
     /// Servers that begin on the ring.
     pub servers: usize,
     /// Servers that begin in standby.
@@ -208,6 +210,7 @@ impl Plan {
         let push_count_max = [None, Some(1), Some(3), Some(3)][stream(seed, 8).usize(0..4)];
         Self {
             seed,
+            is_standalone: false,
             servers,
             standbys,
             zones: None,

@@ -1,5 +1,6 @@
 //! One run: the loop, the end of the faults, what is demanded then, and the report.
 
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use cluster::{Epoch, SlotId};
@@ -19,6 +20,9 @@ const EXCUSE_AFTER: Nanos = 20 * SECOND;
 
 /// Lives through a plan.
 pub fn run(plan: &Plan) -> Report {
+    if plan.is_standalone {
+        return crate::standalone::run(plan);
+    }
     let mut world = World::new(plan);
     world.live();
     world.report()
@@ -30,10 +34,21 @@ pub fn run_told(plan: &Plan) -> Report {
     if report.violation.is_none() || plan.is_traced {
         return report;
     }
+    if plan.is_standalone {
+        let trace = run(&Plan { is_traced: true, ..plan.clone() }).trace;
+        return Report { trace, ..report };
+    }
     let mut world = World::new(plan);
     world.trace.is_on = true;
     world.live();
     world.report()
+}
+
+/// Returns a panic as the text of a violation.
+pub(crate) fn describe_panic(cause: &dyn Any) -> String {
+    let text = cause.downcast_ref::<String>().map(String::as_str);
+    let text = text.or_else(|| cause.downcast_ref::<&str>().copied());
+    format!("a panic: {}", text.unwrap_or_default())
 }
 
 impl World {
@@ -45,11 +60,7 @@ impl World {
             self.conclude();
         }));
         if let Err(cause) = lived {
-            let text = cause
-                .downcast_ref::<String>()
-                .cloned()
-                .or_else(|| cause.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-            self.fail(format!("a panic: {}", text.unwrap_or_default()));
+            self.fail(describe_panic(&*cause));
         }
     }
 

@@ -33,7 +33,7 @@ pub struct Args {
     pub is_traced: bool,
 
     /// Write what the clients saw as JSON lines; needs --seed
-    #[arg(long, value_name = "FILE", requires = "seed")]
+    #[arg(long, value_name = "FILE", requires = "seed", conflicts_with = "is_standalone")]
     pub history: Option<PathBuf>,
 
     /// Plant this defect
@@ -71,6 +71,12 @@ pub struct Args {
     /// Have Redis's commands for lists in every seed
     #[arg(long = "lists", global = true, conflicts_with_all = ["has_transactions", "has_clearings"])]
     pub has_lists: bool,
+
+    /// Run a standalone server in place of a cluster, on the engine itself
+    #[arg(long = "standalone", global = true, conflicts_with_all = [
+        "storage", "is_elastic", "has_group", "has_restarts", "has_pairs", "has_clearings", "has_transactions",
+    ])]
+    pub is_standalone: bool,
 
     /// Threads, each with a run of its own; 0: one a processor
     #[arg(long, value_name = "N", default_value_t = 0, global = true)]

@@ -5,6 +5,7 @@
 //! … -- --seed 7 --trace                                                      one seed, told as a story
 //! … -- --seed 7 --history FILE                                               what its clients saw, as JSON lines
 //! … -- --ecs --fresh 1000                                                    with a replicated ECS
+//! … -- --standalone --fresh 1000                                             a standalone server
 //! … -- mutants                                                               after how many seeds each planted defect is found
 //! … -- measure                                                               how long a failover takes
 //! … -- check FILE                                                            the checks, on a history from anywhere
@@ -106,6 +107,7 @@ fn clusters_keep_their_promises_with_new_seeds() {
         "--fresh 100 --pairs",
         "--fresh 500 --ecs",
         "--fresh 50 --transactions --ecs",
+        "--fresh 100 --standalone",
     ] {
         let args = Args::parse_from(["simulate"].into_iter().chain(flags.split(' ')));
         assert_eq!(seeds::run(&args), Ok(true), "{flags}");

@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use cluster::{COLLECTION_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, TRANSACTION_MUTANTS};
+use cluster::{
+    COLLECTION_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+};
 
 use crate::args::Args;
 use crate::seeds::{bar, kind_of, plan, timed};
@@ -32,6 +34,7 @@ enum End {
 pub fn run(args: &Args, words: &[String], seeds_max: u64) -> Outcome {
     let is_asked = |name: &str| words.is_empty() || words.iter().any(|word| name.contains(&**word));
     let known = match (args.has_group, args.has_transactions) {
+        _ if args.is_standalone => STANDALONE_MUTANTS,
         _ if args.has_lists => COLLECTION_MUTANTS,
         (true, _) => GROUP_MUTANTS,
         (_, true) => TRANSACTION_MUTANTS,

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
-use cluster::{COLLECTION_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, TRANSACTION_MUTANTS};
+use cluster::{
+    COLLECTION_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::args::{Args, Storage};
@@ -59,6 +61,10 @@ pub fn timed<T>(work: impl FnOnce() -> T) -> (T, Duration) {
 
 /// Returns the plan of a seed, as it is asked for.
 pub fn plan(seed: u64, args: &Args) -> Plan {
+    if args.is_standalone {
+        let plan = Plan::standalone(seed);
+        return Plan { has_lists: plan.has_lists || args.has_lists, ..plan };
+    }
     if args.has_clearings {
         return Plan::with_clearings(seed);
     }
@@ -89,7 +95,8 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
 
 /// Returns the name as the crate knows it.
 fn known_mutant(name: &str) -> Result<&'static str, String> {
-    let known = [MUTANTS, GROUP_MUTANTS, TRANSACTION_MUTANTS, COLLECTION_MUTANTS];
+    let known =
+        [MUTANTS, GROUP_MUTANTS, TRANSACTION_MUTANTS, COLLECTION_MUTANTS, STANDALONE_MUTANTS];
     let known = known.into_iter().flatten().map(|(known, _)| *known);
     known.clone().find(|known| *known == name).ok_or_else(|| {
         let names: Vec<_> = known.collect();
@@ -158,9 +165,10 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let lists = if args.has_lists { " --lists" } else { "" };
     let restarts = if args.has_restarts { " --restarts" } else { "" };
     let ecs = if args.has_group { " --ecs" } else { "" };
+    let standalone = if args.is_standalone { " --standalone" } else { "" };
     let elastic = if args.is_elastic { " --elastic" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{restarts}{ecs}{elastic}{clearings} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
     ));
 }
 

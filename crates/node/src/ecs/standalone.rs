@@ -68,5 +68,9 @@ pub fn config(config: Config) -> Config {
 pub fn highest_epoch(store: &Store) -> Epoch {
     let stats = bitcask::SlotId::all().filter_map(|slot| store.slot_stats(slot));
     let floor = stats.map(|stats| stats.tombstone_floor).max().unwrap_or_default();
-    Epoch(Lsn::epoch(floor.max(store.highest_lsn())))
+    let highest = Lsn::epoch(floor.max(store.highest_lsn()));
+    if mutant!("an epoch reused after a restart") {
+        return Epoch(highest.saturating_sub(1));
+    }
+    Epoch(highest)
 }

@@ -10,6 +10,7 @@ use cluster::{Bytes, Cause, Event, Link, PageTicket, ReadTicket, ServerId, StopR
 use crate::host::lifecycle::End;
 use crate::host::open_operations::Answers;
 use crate::node::Node;
+use crate::simulation::{self, Delay};
 use crate::storage::adapter::engine_slot;
 use crate::storage::sync::SyncBy;
 
@@ -55,6 +56,7 @@ impl Node {
     pub(super) fn execute(self: &Arc<Self>, effects: Effects, sync_by: SyncBy) {
         let mut next = Some(effects);
         while let Some(mut effects) = next.take() {
+            simulation::delay(Delay::Preemption);
             if effects.failure.is_some() {
                 // Record this before other servers learn of it, because they may then continue without this one.
                 self.record_disk_failure();
@@ -66,7 +68,9 @@ impl Node {
                 sender.close();
             }
             let answers = std::mem::take(&mut effects.answers);
-            let must_wait = self.disk.holds_replies() && effects.has_unsynced_outcome;
+            let must_wait = self.disk.holds_replies()
+                && effects.has_unsynced_outcome
+                && !mutant!("a reply before its sync");
             answers.deliver(if must_wait { effects.unsynced } else { None });
             for settlement in effects.settlements.drain(..) {
                 self.settle(settlement);

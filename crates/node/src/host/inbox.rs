@@ -6,13 +6,15 @@
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering, fence};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cluster::Event;
 use crossbeam_channel::{Receiver, Sender, bounded};
 
+use crate::clock;
 use crate::host::machine::Core;
 use crate::host::open_operations::Queued;
+use crate::simulation::{self, Signal};
 
 /// Bytes added for each batch to those of its keys and values.
 const BATCH_LEN: usize = 64;
@@ -91,12 +93,12 @@ impl Inbox {
         if !wants_turn && self.len() == 0 {
             return true;
         }
-        let begun_at = Instant::now();
+        let begun_at = clock::now();
         if wants_turn {
             self.wants_turn.store(false, Ordering::SeqCst);
             core.step(Event::Turn);
             // Most scripts are quick, and share one append.
-            while begun_at.elapsed() < TURN_MAX && core.take_turn_request() {
+            while clock::since(begun_at) < TURN_MAX && core.take_turn_request() {
                 core.step(Event::Turn);
             }
         }
@@ -107,7 +109,7 @@ impl Inbox {
         };
         while let Some(queued) = taken.pop_front() {
             core.submit(queued);
-            if begun_at.elapsed() >= TURN_MAX {
+            if clock::since(begun_at) >= TURN_MAX {
                 break;
             }
         }
@@ -127,6 +129,7 @@ impl Inbox {
         if self.has_more() {
             // If the helper was woken already, or has ended, nothing more is needed.
             self.helper.try_send(()).unwrap_or_default();
+            simulation::signal(Signal::InboxFilled);
         }
     }
 }

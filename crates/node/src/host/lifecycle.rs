@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cluster::{Event, SlotId, Standing, StopReason};
 
@@ -37,9 +37,9 @@ impl Node {
             all.all(|slot| core.machine.slot_status(clock::now(), slot).can_write)
         };
         // This happens in that one step, unless the disk is full or fails. Then the server serves what it can.
-        let until = Instant::now() + BEGIN_MAX;
-        while !self.inspect(is_ready) && Instant::now() < until {
-            std::thread::sleep(BEGIN_CHECK_EVERY);
+        let until = clock::now() + BEGIN_MAX;
+        while !self.inspect(is_ready) && clock::now() < until {
+            clock::sleep(BEGIN_CHECK_EVERY);
         }
     }
 
@@ -75,7 +75,7 @@ impl Node {
     pub fn finish_stop(self: &Arc<Self>) {
         self.handle(Event::Drained);
         while !self.inspect(|core| core.machine.has_stopped()) {
-            std::thread::sleep(STOP_CHECK_EVERY);
+            clock::sleep(STOP_CHECK_EVERY);
         }
     }
 

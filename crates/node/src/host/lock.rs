@@ -7,6 +7,7 @@ use std::sync::{MutexGuard, TryLockError};
 
 use crate::host::machine::Core;
 use crate::node::Node;
+use crate::simulation;
 
 /// Attempts to take the lock before this thread yields. Together they last as long as a batch.
 const TRY_COUNT: u32 = 100;
@@ -43,6 +44,9 @@ impl Node {
 
     /// Takes the lock if it is released soon: in the time of a few batches of `operation_count` operations.
     pub(super) fn lock_soon(&self, operation_count: usize) -> Option<MutexGuard<'_, Core>> {
+        if simulation::with(|it| it.is_lock_contended()) == Some(true) {
+            return None;
+        }
         self.spin_for_lock(
             1 + u32::try_from(operation_count).unwrap_or(u32::MAX) / OPERATIONS_PER_YIELD,
         )

@@ -10,7 +10,6 @@
 //! lock is the append.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use bitcask::SyncPolicy;
@@ -163,7 +162,7 @@ impl Core {
     /// Ends a thread's turn under the lock: writes the appended records, and returns what is left to do.
     pub(super) fn end(&mut self) -> Effects {
         self.storage.flush();
-        if self.storage.take_loss() {
+        if self.storage.take_loss() && !mutant!("a write acknowledged that found no room") {
             self.effects.answers.give_up();
         }
         if let Some(error) = self.storage.take_failure() {
@@ -231,7 +230,7 @@ impl Core {
         let mut scripts_since = None;
         for operation @ Operation { index, slot, task } in operations {
             let is_late = operation.may_run_long()
-                && scripts_since.get_or_insert_with(Instant::now).elapsed() >= TURN_MAX;
+                && clock::since(*scripts_since.get_or_insert_with(clock::now)) >= TURN_MAX;
             let reply = match task {
                 Task::Write(write) => self.machine.write_alone(slot, &write, &mut self.storage),
                 Task::Put(write) => self.machine.put_alone(slot, &write, &mut self.storage),

@@ -16,17 +16,19 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
-use std::time::Instant;
+use std::time::Duration;
 
 use bitcask::Intent;
 use cluster::SlotId;
 use crossbeam_channel::Receiver;
 
+use crate::clock;
 use crate::host::inbox::TURN_MAX;
 use crate::host::open_operations::Queued;
 use crate::node::Node;
 use crate::request::batch::Batch;
 use crate::request::operations::Operation;
+use crate::simulation::{self, Delay, Signal};
 use crate::storage::adapter::engine_slot;
 use crate::storage::sync::SyncBy;
 
@@ -73,6 +75,7 @@ impl Node {
                     // Reads do not wait for a sync.
                     self.host.inbox.resume();
                 }
+                simulation::delay(Delay::Preemption);
                 return self.serve_inbox();
             }
         };
@@ -101,7 +104,7 @@ impl Node {
             if !self.host.inbox.has_more() {
                 return;
             }
-            if begun_at.get_or_insert_with(Instant::now).elapsed() >= TURN_MAX {
+            if clock::since(*begun_at.get_or_insert_with(clock::now)) >= TURN_MAX {
                 break;
             }
             // The thread that has the lock will handle the inbox next.
@@ -162,6 +165,7 @@ impl Node {
     /// Runs the helper thread.
     pub(super) fn run_inbox_helper(self: &Arc<Self>, calls: &Receiver<()>, stopped: &Receiver<()>) {
         loop {
+            simulation::wait(Signal::InboxFilled, Duration::MAX, || !calls.is_empty());
             crossbeam_channel::select! {
                 recv(stopped) -> _ => return,
                 recv(calls) -> _ => self.serve_inbox(),

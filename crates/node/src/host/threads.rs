@@ -21,6 +21,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use crate::host::accept_watch::AcceptWatch;
 use crate::host::ticker;
 use crate::node::Node;
+use crate::simulation;
 use crate::storage::adapter::page;
 use crate::storage::metadata::MetadataError;
 use crate::storage::metadata_updates::{StoppedNode, persist_maps};
@@ -59,7 +60,11 @@ impl Threads {
         all.spawn("tick", move |node, stopped| {
             ticker::run(node, accept_watch, &renewals, stopped)
         })?;
-        all.spawn("heartbeats", |node, stopped| node.send_heartbeats(stopped))?;
+        // A simulated server has no peers.
+        if !simulation::is_on() {
+            all.spawn("heartbeats", |node, stopped| node.send_heartbeats(stopped))?;
+            all.spawn("pages", move |node, stopped| read_pages(node, &page_tickets, stopped))?;
+        }
         if !node.is_standalone() {
             all.spawn("keep", move |node, stopped| persist_maps(node, &deltas, stopped))?;
             all.spawn("gossip", Node::gossip)?;
@@ -67,7 +72,6 @@ impl Threads {
         }
         all.spawn("clients", move |node, stopped| node.run_inbox_helper(&inbox_calls, stopped))?;
         all.spawn("sweep", sweeper::run)?;
-        all.spawn("pages", move |node, stopped| read_pages(node, &page_tickets, stopped))?;
         all.spawn("sync", |node, _| node.run_sync_helper())?;
         Ok(all)
     }
@@ -79,6 +83,10 @@ impl Threads {
     ) -> Result<(), MetadataError> {
         let node = Arc::clone(&self.node);
         let stopped = self.stopped.clone();
+        if simulation::is_on() {
+            simulation::with(|it| it.spawn(Box::new(move || work(&node, &stopped))));
+            return Ok(());
+        }
         let builder = thread::Builder::new().name(name.into()).stack_size(STACK_LEN);
         let spawned = builder.spawn(move || work(&node, &stopped));
         self.threads.push(spawned.map_err(|cause| MetadataError::Thread { cause })?);

@@ -13,7 +13,7 @@ use crate::host::machine::Core;
 use crate::metrics::sync_times;
 use crate::node::Node;
 use crate::request::batch::Batch;
-use crate::{clock, wall_clock};
+use crate::{clock, simulation, wall_clock};
 
 /// Interval of the ticks. The state machine requires 10 ms.
 const TICK: Duration = Duration::from_millis(10);
@@ -36,6 +36,10 @@ pub(super) fn run(
 ) {
     let has_unreported_loss = node.disk.has_unreported_loss();
     let mut ticker = Ticker { accept_watch, was_failed: false, has_unreported_loss };
+    while simulation::is_on() {
+        clock::sleep(TICK);
+        ticker.tick(node);
+    }
     let ticks = crossbeam_channel::tick(TICK);
     loop {
         crossbeam_channel::select_biased! {

@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use cluster::{Refusal, Reply};
 
+use crate::simulation::{self, Signal};
+
 /// The outcome of an operation.
 #[derive(Debug)]
 pub enum Outcome {
@@ -142,6 +144,7 @@ impl Batch {
         if let Some(waiter) = state.waiter.take() {
             drop(state);
             waiter.unpark();
+            simulation::signal(Signal::BatchComplete);
         } else if let Some(then) = state.then.take() {
             let outcomes = state.outcomes.drain(..).flatten().collect();
             let unsynced = state.unsynced;
@@ -156,7 +159,9 @@ impl Batch {
         if state.left_count > 0 && !limit.is_zero() {
             state.waiter = Some(thread::current());
             drop(state);
-            thread::park_timeout(limit);
+            if simulation::with(|it| it.wait(Some(Signal::BatchComplete), limit)).is_none() {
+                thread::park_timeout(limit);
+            }
             state = self.lock();
             state.waiter = None;
         }

@@ -5,6 +5,7 @@ use bitcask::Store;
 use cluster::txn::{Answer, Found, Read};
 use cluster::{Entry, Lsn, Permits, SlotId, Storage, Time};
 
+use crate::simulation::{self, Delay};
 use crate::storage::adapter::engine_slot;
 
 /// A record cannot be read.
@@ -70,7 +71,9 @@ pub(super) fn with_permit<T>(
     now: impl FnOnce() -> Time,
 ) -> Option<T> {
     let permit = permits.snapshot(slot, begun_at)?;
+    simulation::delay(Delay::Preemption);
     let found = read()?;
+    simulation::delay(Delay::Preemption);
     // The thread may have been paused for longer than the lease, so the time is taken last (R13).
     if await_sync() && permits.confirm(permit, now()) { Some(found) } else { None }
 }

@@ -2,7 +2,6 @@
 //! outcomes, and gives its replies to the front end.
 
 use std::sync::Arc;
-use std::thread;
 
 use cluster::router::{Action, Event, Memory, Place, Router, Try, View};
 use cluster::{Map, ServerId, Time};
@@ -193,7 +192,7 @@ impl Pipeline {
         let mut now = clock::now();
         if self.tries.is_empty() {
             // The router pauses before it tries again.
-            thread::sleep(wake_at.since(now));
+            clock::sleep(wake_at.since(now));
         }
         let mut is_complete = self.tries.is_empty();
         while !is_complete && now < wake_at {

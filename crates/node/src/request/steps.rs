@@ -11,7 +11,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::thread;
 
 use bitcask::Intent;
 use cluster::txn::{Answer, Event, Lock, Read, Settlement, Step, StepId};
@@ -60,7 +59,7 @@ impl Round {
     pub(super) fn wait(&mut self, wake_at: Time, events: &mut Vec<Event>) -> Option<u64> {
         if !self.is_open() {
             // The coordinator pauses before it tries again.
-            thread::sleep(wake_at.since(clock::now()));
+            clock::sleep(wake_at.since(clock::now()));
         }
         let mut is_complete = false;
         while !is_complete {

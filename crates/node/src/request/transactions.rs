@@ -17,7 +17,7 @@ use crate::request::batch::{Batch, Outcome};
 use crate::request::operations::Task;
 use crate::request::routable::{Attempt, Routable};
 use crate::request::steps::{AwaitedStep, Round};
-use crate::{clock, wall_clock};
+use crate::{clock, simulation, wall_clock};
 
 /// Pause between two checks whether votes are resolved: a fraction of a sync.
 const VOTE_CHECK_EVERY: Duration = Duration::from_micros(200);
@@ -87,6 +87,10 @@ impl<R: Routable> Coordinator<'_, R> {
     /// Runs a request that has proved long, while another thread renews the transaction's locks.
     fn run_long(&self, map: &Map) -> Ran {
         let Self { node, transaction, .. } = self;
+        if simulation::is_on() {
+            // A simulated run ends before its first renewal.
+            return self.run(map, Some(node.requests.long_run_max));
+        }
         let (running, ended) = crossbeam_channel::bounded::<()>(0);
         let renew = move || {
             while ended.recv_timeout(Transaction::RENEW_EVERY).is_err_and(|it| it.is_timeout()) {
@@ -169,7 +173,7 @@ impl Node {
     pub fn await_votes(&self) {
         let at = clock::now();
         while self.inspect(|core| core.machine().has_vote_from_before(at, clock::now())) {
-            thread::sleep(VOTE_CHECK_EVERY);
+            clock::sleep(VOTE_CHECK_EVERY);
         }
     }
 

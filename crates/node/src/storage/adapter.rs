@@ -25,7 +25,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bitcask::{Error, Found, Op, Store, Write};
 use cluster::{
@@ -36,6 +36,7 @@ use cluster::{
 use crate::storage::immediate_commits::ImmediateCommits;
 use crate::storage::pending_pages::PendingPages;
 use crate::storage::unsynced_replies::UnsyncedReplies;
+use crate::{clock, simulation};
 
 /// Most bytes that are staged before they are written: one large write is as fast as two.
 const STAGED_LEN_MAX: usize = 1 << 20;
@@ -76,7 +77,7 @@ struct Stage {
     /// Number of positions given to staged items.
     count: u64,
     /// If records wait for free space, the time of the next attempt.
-    retry_at: Option<Instant>,
+    retry_at: Option<cluster::Time>,
     /// Records that were published while they waited.
     published: Vec<(SlotId, Lsn, Bytes)>,
     /// Raised commit points, to be noted after the records.
@@ -192,7 +193,7 @@ impl Stage {
 
     /// Writes the records. Returns `false` if they must wait.
     fn write(&mut self, store: &Store) -> bool {
-        if self.retry_at.is_some_and(|at| Instant::now() < at) {
+        if self.retry_at.is_some_and(|at| clock::now() < at) {
             return false;
         }
         if !self.has_failed {
@@ -201,7 +202,7 @@ impl Stage {
                     if self.retry_at.is_none() {
                         log::warn!("writes are waiting for room: {error}");
                     }
-                    self.retry_at = Some(Instant::now() + SPACE_RETRY);
+                    self.retry_at = Some(clock::now() + SPACE_RETRY);
                     return false;
                 }
                 done => self.check(done),
@@ -222,11 +223,15 @@ impl Stage {
         let mut prepared = store.prepare(&writes)?;
         let mut begin = 0;
         for batch in self.records.chunk_by(|_, next| next.is_batched) {
-            prepared.group(begin..begin + batch.len());
+            let range = begin..begin + batch.len();
+            simulation::with(|it| it.note_staged(writes.get(range.clone()).unwrap_or_default()));
+            prepared.group(range);
             begin += batch.len();
         }
         prepared.use_reserve();
-        store.keep_pending(store.append_prepared(prepared)?);
+        let appended = store.append_prepared(prepared);
+        simulation::with(|it| it.note_append(appended.as_ref().err()));
+        store.keep_pending(appended?);
         Ok(())
     }
 

@@ -7,6 +7,8 @@
 use bitcask::reserved::CLEARING;
 use bitcask::{EntryInfo, Error, Found, Prepared, SlotId, Store, Write};
 
+use crate::simulation;
+
 /// Slots in one word of the set.
 const WORD_LEN: u16 = 64;
 
@@ -43,6 +45,7 @@ impl ImmediateCommits {
     pub(crate) fn add(&mut self, store: &Store, write: &Write<'_>) -> Result<bool, Error> {
         let prepared = self.prepared.get_or_insert_with(Prepared::none);
         store.prepare_more(prepared, write)?;
+        simulation::with(|it| it.note_staged(std::slice::from_ref(write)));
         let index = write.slot.index();
         if let Some(word) = self.slots.get_mut(usize::from(index / WORD_LEN)) {
             *word |= 1 << (index % WORD_LEN);
@@ -62,9 +65,12 @@ impl ImmediateCommits {
         writes: &[Write<'_>],
     ) -> Result<(), Error> {
         let mut batch = store.prepare(writes)?;
-        batch.group(0..writes.len());
+        if !mutant!("a batch committed record by record") {
+            batch.group(0..writes.len());
+        }
         self.flush(store)?;
         self.prepared = Some(batch);
+        simulation::with(|it| it.note_staged(writes));
         self.flush(store)
     }
 
@@ -94,6 +100,7 @@ impl ImmediateCommits {
         // Space was reserved when the records were staged.
         prepared.use_reserve();
         let written = store.append_prepared(prepared).map(|done| store.publish_committed(done));
+        simulation::with(|it| it.note_append(written.as_ref().err()));
         self.is_lost |= written.is_err();
         self.prepared = Some(written?);
         Ok(())

@@ -21,7 +21,7 @@ use crate::node::Node;
 use crate::request::batch::{Batch, Outcome};
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 use crate::storage::adapter::engine_slot;
-use crate::wall_clock;
+use crate::{clock, simulation, wall_clock};
 
 /// The pause between two rounds.
 const ROUND_PAUSE: Duration = Duration::from_secs(2);
@@ -93,7 +93,12 @@ impl Sweeper<'_> {
         if self.owed_pause < PAUSE_MIN {
             return Some(());
         }
-        let waited = self.stopped.recv_timeout(std::mem::take(&mut self.owed_pause));
+        let time = std::mem::take(&mut self.owed_pause);
+        if simulation::is_on() {
+            clock::sleep(time);
+            return Some(());
+        }
+        let waited = self.stopped.recv_timeout(time);
         (waited == Err(RecvTimeoutError::Timeout)).then_some(())
     }
 

@@ -12,13 +12,15 @@
 //! After a failed sync the storage takes no more writes (R3: the kernel may have dropped the data, and would report success next time).
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bitcask::Error;
 use cluster::SlotId;
 
+use crate::clock;
 use crate::host::machine::Core;
 use crate::node::Node;
+use crate::simulation::{self, Delay, Signal};
 
 /// After a sync that took this long, waking the helper thread costs nothing in comparison.
 const LONG_SYNC: Duration = Duration::from_millis(20);
@@ -59,6 +61,11 @@ struct State {
 }
 
 impl Syncer {
+    fn wake_helper(&self) {
+        self.passed.notify_one();
+        simulation::signal(Signal::SyncPassed);
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -76,7 +83,7 @@ impl Node {
             state.is_led = true;
             if by == SyncBy::Helper || state.was_long {
                 state.is_passed = true;
-                return self.disk.syncer.passed.notify_one();
+                return self.disk.syncer.wake_helper();
             }
         }
         self.lead();
@@ -88,9 +95,11 @@ impl Node {
         if !self.disk.holds_replies() {
             self.pause_writes();
         }
-        let begun_at = Instant::now();
+        let begun_at = clock::now();
+        simulation::delay(Delay::BeforeSync);
         let outcome = self.store.sync();
-        let was_long = begun_at.elapsed() >= LONG_SYNC;
+        simulation::delay(Delay::AfterSync);
+        let was_long = clock::since(begun_at) >= LONG_SYNC;
         self.resume_writes();
         let is_disk_full = outcome.as_ref().is_err_and(Error::is_passing);
         match outcome {
@@ -118,7 +127,7 @@ impl Node {
         let is_passed = state.is_passed;
         drop(state);
         if is_passed {
-            self.disk.syncer.passed.notify_one();
+            self.disk.syncer.wake_helper();
         }
     }
 
@@ -132,12 +141,16 @@ impl Node {
                 let is_late = std::mem::take(&mut state.is_late);
                 drop(state);
                 if is_late {
-                    std::thread::sleep(SPACE_WAIT);
+                    clock::sleep(SPACE_WAIT);
                 }
                 self.lead();
                 state = self.disk.syncer.lock();
             } else if state.has_ended {
                 return;
+            } else if simulation::is_on() {
+                drop(state);
+                simulation::with(|it| it.wait(Some(Signal::SyncPassed), Duration::MAX));
+                state = self.disk.syncer.lock();
             } else {
                 state = self.disk.syncer.passed.wait(state).unwrap_or_else(PoisonError::into_inner);
             }
@@ -174,6 +187,7 @@ impl Node {
     pub fn await_sync(&self, position: u64) -> bool {
         let (sender, synced) = crossbeam_channel::bounded(1);
         self.when_synced(Some(position), move |is_synced| _ = sender.send(is_synced));
+        simulation::wait(Signal::SyncEnded, Duration::MAX, || !synced.is_empty());
         synced.recv() == Ok(true)
     }
 

@@ -18,6 +18,8 @@ use std::time::{Duration, Instant};
 
 use cluster::SlotId;
 
+use crate::simulation::{self, Signal};
+
 /// How long a read waits for a sync: longer than a working disk takes.
 const READ_WAIT_MAX: Duration = Duration::from_secs(10);
 
@@ -98,10 +100,12 @@ impl UnsyncedReplies {
 
     /// Waits until all writes of the slot that a reader may have seen are synced. Returns whether they are.
     pub(crate) fn wait_for_slot(&self, slot: SlotId) -> bool {
-        if self.is_slot_synced(slot) {
+        if self.is_slot_synced(slot) || mutant!("a read of a write that is not synced") {
             return true;
         }
-        let until = Instant::now() + READ_WAIT_MAX;
+        let has_ended = || self.is_slot_synced(slot) || self.has_lost_write(slot);
+        let limit = simulation::wait(Signal::SyncEnded, READ_WAIT_MAX, has_ended);
+        let until = Instant::now() + limit;
         let mut queue = self.lock();
         while !self.is_slot_synced(slot) {
             let left = until.saturating_duration_since(Instant::now());
@@ -122,6 +126,7 @@ impl UnsyncedReplies {
         let settled: Vec<_> = queue.drain(..count).collect();
         drop(queue);
         self.changed.notify_all();
+        simulation::signal(Signal::SyncEnded);
         settled.into_iter().for_each(|(_, waiting)| waiting(true));
     }
 
@@ -130,7 +135,9 @@ impl UnsyncedReplies {
         self.has_failed.store(true, Ordering::Release);
         let settled = std::mem::take(&mut *self.lock());
         self.changed.notify_all();
-        settled.into_iter().for_each(|(_, waiting)| waiting(false));
+        simulation::signal(Signal::SyncEnded);
+        let is_synced = mutant!("replies released by a failed sync");
+        settled.into_iter().for_each(|(_, waiting)| waiting(is_synced));
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<(u64, Waiting)>> {

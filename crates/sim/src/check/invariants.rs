@@ -77,6 +77,14 @@ impl SlotTruth {
         self.by_key.get(key).into_iter().flatten().map(|lsn| self.record(*lsn, key))
     }
 
+    /// Adds a record that is known to be committed.
+    pub(crate) fn insert_committed(&mut self, record: Record) {
+        let name = (record.lsn, record.key.clone());
+        self.by_key.entry(record.key.clone()).or_default().insert(record.lsn);
+        self.committed.insert(name.clone());
+        self.named.insert(name, record);
+    }
+
     /// Returns whether an operator has recovered the slot.
     pub fn was_recovered(&self) -> bool {
         self.recovered_at > Lsn(0)

@@ -18,8 +18,9 @@ use std::collections::BTreeMap;
 use bitcask::reserved::PREFIX;
 use cluster::{Lsn, Record, Reply, SlotId};
 
-use super::Sent;
 use super::workload::{Kind, Run, Seen, run_in};
+use super::{Sent, Transactions};
+use crate::check::invariants::SlotTruth;
 use crate::check::serial::{self, Transaction};
 use crate::queue::{MS, Nanos, SECOND};
 use crate::world::World;
@@ -43,9 +44,18 @@ struct Version {
     expires_at_ms: Option<u64>,
 }
 
-/// What is known at the end.
+/// What connections were told and what is committed, in a cluster or at a standalone server.
+pub(crate) struct Evidence<'a> {
+    pub transactions: &'a Transactions,
+    /// One for each slot of the ring.
+    pub truth: &'a [SlotTruth],
+    pub has_lists: bool,
+    pub now: Nanos,
+}
+
+/// The evidence, sorted by key and by request.
 struct Facts<'a> {
-    world: &'a World,
+    evidence: &'a Evidence<'a>,
     runs: &'a [Run],
     /// The versions of each key.
     versions: Vec<Vec<Version>>,
@@ -89,7 +99,7 @@ impl Facts<'_> {
             format!(", sent at {} and told {reply:?}", sent.call)
         };
         let told: String = self.sent[request].iter().map(told).collect();
-        format!("request {request}, {:?}{told}", self.world.transactions.requests[request])
+        format!("request {request}, {:?}{told}", self.evidence.transactions.requests[request])
     }
 
     /// Returns the run of each request that has written a value or whose reply a client has.
@@ -150,7 +160,7 @@ impl Facts<'_> {
 
     /// Adds what a get has found. Of a missing value it does not tell the version.
     fn add_get(&self, sent: &Sent, to: &mut Transaction) -> Result<(), String> {
-        let key = self.world.transactions.requests[sent.request].keys[0];
+        let key = self.evidence.transactions.requests[sent.request].keys[0];
         match &sent.reply {
             Some((at, Reply::Value(Some((value, lsn))))) => {
                 let seen = Seen { key, lsn: *lsn, is_live: true, value: Some(run_in(value)) };
@@ -170,7 +180,7 @@ impl Facts<'_> {
         let is_it = |run: &Run| {
             run.request == request && run.puts.is_empty() && self.tombstone_of(run).is_some()
         };
-        self.world.plan.has_lists && self.runs.iter().any(is_it)
+        self.evidence.has_lists && self.runs.iter().any(is_it)
     }
 
     /// Returns what a request has done. It is empty if it has done nothing.
@@ -178,7 +188,7 @@ impl Facts<'_> {
         let sent = &self.sent[request];
         let ret = sent.iter().filter_map(|sent| sent.done_at()).min();
         let mut it = Transaction { call: sent[0].call, ret, ..Transaction::default() };
-        let kind = self.world.transactions.requests[request].kind;
+        let kind = self.evidence.transactions.requests[request].kind;
         match run {
             Some(run) => self.add_run(run, &mut it)?,
             None if kind == Kind::Get => self.add_get(sent[0], &mut it)?,
@@ -190,7 +200,7 @@ impl Facts<'_> {
         if !it.writes.is_empty() && sent.iter().all(|sent| sent.is_refused()) {
             return Err("R11: what was refused has taken effect".into());
         }
-        let earlier = sent[0].follows.iter().map(|id| &self.world.transactions.sent[*id]);
+        let earlier = sent[0].follows.iter().map(|id| &self.evidence.transactions.sent[*id]);
         let counts =
             |earlier: &&Sent| earlier.done_at().is_some() && (run.is_some() || ret.is_some());
         it.follows.extend(earlier.filter(counts).map(|earlier| earlier.request));
@@ -247,11 +257,26 @@ impl Facts<'_> {
             format!("not strictly serializable: each must come before the next{lines}")
         });
         match is_serial {
-            Ok(()) if self.world.plan.has_lists => {
-                self.world.check_lists(self.runs, effective.into_values().collect())
+            Ok(()) if self.evidence.has_lists => {
+                self.evidence.check_lists(self.runs, effective.into_values().collect())
             }
             other => other,
         }
+    }
+}
+
+impl Evidence<'_> {
+    /// Compares all replies with the committed records.
+    pub fn check(&self) -> Result<(), String> {
+        let workload = &self.transactions.workload;
+        let versions = workload
+            .keys
+            .iter()
+            .map(|(slot, key)| versions_of(self.truth[usize::from(slot.index())].records_of(key)));
+        let mut sent = vec![Vec::new(); self.transactions.requests.len()];
+        self.transactions.sent.iter().for_each(|it| sent[it.request].push(it));
+        let runs = workload.runs.lock().unwrap();
+        Facts { evidence: self, runs: &runs, versions: versions.collect(), sent }.check()
     }
 }
 
@@ -314,7 +339,7 @@ impl World {
                 host.machine.as_ref().map(|it| it.transaction_counts(host.local(self.now)));
             counts.is_some_and(|counts| counts.holder_count > 0)
         });
-        let garbage = self.garbage();
+        let garbage = self.evidence().garbage();
         let (what, time_max) = match &garbage {
             _ if has_record(b'v') => ("R41: a vote", LOCKED_FOR_MAX),
             _ if has_locks => ("R41: a lock", LOCKED_FOR_MAX),
@@ -333,17 +358,17 @@ impl World {
         if !self.are_transactions_checked() {
             return;
         }
-        let workload = self.transactions.workload.clone();
-        let versions = workload
-            .keys
-            .iter()
-            .map(|(slot, key)| versions_of(self.truth[usize::from(slot.index())].records_of(key)));
-        let mut sent = vec![Vec::new(); self.transactions.requests.len()];
-        self.transactions.sent.iter().for_each(|it| sent[it.request].push(it));
-        let runs = workload.runs.lock().unwrap();
-        let facts = Facts { world: self, runs: &runs, versions: versions.collect(), sent };
-        if let Err(complaint) = facts.check() {
+        if let Err(complaint) = self.evidence().check() {
             self.fail(complaint);
+        }
+    }
+
+    fn evidence(&self) -> Evidence<'_> {
+        Evidence {
+            transactions: &self.transactions,
+            truth: &self.truth,
+            has_lists: self.plan.has_lists,
+            now: self.now,
         }
     }
 }

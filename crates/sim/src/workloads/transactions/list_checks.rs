@@ -18,12 +18,12 @@ use names::{PagesId, is_page};
 use redis::{Current, Outcome, Version, Written};
 use resp::{Protocol, Writer};
 
+use super::checks::Evidence;
 use super::lists::MARK_LEN;
 use super::workload::{Request, Run, run_in};
 use crate::hosts::disk::Ends as _;
 use crate::queue::MS;
 use crate::workloads::client::slot_of;
-use crate::world::World;
 
 /// The most pages that a run may read in a server's state machine.
 const PAGE_COUNT_MAX: usize = 256;
@@ -152,7 +152,7 @@ fn check_run<'a>(
 }
 
 /// The committed records, and the pages that were read of them.
-struct Committed<'a>(&'a World, Vec<Vec<u8>>);
+struct Committed<'a>(&'a Evidence<'a>, Vec<Vec<u8>>);
 
 impl redis::Records for Committed<'_> {
     fn read(&mut self, name: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
@@ -172,10 +172,10 @@ impl redis::Records for Committed<'_> {
     }
 }
 
-impl World {
+impl Evidence<'_> {
     /// Returns a name's newest committed record, if that is a value which has not expired.
     fn committed(&self, name: &[u8]) -> Option<&Record> {
-        let truth = &self.truth[usize::from(slot_of(name, self.plan.slots).index())];
+        let truth = &self.truth[usize::from(slot_of(name, self.truth.len() as u16).index())];
         truth.records_of(&name.into()).last().filter(|record| !record.is_over(self.now / MS))
     }
 

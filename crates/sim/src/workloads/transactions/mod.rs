@@ -6,6 +6,7 @@
 //! | `workload` | the requests, and the log of their runs |
 //! | `mod` | connections and their routers |
 //! | `coordinators` | the host of transactions and settlements |
+//! | `jobs` | the requests as a front end gives them to a standalone server |
 //! | `checks` | what must hold at the end |
 //! | `lists`, `list_checks` | the shipped commands for lists as the requests; what must hold of them |
 //! | `sweeps` | the host of the sweep |
@@ -20,6 +21,7 @@
 
 mod checks;
 mod coordinators;
+mod jobs;
 mod list_checks;
 mod lists;
 #[cfg(test)]
@@ -28,6 +30,7 @@ mod sweeps;
 mod workload;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use cluster::router::{Access, Event, Outcome, Place, Try, TryId};
@@ -41,7 +44,9 @@ use crate::plan::{Plan, Under};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
 use crate::world::World;
+pub(crate) use checks::Evidence;
 use coordinators::{Coordinator, Look, Settling};
+pub(crate) use jobs::Job;
 pub use lists::context;
 use sweeps::Sweeping;
 pub use workload::is_of_transactions;
@@ -143,8 +148,10 @@ impl Plan {
 
 impl Transactions {
     pub fn new(plan: &Plan) -> Self {
-        let (draw, mut rng) =
-            (if plan.has_lists { Workload::of_lists } else { Workload::new }, plan.rng(22));
+        let mut rng = plan.rng(22);
+        // Among the many slots of a standalone server, only the tagged keys of lists share one.
+        let has_tags = plan.has_lists || plan.is_standalone;
+        let draw = if has_tags { Workload::of_lists } else { Workload::new };
         Self {
             workload: Arc::new(draw(plan.slots, &mut rng)),
             requests: Vec::new(),
@@ -196,8 +203,8 @@ impl Transactions {
 
     /// Draws the next request of a pipeline that begins at `first`, and returns its number.
     fn draw(&mut self, (index, first): (usize, usize), now: Nanos, plan: &Plan) -> usize {
-        // The engine has its own clock.
-        let has_expiry = plan.storage == Under::Model;
+        // In a cluster the engine goes by the real clock.
+        let has_expiry = plan.storage == Under::Model || plan.is_standalone;
         if let Some(request) = self.repeats.pop_if(|_| self.rng.u8(..4) == 0) {
             return request;
         }
@@ -221,21 +228,24 @@ impl Transactions {
     }
 
     /// Returns whether the second request of a pipeline must not overtake the first (R30).
-    fn is_ordered(&self, pair: [usize; 2]) -> bool {
+    fn is_ordered(&self, pair: [usize; 2], plan: &Plan) -> bool {
         let pair = pair.map(|request| &self.requests[request]);
         let is_spanning = pair.iter().any(|it| self.workload.command(it).is_spanning);
         // A repetition takes effect where its request did.
         pair[1].own_id.is_none()
-            && (is_spanning || pair[0].keys.iter().any(|key| pair[1].keys.contains(key)))
+            && (plan.is_standalone
+                || is_spanning
+                || pair[0].keys.iter().any(|key| pair[1].keys.contains(key)))
     }
 
-    /// Draws a pipeline, and returns the events that submit it.
-    fn draw_pipeline(&mut self, index: usize, now: Nanos, plan: &Plan) -> Vec<Event> {
-        let (first, count) = (self.sent.len(), [1, 1, 1, 2, 3, 5][self.rng.usize(..6)]);
-        let mut commands = Vec::new();
+    /// Draws a pipeline, and returns its places in `sent`.
+    fn draw_pipeline(&mut self, index: usize, now: Nanos, plan: &Plan) -> Range<usize> {
+        let first = self.sent.len();
+        let count = [1, 1, 1, 2, 3, 5][self.rng.usize(..6)];
         for id in first..first + count {
             let request = self.draw((index, first), now, plan);
-            let is_ordered = |other: &usize| self.is_ordered([self.sent[*other].request, request]);
+            let is_ordered =
+                |other: &usize| self.is_ordered([self.sent[*other].request, request], plan);
             self.sent.push(Sent {
                 request,
                 call: now,
@@ -245,9 +255,16 @@ impl Transactions {
                 may_repeat: false,
                 may_lose_reply: false,
             });
-            commands.push(self.workload.command(&self.requests[request]));
         }
-        self.connections[index].as_mut().unwrap().submit(first, commands)
+        first..first + count
+    }
+
+    /// Draws a pipeline, and returns the events that submit it.
+    fn submit_pipeline(&mut self, index: usize, now: Nanos, plan: &Plan) -> Vec<Event> {
+        let ids = self.draw_pipeline(index, now, plan);
+        let requests = self.sent[ids.clone()].iter().map(|sent| &self.requests[sent.request]);
+        let commands: Vec<_> = requests.map(|request| self.workload.command(request)).collect();
+        self.connections[index].as_mut().unwrap().submit(ids.start, commands)
     }
 }
 
@@ -321,7 +338,7 @@ impl World {
         } else if self.healed_at == 0 && self.transactions.connections[index].is_none() {
             self.await_burst(index);
         } else if self.healed_at == 0 {
-            let events = self.transactions.draw_pipeline(index, self.now, &self.plan);
+            let events = self.transactions.submit_pipeline(index, self.now, &self.plan);
             self.step_connection(index, events);
         }
     }

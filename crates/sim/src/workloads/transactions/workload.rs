@@ -113,7 +113,7 @@ impl std::fmt::Debug for Workload {
 }
 
 /// A try of a request, as it is executed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Program {
     pub workload: Arc<Workload>,
     pub request: (usize, Request),

@@ -1,0 +1,112 @@
+//! What goes wrong in a process: at most one fault of the disk, and then its crash.
+//!
+//! A server without syncs promises only that writes survive a kill. So its disk may be full, but it
+//! neither fails nor loses power.
+
+use bitcask::{CrashMode, Fault, FaultKind, Store};
+
+use super::World;
+use super::process::{FOLDER, RESERVE_LEN};
+use crate::plan::Policy;
+use crate::queue::{MS, Nanos};
+
+/// The longest time before a fault, of a fault, and after it.
+const PHASE_MAX: Nanos = 100 * MS;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum DiskFault {
+    SlowSyncs,
+    FailedSync,
+    /// One operation of any kind fails, perhaps half done.
+    FailedOperation(FaultKind),
+    /// Another program leaves only so many bytes.
+    Full {
+        free_len: u64,
+    },
+}
+
+/// The faults of one process.
+#[derive(Default)]
+pub(super) struct Faults {
+    /// Whether there has been one that may make requests fail.
+    pub has_begun: bool,
+    present: Option<DiskFault>,
+    /// The operation of the disk in which the process dies.
+    dies_at: Option<u64>,
+}
+
+impl World {
+    /// Lets the server work for a while before a fault, with it, and after it.
+    pub(super) fn cause_fault(&self) {
+        let mut rng = self.rng();
+        self.scheduler.pause(rng.u64(..PHASE_MAX));
+        let fault = match rng.u8(..10) {
+            0..3 => DiskFault::Full { free_len: rng.u64(..2 * RESERVE_LEN) >> rng.u8(..4) },
+            _ if self.plan.policy != Policy::Always => return,
+            3..5 => DiskFault::SlowSyncs,
+            5 => DiskFault::FailedSync,
+            6 => DiskFault::FailedOperation(FaultKind::Eio),
+            7 => DiskFault::FailedOperation(FaultKind::Enospc),
+            _ => return,
+        };
+        self.tell(|| format!("a fault begins: {fault:?}"));
+        let has_begun = fault != DiskFault::SlowSyncs;
+        self.state().faults = Faults { has_begun, present: Some(fault), dies_at: None };
+        match fault {
+            DiskFault::SlowSyncs | DiskFault::FailedSync => {}
+            DiskFault::FailedOperation(kind) => {
+                self.disk.fail(Fault::once(self.disk.op_count() + rng.u64(1..20), kind));
+            }
+            DiskFault::Full { free_len } => {
+                self.disk.set_capacity(Some(self.used_len() + free_len))
+            }
+        }
+        self.scheduler.pause(rng.u64(..PHASE_MAX));
+        self.tell(|| "the fault ends".to_owned());
+        self.state().faults.present = None;
+        self.disk.set_capacity(None);
+        self.scheduler.pause(rng.u64(..PHASE_MAX) >> rng.u8(..4));
+    }
+
+    fn used_len(&self) -> u64 {
+        let folder = self.disk.folder(FOLDER);
+        let files = folder.names().into_iter().filter_map(|name| folder.contents(&name));
+        files.map(|bytes| bytes.len() as u64).sum()
+    }
+
+    /// Takes the time until a sync reaches the disk, and makes it fail if that is the fault.
+    pub(super) fn begin_sync(&self) {
+        let fault = self.state().faults.present;
+        let time_max = if fault == Some(DiskFault::SlowSyncs) { PHASE_MAX } else { 3 * MS };
+        self.scheduler.pause(self.rng().u64(..time_max));
+        if fault == Some(DiskFault::FailedSync) {
+            self.disk.fail(Fault::once(self.disk.op_count() + 1, FaultKind::Eio));
+        }
+    }
+
+    /// Returns whether the process has died in an operation of the disk. Its threads run a moment
+    /// longer, but reach neither the disk nor a client.
+    pub(super) fn has_died(&self) -> bool {
+        self.state().faults.dies_at.is_some_and(|at| self.disk.op_count() >= at)
+    }
+
+    /// Kills the process or cuts the power, in one of the next operations of the disk if any come.
+    pub(super) fn crash(&self, store: &Store) {
+        let mut rng = self.rng();
+        // After a failed sync the page cache is worth nothing.
+        let has_failed = store.poison_cause().is_some();
+        let loses_power = self.plan.policy == Policy::Always && (has_failed || rng.u8(..3) > 0);
+        let dies_at = self.disk.op_count() + rng.u64(1..20);
+        self.disk.heal();
+        self.disk.crash_at(dies_at);
+        self.state().faults = Faults { has_begun: true, present: None, dies_at: Some(dies_at) };
+        let deadline = self.scheduler.now() + rng.u64(..PHASE_MAX);
+        while !self.has_died() && self.scheduler.now() < deadline {
+            self.scheduler.pause(2 * MS);
+        }
+        self.tell(|| if loses_power { "the power is cut" } else { "the server is killed" }.into());
+        self.disk.crash(if loses_power { CrashMode::Any } else { CrashMode::Kept });
+        self.disk.heal();
+        self.state().faults = Faults::default();
+    }
+}

@@ -1,0 +1,144 @@
+//! A whole standalone server in virtual time: the shipped [`node::Node`] with its threads, on the
+//! shipped engine and a simulated disk.
+//!
+//! ```text
+//! start ─▶ compare the store with the ledger ─▶ clients and a fault ─▶ kill or power cut ─▶ start …
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `scheduler` | lets one thread run at a time, and keeps the clock |
+//! | `process` | starts the server, and stands in for its operating system |
+//! | `clients` | the connections, which send the requests of `workloads/transactions` |
+//! | `faults` | what goes wrong with the disk, and how a process ends |
+//! | `ledger` | the records that were written, and what a restart must find of them |
+//!
+//! At the end the checks of transactions compare all replies with the records that have survived.
+//!
+//! **Owns** the server, its threads and its disk.
+//!
+//! **May call** `workloads/` for requests and their checks, `check/` for the committed records, and
+//! `hosts/` for the engine's settings.
+
+mod clients;
+mod faults;
+mod ledger;
+mod process;
+mod scheduler;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bitcask::SimWorld;
+use fastrand::Rng;
+
+use crate::plan::{Plan, Policy, Under};
+use crate::report::{Report, Violation};
+use crate::trace::Trace;
+use crate::workloads::transactions::{Evidence, Transactions};
+use faults::Faults;
+use ledger::Ledger;
+use process::Process;
+use scheduler::Scheduler;
+
+/// Processes that serve clients in one run.
+const INCARNATION_COUNT: usize = 4;
+
+/// All that outlasts a process.
+struct World {
+    plan: Plan,
+    disk: SimWorld,
+    scheduler: Arc<Scheduler>,
+    state: Mutex<State>,
+}
+
+/// What threads change. None of them waits while it has the lock.
+struct State {
+    rng: Rng,
+    transactions: Transactions,
+    ledger: Ledger,
+    faults: Faults,
+    trace: Trace,
+    report: Report,
+}
+
+impl Plan {
+    /// Returns the plan of a seed for a standalone server. A third has lists, and a fifth no syncs.
+    pub fn standalone(seed: u64) -> Self {
+        Self {
+            is_standalone: true,
+            slots: node::standalone::welcome().slot_count,
+            storage: Under::Engine,
+            policy: if seed.is_multiple_of(5) { Policy::Never } else { Policy::Always },
+            has_lists: seed.is_multiple_of(3),
+            ..Self::with_transactions(seed)
+        }
+    }
+}
+
+/// Lives through a plan.
+pub(crate) fn run(plan: &Plan) -> Report {
+    let mut rng = plan.rng(60);
+    let world = Arc::new(World {
+        plan: plan.clone(),
+        disk: SimWorld::new(rng.u64(..)),
+        scheduler: Arc::default(),
+        state: Mutex::new(State {
+            rng,
+            transactions: Transactions::new(plan),
+            ledger: Ledger::new(plan.slots),
+            faults: Faults::default(),
+            trace: Trace::new(plan.is_traced),
+            report: Report { seed: plan.seed, ..Report::default() },
+        }),
+    });
+    let outcome = world.live();
+    let now = world.scheduler.now();
+    let state = world.state();
+    Report {
+        violation: outcome.err().map(|what| Violation { at: now, what }),
+        trace: state.trace.lines().map(str::to_owned).collect(),
+        lived: now,
+        ..state.report.clone()
+    }
+}
+
+impl World {
+    fn live(self: &Arc<Self>) -> Result<(), String> {
+        for _ in 0..INCARNATION_COUNT {
+            Process::run(self, Process::serve)?;
+        }
+        Process::run(self, |process| {
+            process.open_store()?;
+            process.world.check_history()
+        })
+    }
+
+    fn check_history(&self) -> Result<(), String> {
+        let state = self.state();
+        let evidence = Evidence {
+            transactions: &state.transactions,
+            truth: state.ledger.survivors(),
+            has_lists: self.plan.has_lists,
+            now: self.scheduler.now(),
+        };
+        evidence.check()
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a generator for the caller's next draws.
+    fn rng(&self) -> Rng {
+        self.state().rng.fork()
+    }
+
+    /// Adds a line to the trace, if there is one.
+    fn tell(&self, line: impl FnOnce() -> String) {
+        if self.plan.is_traced {
+            self.state().trace.line(self.scheduler.now(), format_args!("{}", line()));
+        }
+    }
+}

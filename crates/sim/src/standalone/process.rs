@@ -1,0 +1,180 @@
+//! One process of the server: starts it as `kvserver` does, and is its [`Environment`].
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bitcask::{Clock, Recovery, Store, SyncPolicy};
+use cluster::{
+    COLLECTION_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS, TRANSACTION_MUTANTS, Time,
+};
+use node::simulation::{self, Delay, Environment, Signal};
+use node::{Start, wall_clock};
+
+use super::{World, clients};
+use crate::hosts::engine;
+use crate::plan::Policy;
+use crate::queue::{MS, Nanos, SECOND};
+use crate::words;
+
+/// The data folder on the simulated disk.
+pub(super) const FOLDER: &str = "/store";
+
+/// Bytes that are kept free: those of some dozen records.
+pub(super) const RESERVE_LEN: u64 = 2_000;
+
+#[derive(Clone)]
+pub(super) struct Process {
+    pub world: Arc<World>,
+    /// The defect that each of its threads plants.
+    defect: Option<&'static str>,
+}
+
+impl Process {
+    /// Runs a process until `main` returns, or a thread finds a violation.
+    pub fn run(world: &Arc<World>, main: fn(&Self) -> Result<(), String>) -> Result<(), String> {
+        let lists = [STANDALONE_MUTANTS, MUTANTS, TRANSACTION_MUTANTS, COLLECTION_MUTANTS];
+        let mut names = lists.into_iter().flatten().map(|(name, _)| *name);
+        let defect = names.find(|name| cluster::is_planted(name));
+        let process = Self { world: Arc::clone(world), defect };
+        world.scheduler.spend(100 * MS);
+        process.clone().spawn(Box::new(move || process.world.scheduler.end(main(&process))));
+        world.scheduler.run()
+    }
+
+    /// Opens the store, and checks what the last process has left in it.
+    pub fn open_store(&self) -> Result<(Store, Recovery), String> {
+        let world = &self.world;
+        let is_synced = world.plan.policy == Policy::Always;
+        let config = bitcask::Config {
+            sync: if is_synced { SyncPolicy::Always } else { SyncPolicy::Never },
+            reserve_len: RESERVE_LEN,
+            clock: Clock::of_program(wall_clock::now_ms, wall_clock::merge_ms),
+            ..engine::config(&mut world.rng())
+        };
+        let opened = Store::open_on(Arc::new(world.disk.folder(FOLDER)), config);
+        let (store, recovery) = opened.map_err(|error| format!("the store: {error}"))?;
+        if !recovery.damage.is_empty() {
+            return Err(format!("a crash damaged {:?}", recovery.damage));
+        }
+        let lost_count = world.state().ledger.recover(&store, wall_clock::now_ms())?;
+        world.tell(|| format!("the server starts, and has lost {lost_count} batches"));
+        Ok((store, recovery))
+    }
+
+    /// Serves clients until it crashes.
+    pub fn serve(&self) -> Result<(), String> {
+        let (store, recovery) = self.open_store()?;
+        let mut rng = self.world.rng();
+        let start = Start {
+            dir: FOLDER.into(),
+            store: store.clone(),
+            config: cluster::Config::default(),
+            has_strict_pipelines: rng.bool(),
+            long_run_max: Duration::from_secs(5),
+            address: "standalone:1".to_owned(),
+            ecs_address: None,
+            secret: None,
+            tls: None,
+            zone: None,
+            is_standby: false,
+            connections: Arc::default(),
+            run_id: rng.u64(1..),
+        };
+        let (ends, _) = crossbeam_channel::unbounded();
+        let (node, _threads) = start.run(None, &recovery, ends).map_err(|it| it.to_string())?;
+        node.begin_standalone();
+
+        // The sweeper's first round comes after two seconds, and tombstones may go after fifteen.
+        let idle_for = match rng.u8(..64) {
+            0 => 20 * SECOND,
+            1..24 if self.world.plan.has_lists => 1_950 * MS,
+            _ => 0,
+        };
+        self.world.scheduler.pause(idle_for);
+        let clients = clients::start(self, &node);
+        let world = Arc::clone(&self.world);
+        let maintained = store.clone();
+        self.spawn(Box::new(move || maintain(&world, &maintained)));
+        self.world.cause_fault();
+        if rng.u8(..4) == 0 {
+            clients.finish(&self.world)?;
+        }
+        self.world.crash(&store);
+        Ok(())
+    }
+}
+
+/// Does the work of the engine's background threads, and of the one that watches the free space.
+fn maintain(world: &World, store: &Store) {
+    let mut rng = world.rng();
+    loop {
+        world.scheduler.pause(rng.u64(..60 * MS));
+        let done = match rng.u8(..8) {
+            0 => store.merge().map(drop),
+            1 => store.maintain(),
+            _ => store.free_len().map(drop),
+        };
+        assert!(done.is_ok() || world.state().faults.has_begun, "on a healthy disk: {done:?}");
+    }
+}
+
+impl Environment for Process {
+    fn now(&self) -> Time {
+        Time(self.world.scheduler.now())
+    }
+
+    fn spawn(&self, work: Box<dyn FnOnce() + Send>) {
+        let process = self.clone();
+        let seed = self.world.rng().u64(..);
+        self.world.scheduler.spawn(move || {
+            // The ids of stores, clients and pages come from the thread's generator.
+            fastrand::seed(seed);
+            let _planted = process.defect.map(Planted::new);
+            simulation::enter(Box::new(process));
+            work();
+        });
+    }
+
+    fn wait(&self, signal: Option<Signal>, limit: Duration) {
+        self.world.scheduler.wait(signal, Nanos::try_from(limit.as_nanos()).unwrap_or(Nanos::MAX));
+    }
+
+    fn signal(&self, signal: Signal) {
+        let mut rng = self.world.rng();
+        self.world.scheduler.signal(signal, || rng.u64(..MS / 5));
+    }
+
+    fn delay(&self, delay: Delay) {
+        let scheduler = &self.world.scheduler;
+        let mut rng = self.world.rng();
+        match delay {
+            Delay::Preemption if rng.u8(..6) == 0 => {
+                scheduler.pause(rng.u64(..4 * MS) >> rng.u8(..6))
+            }
+            Delay::RunUnderLock if rng.u8(..32) == 0 => scheduler.spend(rng.u64(..10 * MS)),
+            Delay::Preemption | Delay::RunUnderLock => {}
+            Delay::LongRun => scheduler.pause(rng.u64(..30 * MS)),
+            Delay::BeforeSync => self.world.begin_sync(),
+            Delay::AfterSync => scheduler.pause(rng.u64(..MS)),
+        }
+    }
+
+    fn is_lock_contended(&self) -> bool {
+        self.world.rng().u8(..4) == 0
+    }
+
+    fn note_staged(&self, batch: &[bitcask::Write<'_>]) {
+        let batch = super::ledger::copy(batch);
+        for (slot, record) in &batch {
+            self.world.tell(|| format!("slot {} gets {}", slot.index(), words::record(record)));
+        }
+        self.world.state().ledger.stage(batch);
+    }
+
+    fn note_append(&self, error: Option<&bitcask::Error>) {
+        if let Some(error) = error {
+            self.world.tell(|| format!("the append fails: {error}"));
+        }
+        self.world.state().ledger.end_append(error);
+    }
+}
