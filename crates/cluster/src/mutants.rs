@@ -258,6 +258,7 @@ pub const STANDALONE_MUTANTS: &[(&str, &str)] = &[
     ("a reply before its sync", "R3"),
     ("a read of a write that is not synced", "R3"),
     ("replies released by a failed sync", "R3"),
+    ("a version shown whose sync has failed", "R3"),
     ("a write acknowledged that found no room", "R3"),
     ("an epoch reused after a restart", "R19"),
     ("a batch committed record by record", "R25"),

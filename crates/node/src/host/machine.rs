@@ -166,6 +166,14 @@ impl Core {
             self.effects.answers.give_up();
         }
         if let Some(error) = self.storage.take_failure() {
+            if self
+                .unsynced_replies
+                .as_ref()
+                .is_some_and(|it| !it.is_synced(self.storage.position()))
+            {
+                // The sync that this turn's replies would wait for will not come.
+                self.effects.answers.give_up();
+            }
             self.effects.failure = Some(error);
             self.step(Event::StorageFailed);
         }
@@ -326,6 +334,7 @@ impl Core {
 
     /// Notes that a reply will contain a value of this slot.
     pub(super) fn note_value_read(&mut self, slot: SlotId) {
+        self.storage.note_read(slot);
         self.effects.has_unsynced_outcome |= self
             .unsynced_replies
             .as_ref()

@@ -87,6 +87,8 @@ struct Stage {
     /// The error, until the host takes it.
     failure: Option<Error>,
     has_failed: bool,
+    /// Whether a slot was read whose last write will never be synced, until the host takes it.
+    has_read_lost_write: bool,
     /// Whether no other server has copies. Then slots need no commit points, and the next start publishes all whole
     /// records in the log.
     is_standalone: bool,
@@ -317,9 +319,24 @@ impl NodeStorage {
         self.stage.borrow_mut().failure.take()
     }
 
-    /// Returns whether records that counted as committed could not be written since the last call.
+    /// Notes that a reply may reveal the state of a slot. After a failure of the disk no reply waits
+    /// for a sync, so it must be given up if the slot's last write is not synced.
+    pub(crate) fn note_read(&self, slot: SlotId) {
+        if let Some(unsynced_replies) = &self.unsynced_replies
+            && self.has_failed()
+            && !unsynced_replies.is_slot_synced(slot)
+            && !mutant!("a version shown whose sync has failed")
+        {
+            self.stage.borrow_mut().has_read_lost_write = true;
+        }
+    }
+
+    /// Returns whether replies since the last call may depend on records that counted as committed,
+    /// and could not be written or synced.
     pub(crate) fn take_loss(&self) -> bool {
-        self.stage.borrow_mut().commits.take_loss()
+        let mut stage = self.stage.borrow_mut();
+        let has_read_lost_write = std::mem::take(&mut stage.has_read_lost_write);
+        stage.commits.take_loss() || has_read_lost_write
     }
 
     /// Returns whether a write or sync failed. Nothing appended after that counts as durable.
@@ -502,6 +519,7 @@ impl Storage for NodeStorage {
         if self.unsynced_replies.as_ref().is_some_and(|unsynced| unsynced.has_lost_write(slot)) {
             return false;
         }
+        self.note_read(slot);
         if let Some(staged) = self.stage.get_mut().commits.get(id, key) {
             look(staged.map(current));
             return true;
@@ -617,6 +635,7 @@ impl Storage for NodeStorage {
     }
 
     fn newest(&self, slot: SlotId, key: &[u8]) -> Option<Entry> {
+        self.note_read(slot);
         let id = engine_slot(slot);
         let staged = self.stage.borrow().commits.newest(id, key);
         if staged.is_some_and(|entry| entry.has_expiry) {
@@ -634,6 +653,7 @@ impl Storage for NodeStorage {
     }
 
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {
+        self.note_read(slot);
         self.flush_commits_of(engine_slot(slot));
         match self.store.record(engine_slot(slot), key) {
             Ok(found) => found.map(record),
@@ -650,6 +670,7 @@ impl Storage for NodeStorage {
     }
 
     fn request(&self, slot: SlotId, client: u64) -> Option<RequestEntry> {
+        self.note_read(slot);
         self.flush_commits_of(engine_slot(slot));
         let (request, lsn) = self.store.request(engine_slot(slot), client)?;
         Some(RequestEntry { request, lsn })
