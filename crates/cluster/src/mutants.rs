@@ -262,6 +262,7 @@ pub const STANDALONE_MUTANTS: &[(&str, &str)] = &[
     ("a write acknowledged that found no room", "R3"),
     ("an epoch reused after a restart", "R19"),
     ("a batch committed record by record", "R25"),
+    ("a long script overtaken by writes that wait", "R30"),
 ];
 
 /// A defect that is active in this thread until this value is dropped.

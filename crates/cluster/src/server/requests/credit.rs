@@ -19,7 +19,7 @@ use std::time::Duration;
 use super::credit_queue::Waiting;
 use super::operation::Operation;
 use super::state::Blocked;
-use crate::event::{Action, Ask, Refusal};
+use crate::event::{Action, Ask, OpId, Refusal, Reply};
 use crate::rules::flow_control;
 use crate::server::replication::{Credit, Follower, is_small};
 use crate::server::server_machine::{Context, Server};
@@ -39,6 +39,11 @@ pub(super) enum QueueAt {
     /// It was admitted before, so those that wait now came after it.
     Front,
     Back,
+}
+
+/// Returns whether an operation has just been told to run as a transaction.
+fn was_sent_back(op: OpId, cx: &Context<'_>) -> bool {
+    matches!(cx.actions.last(), Some(Action::Reply(to, Reply::Refused(Refusal::NeedsLocks))) if *to == op)
 }
 
 impl Server {
@@ -66,6 +71,7 @@ impl Server {
     /// Begins an operation. If it meets a locked key, it waits at `index`. Returns whether it does.
     fn begin_admitted(&mut self, waiting: Waiting, index: usize, cx: &mut Context<'_>) -> bool {
         let Waiting { slot, asked, since, sender, is_script, awaited } = waiting;
+        let op = asked.op;
         // Only the direct path can change keys of several slots.
         self.requests.is_admitted = self.config.is_standalone;
         if self.config.is_standalone
@@ -80,6 +86,12 @@ impl Server {
             self.start_operation(slot, asked, cx);
         }
         self.requests.is_admitted = false;
+        if self.config.is_standalone
+            && let Some(sender) = sender
+            && was_sent_back(op, cx)
+        {
+            self.refuse_waiting_of(sender, index, cx);
+        }
 
         let Some(Blocked { asked, awaited }) = self.requests.blocked.take() else { return false };
         if self.stays_locked(&awaited, cx.now) {
@@ -88,6 +100,22 @@ impl Server {
         }
         let waiting = Waiting { slot, asked, since, sender, is_script, awaited: Some(awaited) };
         self.enqueue(waiting, index, cx)
+    }
+
+    /// Refuses a connection's operations that wait from `index` on, so that they do not overtake its
+    /// script, which runs again as a transaction (R30). In a cluster their request ids do that.
+    fn refuse_waiting_of(&mut self, sender: u64, index: usize, cx: &mut Context<'_>) {
+        if mutant!("a long script overtaken by writes that wait") {
+            return;
+        }
+        let queue = &mut self.requests.credit_queue;
+        for index in (index..queue.count()).rev() {
+            let follows =
+                queue.get(index).is_some_and(|it| it.sender == Some(sender) && !it.is_step());
+            if follows && let Some(waiting) = queue.remove(index) {
+                cx.refuse(waiting.asked.op, Refusal::Stopped);
+            }
+        }
     }
 
     /// Refuses an operation whose key stays locked. Its router will try it again.

@@ -47,7 +47,11 @@ impl Transactions {
                 value = Some(self.workload.log(run));
             }
             let command = Command { is_spanning, ..self.workload.command(request) };
-            let program = self.program(number, now, false);
+            let mut program = self.program(number, now, false);
+            // In a quarter of the seeds many scripts are long, so that they meet each other's locks.
+            if plan.seed % 4 == 1 && request.is_script() {
+                program.request.1.is_slow = self.rng.u8(..3) == 0;
+            }
             jobs.push(Job { id, pipeline: pipeline.clone(), command, program, value });
         }
         jobs
