@@ -261,6 +261,7 @@ pub const STANDALONE_MUTANTS: &[(&str, &str)] = &[
     ("a version shown whose sync has failed", "R3"),
     ("a write acknowledged that found no room", "R3"),
     ("an epoch reused after a restart", "R19"),
+    ("an unreadable reply taken for none", "R24"),
     ("a batch committed record by record", "R25"),
     ("a long script overtaken by writes that wait", "R30"),
 ];

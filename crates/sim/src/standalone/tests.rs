@@ -5,10 +5,15 @@ use cluster::{Planted, STANDALONE_MUTANTS};
 use crate::plan::{Kind, Plan, Policy, Under};
 use crate::run;
 
+/// Defects that few seeds find, each with one from `simulate --standalone mutants`.
+const RARE: &[(&str, u64)] = &[("an unreadable reply taken for none", 826)];
+
 /// Returns how a defect shows in the first seed that finds it, which passes without it.
 fn find(name: &'static str, plan: fn(u64) -> Plan) -> String {
+    let first = RARE.iter().find(|(rare, _)| *rare == name).map_or(1, |(_, seed)| *seed);
     let planted = Planted::new(name);
-    let found = (1..500).find_map(|seed| Some((seed, run::run(&plan(seed)).violation?)));
+    let found =
+        (first..first + 1_000).find_map(|seed| Some((seed, run::run(&plan(seed)).violation?)));
     drop(planted);
     let (seed, violation) = found.unwrap_or_else(|| panic!("no seed finds {name:?}"));
     assert!(run::run(&plan(seed)).violation.is_none(), "seed {seed} fails without {name:?}");

@@ -122,20 +122,21 @@ impl Server {
         {
             return Some(compute.reply_of(code).into());
         }
-        self.kept_reply(slot, request, storage)
+        self.kept_reply(slot, request, storage).ok()?
     }
 
     /// Returns the reply that was recorded with a request's changes (R47).
+    ///
+    /// # Errors
+    /// `Broken`, if its record cannot be read.
     pub(crate) fn kept_reply(
         &self,
         slot: SlotId,
         request: RequestId,
         storage: &mut dyn Storage,
-    ) -> Option<Bytes> {
-        let Ok(Some(value)) = self.read_ledger(slot, &ledger::reply_key(request), storage) else {
-            return None;
-        };
-        ledger::reply_in(&value, request.number).map(Bytes::from)
+    ) -> Result<Option<Bytes>, Refusal> {
+        let value = self.read_ledger(slot, &ledger::reply_key(request), storage)?;
+        Ok(value.and_then(|value| ledger::reply_in(&value, request.number).map(Bytes::from)))
     }
 
     /// Replaces the remembered request of a client that no longer needs it (R24).

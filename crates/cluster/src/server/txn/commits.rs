@@ -31,7 +31,7 @@ impl Server {
         if self.transactions.tables.get(&slot).is_some_and(|table| table.has_committed(name)) {
             return Ok(Done::Told(Answer::Yes));
         }
-        if let Some(answer) = self.why_not_commit(slot, &commit, cx.storage) {
+        if let Some(answer) = self.why_not_commit(slot, &commit, cx.storage)? {
             // No coordinator commits where it has voted. If a peer does, the vote still binds the
             // slot.
             if self.transactions.tables.get(&slot).is_none_or(|table| table.vote_of(name).is_none())
@@ -64,20 +64,27 @@ impl Server {
         home: SlotId,
         commit: &Commit,
         storage: &mut dyn Storage,
-    ) -> Option<Answer> {
+    ) -> Result<Option<Answer>, Refusal> {
         if let Some(request) = commit.request.map(RequestId::from) {
-            let kept =
-                if commit.reply.is_some() { self.kept_reply(home, request, storage) } else { None };
+            let kept = if commit.reply.is_some() {
+                self.kept_reply(home, request, storage)
+            } else {
+                Ok(None)
+            };
+            // A standalone server has no request entry, so only that record shows a repetition.
+            let is_needed =
+                self.config.is_standalone && !mutant!("an unreadable reply taken for none");
+            let kept = if is_needed { kept? } else { kept.unwrap_or_default() };
             let is_repeated = self.is_repeated(home, request, storage) || kept.is_some();
             if is_repeated && !mutant!("a repeated request committed again") {
-                return Some(Answer::Repeated(kept));
+                return Ok(Some(Answer::Repeated(kept)));
             }
         }
         let holds =
             |slot: &SlotId| self.still_holds(*slot, commit.name, edits_in(commit, *slot), storage);
         // On a standalone server the other slots have not voted, so their locks are checked here.
         let unvoted = if self.config.is_standalone { &commit.others[..] } else { &[] };
-        if holds(&home) && unvoted.iter().all(holds) { None } else { Some(Answer::No) }
+        if holds(&home) && unvoted.iter().all(holds) { Ok(None) } else { Ok(Some(Answer::No)) }
     }
 
     /// Appends the decision: the home slot's changes, and the record that the other slots may ask
