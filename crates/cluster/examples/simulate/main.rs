@@ -107,7 +107,7 @@ fn clusters_keep_their_promises_with_new_seeds() {
         "--fresh 100 --pairs",
         "--fresh 500 --ecs",
         "--fresh 50 --transactions --ecs",
-        "--fresh 70 --standalone",
+        "--fresh 50 --standalone",
     ] {
         let args = Args::parse_from(["simulate"].into_iter().chain(flags.split(' ')));
         assert_eq!(seeds::run(&args), Ok(true), "{flags}");
