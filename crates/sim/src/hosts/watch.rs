@@ -207,3 +207,56 @@ impl Storage for Watch<'_> {
         self.disk.requests(slot, above)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use cluster::{Config, Epoch, Identity, Map, Planted};
+
+    use super::*;
+    use crate::hosts::disk::Crash;
+    use crate::hosts::engine::EngineStorage;
+
+    /// Commits batches through a watch on the engine, and cuts the power after each.
+    fn commit_and_cut_power() {
+        let slot = SlotId::FIRST;
+        let mut disk = EngineStorage::new(1, fastrand::Rng::with_seed(1));
+        let identity = Identity {
+            server: crate::world::server_id(0),
+            address: String::new(),
+            life: 1,
+            is_complete: true,
+            is_standby: false,
+            brings: Epoch(0),
+        };
+        let machine = Server::new(Config::default(), identity, Map::new(1, 1), &disk);
+        disk.create(&[slot]);
+        for round in 0..100 {
+            let writes = [(1, b"a"), (2, b"b"), (3, b"c")].map(|(number, key)| {
+                let write = Write {
+                    key,
+                    value: Some(b"value"),
+                    expires_at_ms: None,
+                    condition: None,
+                    request: None,
+                };
+                (slot, Lsn(3 * round + number), write)
+            });
+            Watch::new(&mut disk, &machine, Time(0), [slot].into_iter())
+                .commit_group(&writes)
+                .unwrap();
+            disk.crash(Crash::Power);
+        }
+    }
+
+    #[test]
+    fn a_power_cut_leaves_a_committed_batch_whole_or_not_at_all_r25() {
+        commit_and_cut_power();
+    }
+
+    #[test]
+    #[should_panic = "half a batch"]
+    fn a_defect_in_the_shipped_commit_of_a_batch_is_found_through_the_watch() {
+        let _planted = Planted::new("a batch committed record by record");
+        commit_and_cut_power();
+    }
+}

@@ -2,22 +2,20 @@
 
 use cluster::{Planted, STANDALONE_MUTANTS};
 
-use crate::plan::{Kind, Plan, Policy, Under};
+use crate::plan::Plan;
 use crate::run;
 
 /// Defects that few seeds find, each with one from `simulate --standalone mutants`.
 const RARE: &[(&str, u64)] = &[("an unreadable reply taken for none", 826)];
 
-/// Returns how a defect shows in the first seed that finds it, which passes without it.
-fn find(name: &'static str, plan: fn(u64) -> Plan) -> String {
+/// Asserts that a defect fails a seed which passes without it.
+fn assert_found(name: &'static str) {
     let first = RARE.iter().find(|(rare, _)| *rare == name).map_or(1, |(_, seed)| *seed);
+    let fails = |seed: &u64| run::run(&Plan::standalone(*seed)).violation.is_some();
     let planted = Planted::new(name);
-    let found =
-        (first..first + 1_000).find_map(|seed| Some((seed, run::run(&plan(seed)).violation?)));
+    let seed = (first..first + 1_000).find(fails);
     drop(planted);
-    let (seed, violation) = found.unwrap_or_else(|| panic!("no seed finds {name:?}"));
-    assert!(run::run(&plan(seed)).violation.is_none(), "seed {seed} fails without {name:?}");
-    violation.what
+    assert!(seed.is_some_and(|seed| !fails(&seed)), "{name:?}: seed {seed:?}");
 }
 
 #[test]
@@ -42,20 +40,6 @@ fn a_seed_gives_the_threads_the_same_turns_each_time() {
 #[test]
 fn every_planted_defect_of_a_standalone_server_is_found() {
     for (name, _) in STANDALONE_MUTANTS {
-        find(name, Plan::standalone);
+        assert_found(name);
     }
-}
-
-#[test]
-fn the_only_member_of_a_cluster_commits_batches_with_the_shipped_code_too_r25() {
-    let plan = |seed| Plan {
-        servers: 1,
-        standbys: 0,
-        storage: Under::Engine,
-        policy: Policy::Never,
-        kinds: vec![(Kind::Power, 1)],
-        ..Plan::with_lists(seed)
-    };
-    let seen = find("a batch committed record by record", plan);
-    assert!(seen.contains("half a batch"), "{seen}");
 }
