@@ -5,6 +5,8 @@
 
 use std::path::Path;
 
+use crate::source::Source;
+
 /// Complains of each link in the document `path`, which says `text`, that leads to no file under `top`.
 pub(crate) fn dead(top: &Path, path: &str, text: &str) -> Vec<String> {
     let folder = top.join(path).parent().map(Path::to_path_buf).unwrap_or_default();
@@ -18,6 +20,20 @@ pub(crate) fn dead(top: &Path, path: &str, text: &str) -> Vec<String> {
         }
     }
     complaints
+}
+
+/// Complains of each name of a Rust file in backticks that is the end of no source's path. A name may
+/// leave out `src`.
+pub(crate) fn missing_sources(path: &str, text: &str, sources: &[Source]) -> Vec<String> {
+    let is_name = |part: &&str| part.ends_with(".rs") && !part.contains([' ', '*']);
+    let exists = |name: &str| {
+        sources.iter().any(|source| {
+            let short = source.path.replace("/src/", "/");
+            Path::new(&source.path).ends_with(name) || Path::new(&short).ends_with(name)
+        })
+    };
+    let missing = text.split('`').filter(is_name).filter(|name| !exists(name));
+    missing.map(|name| format!("{path}: there is no {name}")).collect()
 }
 
 /// Returns the files that a line links to.
@@ -34,6 +50,13 @@ fn targets(line: &str) -> Vec<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_name_of_a_source_that_has_moved_is_found() {
+        let sources = [Source::new("crates/x/src/a/b.rs", "")];
+        let text = "`x/a/b.rs`, `src/a/b.rs` and `x/b.rs`";
+        assert_eq!(missing_sources("A.md", text, &sources), ["A.md: there is no x/b.rs"]);
+    }
 
     #[test]
     fn a_link_to_a_missing_file_is_found_with_its_line() {

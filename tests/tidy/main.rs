@@ -6,8 +6,9 @@
 //! | leftovers, banners and switched-off code in comments; rules that they cite | `remarks.rs` |
 //! | names, ports and sleeps in tests | `habits.rs` |
 //! | which package may use which | `floors.rs` |
+//! | what folders own and may call, and their length | `folders.rs` |
 //! | names of planted defects | `mutants.rs` |
-//! | links between documents | `links.rs` |
+//! | links and paths in documents | `links.rs` |
 //! | whether what servers log is explained | `logs.rs` |
 //! | checks that would pass without running; stale lock files | `checks.rs` |
 //!
@@ -18,6 +19,7 @@
 
 mod checks;
 mod floors;
+mod folders;
 mod habits;
 mod links;
 mod logs;
@@ -115,6 +117,11 @@ fn packages_use_lower_floors_only() {
 }
 
 #[test]
+fn each_folder_fits_on_a_screen_and_says_what_it_owns_and_may_call() {
+    assert_none([folders::crowded(&SOURCES), folders::undeclared(&SOURCES)].concat());
+}
+
+#[test]
 fn each_package_from_outside_has_its_reason_written_down() {
     let reasons = read("docs/ARCHITECTURE.md");
     let all = manifests().into_iter().map(|(_, text)| text).chain([read("Cargo.toml")]);
@@ -144,4 +151,13 @@ fn links_between_documents_lead_somewhere() {
         ["README.md", "CHANGELOG.md", "CONTRIBUTING.md"].map(|path| (path.to_owned(), read(path))),
     );
     assert_none(documents.iter().flat_map(|(path, text)| links::dead(top(), path, text)));
+}
+
+#[test]
+fn the_source_files_that_documents_and_comments_name_exist() {
+    let mut all = texts(top(), &["docs"], "md");
+    for source in SOURCES.iter() {
+        all.push((source.path.clone(), source.comments().map(|(_, line)| line).collect()));
+    }
+    assert_none(all.iter().flat_map(|(path, text)| links::missing_sources(path, text, &SOURCES)));
 }

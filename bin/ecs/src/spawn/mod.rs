@@ -15,6 +15,10 @@
 //! Only this thread starts processes and uses their folders. It holds the coordinator's lock only to read its state.
 //! When the ECS ends, the processes continue, because reads and writes do not need it. The next ECS finds them by
 //! their folders.
+//!
+//! **Owns** the processes that this node has started, and their folders.
+//!
+//! **May call** the host, for the cluster's state and the coordinator's decisions.
 
 mod processes;
 pub(crate) mod template;

@@ -3,6 +3,10 @@
 //! A [`Wire`] appends requests to one buffer and parses replies at the front of another. It gets all bytes received
 //! so far, in any chunks, and returns [`Step::More`] until a reply is complete. The worker's loop is compiled once
 //! for each protocol, with its `Wire` inlined.
+//!
+//! **Owns** no state.
+//!
+//! **May call** the crates `protocol` and `resp`.
 
 pub(crate) mod memcached;
 pub(crate) mod redis;

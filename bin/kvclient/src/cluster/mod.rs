@@ -2,6 +2,10 @@
 //!
 //! `--ecs` names nodes of the ECS. Otherwise any server is asked for them. Each answer of the ECS is one line of JSON. `--json`
 //! prints it unchanged. Otherwise [`status`], [`plan`] and [`ring`] show it as tables, and [`watch()`] repeats the first of them.
+//!
+//! **Owns** no state.
+//!
+//! **May call** the ECS and the servers, through the crate `client`.
 
 mod health;
 mod members;

@@ -15,6 +15,10 @@
 //! | `jsonl` | `{"key":"…","value":"…"}` | Base64, under `key_base64` and `value_base64` |
 //!
 //! An entry is a string of database 0. All other keys travel as [`piece`]s, which only `jsonl` can hold.
+//!
+//! **Owns** the file or connection that is being read or written.
+//!
+//! **May call** no other folder.
 
 mod cells;
 mod delimited;

@@ -15,6 +15,10 @@
 //! and the answers of the ECS. `scripts/cluster.sh` builds the programs and calls this one ([`caller`]).
 //!
 //! Unix only: it needs signals and process groups.
+//!
+//! **Owns** the folder and the processes of a local cluster.
+//!
+//! **May call** `cluster/`, to show its state.
 
 mod advice;
 mod binaries;

@@ -15,6 +15,10 @@
 //!
 //! A restore reads each slot from one copy, and reads as few copies as possible. So the data of up to three servers comes from one copy, of
 //! one moment.
+//!
+//! **Owns** the file `cluster.json`.
+//!
+//! **May call** the crate `client`, and `data/` to store entries.
 
 pub(crate) mod backup_manifest;
 mod backup_source;

@@ -2,6 +2,10 @@
 //!
 //! The words here are those of the native dialect; [`encode`] has the others. A *reason* is plain text. It never
 //! contains a value, and its line ends are written as spaces.
+//!
+//! **Owns** the forms of replies in all dialects.
+//!
+//! **May call** the helpers for tokens and escapes.
 
 pub(crate) mod encode;
 mod multi_key;

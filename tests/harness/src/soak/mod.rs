@@ -8,6 +8,10 @@
 //! | [`connection`] | one connection with TLS, of either protocol |
 //! | [`worker`] | a client that repeats one dialogue |
 //! | [`growth`] | whether a series keeps growing |
+//!
+//! **Owns** the dialogues, and the cluster that they run against.
+//!
+//! **May call** the harness's clusters and connections.
 
 pub mod connection;
 pub mod dialogue;

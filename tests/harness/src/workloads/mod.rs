@@ -4,6 +4,10 @@
 //! |---|---|
 //! | [`load`], [`asks`] | client threads that record a history |
 //! | [`jobs`], [`ledger`], [`tallies`] | checkers for a queue, a bank, and counters with locks |
+//!
+//! **Owns** what its clients have asked and were told.
+//!
+//! **May call** the crates `client` and `sim`.
 
 pub mod asks;
 pub mod jobs;

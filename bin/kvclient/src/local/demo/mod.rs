@@ -2,6 +2,10 @@
 //!
 //! The cluster is always stopped at the end. After a success its folder is removed too. After a failure the logs stay until the
 //! next demonstration in that folder.
+//!
+//! **Owns** the cluster and the clients of a demonstration.
+//!
+//! **May call** the commands of `local/`.
 
 mod elastic;
 mod load;
