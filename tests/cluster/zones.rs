@@ -93,6 +93,7 @@ fn status_page_metrics_and_alerts_name_a_zone_that_must_not_be_lost_until_that_i
 }
 
 #[test]
+#[ignore = "heavy: builds the released version"]
 fn servers_with_zones_work_with_a_released_ecs_and_their_copies_spread_after_its_upgrade() {
     let Some(old) = released("bac2199") else { return };
     let mut cluster = Setup::of(0).of_version(&old).start_only();

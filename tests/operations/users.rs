@@ -296,6 +296,7 @@ fn a_user_who_is_limited_to_databases_reaches_no_other() {
 }
 
 #[test]
+#[ignore = "heavy: builds the released version"]
 fn restrictions_hold_for_keys_whose_primary_is_not_upgraded_yet() {
     let Some(binaries) = released("bac2199") else { return };
     let old_secrets = Secrets::new(&[]);

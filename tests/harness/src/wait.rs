@@ -9,8 +9,10 @@ use std::time::{Duration, Instant};
 
 /// How long anything may take that takes milliseconds on an idle machine. Only a failing test waits so long.
 pub const DEADLINE: Duration = Duration::from_secs(60);
-/// How often a condition is looked at: short beside what a test costs, long beside a look.
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+/// The shortest and the longest pause between two checks of a condition. In between it is a tenth of
+/// the time waited: a check often asks several processes, and waiting must leave them the processor.
+const PAUSE_MIN: Duration = Duration::from_millis(2);
+const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// Waits until `condition` holds.
 ///
@@ -31,7 +33,7 @@ pub fn eventually_some<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T 
             return found;
         }
         assert!(begun_at.elapsed() < DEADLINE, "waited {DEADLINE:?} in vain: {what}");
-        thread::sleep(LOOK_EVERY);
+        thread::sleep((begun_at.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX));
     }
 }
 
