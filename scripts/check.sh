@@ -1,15 +1,18 @@
 #!/usr/bin/env bash
 # Everything a change must pass, in the order of how soon it tells: form, lints, tests, documentation, scripts, licences.
 # From anywhere: scripts/check.sh. Stops at the first failure and says which step it was. With CI=true no step may be skipped.
+# With --quick it checks only form and lints, and runs the tests that need no server processes and no long simulations.
 set -euo pipefail
+is_quick=false
 case ${1-} in
 '') ;;
+--quick) is_quick=true ;;
 -h | --help)
-    sed -n '2,3s/^# //p' "${BASH_SOURCE[0]}"
+    sed -n '2,4s/^# //p' "${BASH_SOURCE[0]}"
     exit
     ;;
 *)
-    echo "check.sh: it takes nothing but --help" >&2
+    echo "check.sh: it takes nothing but --quick or --help" >&2
     exit 2
     ;;
 esac
@@ -26,8 +29,12 @@ lint_clients() {
 
 step cargo fmt --all --check
 step cargo clippy --workspace --all-targets --quiet -- -D warnings
-# Most tests wait for timers and processes, so there is room for two on each processor.
-RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))} step cargo test --workspace --quiet
+if "$is_quick"; then
+    step cargo test --workspace --quiet --lib --test tidy --test machine --test differential -- --skip scenarios:: --skip planted::
+    printf '\nThe quick checks passed in %d s.\n' "$SECONDS"
+    exit
+fi
+step cargo test --workspace --quiet
 # Private items are documented too, so a link to one leads somewhere.
 RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" step cargo doc --workspace --no-deps --document-private-items --quiet
 if command -v shellcheck >/dev/null; then

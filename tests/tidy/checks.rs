@@ -20,9 +20,7 @@ fn check(missing: &str, lint_code: u8, is_ci: bool) -> (bool, String) {
     for script in ["scripts/check.sh", "scripts/steps.bash"] {
         link(&top().join(script), script);
     }
-    for tool in ["dirname", "nproc"] {
-        link(&Path::new("/usr/bin").join(tool), tool);
-    }
+    link(Path::new("/usr/bin/dirname"), "dirname");
     for tool in ["cargo", "cargo-deny", "npm", "python3", "shellcheck"] {
         if tool != missing {
             link(Path::new("/bin/true"), tool);
