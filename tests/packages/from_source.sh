@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the commands of docs/INSTALL.md, "From source", with a repository of these sources. To be quick it does not optimize, and uses
+# Runs docs/INSTALL.md, "From source" and "The client library", with a repository of these sources. To be quick it does not optimize, and uses
 # the libraries that are built already. It replaces the programs in target/debug, so no other test may run meanwhile.
 set -euo pipefail
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -12,7 +12,22 @@ git init --quiet .
 git --work-tree "$top" add --all
 git -c user.name=test -c user.email=test@localhost commit --quiet --message sources
 
-quick='--quiet --debug --locked --config=profile.dev.package.{bitcask,cluster,hashring}.opt-level=0'
+quick='--quiet --debug --config=profile.dev.package.{bitcask,cluster,consensus,hashring,protocol,raft}.opt-level=0'
 commands=$(sed -n '/^## From source/,$s/^\$ //p' "$top/docs/INSTALL.md")
 PATH=$PWD/bin:$PATH bash -exc "${commands/ADDRESS/file://$PWD $quick}"
 ls bin/{ecs,kvserver,kvclient,kvbench} FOLDER/kvclient.1
+
+# The examples of this version and of the released ones, as a package that depends on the library.
+mkdir -p user/src/bin
+printf '[package]\nname = "user"\nedition = "2024"\n' >user/Cargo.toml
+grep -A1 '^\[dependencies\]' "$top/docs/INSTALL.md" | sed "s|ADDRESS|file://$PWD|" >>user/Cargo.toml
+cp "$top/Cargo.lock" user
+cp "$top"/crates/client/examples/*.rs user/src/bin
+# e85dd80 has no examples.
+for commit in 23c9d8a bac2199; do
+    examples=$(git -C "$top" ls-tree --name-only "$commit" crates/client/examples/)
+    for example in $examples; do
+        git -C "$top" show "$commit:$example" >"user/src/bin/of_${commit}_${example##*/}"
+    done
+done
+cargo build --quiet --manifest-path user/Cargo.toml
