@@ -2,7 +2,7 @@
 //! of servers, in virtual time.
 //!
 //! A played server knows the coordinator's map at once; what gossip takes for that is measured elsewhere. It follows the
-//! rules of `server/transfer.rs` and `server/member_changes.rs`: all transfers of a primary share its move rate, so many slots go
+//! rules of `replication/transfer.rs` and `membership/member_changes.rs`: all transfers of a primary share its move rate, so many slots go
 //! at a time, a learner that has everything is asked for as a member, what a learner has it keeps.
 
 use std::collections::BTreeMap;
