@@ -52,7 +52,8 @@ fn may_call(text: &str) -> Option<&str> {
 fn imported_siblings(folder: &str, sources: &[Source]) -> BTreeSet<String> {
     let (parent, own_name) = folder.rsplit_once('/').unwrap();
     let modules = parent.split('/').skip_while(|part| *part != "src").skip(1);
-    let prefix: Vec<_> = ["crate"].into_iter().chain(modules).flat_map(|it| [it, ":", ":"]).collect();
+    let prefix: Vec<_> =
+        ["crate"].into_iter().chain(modules).flat_map(|it| [it, ":", ":"]).collect();
     let mut names = BTreeSet::new();
     for source in sources.iter().filter(|source| source.path.starts_with(&format!("{folder}/"))) {
         for tokens in source.shipped_code().windows(prefix.len() + 1) {

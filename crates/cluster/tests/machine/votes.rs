@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use cluster::txn::{Answer, Commit, Edit, Found, Lock, Name, Read, Settlement, Step, Wire};
 use cluster::{
-    Action, Ask, Bytes, Compute, Epoch, Event, Lsn, Records, Refusal, Reply, Slot, SlotId,
-    SlotMessage, State, Storage as _, Update,
+    Action, Ask, Bytes, Compute, Config, Epoch, Event, Lsn, Records, Refusal, Reply, Slot, SlotId,
+    SlotMessage, Standing, State, Storage as _, Update,
 };
 use sim::disk::Disk as _;
 
@@ -407,6 +407,31 @@ fn writes_of_its_round_do_not_overtake_an_update_that_was_sent_away_r46() {
         let stopped = Some(Refusal::Stopped);
         refusals(scripts) == [Some(Refusal::NeedsLocks), stopped, stopped, None]
     });
+}
+
+#[test]
+fn a_put_does_not_overtake_a_script_that_was_sent_away_in_a_slow_step_r46() {
+    // Without syncs and replicas, the put takes the short path.
+    for is_durable_when_written in [false, true] {
+        let config = Config { is_durable_when_written, ..Config::default() };
+        let mut host =
+            Host::with(config, Standing::Serving, vec![(slot(0), held(1, ME, &[], None))]);
+        host.raise_level();
+        let update = Update(Arc::new(Script(true, false)));
+        let reply = host.ask("k", Ask::Update { update, request: Some((7, 128)) });
+        assert_eq!(reply, Some(Reply::Refused(Refusal::NeedsLocks)));
+        host.now = host.now + ms(1500);
+        host.wait(ms(800));
+
+        let mut behind = put(b"v");
+        let Ask::Put { request, .. } = &mut behind else { unreachable!() };
+        *request = Some((7, 129));
+        assert_eq!(host.ask("k", behind.clone()), Some(Reply::Refused(Refusal::Stopped)));
+        // A try whose reply was lost comes again with the same number, and must not be refused for ever.
+        host.wait(ms(200));
+        host.ask("k", behind);
+        assert!(matches!(get(&mut host), Some(Reply::Value(Some(_)))));
+    }
 }
 
 #[test]

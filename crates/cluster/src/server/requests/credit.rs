@@ -120,7 +120,7 @@ impl Server {
 
     /// Refuses an operation whose key stays locked. Its router will try it again.
     fn refuse_locked(&mut self, asked: &Operation, cx: &mut Context<'_>) {
-        self.divert(asked, cx.now);
+        self.divert(asked);
         cx.refuse(asked.op, Refusal::Locked);
     }
 

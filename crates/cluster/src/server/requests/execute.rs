@@ -136,7 +136,7 @@ impl Server {
         writable: Result<(), Refusal>,
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
-        self.divert(asked, cx.now);
+        self.divert(asked);
         if let Some(request) = fenced
             && !mutant!("a retry sent away without a fence")
         {

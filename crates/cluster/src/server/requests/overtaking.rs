@@ -3,8 +3,6 @@
 //! A router cannot repeat a command once a later write of its key may have been executed. So the
 //! writes behind a refused one are refused too.
 
-use std::time::Duration;
-
 use super::operation::Operation;
 use super::wait_queue::DEFER_MAX;
 use crate::request_id::RequestId;
@@ -12,28 +10,31 @@ use crate::server::server_machine::Server;
 use crate::txn::ledger::REPLY_COUNT;
 use crate::types::{SlotId, Time};
 
-/// How long the updates that were sent behind a diverted one are refused.
-const DIVERTED_FOR: Duration = Duration::from_secs(1);
+/// For how many checks, of ten a second, the writes behind a diverted one are refused. Time would not
+/// do: on a busy machine the step of the diverted script can itself take a second, and the next write
+/// waits for that step.
+const DIVERTED_CHECK_COUNT: u8 = 10;
 
 /// A client's write that was sent back to its router.
 #[derive(Debug)]
 pub(super) struct Diverted {
     number: u64,
-    until: Time,
+    checks_left: u8,
 }
 
 impl Server {
     /// Records that a write is refused and will be tried again.
-    pub(super) fn divert(&mut self, asked: &Operation, now: Time) {
+    pub(super) fn divert(&mut self, asked: &Operation) {
         if let Some(RequestId { client, number }) = asked.request() {
-            self.requests.diverted.insert(client, Diverted { number, until: now + DIVERTED_FOR });
+            let diverted = Diverted { number, checks_left: DIVERTED_CHECK_COUNT };
+            self.requests.diverted.insert(client, diverted);
         }
     }
 
     /// Returns whether a write follows a [diverted](Self::divert) one in the same round of its
     /// router.
-    pub(super) fn is_behind_diverted(&self, asked: &Operation) -> bool {
-        let Some(request) = asked.request() else { return false };
+    pub(super) fn is_behind_diverted(&self, request: Option<RequestId>) -> bool {
+        let Some(request) = request else { return false };
         let Some(diverted) = self.requests.diverted.get(&request.client) else { return false };
         let is_same_round = request.number / REPLY_COUNT == diverted.number / REPLY_COUNT;
         is_same_round
@@ -42,8 +43,11 @@ impl Server {
     }
 
     /// Forgets the diverted writes whose rounds are long over.
-    pub(crate) fn forget_old_diversions(&mut self, now: Time) {
-        self.requests.diverted.retain(|_, diverted| now < diverted.until);
+    pub(crate) fn forget_old_diversions(&mut self) {
+        self.requests.diverted.retain(|_, diverted| {
+            diverted.checks_left -= 1;
+            diverted.checks_left > 0
+        });
     }
 
     /// Returns whether a write must be refused because an update before it was, for lack of leases.

@@ -90,7 +90,7 @@ impl Server {
         if update.0.is_retry() && self.is_fenced_off(slot, request, cx.storage) {
             // No try with this number has done anything, or ever will. This refusal tells the
             // router so, and it sends the request with a new number (R46).
-            self.divert(asked, cx.now);
+            self.divert(asked);
             return Some(KnownOutcome { reply: Reply::Refused(Refusal::NeedsLocks), pending });
         }
         None

@@ -118,6 +118,7 @@ impl Server {
             && !self.membership.has_resignations()
             && self.requests.deferred_writes.is_empty()
             && (self.requests.credit_queue.count() == 0 || self.requests.is_admitted)
+            && !self.is_behind_diverted(request)
             && self.membership.are_enough_copies(1);
         let replica = self.replica_mut(slot)?;
         if !is_usual || !replica.is_alone() {

@@ -36,7 +36,7 @@ impl Server {
             let known = self.outcome_of_repeated_update(slot, &asked, cx).unwrap_or(known);
             return Ok(self.reply_after(slot, known.pending, asked.op, known.reply));
         }
-        if self.is_behind_refused_update(slot, cx.now) || self.is_behind_diverted(&asked) {
+        if self.is_behind_refused_update(slot, cx.now) || self.is_behind_diverted(asked.request()) {
             return Err(Refusal::Stopped);
         }
         let Ask::Update { update, .. } = &asked.ask else {

@@ -29,7 +29,7 @@ impl Server {
             return;
         }
         self.transactions.checked_at = cx.now;
-        self.forget_old_diversions(cx.now);
+        self.forget_old_diversions();
         let mut untidy = Vec::new();
         for (&slot, table) in &mut self.transactions.tables {
             let commit_point =
