@@ -7,9 +7,9 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 
 use crate::cluster::ClusterArgs;
-use crate::export::ExportArgs;
-use crate::import::ImportArgs;
 use crate::server_address::{join, parse_server};
+use crate::transfer::export::ExportArgs;
+use crate::transfer::import::ImportArgs;
 
 /// The longest time limit of an operation: a day. A longer one is probably a mistake.
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);

@@ -23,15 +23,8 @@ mod args;
 mod ask;
 mod bench;
 mod cluster;
-mod command;
 mod data;
-mod details;
-mod dry_run;
 mod exit_status;
-mod export;
-mod foreign_commands;
-mod help;
-mod import;
 mod keys;
 mod lines;
 mod local;
@@ -40,20 +33,18 @@ mod oneshot;
 mod options;
 mod part;
 mod passwd;
-mod pipe;
 mod progress;
-mod prompt;
 mod record;
 mod server_address;
 mod server_info;
 mod session;
+mod shell;
 mod show;
 mod signals;
 mod stored;
-mod transaction;
+mod transfer;
 mod ttl;
 mod whole;
-mod words;
 
 use std::io::{self, BufReader, IsTerminal as _, Write as _};
 use std::process::ExitCode;
@@ -121,10 +112,10 @@ fn run(args: Args) -> io::Result<Status> {
         return oneshot::run(command, &mut session, interrupt);
     }
     if io::stdin().is_terminal() && io::stdout().is_terminal() {
-        return prompt::run(session, &Signals::take(interrupt)?);
+        return shell::prompt::run(session, &Signals::take(interrupt)?);
     }
     let mut output = io::BufWriter::new(io::stdout().lock());
-    pipe::run(session, &mut BufReader::new(io::stdin().lock()), &mut output)
+    shell::pipe::run(session, &mut BufReader::new(io::stdin().lock()), &mut output)
 }
 
 /// Sends the log of this program and the library to standard error, at first only warnings.

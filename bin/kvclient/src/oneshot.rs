@@ -19,8 +19,10 @@ use crate::cluster::{self, Verb};
 use crate::exit_status::{Status, complain};
 use crate::session::Session;
 use crate::signals::Signals;
+use crate::transfer::export;
+use crate::transfer::import;
 use crate::whole::{copy_cluster, restore_cluster, verify_cluster};
-use crate::{bench, export, import, keys, local, offline, passwd, server_info};
+use crate::{bench, keys, local, offline, passwd, server_info};
 
 /// Runs one command.
 pub(crate) fn run(

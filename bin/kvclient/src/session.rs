@@ -8,7 +8,7 @@ use client::{Client, Config};
 
 use crate::answer::Answer;
 use crate::exit_status::Status;
-use crate::transaction::Open;
+use crate::shell::transaction::Open;
 
 /// A client with its servers, connected or not.
 #[derive(Debug)]

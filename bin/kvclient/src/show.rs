@@ -14,7 +14,8 @@
 
 use indicatif::HumanCount;
 
-use crate::{ttl, words};
+use crate::shell::words;
+use crate::ttl;
 
 /// Returns `value` as it is shown.
 pub(crate) fn value(bytes: &[u8]) -> String {

@@ -18,7 +18,7 @@
 //!
 //! **Owns** the file `cluster.json`.
 //!
-//! **May call** the crate `client`, and `data/` to store entries.
+//! **May call** the crate `client`, and `data/` and `transfer/` to store entries.
 
 pub(crate) mod backup_manifest;
 mod backup_source;

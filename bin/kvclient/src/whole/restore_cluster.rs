@@ -10,7 +10,8 @@ use crate::data::Amount;
 use crate::data::redis_connection::RedisConnection;
 use crate::exit_status::{Status, complain};
 use crate::signals::Signals;
-use crate::{import, offline, server_info, show};
+use crate::transfer::import;
+use crate::{offline, server_info, show};
 
 use super::backup_manifest::{self, Manifest, Slots};
 use super::backup_source::{self, BackupSource, Chosen};

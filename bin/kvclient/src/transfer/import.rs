@@ -29,8 +29,8 @@ use crate::data::reading::{Form, Reading};
 use crate::data::redis_address::{RedisTls, shown};
 use crate::data::source::Source;
 use crate::data::{self, Amount};
-use crate::dry_run;
 use crate::exit_status::{Status, complain};
+use crate::transfer::dry_run;
 use crate::{progress, server_info, show};
 
 /// The arguments of `import`.

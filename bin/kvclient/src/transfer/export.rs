@@ -29,9 +29,9 @@ use crate::data::format::Format;
 use crate::data::redis_connection::RedisConnection;
 use crate::data::redis_keys::{RedisKeys, Wanted};
 use crate::data::source::Source as _;
-use crate::details::Details;
 use crate::exit_status::{Status, complain};
 use crate::part::Part;
+use crate::transfer::details::Details;
 use crate::{progress, server_info, show};
 
 /// The arguments of `export`.

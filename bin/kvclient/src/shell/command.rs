@@ -1,6 +1,6 @@
 //! Commands of the prompt and of pipes: parses one typed line into one [`Command`], and carries it out.
 //!
-//! A line is a verb, in upper or lower case, and its words (see [`words`](crate::words)). `put` without a value deletes the key, as
+//! A line is a verb, in upper or lower case, and its words (see [`words`](crate::shell::words)). `put` without a value deletes the key, as
 //! in similar stores. For an empty value type `put k ""`, or `put k` with a space at its end. Blank lines and lines that begin with
 //! `#` are ignored.
 
@@ -14,12 +14,13 @@ use protocol::Expected;
 use crate::answer::Answer;
 use crate::ask::Ask;
 use crate::cluster::{self, ClusterArgs};
-use crate::export::{self, ExportArgs};
-use crate::help::{self, Topic};
 use crate::session::Session;
-use crate::transaction::{self, Verb};
-use crate::words::{WordError, split_word, value};
-use crate::{bench, foreign_commands, ttl};
+use crate::shell::foreign_commands;
+use crate::shell::help::{self, Topic};
+use crate::shell::transaction::{self, Verb};
+use crate::shell::words::{WordError, split_word, value};
+use crate::transfer::export::{self, ExportArgs};
+use crate::{bench, ttl};
 
 /// A typed command.
 #[derive(Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 //! Words for leaving and for help are accepted. Other programs' commands are not carried out, because their words may mean
 //! something else (`set k v ex 10`). Instead, the answer names the right command.
 
-use crate::help::{self, Topic};
+use crate::shell::help::{self, Topic};
 
 /// Words for leaving.
 const QUIT: &[&str] =

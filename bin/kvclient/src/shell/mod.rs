@@ -1,0 +1,13 @@
+//! Commands that are typed at the prompt or read from a pipe.
+//!
+//! **Owns** the prompt's history, and the commands of an open transaction.
+//!
+//! **May call** `cluster/` and `transfer/` for their commands, and the session for the others.
+
+pub(crate) mod command;
+pub(crate) mod foreign_commands;
+pub(crate) mod help;
+pub(crate) mod pipe;
+pub(crate) mod prompt;
+pub(crate) mod transaction;
+pub(crate) mod words;

@@ -1,0 +1,10 @@
+//! The commands `import` and `export`.
+//!
+//! **Owns** the progress and the counts of one import or export.
+//!
+//! **May call** `data/` for files and for Redis, and the crate `client`.
+
+pub(crate) mod details;
+pub(crate) mod dry_run;
+pub(crate) mod export;
+pub(crate) mod import;
