@@ -5,7 +5,7 @@ use harness::oracle::End;
 use harness::resp::Resp;
 use harness::shim::Shim;
 use harness::throttle::Throttle;
-use harness::{Cluster, Launch, Server, Setup, eventually, figure};
+use harness::{Cluster, Launch, Server, Setup, eventually, figure, processors};
 use std::iter::repeat_with;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
@@ -73,6 +73,7 @@ fn a_value_that_needs_longer_than_a_stall_on_a_full_network_removes_nobody_r16()
 
 #[test]
 fn fifty_writers_of_4_mb_remove_nobody_and_small_writes_keep_flowing_r26() {
+    let _processors = processors::reserve();
     let cluster = Setup::of(3).with_many_slots().start();
     let (value, large_count) = (vec![b'v'; 4_000_000], AtomicU64::new(0));
     let is_over = AtomicBool::new(false);
@@ -116,6 +117,7 @@ fn fifty_writers_of_4_mb_remove_nobody_and_small_writes_keep_flowing_r26() {
 #[test]
 fn fifty_clients_with_long_scripts_and_a_long_transaction_remove_nobody_r16() {
     const SCRIPT: &[u8] = b"for i = 1, tonumber(ARGV[1]) do end return redis.call('incr', KEYS[1])";
+    let _processors = processors::reserve();
     let cluster = Setup::of(3).with_servers(&["--max-script-ms", "100"]).start();
     let mut client = Resp::connect(cluster.servers[0].address());
     let mut is_in_time = |count: &u64| {
@@ -143,6 +145,7 @@ fn fifty_clients_with_long_scripts_and_a_long_transaction_remove_nobody_r16() {
 
 #[test]
 fn many_scripts_that_run_to_their_time_limit_remove_nobody_r16() {
+    let _processors = processors::reserve();
     let cluster = Setup::of(3).with_servers(&["--max-script-ms", "100"]).start();
     crowd(&cluster, 48, |_, server| {
         let mut client = Resp::connect(server.address());

@@ -1,9 +1,10 @@
 //! Data as people have it: a running Redis, times to live, the backup of a whole cluster, and every command of `docs/DATA.md`.
 
 use crate::redis::replies::{start_redis, start_redis_with};
-use client::{Client, Config, Outcome, PutOptions};
+use client::{Client, Config, PutOptions};
 use harness::binaries::binary;
 use harness::resp::Resp;
+use harness::wait::DEADLINE;
 use harness::{Server, Setup, folder, has_command, kvclient, run, skip};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -14,7 +15,10 @@ use std::time::Duration;
 const COUNT: usize = 2_000;
 
 pub(crate) fn library(server: &Server) -> Client {
-    Client::new(vec![server.address().to_string()], Config::default())
+    Client::new(
+        vec![server.address().to_string()],
+        Config { timeout: DEADLINE, ..Config::default() },
+    )
 }
 
 fn entries() -> Vec<(String, String)> {
@@ -23,7 +27,8 @@ fn entries() -> Vec<(String, String)> {
 
 /// Stores the entries, and one that ends in an hour.
 pub(crate) fn load(client: &mut Client) {
-    assert!(client.mput(&entries()).iter().all(Outcome::is_done));
+    let failed = client.mput(&entries()).into_iter().find(|outcome| !outcome.is_done());
+    assert!(failed.is_none(), "{failed:?}");
     let ttl = Some(Duration::from_secs(3600));
     assert!(client.put_with(b"ends", b"x", PutOptions { ttl, ..PutOptions::default() }).is_done());
 }

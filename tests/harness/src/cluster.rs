@@ -114,6 +114,8 @@ impl Setup {
 
     /// Starts the cluster and waits for nothing but its processes and the ECS's voters.
     pub fn start_only(self) -> Cluster {
+        // Before a free port is chosen, which might not stay free.
+        crate::processors::wait_to_begin();
         let mut cluster = Cluster {
             ecs_flags: self.ecs.flags().to_vec(),
             ecs: self.ecs.at(free_address()).start(),

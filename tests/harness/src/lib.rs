@@ -14,6 +14,7 @@
 //! | [`keeper`] | the promise that no process is left behind, even by a test run that is killed |
 //! | [`line`](mod@line) | a client that sees bytes: [`Line`] |
 //! | [`oracle`] | writers that remember what was acknowledged |
+//! | [`processors`] | a reservation for tests that need them |
 //! | [`records`] | the records of a folder, compared with those of others; the fault suite compares so too |
 //! | [`resp`] | a client of Redis's protocol: [`Resp`](resp::Resp) |
 //! | [`secrets`] | certificates and users |
@@ -49,6 +50,7 @@ mod info;
 pub mod keeper;
 pub mod line;
 pub mod oracle;
+pub mod processors;
 pub mod prometheus;
 pub mod records;
 pub mod resp;
