@@ -11,6 +11,10 @@
 //! | lmdb | the page cache | `NO_SYNC`, `NO_META_SYNC`; a transaction a put and a get |
 //! | lmdb-map | a shared mapping | `WRITE_MAP` besides: faster, and open to stray pointers |
 //! | rocksdb | the page cache | write-ahead log on, 1 GiB block cache, tuned for point lookups by its own preset |
+//!
+//! **Owns** the open stores.
+//!
+//! **May call** each engine's own library.
 
 #[cfg(feature = "fjall")]
 mod fjall;

@@ -8,6 +8,10 @@
 //! Numbers and ids have only one valid spelling. So writing a parsed line again gives the same line, except for unnecessary
 //! escapes. After the last word `at` is one past the line's end. If the line ends with a space, `at` is at the end, and another
 //! word must follow.
+//!
+//! **Owns** the position in the line that is being read.
+//!
+//! **May call** the limits and errors of `lines/`.
 
 mod ids;
 

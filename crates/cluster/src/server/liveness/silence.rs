@@ -38,7 +38,7 @@ impl Server {
     }
 
     /// Returns whether a peer was silent, or did not hear this server, for two beacons. No server
-    /// is accused after a shorter silence (see [`Config::check`]).
+    /// is accused after a shorter silence (see [`Config::check`](crate::Config::check)).
     pub(crate) fn is_missed(&self, id: ServerId, now: Time) -> bool {
         let missed_after = self.config.beacon_every * 2;
         !self.was_heard_within(id, missed_after, now)
