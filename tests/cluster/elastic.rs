@@ -130,7 +130,11 @@ fn an_ecs_that_lacks_a_server_starts_one_and_ends_it_when_it_was_drained() {
     let mut seen = BTreeSet::new();
     assert_eq!(spawned(&cluster, &mut seen).processes, [], "nobody is wanted");
     fill(&cluster, VALUE_COUNT);
-    eventually("it starts one", || !spawned(&cluster, &mut seen).processes.is_empty());
+    // A process is listed before it has a pid.
+    eventually("it starts one", || {
+        spawned(&cluster, &mut seen);
+        !seen.is_empty()
+    });
     wait_until_serving(&cluster, 4);
     eventually("the plan tells it", || cluster.ecs.ask("plan").contains("\"state\":\"working\""));
 

@@ -138,6 +138,8 @@ fn assert_syncs_are_shared(server: &Server, client_count: usize, key_count: usiz
 
 #[test]
 fn scripts_and_transactions_share_syncs_in_a_pipeline_and_among_300_clients() {
+    // Requests share a sync only if they run within its 100 ms.
+    let _processors = harness::processors::reserve();
     let shim = Shim::new();
     let (alone, cluster) =
         (shim.launch().start(), Setup::of(3).with_launch(0, shim.launch()).start());
