@@ -8,6 +8,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use names::PagesId;
+
 use crate::event::Refusal;
 use crate::storage_types::Entry;
 use crate::types::{Lsn, Record, SlotId};
@@ -89,6 +91,21 @@ pub trait Records {
     /// Returns the slot's commit point. Whatever is written from now on gets a higher lsn.
     fn commit_point(&self, _slot: SlotId) -> Lsn {
         Lsn(0)
+    }
+
+    /// Says that these pages will probably be read next, in this order. If one of them must come
+    /// from another server, those behind it come with it.
+    #[doc(hidden)]
+    fn read_ahead(&mut self, _id: PagesId, _numbers: &[u64]) {}
+
+    /// Says that the update now needs `len` bytes of memory in all, for its reply, its changes and
+    /// what it works on.
+    ///
+    /// # Errors
+    /// The memory is not free. The update runs again when it is.
+    #[doc(hidden)]
+    fn reserve(&mut self, _len: usize) -> Result<(), Refusal> {
+        Ok(())
     }
 
     /// Says that the update cannot end here: it needs more time, or its client's own server. Returns
