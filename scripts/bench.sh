@@ -603,5 +603,5 @@ main() {
     [ -z "$has_collections" ] || RINGCASK_BINARIES=$binaries to_its_end "$top/scripts/bench-collections.sh" "$@"
 }
 
-# scripts/bench-etcd.sh and scripts/bench-collections.sh read this file for its functions.
+# Other benchmarks of this folder read this file for its functions.
 [ "${BASH_SOURCE[0]}" != "$0" ] || main "$@"
