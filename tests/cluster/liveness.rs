@@ -109,8 +109,9 @@ fn fifty_writers_of_4_mb_remove_nobody_and_small_writes_keep_flowing_r26() {
         }
         small.join().unwrap()
     });
-    // Behind the large writes, one would get through for every fifty of them.
-    assert!(small_count >= 10, "{small_count} small writes beside 80 large ones");
+    // Behind all waiting large writes, two would get through at most. One that passes them still
+    // follows those in the window, which holds 100 ms of work: the faster the machine, the more.
+    assert!(small_count >= 4, "{small_count} small writes beside 80 large ones");
     assert_nobody_accused(&cluster);
 }
 
