@@ -65,18 +65,6 @@ fn a_list_of_thousands_of_pages_is_read_changed_and_moved_at_any_server_and_afte
 }
 
 #[test]
-fn a_change_beyond_15_mib_is_refused_whole_in_a_cluster_with_the_name_of_the_limit() {
-    let cluster = Cluster::of(3);
-    let mut connection = Resp::connect(cluster.servers[0].address());
-    push(&mut connection, "list", 16, 1 << 20);
-    let refused = connection.words("RENAME list other");
-    assert!(refused.contains("at most 15 MiB"), "{refused}");
-    assert_eq!(connection.number("EXISTS other"), Some(0));
-    assert_eq!(connection.number("LLEN list"), Some(16));
-    assert!(connection.words("RPOP list").contains("element 15"));
-}
-
-#[test]
 fn a_cluster_returns_a_list_beyond_its_64_mib_for_values() {
     let cluster = Setup::of(3).with_servers(&SYNC).start();
     cluster.wait_until_settled();

@@ -5,6 +5,7 @@ mod blocking;
 mod clients;
 mod collections;
 mod keyspace;
+mod large_requests;
 mod memory;
 mod pipelines;
 mod pubsub;

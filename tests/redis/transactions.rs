@@ -105,27 +105,27 @@ fn lists_and_counts_of_keys_include_a_transaction_as_soon_as_it_is_answered() {
 
 #[test]
 fn a_transaction_beyond_a_limit_is_refused_whole_and_long_reads_and_deletes_go_in_parts() {
-    const KEYS: &str = "-ERR in a cluster at most 1024 keys at once\r\n";
-    const BYTES: &str = "-ERR too many bytes change together: in a cluster at most 15 MiB\r\n";
+    const BYTES: &str = "-ERR too many bytes change together: in a cluster at most 15 MiB in one slot; split the request, or use fewer keys with one tag\r\n";
     const FILL: &str = "for n = 1, ARGV[1] do redis.call('incr', 'filled' .. n) end return 1";
     let cluster = Setup::of(3).with_servers(&NO_SYNC).start();
     let mut client = Resp::connect(cluster.servers[0].address());
-    // Each change counts 64 bytes more than its key and value.
-    let value = "v".repeat((3 << 20) - 64 - "large0".len());
+    assert_eq!(client.words("SELECT 1"), "+OK\r\n");
+    // Each change counts 64 bytes more than its name and value.
+    let value = "v".repeat((3 << 20) - 64 - names::of_key(1, b"{large}0").len());
     for (request, reply, key_count) in [
-        (command("MSET", "key", 1025, Some("1")), KEYS, 0),
         (command("MSET", "key", 1024, Some("1")), "+OK\r\n", 1024),
-        (["EVAL", FILL, "0", "1025"].map(str::to_owned).to_vec(), KEYS, 1024),
-        (["EVAL", FILL, "0", "1024"].map(str::to_owned).to_vec(), ":1\r\n", 2048),
-        (command("MSET", "large", 5, Some(&format!("{value}v"))), BYTES, 2048),
-        (command("MSET", "large", 5, Some(&value)), "+OK\r\n", 2053),
-        (command("EXISTS", "key", 3000, None), ":1024\r\n", 2053),
-        (command("DEL", "key", 3000, None), ":1024\r\n", 1029),
+        (command("MSET", "key", 1025, Some("1")), "+OK\r\n", 1025),
+        (["EVAL", FILL, "0", "1025"].map(str::to_owned).to_vec(), ":1\r\n", 2050),
+        (command("MSET", "{large}", 5, Some(&format!("{value}v"))), BYTES, 2050),
+        (command("MSET", "{large}", 5, Some(&value)), "+OK\r\n", 2055),
+        (command("EXISTS", "key", 3000, None), ":1025\r\n", 2055),
+        (command("DEL", "key", 3000, None), ":1025\r\n", 1030),
     ] {
         assert_eq!(ask(&mut client, &request), reply, "{} {}", request[0], request.len());
         assert_eq!(client.number("DBSIZE"), Some(key_count));
     }
-    assert_eq!(ask(&mut client, &command("MGET", "large", 5, None)).matches(&value).count(), 5);
+    assert_eq!(ask(&mut client, &command("MGET", "{large}", 5, None)).matches(&value).count(), 5);
+    assert_eq!(client.words("SELECT 0"), "+OK\r\n");
     let reserved = [&bitcask::reserved::PREFIX[..], b"v\0"].concat();
     let refused = client.ask(&[&b"MSET"[..], b"a", b"1", &reserved, b"2"]);
     assert_eq!(refused, b"-ERR this key is reserved for the servers\r\n");

@@ -172,17 +172,13 @@ fn beyond_a_limit_of_a_cluster_nothing_is_done_and_the_connection_goes_on() {
     let other = (cluster.primary("k0") + 1) % 3;
     let mut line = cluster.servers[other].connect();
     let puts = |count, value: &str| many("txn", count, |n| format!("put k{n} {value}"));
-    let keys = "too many keys: in a cluster the limit is 1024";
-    let bytes = "too many bytes change together: in a cluster the limit is 15 MiB";
+    let bytes = "too many bytes change together: in a cluster the limit is 15 MiB in one slot";
     for (request, reply) in [
-        (puts(1025, "1"), format!("txn_error {keys}")),
-        (many("snapshot", 1025, |n| format!("k{n}")), format!("snapshot_error {keys}")),
         (puts(16_385, "1"), "txn_error too many clauses or keys: the limit is 16384".into()),
-        (puts(15, &"v".repeat(1 << 20)), format!("txn_error {bytes}")),
         (format!("txn id=1:1 put k0 {}", "v".repeat(16 << 20)), format!("txn_error {bytes}")),
-        (many("txn", 1024, |n| format!("if k{n} absent")), "txn_success".into()),
-        (puts(1024, "1"), "txn_success".into()),
-        (puts(15, &"v".repeat((1 << 20) - 100)), "txn_success".into()),
+        (many("txn", 16_384, |n| format!("if k{n} absent")), "txn_success".into()),
+        (puts(16_384, "1"), "txn_success".into()),
+        (puts(20, &"v".repeat((1 << 20) - 100)), "txn_success".into()),
         (format!("txn put k0 {}", "v".repeat(16 << 20)), "txn_success".into()),
     ] {
         assert_eq!(line.ask(&request), reply, "{}", &request[..30]);

@@ -190,6 +190,13 @@ pub enum Refusal {
     TooManyKeys,
     /// The update changes more than [`CHANGES_LEN_MAX`](crate::txn::CHANGES_LEN_MAX) bytes.
     TooManyBytes,
+    /// Long work that makes progress has a key: try again until it has ended.
+    Occupied,
+    /// The update's keys and the values that it reads have over 1 GiB.
+    TooMuchUsed,
+    /// The update changes more than [`CHANGES_LEN_MAX`](crate::txn::CHANGES_LEN_MAX) bytes in one
+    /// slot.
+    SlotOverflow,
 }
 
 impl Reply {
@@ -261,7 +268,7 @@ impl Wire for Reply {
 wire!(enum Refusal {
     0 => NotResponsible, 1 => WriteLock, 2 => Stopped, 3 => Busy, 4 => FewCopies, 5 => Full, 6 => Failed,
     7 => Broken, 8 => TooLarge, 9 => OldRequest, 10 => Locked, 11 => NeedsLocks, 12 => CrossSlot,
-    13 => TooManyKeys, 14 => TooManyBytes,
+    13 => TooManyKeys, 14 => TooManyBytes, 15 => Occupied, 16 => TooMuchUsed, 17 => SlotOverflow,
 });
 
 impl Refusal {
@@ -276,6 +283,7 @@ impl Refusal {
                 | Self::Failed
                 | Self::Busy
                 | Self::Locked
+                | Self::Occupied
         )
     }
 }

@@ -155,6 +155,17 @@ pub const TRANSACTION_MUTANTS: &[(&str, &str)] = &[
     ("a reply that is not recorded", "R47"),
     ("a repeated request committed again", "R47"),
     ("a repetition with another home", "R47"),
+    ("large steps below their level", "R48"),
+    ("a guess that is not validated", "R60"),
+    ("a guess validated by its bytes", "R60"),
+    ("a third run that guesses", "R60"),
+    ("a vote stuck although it is prolonged", "R61"),
+    ("a client refused for a long transaction", "R61"),
+    ("all steps sent at once", "R62"),
+    ("a commit aborted for a lost resolution", "R62"),
+    ("pages staged before their anchor", "R63"),
+    ("pages staged without a lock", "R63"),
+    ("a stored collection staged", "R63"),
 ];
 
 /// Every defect of collections that can be planted, with the rule that it breaks. Some stand in
@@ -172,6 +183,7 @@ pub const COLLECTION_MUTANTS: &[(&str, &str)] = &[
     ("pending pages overlooked", "R52"),
     ("a page newer than its head refused", "R52"),
     ("pages read without a second look", "R53"),
+    ("a page from a copy with another head", "R53"),
     ("pages published under a permit", "R53"),
     ("many pages read in the state machine", "R53"),
     ("a sweep that trusts its listing", "R54"),

@@ -214,6 +214,16 @@ impl Replies {
         self.room.is_some()
     }
 
+    /// Raises the claim for the next reply to `len` bytes, if that needs no waiting.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn raise_claim(&mut self, len: usize) -> bool {
+        match &self.room {
+            Some(claim) => claim.try_raise(len),
+            None => self.try_claim(len),
+        }
+    }
+
     /// Sets how long this connection may be idle, when its kind is known; `None` is without limit.
     pub fn limit_idle(&mut self, idle_timeout: Option<Duration>) {
         self.idle_timeout = idle_timeout;

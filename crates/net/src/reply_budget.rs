@@ -153,6 +153,24 @@ impl ReplyClaims {
     }
 }
 
+impl ReplyClaim {
+    /// Raises it to `len` bytes if they fit beside the other claims. It passes the queue, because
+    /// the work for its reply would be lost otherwise.
+    pub(crate) fn try_raise(&self, len: usize) -> bool {
+        let claims = &mut *self.reply_budget.lock();
+        let Some(own) = claims.granted.get_mut(&self.number) else { return false };
+        let others_len = claims.granted_len - own.len;
+        if others_len > 0 && others_len.saturating_add(len) > self.reply_budget.len_max {
+            return false;
+        }
+        own.len = len;
+        own.since = Instant::now();
+        claims.granted_len = others_len + len;
+        self.reply_budget.update_counters(claims);
+        true
+    }
+}
+
 impl ReplyAccount {
     /// Claims memory for a reply of `len` bytes if it need not wait.
     pub(crate) fn try_claim(&self, len: usize) -> Option<ReplyClaim> {

@@ -78,6 +78,15 @@ pub fn now_us() -> u64 {
 /// Calls `read`, while [`now_ms`] stands at `at_ms` for this thread. That is the store's clock, so
 /// values expire by `at_ms`. Merges remove them only a minute after their end.
 pub fn as_of<T>(at_ms: u64, read: impl FnOnce() -> T) -> T {
+    hold(Some(at_ms), read)
+}
+
+/// Calls `work` with the clock going, also within [`as_of`].
+pub(crate) fn in_the_present<T>(work: impl FnOnce() -> T) -> T {
+    hold(None, work)
+}
+
+fn hold<T>(at_ms: Option<u64>, work: impl FnOnce() -> T) -> T {
     /// Lets the clock go on, also after a panic.
     struct Release(Option<u64>);
     impl Drop for Release {
@@ -85,8 +94,8 @@ pub fn as_of<T>(at_ms: u64, read: impl FnOnce() -> T) -> T {
             HELD_MS.set(self.0);
         }
     }
-    let _release = Release(HELD_MS.replace(Some(at_ms)));
-    read()
+    let _release = Release(HELD_MS.replace(at_ms));
+    work()
 }
 
 /// Returns the time up to which merges may remove expired values.

@@ -60,5 +60,5 @@ pub use execution::run_time::RunTime;
 pub use pubsub::envelope::Notices;
 pub use pubsub::exchange::{Exchange, Peers};
 pub use pubsub::subscriptions::Outlet;
-pub use script::SHORT_RUN_MAX;
+pub use script::{SHORT_RUN_MAX, suspend_scripts};
 pub use server::{CURSOR_END, Facts, KeyPage, Member, Server, Shared};

@@ -95,6 +95,7 @@ pub struct World {
     pub clearings: Vec<Clearings>,
     /// The connections that send transactions.
     pub transactions: Transactions,
+    pub coordinators: BTreeMap<usize, crate::workloads::transactions::Coordinator>,
     /// The writers of the load.
     pub crowd: Crowd,
     /// The restarts.
@@ -171,6 +172,7 @@ impl World {
             pipelines: Pipelines::new(plan.rng(21)),
             clearings: vec![Clearings::default(); usize::from(plan.slots)],
             transactions: Transactions::new(plan),
+            coordinators: BTreeMap::new(),
             crowd: Crowd::default(),
             restarter: Restarter::new(plan.rng(41)),
             probes: Probes::default(),

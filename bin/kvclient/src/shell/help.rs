@@ -71,7 +71,7 @@ From a shell, `kvclient get <key> > FILE` writes the value byte for byte.",
 The commit is refused if a key that `get` has shown has changed since. Nothing
 is locked meanwhile. Other commands do not see what is queued.
 After any error the transaction has failed, and `commit` changes nothing.
-In a cluster it may have 1,024 keys and 15 MiB.",
+In a cluster it may change 15 MiB in each slot.",
     },
     Topic {
         name: "expect",

@@ -248,7 +248,7 @@ fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, o
             return;
         }
         // The other members replace a server with a failed disk within two seconds, so a client that retries finds another.
-        Refusal::Stopped | Refusal::Failed | Refusal::Locked => {
+        Refusal::Stopped | Refusal::Failed | Refusal::Locked | Refusal::Occupied => {
             Reply::Stopped.encode_into(dialect, out);
             return;
         }
@@ -262,7 +262,12 @@ fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, o
         }
         Refusal::Full => "disk full at a server that has the key; deletes go on",
         Refusal::TooLarge => "the values have too many bytes together",
-        Refusal::NeedsLocks | Refusal::CrossSlot | Refusal::TooManyKeys | Refusal::TooManyBytes => {
+        Refusal::NeedsLocks
+        | Refusal::CrossSlot
+        | Refusal::TooManyKeys
+        | Refusal::TooManyBytes
+        | Refusal::TooMuchUsed
+        | Refusal::SlotOverflow => {
             unreachable!("it has one key")
         }
         Refusal::OldRequest => "a later request of this client was done",

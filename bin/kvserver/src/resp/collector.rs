@@ -72,4 +72,8 @@ impl<F: FnMut(&[u8], &mut Replies) -> ControlFlow<()>> Client<Job<'_>> for Colle
     fn claim(&mut self, len: usize) -> bool {
         self.replies.claim(len)
     }
+
+    fn raise_claim(&mut self, len: usize) -> bool {
+        self.replies.raise_claim(len)
+    }
 }

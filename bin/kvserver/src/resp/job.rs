@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bitcask::Found;
 use cluster::router::{self, Access};
-use cluster::txn::Plan;
+use cluster::txn::{Limits, Plan};
 use cluster::{Compute, Records, SlotId, Update};
 use names::token_of;
 use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, Task, wall_clock};
@@ -162,6 +162,15 @@ impl Routable for Job<'_> {
             is_write: self.request.is_write(),
             ..Plan::default()
         }
+    }
+
+    /// A long `MGET` goes key by key instead, which needs little memory.
+    fn limits(&self) -> Limits {
+        Limits { has_read_limit: self.may_split(), ..Limits::default() }
+    }
+
+    fn suspend_run<T>(wait: impl FnOnce() -> T) -> T {
+        redis::suspend_scripts(wait)
     }
 
     fn run_apart<T>(&self, limit: Option<Duration>, seed: u64, run: impl FnOnce() -> T) -> T {

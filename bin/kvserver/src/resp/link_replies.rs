@@ -45,7 +45,7 @@ const ESCAPED_MARK: &[u8] = b"-!!";
 pub(super) enum LinkReply<'r> {
     /// A reply in the client's protocol.
     ForClient(&'r [u8]),
-    /// Nothing was done, and no other try follows.
+    /// Nothing was done. Another try follows only if the key is occupied.
     Refused(Refusal),
     ResultGone,
     Again,
@@ -69,6 +69,7 @@ impl<'r> LinkReply<'r> {
             Reply::Unknown => Self::Lost,
             Reply::Refused(Refusal::NeedsLocks) => Self::NeedsLocks,
             Reply::Refused(Refusal::OldRequest) => Self::ResultGone,
+            Reply::Refused(Refusal::Occupied) => Self::Refused(Refusal::Occupied),
             Reply::Refused(refusal) if refusal.is_transient() => Self::Again,
             Reply::Refused(refusal) => Self::Refused(*refusal),
             Reply::Value(_)

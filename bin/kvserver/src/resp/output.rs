@@ -207,4 +207,11 @@ impl Client<Job<'_>> for Output<'_> {
         self.has_claim = self.replies.claim(len.min(redis::REPLY_LEN_MAX));
         self.has_claim
     }
+
+    fn raise_claim(&mut self, len: usize) -> bool {
+        self.release();
+        let is_raised = self.replies.raise_claim(len.min(redis::REPLY_LEN_MAX));
+        self.has_claim |= is_raised;
+        is_raised
+    }
 }

@@ -51,10 +51,18 @@ pub(super) fn refusal_text(refusal: Refusal) -> &'static str {
         Refusal::NotResponsible | Refusal::WriteLock | Refusal::Stopped | Refusal::Failed => {
             "TRYAGAIN the key's server is changing"
         }
-        Refusal::Locked | Refusal::NeedsLocks => "TRYAGAIN a transaction keeps a key locked",
+        Refusal::Locked | Refusal::NeedsLocks | Refusal::Occupied => {
+            "TRYAGAIN a transaction keeps a key locked"
+        }
         Refusal::CrossSlot => CROSS_SLOT,
         Refusal::TooManyKeys => "ERR in a cluster at most 1024 keys at once",
         Refusal::TooManyBytes => "ERR too many bytes change together: in a cluster at most 15 MiB",
+        Refusal::SlotOverflow => {
+            "ERR too many bytes change together: in a cluster at most 15 MiB in one slot; split the request, or use fewer keys with one tag"
+        }
+        Refusal::TooMuchUsed => {
+            "ERR in a cluster, the keys of a request and the values that it reads have at most 1 GiB; split the request"
+        }
         Refusal::Busy => "TRYAGAIN too many writes wait",
         Refusal::Broken => "ERR the disk failed; the server's log says more",
         Refusal::FewCopies => {

@@ -11,7 +11,7 @@ use super::event::{Access, Action, Command, Event, Outcome, Place, Settings, Try
 use super::key_order;
 use super::routed::{NextRound, Routed, State};
 use super::runs::Runs;
-use crate::event::Reply;
+use crate::event::{Refusal, Reply};
 use crate::request_id::RequestId;
 use crate::rules::pipelines;
 use crate::txn::ledger::REPLY_COUNT;
@@ -20,6 +20,10 @@ use crate::types::Time;
 /// The longest wait of all, in case a server that is no peer has failed. Hardly any client waits
 /// longer.
 const WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// How long commands wait for keys that long transactions have (R61). One that follows another
+/// without end could otherwise keep a client that has long gone.
+const OCCUPIED_MAX: Duration = Duration::from_secs(60);
 
 /// How often the map is checked while tries are under way. A machine that has lost its power does
 /// not even close its connections.
@@ -44,6 +48,8 @@ pub struct Router {
     /// Since when the first open run has waited, and since when its tries have failed.
     waiting_since: Time,
     failing_since: Option<Time>,
+    /// Since when it has waited for long transactions.
+    occupied_since: Option<Time>,
     /// Whether any write of this pipeline was or may have been executed.
     has_written: bool,
     /// Whether the pipeline's time is over. The rest of it is refused.
@@ -91,6 +97,7 @@ impl Router {
             round: 0,
             waiting_since: Time(0),
             failing_since: None,
+            occupied_since: None,
             has_written: false,
             is_late: false,
         }
@@ -165,6 +172,23 @@ impl Router {
     fn restart_timeout(&mut self, now: Time) {
         self.waiting_since = now;
         self.failing_since = None;
+        self.occupied_since = None;
+    }
+
+    /// Returns the pause before the next round. While a long transaction has a key, that grows and
+    /// the time limit does not run.
+    fn begin_pause(&mut self, now: Time) -> Duration {
+        let run = first_run(&mut self.commands, self.answered_count);
+        let is_occupied = run.iter().any(|routed| routed.state == State::Open(Refusal::Occupied));
+        if !is_occupied || mutant!("a client refused for a long transaction") {
+            return Self::RETRY_PAUSE;
+        }
+        let waited = now.since(*self.occupied_since.get_or_insert(now));
+        if waited < OCCUPIED_MAX {
+            self.waiting_since = now;
+            self.failing_since = None;
+        }
+        (waited / 8).clamp(Self::RETRY_PAUSE, CHECK_EVERY)
     }
 
     /// Takes the outcome of a command's try, if one is under way.
@@ -240,13 +264,14 @@ impl Router {
         if has_run_ended || has_transaction_ended {
             self.restart_timeout(now);
         } else {
+            let pause = self.begin_pause(now);
             // A try may take long and then fail, such as one at a server whose disk hangs.
             let failing_since = *self.failing_since.get_or_insert(now);
             let is_over =
                 Self::has_timed_out(now, self.waiting_since, view.well_at, Self::RETRY_MAX);
             self.is_late |= is_over || now.since(failing_since) >= Self::RETRY_MAX;
             if !has_progress && !self.is_late {
-                let until = now + Self::RETRY_PAUSE;
+                let until = now + pause;
                 self.phase = Phase::Paused { until };
                 actions.push(Action::WakeAt(until));
                 return;

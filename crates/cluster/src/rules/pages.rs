@@ -8,13 +8,6 @@ pub(crate) fn stands_for_itself(name: &[u8]) -> bool {
     !is_page(name)
 }
 
-/// Returns whether a request that has used these records must check them in a second round. One
-/// head is enough if it has pages: they were read later, and may be those of another version (R53).
-pub(crate) fn needs_second_look<'n>(used: impl Iterator<Item = &'n [u8]>) -> bool {
-    let counts = |name: &&[u8]| !is_page(name) || !mutant!("pages read without a second look");
-    used.filter(counts).nth(1).is_some()
-}
-
 /// Returns whether permits must be withdrawn while this record is published with others, because a
 /// reader could see one without the other (R25, R53).
 pub(crate) fn is_read_by_permit(name: &[u8]) -> bool {

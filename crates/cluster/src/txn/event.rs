@@ -2,12 +2,12 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::fetched::Ran;
+use super::run::Ran;
 use crate::event::Reply;
 use crate::map::Map;
 use crate::router::Outcome;
 use crate::txn::settlement::Settlement;
-use crate::txn::steps::{Name, Step};
+use crate::txn::steps::{Found, Name, Step};
 use crate::types::{Bytes, ServerId, SlotId, Time};
 
 /// What must be known of a request before it runs.
@@ -26,7 +26,7 @@ pub struct Plan {
     pub reply_until_ms: Option<u64>,
     /// Most bytes of values that it may read unless memory is claimed for more; `None` if it is.
     pub small_len_max: Option<usize>,
-    /// The bytes of memory that are claimed. Pages are fetched as far as they fit.
+    /// The bytes of memory that are claimed.
     pub claimed_len: usize,
     /// This server, whose slots make the better homes.
     pub own: Option<ServerId>,
@@ -80,6 +80,26 @@ pub struct StepId {
     pub(super) round: u64,
 }
 
+/// What a run waits for.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// A key, and pages of it at the same moment. Those after the first may be left out.
+    Records { slot: SlotId, key: Bytes, pages: Vec<Bytes>, held_len: usize },
+    /// This many bytes in all.
+    Memory(usize),
+    /// Its locks for longer, because it has much to do.
+    Time,
+}
+
+/// What a run gets when it has waited.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Supply {
+    pub(super) found: Vec<(Bytes, Found)>,
+    pub(super) claimed_len: usize,
+}
+
 /// An event for a transaction.
 #[derive(Debug)]
 pub enum Event {
@@ -89,6 +109,12 @@ pub enum Event {
     Replied(StepId, Reply),
     /// The result of [`Action::Run`].
     Ran(Ran),
+    /// The run waits until [`Action::Resume`].
+    Needs(Need),
+    /// The memory of [`Action::Claim`] is there.
+    Claimed,
+    /// That memory is not free.
+    NotClaimed,
 }
 
 /// An action for the host to execute.
@@ -98,13 +124,17 @@ pub enum Action {
     Send(StepId, ServerId, Step),
     /// Send a step whose reply does not matter.
     Tell(SlotId, Step),
-    /// Give the update to [`Transaction::run`](super::Transaction::run), and report [`Event::Ran`].
+    /// Run the update by `Transaction::begin_run`, and report [`Event::Ran`].
     Run {
         /// The time of day for the update. It stays the same once the attempt has read a key.
         now_ms: u64,
         /// Whether it gets the long time limit.
         is_long: bool,
     },
+    /// Let the run go on that waits. Without a supply it is abandoned, and must still be reported.
+    Resume(Option<Supply>),
+    /// Raise the request's claim to this many bytes without waiting, and report whether that worked.
+    Claim(usize),
     /// Settle an attempt in the background.
     Settle(Settlement),
     /// Send [`Event::Tick`] at this time, in place of any earlier wish.

@@ -5,7 +5,8 @@
 //!
 //! ```text
 //! lock ───▶ all slots of its keys: locks in memory, and the values                  one round trip
-//!           run the update; lock the keys that it has missed, and run it again
+//!           run the update; lock the keys that it has guessed, and run it again if one was wrong
+//! stage ──▶ the pages of large new collections, if there are any                    a sync for each MiB
 //! vote ───▶ each slot that it has used but the home: its locks and changes          one sync
 //! commit ─▶ the home, if its locks still stand: its changes, and a commit record    one sync; the reply
 //! resolve ▶ the other slots apply their votes, and the home forgets the commit      in the background
@@ -19,8 +20,11 @@
 //! | file | what it does |
 //! |---|---|
 //! | `event` | requests, events and actions |
-//! | `machine` | the coordinator: rounds of steps, attempts and time limits |
-//! | `fetched` | runs the update on the keys that have been read |
+//! | `machine` | the coordinator: attempts, phases and time limits |
+//! | `reading`, `committing` | the two halves of an attempt |
+//! | `run`, `page_cache` | runs the update, which waits for what it lacks |
+//! | `keys`, `hot_keys` | what an attempt knows of its keys, and which it locks early |
+//! | `round`, `staging`, `limits` | cut large work into pieces |
 //! | `steps` | what a coordinator asks of a primary, and the answers |
 //! | `settlement` | resolves the votes after the client is answered |
 //! | `ledger` | the records of votes, commits and replies |
@@ -33,18 +37,28 @@
 //! **May call** `map/` and `rules/`; `router/` for time limits and the outcome of a try.
 
 pub(crate) mod codec;
+mod committing;
 mod event;
-mod fetched;
+mod hot_keys;
+mod keys;
 pub(crate) mod ledger;
+mod limits;
 mod machine;
+mod page_cache;
+mod reading;
+mod round;
+mod run;
 pub(crate) mod settlement;
+mod staging;
 pub(crate) mod steps;
 
 pub use codec::Wire;
-pub use event::{Action, Event, Names, Plan, StepId, View};
-pub use fetched::Ran;
+pub use event::{Action, Event, Names, Need, Plan, StepId, Supply, View};
+pub use hot_keys::{CallKind, HotKeys};
 pub use ledger::FIRST_VOTE;
+pub use limits::Limits;
 pub use machine::Transaction;
+pub use run::{Ran, RunHost, Runner};
 pub use settlement::Settlement;
 pub use steps::{
     Answer, CHANGES_LEN_MAX, Commit, Edit, Found, KEY_COUNT_MAX, Lock, Name, READ_LEN_MAX, Read,

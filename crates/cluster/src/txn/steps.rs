@@ -3,18 +3,24 @@
 //! [`txn`](crate::txn) has the protocol. No step is sent twice, except `Commit`, `Resolve`, `Decide`
 //! and `Forget`, which may be repeated.
 
+use std::time::Duration;
+
 use crate::txn::codec::wire;
 use crate::types::{Bytes, Lsn, SlotId};
 
-/// Most keys of a transaction in a cluster.
+/// Most keys of a transaction in a cluster below format level 4.
 pub const KEY_COUNT_MAX: usize = 1024;
 
-/// Most bytes that change together in a cluster. They are sent in one message of up to 16 MiB, and
-/// may have others beside them.
+/// Most bytes that change together in one slot of a cluster; below format level 4, in all slots.
+/// They are sent in one message of up to 16 MiB, and may have others beside them.
 pub const CHANGES_LEN_MAX: usize = 15 << 20;
 
-/// Most bytes of the values that are read together in a cluster. Leases wait meanwhile.
+/// Most bytes of the values that an update reads at its primary, where leases wait meanwhile. Below
+/// format level 4 a transaction has this limit too.
 pub const READ_LEN_MAX: usize = 64 << 20;
+
+/// How long locks outlast a coordinator that is gone.
+pub(crate) const LOCK_LIFETIME: Duration = Duration::from_millis(800);
 
 /// The age of an attempt whose run has proved long. It is the oldest, because too much work would be
 /// lost with its locks.
@@ -115,6 +121,10 @@ pub enum Step {
     Decide(Name),
     /// Tells the home slot that no slot has an open vote of a committed attempt.
     Forget(Name),
+    /// Renews all that a long attempt has in the slot, its vote too, and makes it the oldest (R61).
+    Prolong(Name),
+    /// Writes pages to which no head leads yet, if the attempt has the lock of their owner (R63).
+    Stage(Name, Bytes, Vec<Edit>),
 }
 
 /// The answer to a step.
@@ -143,6 +153,7 @@ wire!(struct Commit { name, request, others, edits, reply });
 wire!(enum Step {
     0 => Look(read), 1 => Lock(lock), 2 => Renew(name), 3 => Vote(name, home, edits),
     4 => Commit(commit), 5 => Resolve(name, is_committed), 6 => Decide(name), 7 => Forget(name),
+    8 => Prolong(name), 9 => Stage(name, owner, pages),
 });
 wire!(enum Answer {
     0 => Found(found, age), 1 => Large(len), 2 => Yes, 3 => No, 4 => Undecided, 5 => Repeated(reply),
@@ -164,7 +175,9 @@ impl Step {
     #[must_use]
     pub fn byte_len(&self) -> usize {
         match self {
-            Self::Vote(_, _, edits) => edits.iter().map(Edit::byte_len).sum(),
+            Self::Vote(_, _, edits) | Self::Stage(_, _, edits) => {
+                edits.iter().map(Edit::byte_len).sum()
+            }
             Self::Commit(commit) => commit.edits.iter().map(|(_, edit)| edit.byte_len()).sum(),
             _ => 0,
         }
@@ -173,6 +186,6 @@ impl Step {
     /// Returns whether it brings records, and so needs credit (R26).
     #[must_use]
     pub fn is_write(&self) -> bool {
-        matches!(self, Self::Vote(..) | Self::Commit(_))
+        matches!(self, Self::Vote(..) | Self::Commit(_) | Self::Stage(..))
     }
 }

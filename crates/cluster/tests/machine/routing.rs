@@ -159,3 +159,13 @@ fn a_write_whose_try_was_lost_is_never_called_refused_r11() {
     played.finish(|_| REFUSED);
     assert_eq!(played.replies, [(Reply::Unknown, false)]);
 }
+
+#[test]
+fn a_client_waits_a_minute_for_a_long_transaction_and_asks_ten_times_a_second_r61() {
+    assert_caught(&["a client refused for a long transaction"], || {
+        let mut played = Played::new("SET a", false);
+        let try_count: usize = played.finish(|_| Reply::Refused(Refusal::Occupied)).iter().sum();
+        assert_eq!(played.replies, [(Reply::Refused(Refusal::Occupied), true)]);
+        (60..65).contains(&played.now.since(Time(0)).as_secs()) && try_count < 700
+    });
+}

@@ -511,3 +511,47 @@ fn a_tombstone_below_the_floor_does_not_hide_that_newer_ones_may_have_gone_r45()
         found == [Found { version: floor, ..Found::default() }]
     });
 }
+
+#[test]
+fn a_vote_is_not_stuck_while_its_long_attempt_is_heard_r61() {
+    assert_caught(&["a vote stuck although it is prolonged"], || {
+        let mut host = alone();
+        take(&mut host, [lock(1, "k"), Step::Prolong(name(1)), vote(1, "k")]);
+        for _ in 0..10 {
+            host.wait(ms(300));
+            ask(&mut host, Step::Prolong(name(1)));
+        }
+        let has_asked = host.actions.iter().any(|action| matches!(action, Action::Settle(_)));
+        let replies = [host.ask("k", put(b"v")), reply(&mut host, lock(2, "k"))];
+        host.wait(ms(2000));
+        assert_eq!(host.ask("k", put(b"v")), Some(Reply::Refused(Refusal::Locked)));
+        !has_asked && replies.iter().all(|it| *it == Some(Reply::Refused(Refusal::Occupied)))
+    });
+}
+
+#[test]
+fn only_a_long_attempt_that_has_not_read_an_expired_value_may_delete_it_r61() {
+    for (age, len_max, answer) in [(0, None, YES), (0, Some(100), NO), (1, None, NO)] {
+        let mut host = alone();
+        let value = Bytes::from(*b"old");
+        host.ask("k", Ask::Put { value, expires_at_ms: Some(5), condition: None, request: None });
+        let Step::Lock(first) = lock(1, "k") else { unreachable!() };
+        ask(&mut host, Step::Lock(Lock { age, read: Read { len_max, ..read("k") }, ..first }));
+        host.storage.inner.set_clock(5);
+        let delete = Edit { value: None, ..edit("k") };
+        assert_eq!(ask(&mut host, Step::Vote(name(1), slot(1), vec![delete])), answer);
+    }
+}
+
+#[test]
+fn pages_are_staged_only_under_the_lock_of_their_owner_r63() {
+    assert_caught(&["pages staged without a lock"], || {
+        let mut host = alone();
+        let page = Edit { key: names::PagesId(1).page(1).into(), ..edit("") };
+        let stage = Step::Stage(name(2), Bytes::from(*b"k"), vec![page]);
+        ask(&mut host, lock(2, "k"));
+        assert_eq!(ask(&mut host, stage.clone()), YES);
+        ask(&mut host, lock(1, "k"));
+        ask(&mut host, stage) == NO
+    });
+}

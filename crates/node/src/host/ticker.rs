@@ -79,6 +79,7 @@ impl Ticker {
             is_registered = core.machine.incarnation().0 > 0;
         });
         node.tick_ecs();
+        node.keep_locks();
         if self.has_unreported_loss && is_registered && !has_failed {
             // The ECS knows now which records may be missing.
             match node.disk.clear_unreported_loss() {

@@ -14,6 +14,7 @@
 //! | `local`, `ordered_reads` | execute tries here |
 //! | `operations`, `batch` | what the state machine is asked, and the outcomes |
 //! | `transactions`, `steps` | coordinate a request over several slots, and send its steps |
+//! | `lock_keeper` | renews the locks of coordinators that are busy |
 //! | `multi_key` | executes `txn` and `snapshot` of the line protocol as such requests |
 //! | `permitted_reads`, `optimistic_reads`, `key_pages` | read and list keys without the lock |
 //!
@@ -27,6 +28,7 @@ mod client_ids;
 mod forward;
 pub(crate) mod key_pages;
 pub(crate) mod local;
+mod lock_keeper;
 pub(crate) mod multi_key;
 pub(crate) mod operations;
 #[doc(hidden)]
@@ -39,12 +41,14 @@ pub(crate) mod routable;
 pub(crate) mod steps;
 pub(crate) mod transactions;
 
+use std::sync::Mutex;
 use std::time::Duration;
 
 use cluster::router;
-use cluster::txn::Names;
+use cluster::txn::{HotKeys, Names};
 
 use crate::request::client_ids::FreeIds;
+use crate::request::lock_keeper::LockKeeper;
 
 /// What the requests of all connections share.
 #[derive(Debug)]
@@ -53,12 +57,21 @@ pub(crate) struct Requests {
     free_ids: FreeIds,
     /// The names of transactions' attempts.
     names: Names,
+    hot_keys: Mutex<HotKeys>,
+    lock_keeper: LockKeeper,
     /// How long a script may run outside the state machine's lock.
     long_run_max: Duration,
 }
 
 impl Requests {
     pub(crate) fn new(routing: router::Settings, run_id: u64, long_run_max: Duration) -> Self {
-        Self { routing, free_ids: FreeIds::default(), names: Names::new(run_id), long_run_max }
+        Self {
+            routing,
+            free_ids: FreeIds::default(),
+            names: Names::new(run_id),
+            hot_keys: Mutex::default(),
+            lock_keeper: LockKeeper::default(),
+            long_run_max,
+        }
     }
 }

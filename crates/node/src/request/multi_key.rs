@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use cluster::router::{self, Access};
-use cluster::txn::{Plan, READ_LEN_MAX};
+use cluster::txn::{Limits, Plan};
 use cluster::{Compute, Current, NewState, Records, Refusal, Reply, SlotId, Update};
 use hashring::Token;
 use net::Replies;
@@ -109,7 +109,7 @@ fn reason(refusal: Refusal) -> Option<&'static str> {
         Refusal::NotResponsible | Refusal::WriteLock | Refusal::Stopped | Refusal::Failed => {
             return None;
         }
-        Refusal::Locked | Refusal::NeedsLocks => return None,
+        Refusal::Locked | Refusal::NeedsLocks | Refusal::Occupied => return None,
         Refusal::Busy => "too many writes wait; try again",
         Refusal::FewCopies => "fewer servers have a complete copy than --min-copies asks for",
         Refusal::Full => "disk full at a server that has one of the keys",
@@ -120,6 +120,10 @@ fn reason(refusal: Refusal) -> Option<&'static str> {
         }
         Refusal::TooManyKeys => "too many keys: in a cluster the limit is 1024",
         Refusal::TooManyBytes => "too many bytes change together: in a cluster the limit is 15 MiB",
+        Refusal::SlotOverflow => {
+            "too many bytes change together: in a cluster the limit is 15 MiB in one slot"
+        }
+        Refusal::TooMuchUsed => "too many keys: in a cluster the limit is 1 GiB of them",
         Refusal::TooLarge => "the values have too many bytes together: the limit is 64 MiB",
     })
 }
@@ -223,10 +227,6 @@ impl Routable for Job<'_> {
 
     fn understand(&self, outcome: Outcome) -> router::Outcome {
         match outcome {
-            // The coordinator has no such limit on a standalone server, and the reply is in one piece.
-            Outcome::Large(len) if len > READ_LEN_MAX => {
-                router::Outcome::Replied(Reply::Refused(Refusal::TooLarge))
-            }
             Outcome::Large(len) => router::Outcome::Large(len),
             outcome => router::Outcome::Replied(outcome.into_reply()),
         }
@@ -234,6 +234,11 @@ impl Routable for Job<'_> {
 
     fn set_time(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
+    }
+
+    /// A snapshot's reply is in one piece.
+    fn limits(&self) -> Limits {
+        Limits { has_read_limit: true, ..Limits::default() }
     }
 
     fn plan(&self) -> Plan {
@@ -288,5 +293,9 @@ impl Client<Job<'_>> for Receiver<'_> {
 
     fn claim(&mut self, len: usize) -> bool {
         self.replies.claim(len)
+    }
+
+    fn raise_claim(&mut self, len: usize) -> bool {
+        self.replies.raise_claim(len)
     }
 }

@@ -50,15 +50,17 @@ pub fn answer_by_permit(
     now: impl Fn() -> Time,
     await_sync: impl FnOnce() -> bool,
 ) -> Option<Answer> {
-    let answer = || {
-        if let Some(len) = len_above_limit(records, slot, read) {
-            return Some(Answer::Large(len));
-        }
-        let mut buf = Vec::new();
-        let found = read.keys.iter().map(|key| find(records, slot, key, read, &mut buf));
-        Some(Answer::Found(found.collect::<Option<_>>()?, 0))
-    };
-    with_permit(permits, slot, now(), answer, await_sync, now)
+    with_permit(permits, slot, now(), || answer_unchecked(records, slot, read), await_sync, now)
+}
+
+/// Answers a read from records that may be old or incomplete, which is enough for a guess (R60).
+pub fn answer_unchecked(records: &impl Published, slot: SlotId, read: &Read) -> Option<Answer> {
+    if let Some(len) = len_above_limit(records, slot, read) {
+        return Some(Answer::Large(len));
+    }
+    let mut buf = Vec::new();
+    let found = read.keys.iter().map(|key| find(records, slot, key, read, &mut buf));
+    Some(Answer::Found(found.collect::<Option<_>>()?, 0))
 }
 
 /// Returns what `read` finds, if the slot's permit stands before and after it.
@@ -97,9 +99,9 @@ fn find(
     let wants_value = read.len_max.is_some();
     let is_live = if newest_lsn.is_none() {
         false
-    } else if !wants_value {
-        records.is_live(slot, key).ok()?
-    } else if let Some(found) = records.live_value(slot, key, buf).ok()? {
+    } else if !wants_value && records.is_live(slot, key).ok()? {
+        true
+    } else if wants_value && let Some(found) = records.live_value(slot, key, buf).ok()? {
         return Some(found);
     } else if records.expires_at_ms(slot, key) > Some(read.now_ms) {
         // The value was still live at the time of the run. Only the primary returns such a one.

@@ -124,7 +124,7 @@ impl Pipeline {
                         request.set_time(now_ms);
                     }
                 }
-                self.begin_tries(requests, &map);
+                self.begin_tries(requests, &map, client);
             }
             if let Some(len) = needs.claim_len {
                 if !client.claim(len) {
@@ -222,14 +222,19 @@ impl Pipeline {
     }
 
     /// Forwards the tries for other servers, and then executes those for this one.
-    fn begin_tries<R: Routable>(&mut self, requests: &mut [R], map: &Map) {
+    fn begin_tries<R: Routable>(
+        &mut self,
+        requests: &mut [R],
+        map: &Map,
+        client: &mut impl Client<R>,
+    ) {
         let node = &self.node;
         Batch::renew(&mut self.batch, self.tries.len(), self.number);
         if let [only] = &self.tries[..]
             && only.place == Place::Coordinator
             && let Some(request) = requests.get_mut(only.id.index)
         {
-            node.transact(request, only, &self.batch);
+            node.transact(request, only, &self.batch, &mut |len| client.raise_claim(len));
             return;
         }
         let requests = &*requests;

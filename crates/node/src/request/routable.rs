@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::txn::Plan;
+use cluster::txn::{Limits, Plan};
 use cluster::{Reply, Write, router};
 
 use crate::node::Node;
@@ -60,6 +60,18 @@ pub trait Routable {
         Plan::default()
     }
 
+    /// Returns the thresholds of that transaction.
+    #[doc(hidden)]
+    fn limits(&self) -> Limits {
+        Limits::default()
+    }
+
+    /// Calls `wait` in the middle of a run. Meanwhile this thread may run other requests.
+    #[doc(hidden)]
+    fn suspend_run<T>(wait: impl FnOnce() -> T) -> T {
+        wait()
+    }
+
     /// Calls `run`, which runs it outside the state machine's lock, for `limit` if it has proved long.
     /// All runs of a transaction have the same seed.
     fn run_apart<T>(&self, _limit: Option<Duration>, _seed: u64, run: impl FnOnce() -> T) -> T {
@@ -98,4 +110,10 @@ pub trait Client<R> {
 
     /// Waits for memory for the next reply. Returns `false` if the client is gone.
     fn claim(&mut self, len: usize) -> bool;
+
+    /// Raises the claim for the next reply to `len`, if that needs no waiting. Returns whether it has.
+    #[doc(hidden)]
+    fn raise_claim(&mut self, _len: usize) -> bool {
+        false
+    }
 }

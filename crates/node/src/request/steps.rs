@@ -124,7 +124,7 @@ impl Node {
     }
 
     /// Asks for the permits that this server lacks for its copies of these slots.
-    fn want_permits(self: &Arc<Self>, slots: impl Iterator<Item = SlotId>, map: &Map) {
+    pub(super) fn want_permits(self: &Arc<Self>, slots: impl Iterator<Item = SlotId>, map: &Map) {
         let now = clock::now();
         let lacking = slots.filter(|slot| self.permits.snapshot(*slot, now).is_none());
         let own = lacking.filter(|slot| map.slot(*slot).is_member(self.id));

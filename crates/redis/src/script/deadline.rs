@@ -48,6 +48,15 @@ pub(super) fn with_limit<T>(limit: Duration, work: impl FnOnce() -> T) -> T {
     done
 }
 
+/// Calls `wait` without this thread's limit. The time of that does not count.
+pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
+    let Some(Deadline { until, not_before }) = DEADLINE.take() else { return wait() };
+    let left = until.saturating_sub(processor_time());
+    let waited = wait();
+    DEADLINE.set(Some(Deadline { until: processor_time() + left, not_before }));
+    waited
+}
+
 /// Returns whether the time of this thread's scripts is over. If it is, it stays over.
 pub(crate) fn is_over() -> bool {
     let Some(Deadline { until, not_before }) = DEADLINE.get() else { return false };

@@ -88,6 +88,14 @@ pub(super) fn check_len(lua: &Lua, len: usize) -> mlua::Result<()> {
     check(lua)
 }
 
+/// Calls `wait`, whose scripts are not charged what this thread's script holds.
+pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
+    let held_len = HELD_LEN.take();
+    let waited = wait();
+    HELD_LEN.set(held_len);
+    waited
+}
+
 /// Bytes outside of Lua that a function keeps while it calls others. [`check_len`] counts them.
 #[derive(Debug)]
 pub(super) struct Held(usize);

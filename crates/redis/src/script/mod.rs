@@ -51,6 +51,7 @@ mod vm;
 
 pub use deadline::TIME_MAX as SHORT_RUN_MAX;
 pub(crate) use deadline::{is_over as is_time_over, share_time};
+pub use pool::suspend_scripts;
 pub(crate) use pool::take_turn_for;
 pub(crate) use random::{index_below as random_index, seed as seed_random};
 pub(crate) use run::check;

@@ -2,22 +2,27 @@
 //!
 //! Any thread that holds the state machine's lock may run a script, and most have small stacks. So a
 //! thread borrows a state and switches to its stack, which takes a few nanoseconds. One script runs
-//! under the state machine's lock and two beside it ([`take_turn_for`]), so there are at most three states.
+//! under the state machine's lock and two beside it ([`take_turn_for`]). A script that waits for a
+//! record keeps its state, and its request has claimed that memory.
 
+use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use corosensei::stack::DefaultStack;
 
-use super::deadline;
 use super::limits::TOO_LONG;
 use super::vm::{Stop, Vm};
+use super::{deadline, limits, random};
 
 /// Bytes of a stack. Lua allows 225 nested calls through C or Rust, and the last may match a
 /// pattern. That takes about 3 MiB in a build without optimization. Only pages that were used take
 /// memory.
 const STACK_LEN: usize = 16 << 20;
+
+/// Most states that are kept for later scripts.
+const IDLE_COUNT_MAX: usize = 16;
 
 /// The states that no thread uses. A stack has none after a script that broke a limit.
 static IDLE: Mutex<Vec<(DefaultStack, Option<Vm>)>> = Mutex::new(Vec::new());
@@ -28,6 +33,20 @@ static TURN: Mutex<()> = Mutex::new(());
 /// The same for a script that has proved long, so that short ones do not wait for it.
 static LONG_TURN: Mutex<()> = Mutex::new(());
 
+/// A turn that a thread has.
+struct Turn {
+    mutex: &'static Mutex<()>,
+    _guard: MutexGuard<'static, ()>,
+}
+
+thread_local! {
+    static OWN_TURN: Cell<Option<Turn>> = const { Cell::new(None) };
+}
+
+fn take_turn(mutex: &'static Mutex<()>) {
+    OWN_TURN.set(Some(Turn { mutex, _guard: lock(mutex) }));
+}
+
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -35,8 +54,28 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Runs scripts without the state machine's lock. Threads take turns, or each could use all the memory
 /// of a script, and a processor.
 pub(crate) fn take_turn_for<T>(long_limit: Option<Duration>, work: impl FnOnce() -> T) -> T {
-    let _turn = lock(if long_limit.is_some() { &LONG_TURN } else { &TURN });
+    /// Ends the turn, also after a panic.
+    struct End;
+    impl Drop for End {
+        fn drop(&mut self) {
+            OWN_TURN.set(None);
+        }
+    }
+    let _end = End;
+    take_turn(if long_limit.is_some() { &LONG_TURN } else { &TURN });
     deadline::with_limit(long_limit.unwrap_or(deadline::TIME_MAX), work)
+}
+
+/// Calls `wait` in the middle of a run. Other scripts may run meanwhile, on this thread too: the run
+/// may be waiting for one of them.
+#[doc(hidden)]
+pub fn suspend_scripts<T>(wait: impl FnOnce() -> T) -> T {
+    let mutex = OWN_TURN.take().map(|turn| turn.mutex);
+    let waited = deadline::suspend(|| random::suspend(|| limits::suspend(wait)));
+    if let Some(mutex) = mutex {
+        take_turn(mutex);
+    }
+    waited
 }
 
 /// Gives a state to `work`, on a large stack and for the time of a script.
@@ -55,7 +94,10 @@ pub(super) fn with_vm(work: impl FnOnce(&mut Vm) -> Result<(), Stop>) -> Result<
             },
         };
         let done = corosensei::on_stack(&mut stack, || use_vm(&mut place, work));
-        lock(&IDLE).push((stack, place));
+        let mut idle = lock(&IDLE);
+        if idle.len() < IDLE_COUNT_MAX {
+            idle.push((stack, place));
+        }
         done
     })
 }

@@ -32,3 +32,13 @@ pub(super) fn next() -> f64 {
     let seeded = SEEDED.with_borrow_mut(|seeded| seeded.as_mut().map(Rng::f64));
     seeded.unwrap_or_else(|| GENERATOR.with_borrow_mut(Rng::f64))
 }
+
+/// Calls `wait`, and then goes on with the numbers as if nothing had been drawn meanwhile.
+pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
+    let generator = GENERATOR.replace(Rng::new());
+    let seeded = SEEDED.take();
+    let waited = wait();
+    GENERATOR.set(generator);
+    SEEDED.set(seeded);
+    waited
+}

@@ -154,9 +154,14 @@ impl Host {
 
     /// The coordinator says that all servers know transactions.
     pub fn raise_level(&mut self) {
+        self.raise_level_to(cluster::Level::OWN);
+    }
+
+    /// The coordinator sets this format level.
+    pub fn raise_level_to(&mut self, level: cluster::Level) {
         // A version must change something.
         let listed = vec![(C, self.machine.map().servers()[&C].clone())];
-        let delta = Delta { level: cluster::Level::OWN, ..self.delta(listed, vec![]) };
+        let delta = Delta { level, ..self.delta(listed, vec![]) };
         self.step(Event::FromEcs(FromEcs::Push(delta)));
     }
 

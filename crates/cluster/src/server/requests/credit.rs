@@ -30,6 +30,10 @@ use crate::types::{ServerId, SlotId};
 /// How long a write may wait. It is longer than a stalled follower remains a member.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(5);
 
+/// The same on a standalone server while a long transaction is at work, where no link is held up.
+/// A router stops waiting for a try after 30 s.
+const LONG_WAIT_MAX: Duration = Duration::from_secs(25);
+
 /// The most writes that a step checks and leaves waiting.
 const PASSED_COUNT_MAX: usize = 256;
 
@@ -94,8 +98,8 @@ impl Server {
         }
 
         let Some(Blocked { asked, awaited }) = self.requests.blocked.take() else { return false };
-        if self.stays_locked(&awaited, cx.now) {
-            self.refuse_locked(&asked, cx);
+        if let Some(refusal) = self.refusal_for(&awaited, cx.now) {
+            self.refuse_locked(&asked, refusal, cx);
             return false;
         }
         let waiting = Waiting { slot, asked, since, sender, is_script, awaited: Some(awaited) };
@@ -119,9 +123,18 @@ impl Server {
     }
 
     /// Refuses an operation whose key stays locked. Its router will try it again.
-    fn refuse_locked(&mut self, asked: &Operation, cx: &mut Context<'_>) {
+    fn refuse_locked(&mut self, asked: &Operation, refusal: Refusal, cx: &mut Context<'_>) {
         self.divert(asked);
-        cx.refuse(asked.op, Refusal::Locked);
+        cx.refuse(asked.op, refusal);
+    }
+
+    /// Returns how long an operation may wait.
+    fn wait_max(&self, waiting: &Waiting) -> Duration {
+        if self.config.is_standalone && self.transactions.was_prolonged_since(waiting.since) {
+            LONG_WAIT_MAX
+        } else {
+            WAIT_MAX
+        }
     }
 
     /// Begins the waiting writes that have credit now, and refuses those that have waited too long.
@@ -136,7 +149,7 @@ impl Server {
             && let Some(waiting) = self.requests.credit_queue.get(index)
         {
             let is_script = waiting.is_script;
-            let is_late = cx.now.since(waiting.since) >= WAIT_MAX;
+            let is_late = cx.now.since(waiting.since) >= self.wait_max(waiting);
             // An earlier write of the slot may be waiting for leases.
             let is_next = !self.requests.deferred_writes.unleased.contains(&waiting.slot);
             let awaits_turn = is_script && self.requests.wants_turn && !self.requests.has_turn;
@@ -146,7 +159,7 @@ impl Server {
                 None => KeyState::Free,
             };
             let begins = is_ready && key == KeyState::Free && (!is_script || self.take_turn(cx));
-            if !begins && !is_late && key != KeyState::StaysLocked {
+            if !begins && !is_late && !matches!(key, KeyState::StaysLocked(_)) {
                 index += 1;
                 continue;
             }
@@ -158,8 +171,10 @@ impl Server {
                 }
             } else if key == KeyState::Free {
                 cx.refuse(waiting.asked.op, Refusal::Busy);
+            } else if let KeyState::StaysLocked(refusal) = key {
+                self.refuse_locked(&waiting.asked, refusal, cx);
             } else {
-                self.refuse_locked(&waiting.asked, cx);
+                self.refuse_locked(&waiting.asked, Refusal::Locked, cx);
             }
         }
     }

@@ -7,6 +7,7 @@ use names::{is_page, token_of};
 use smallvec::SmallVec;
 
 use crate::event::{Outcome, Refusal};
+use crate::map::level::Level;
 use crate::server::replication::{Newest, Replica};
 use crate::server::server_machine::Server;
 use crate::server::txn::{Awaited, Intent};
@@ -272,9 +273,15 @@ impl Server {
         run.ran.reply = compute.run(slot, key, &mut run);
         // An atomic batch must fit into one message to the replicas.
         let is_limited = run.ran.changes.len() > 1 && !self.config.is_standalone;
+        if is_limited && run.ran.changes_len(key) > CHANGES_LEN_MAX {
+            run.refusal.get_or_insert(Refusal::TooManyBytes);
+        }
         match run.refusal {
-            None if is_limited && run.ran.changes_len(key) > CHANGES_LEN_MAX => {
-                Err(Refusal::TooManyBytes)
+            // A transaction reads in pieces, and stages new collections.
+            Some(Refusal::TooManyBytes | Refusal::TooLarge)
+                if self.map.level() >= Level::BACKLOGS =>
+            {
+                Err(Refusal::NeedsLocks)
             }
             None | Some(Refusal::Locked) => Ok(run.ran),
             Some(refusal) => Err(refusal),

@@ -3,7 +3,7 @@
 
 use super::ledger_records::{place_record, place_tombstone};
 use super::lock_table::Committed;
-use super::overdue::TELL_EVERY;
+use super::overdue::{TELL_EVERY, time_to_tell};
 use super::steps::{Done, reply_with_record, reply_without_record};
 use crate::event::{Outcome, Refusal, Reply};
 use crate::request_id::RequestId;
@@ -110,10 +110,10 @@ impl Server {
         first.request = request.map(|request| Outcome::Replaced.request(request));
         let lsn = self.propose_batch(slot, proposals, cx)?;
         if let Some(place) = place {
-            let due_at = cx.now + TELL_EVERY;
+            let due_at = cx.now + time_to_tell(&others);
             let table = self.transactions.tables.entry(slot).or_default();
             table.commits.fill(place, Committed { name, others, lsn, due_at });
-            table.tidy_at = due_at;
+            table.tidy_at = cx.now + TELL_EVERY;
         }
         Ok(Done::Written(lsn))
     }
@@ -127,8 +127,22 @@ impl Server {
     /// Writes the changes of a standalone server as one atomic batch, and ends the locks in the
     /// other slots. It needs no votes.
     fn commit_all_slots(&mut self, commit: &Commit, cx: &mut Context<'_>) -> Result<Done, Refusal> {
-        let mut writes = Vec::with_capacity(commit.edits.len());
-        for (slot, edit) in &commit.edits {
+        let done =
+            self.write_standalone(commit.edits.iter().map(|(slot, edit)| (*slot, edit)), cx)?;
+        for slot in &commit.others {
+            self.release_locks(*slot, commit.name);
+        }
+        Ok(done)
+    }
+
+    /// Writes an atomic batch of a standalone server, which also commits it.
+    pub(super) fn write_standalone<'e>(
+        &mut self,
+        edits: impl ExactSizeIterator<Item = (SlotId, &'e Edit)>,
+        cx: &mut Context<'_>,
+    ) -> Result<Done, Refusal> {
+        let mut writes = Vec::with_capacity(edits.len());
+        for (slot, edit) in edits {
             let write = Write {
                 key: &edit.key,
                 value: edit.value.as_deref(),
@@ -136,7 +150,7 @@ impl Server {
                 condition: None,
                 request: None,
             };
-            writes.push((*slot, write));
+            writes.push((slot, write));
         }
         let reply = match self.commit_alone(cx.now, &writes, cx.storage) {
             None => return Err(Refusal::Stopped),
@@ -145,9 +159,6 @@ impl Server {
             Some(Err(Refused::Failed)) => Reply::Unknown,
             Some(Ok(())) => reply_with_record(),
         };
-        for slot in &commit.others {
-            self.release_locks(*slot, commit.name);
-        }
         Ok(Done::Now(reply))
     }
 

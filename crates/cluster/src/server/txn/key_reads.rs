@@ -77,9 +77,10 @@ impl Server {
         let expires_at_ms = storage.expires_at_ms(slot, key);
         if found.is_live {
             found.expires_at_ms = expires_at_ms;
-        } else if detail == Detail::Value && expires_at_ms.is_some_and(|at_ms| at_ms > read.now_ms)
-        {
-            found.value = storage.read(slot, key).ok_or(Refusal::Broken)?.value;
+        } else if expires_at_ms.is_some_and(|at_ms| at_ms > read.now_ms) {
+            if detail == Detail::Value {
+                found.value = storage.read(slot, key).ok_or(Refusal::Broken)?.value;
+            }
             found.expires_at_ms = expires_at_ms;
         }
         Ok(found)

@@ -11,7 +11,7 @@ use super::steps::reply_without_record;
 use crate::event::{OpId, Refusal, Reply};
 use crate::server::requests::WAIT_MAX;
 use crate::server::server_machine::{Context, Server};
-use crate::txn::steps::{Answer, Lock, Name};
+use crate::txn::steps::{Answer, LONG_AGE, Lock, Name};
 use crate::types::{Bytes, SlotId, Time};
 
 impl Server {
@@ -68,10 +68,22 @@ impl Server {
                 Err(refusal) => return Some(Reply::Refused(self.note_refusal(slot, refusal))),
             }
         }
-        if cx.now.since(candidate.since) >= WAIT_MAX {
+        let is_late = cx.now.since(candidate.since) >= WAIT_MAX;
+        // A short attempt that waited for a long one would keep its other keys locked for as long,
+        // and their clients would hold up shared links (R61).
+        if (is_late || lock.age != LONG_AGE) && self.meets_long_attempt(slot, lock, cx.now) {
+            return Some(Reply::Refused(Refusal::Occupied));
+        }
+        if is_late {
             return Some(Reply::Refused(Refusal::Locked));
         }
         None
+    }
+
+    fn meets_long_attempt(&self, slot: SlotId, lock: &Lock, now: Time) -> bool {
+        let Some(table) = self.transactions.tables.get(&slot) else { return false };
+        let mut owners = lock.read.keys.iter().filter_map(|key| table.owner(key));
+        owners.any(|(name, holder)| name != lock.name && self.is_occupying(holder, now))
     }
 
     /// Grants a request all its locks, or none if it must wait.

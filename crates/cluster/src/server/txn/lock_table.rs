@@ -19,8 +19,11 @@ use super::places::Places;
 use crate::event::OpId;
 use crate::rules::pages;
 use crate::txn::ledger::Vote;
-use crate::txn::steps::{Lock, Name};
+use crate::txn::steps::{LOCK_LIFETIME, LONG_AGE, Lock, Name};
 use crate::types::{Bytes, Lsn, SlotId, Time};
+
+/// A table with more keys is not walked to check its invariants, or each lock would cost them all.
+const CHECKED_COUNT_MAX: usize = 256;
 
 /// An attempt that has locks.
 #[derive(Debug)]
@@ -29,9 +32,19 @@ pub(super) struct Holder {
     pub(super) lifetime: Duration,
     /// From then on, whoever wants one of its keys ends its locks, unless it has voted.
     pub(super) until: Time,
-    /// Its keys, and whether each had a value when it was read.
-    pub(super) keys: BTreeMap<Bytes, bool>,
+    /// Its keys, and what it has seen of each.
+    pub(super) keys: BTreeMap<Bytes, Seen>,
     pub(super) open: Option<OpenVote>,
+}
+
+/// The most that an attempt has been told of a key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Seen {
+    #[default]
+    NoValue,
+    /// That it has a value.
+    Existence,
+    Value,
 }
 
 /// A vote whose outcome this slot does not know.
@@ -39,6 +52,8 @@ pub(super) struct Holder {
 pub(super) struct OpenVote {
     pub(super) vote: Vote,
     pub(super) since: Time,
+    /// When the coordinator of a long attempt was last heard (R61).
+    pub(super) prolonged_at: Option<Time>,
     /// When the home slot is asked next.
     pub(super) due_at: Time,
 }
@@ -76,6 +91,7 @@ pub(super) struct Rank {
 pub(super) struct Resolving {
     pub(super) lsn: Lsn,
     pub(super) open_since: Time,
+    pub(super) heard_at: Time,
 }
 
 /// The transactions of a slot.
@@ -101,7 +117,28 @@ impl Rank {
     }
 }
 
+impl OpenVote {
+    /// Returns the last sign that its attempt makes progress.
+    pub(super) fn heard_at(&self) -> Time {
+        self.prolonged_at.unwrap_or(self.since)
+    }
+
+    /// Notes that the coordinator is at work, so the home slot need not be asked.
+    pub(super) fn prolong(&mut self, now: Time) {
+        self.prolonged_at = Some(now);
+        self.due_at = now + LOCK_LIFETIME;
+    }
+}
+
 impl Holder {
+    /// Returns whether it has said that it takes long.
+    pub(super) fn is_long(&self) -> bool {
+        match &self.open {
+            Some(open) => open.prolonged_at.is_some(),
+            None => self.age == LONG_AGE,
+        }
+    }
+
     pub(super) fn has_expired(&self, now: Time) -> bool {
         self.open.is_none() && self.until <= now
     }
@@ -115,7 +152,7 @@ impl LockTable {
         for (place, vote) in votes.into_iter().enumerate() {
             let Some(vote) = vote else { continue };
             table.has_contradiction |= !table.admits(&vote);
-            table.open(place, OpenVote { vote, since: now, due_at: now });
+            table.open(place, OpenVote { vote, since: now, prolonged_at: None, due_at: now });
         }
         table
     }
@@ -155,9 +192,14 @@ impl LockTable {
         let new = || Holder { age, lifetime, until: now, keys: BTreeMap::new(), open: None };
         let holder = self.holders.entry(lock.name).or_insert_with(new);
         holder.until = now + lifetime;
+        holder.age = holder.age.min(age);
+        let if_live = if lock.read.len_max.is_some() { Seen::Value } else { Seen::Existence };
         let keys = lock.read.keys.iter().zip(were_live);
         for (key, was_live) in keys.filter(|(key, _)| pages::stands_for_itself(key)) {
-            *holder.keys.entry(key.clone()).or_default() |= was_live;
+            let seen = holder.keys.entry(key.clone()).or_default();
+            if was_live {
+                *seen = if_live.max(*seen);
+            }
             let before = self.owners.insert(key.clone(), lock.name);
             assert!(
                 is_exempt || before.is_none_or(|owner| owner == lock.name),
@@ -179,6 +221,22 @@ impl LockTable {
         }
     }
 
+    /// Notes that an attempt takes long, and that its coordinator is still there to end it.
+    pub(super) fn prolong(&mut self, name: Name, now: Time) {
+        self.renew(name, now);
+        if let Some(holder) = self.holders.get_mut(&name) {
+            holder.age = LONG_AGE;
+            if let Some(open) = &mut holder.open
+                && !mutant!("a vote stuck although it is prolonged")
+            {
+                open.prolong(now);
+            }
+        }
+        for commit in self.commits.iter_mut().filter(|commit| commit.name == name) {
+            commit.due_at = commit.due_at.max(now + LOCK_LIFETIME);
+        }
+    }
+
     /// Locks the keys of a vote until it is resolved.
     ///
     /// # Panics
@@ -195,7 +253,7 @@ impl LockTable {
         }
         self.votes.fill(place, name);
         // Once it has voted, its age, its lifetime and what it has read no longer matter.
-        let keys = open.vote.keys().map(|key| (key.clone(), false)).collect();
+        let keys = open.vote.keys().map(|key| (key.clone(), Seen::NoValue)).collect();
         let holder =
             Holder { age: 0, lifetime: Duration::ZERO, until: open.since, keys, open: Some(open) };
         self.holders.insert(name, holder);
@@ -212,7 +270,11 @@ impl LockTable {
             unreachable!("only an open vote is resolved")
         };
         self.votes.drop_free_tail();
-        self.resolving.push_back(Resolving { lsn, open_since: open.since });
+        self.resolving.push_back(Resolving {
+            lsn,
+            open_since: open.since,
+            heard_at: open.heard_at(),
+        });
         self.check_invariants();
     }
 
@@ -271,6 +333,9 @@ impl LockTable {
 
     /// Walks the whole table, in builds with debug assertions.
     fn check_invariants(&self) {
+        if self.owners.len() > CHECKED_COUNT_MAX {
+            return;
+        }
         debug_assert!(self.is_exempt() || self.do_owners_agree(), "owners and holders agree");
         debug_assert!(self.is_exempt() || self.do_places_agree(), "places and open votes agree");
     }
@@ -318,7 +383,15 @@ mod tests {
 
     fn open(table: &mut LockTable, number: u64, key: &str) {
         let place = table.votes.first_free().unwrap();
-        table.open(place, OpenVote { vote: vote(number, key), since: Time(0), due_at: Time(0) });
+        table.open(
+            place,
+            OpenVote {
+                vote: vote(number, key),
+                since: Time(0),
+                prolonged_at: None,
+                due_at: Time(0),
+            },
+        );
     }
 
     #[test]

@@ -15,10 +15,12 @@
 use std::time::Duration;
 
 use super::lock_table::Holder;
+use crate::event::Refusal;
+use crate::map::level::Level;
 use crate::rules::clearings;
 use crate::server::replication::{Phase, Replica, RoleNumber};
 use crate::server::server_machine::Server;
-use crate::txn::steps::{LONG_AGE, Name};
+use crate::txn::steps::Name;
 use crate::types::{Bytes, Lsn, SlotId, Time};
 
 /// A vote that is open for this long waits for a slot that is unavailable.
@@ -54,7 +56,7 @@ pub(crate) enum KeyState {
     Free,
     Locked,
     /// It may be locked for seconds, so it is no use to wait.
-    StaysLocked,
+    StaysLocked(Refusal),
 }
 
 impl Awaited {
@@ -135,24 +137,35 @@ impl Server {
                 self.revoke_locks(awaited.slot, name);
                 KeyState::Free
             }
-            Some(_) if self.stays_locked(awaited, now) => KeyState::StaysLocked,
-            Some(_) => KeyState::Locked,
+            Some(_) => {
+                self.refusal_for(awaited, now).map_or(KeyState::Locked, KeyState::StaysLocked)
+            }
         }
     }
 
-    /// Returns whether a key may stay locked for seconds. A command that waited for it would hold
-    /// up all others on the link that has brought it, so it is refused, and its router tries again.
-    pub(crate) fn stays_locked(&self, awaited: &Awaited, now: Time) -> bool {
-        let Some((_, holder)) = self.holder_of(awaited.slot, &awaited.key, awaited.intent) else {
-            return false;
-        };
-        let runs_long = holder.open.is_none() && holder.age == LONG_AGE && !holder.has_expired(now);
-        self.is_stuck(holder, now) || runs_long && !self.config.is_standalone
+    /// Returns the refusal for a key that may stay locked for seconds. A command that waited for it
+    /// would hold up all others on the link that has brought it, so its router tries again instead.
+    pub(crate) fn refusal_for(&self, awaited: &Awaited, now: Time) -> Option<Refusal> {
+        let (_, holder) = self.holder_of(awaited.slot, &awaited.key, awaited.intent)?;
+        if self.is_stuck(holder, now) {
+            return Some(Refusal::Locked);
+        }
+        if !holder.is_long() || holder.has_expired(now) || self.config.is_standalone {
+            return None;
+        }
+        Some(if self.is_occupying(holder, now) { Refusal::Occupied } else { Refusal::Locked })
+    }
+
+    /// Returns whether an attempt is long and makes progress, so that routers should wait for it.
+    pub(super) fn is_occupying(&self, holder: &Holder, now: Time) -> bool {
+        let is_at_work =
+            holder.is_long() && !holder.has_expired(now) && !self.is_stuck(holder, now);
+        is_at_work && self.map.level() >= Level::BACKLOGS
     }
 
     /// Returns whether an attempt has a vote whose home slot seems to be unavailable.
     pub(super) fn is_stuck(&self, holder: &Holder, now: Time) -> bool {
-        holder.open.as_ref().is_some_and(|open| now.since(open.since) >= self.stuck_after())
+        holder.open.as_ref().is_some_and(|open| now.since(open.heard_at()) >= self.stuck_after())
     }
 
     /// Returns how long a vote may be open: it needs a sync here, one at home, and may follow
@@ -165,12 +178,13 @@ impl Server {
     /// soon be. Its client may have been answered, so a list of keys waits for that.
     #[must_use]
     pub fn has_vote_from_before(&self, at: Time, now: Time) -> bool {
-        let counts = |since: Time| since <= at && now.since(since) < self.stuck_after();
+        let counts =
+            |since: Time, heard_at: Time| since <= at && now.since(heard_at) < self.stuck_after();
         self.transactions.tables.iter().any(|(slot, table)| {
             let commit = self.replica(*slot).map(Replica::commit_point);
             let mut unpublished = table.resolving.iter().filter(|vote| Some(vote.lsn) > commit);
-            unpublished.any(|vote| counts(vote.open_since))
-                || table.open_votes().any(|open| counts(open.since))
+            unpublished.any(|vote| counts(vote.open_since, vote.heard_at))
+                || table.open_votes().any(|open| counts(open.since, open.heard_at()))
         })
     }
 }

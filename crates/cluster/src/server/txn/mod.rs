@@ -6,6 +6,7 @@
 //! | `key_reads` | reads the keys of an attempt |
 //! | `lock_grants` | grants and ends locks, by wound-wait |
 //! | `lock_waits` | which reads and writes wait for a lock or a vote |
+//! | `staged_pages` | writes the pages of a large result before its vote |
 //! | `votes` | casts a vote |
 //! | `commits` | records the decision in the home slot |
 //! | `vote_resolution` | resolves a vote |
@@ -28,6 +29,7 @@ mod lock_table;
 mod lock_waits;
 mod overdue;
 mod places;
+mod staged_pages;
 mod state;
 mod steps;
 mod vote_resolution;

@@ -11,6 +11,7 @@ use crate::server::replication::Replica;
 use crate::server::server_machine::{Context, Server};
 use crate::txn::ledger::Vote;
 use crate::txn::settlement::Settlement;
+use crate::txn::steps::Edit;
 use crate::types::{Lsn, SlotId, Time};
 
 /// How often an old vote is asked about, and how often all tables are checked.
@@ -18,6 +19,11 @@ pub(super) const ASK_EVERY: Duration = Duration::from_millis(100);
 
 /// How long a commit waits for its coordinator's word before the home slot resolves the others.
 pub(super) const TELL_EVERY: Duration = Duration::from_secs(1);
+
+/// Most votes that one check asks about, and most bytes of their changes. Resolutions wait for no
+/// credit, so those of a large transaction must not all come at once (R62).
+const ASKED_COUNT_MAX: usize = 512;
+const ASKED_LEN_MAX: usize = 4 << 20;
 
 /// Locks that nobody else wants end this long after their lifetime.
 const UNWANTED_FOR: Duration = Duration::from_secs(30);
@@ -30,12 +36,12 @@ impl Server {
         }
         self.transactions.checked_at = cx.now;
         self.forget_old_diversions();
+        self.ask_about_votes(cx);
         let mut untidy = Vec::new();
         for (&slot, table) in &mut self.transactions.tables {
             let commit_point =
                 self.replicas.get(usize::from(slot.index())).map(Replica::commit_point);
             table.resolving.retain(|vote| Some(vote.lsn) > commit_point);
-            ask_about_votes(slot, table, cx);
             end_abandoned_locks(table, cx.now);
             tell_of_commits(slot, commit_point, table, cx);
             // The locks that they wait for may have expired.
@@ -51,17 +57,32 @@ impl Server {
         }
         self.transactions.tables.retain(|_, table| !table.is_empty());
     }
-}
 
-/// Asks the home slots about the open votes that are due.
-fn ask_about_votes(slot: SlotId, table: &mut LockTable, cx: &mut Context<'_>) {
-    for open in table.open_votes_mut() {
-        if open.due_at <= cx.now {
+    /// Asks the home slots about the open votes that have been due for longest.
+    fn ask_about_votes(&mut self, cx: &mut Context<'_>) {
+        let mut due = Vec::new();
+        for (&slot, table) in &mut self.transactions.tables {
+            let votes = table.open_votes_mut().filter(|open| open.due_at <= cx.now);
+            due.extend(votes.map(|open| (slot, open)));
+        }
+        due.sort_by_key(|(_, open)| open.due_at);
+        let mut len = 0;
+        for (slot, open) in due.into_iter().take(ASKED_COUNT_MAX) {
             open.due_at = cx.now + ASK_EVERY;
-            let Vote { name, home, .. } = open.vote;
+            let Vote { name, home, ref edits, .. } = open.vote;
             cx.actions.push(Action::Settle(Settlement::Decide { name, home, slot }));
+            len += edits.iter().map(Edit::byte_len).sum::<usize>();
+            if len >= ASKED_LEN_MAX {
+                break;
+            }
         }
     }
+}
+
+/// Returns how long a home slot waits before it tells all voters at once. Many of them get more
+/// time, to ask by themselves at their own pace.
+pub(super) fn time_to_tell(voters: &[SlotId]) -> Duration {
+    TELL_EVERY * u32::try_from(1 + voters.len() / ASKED_COUNT_MAX).unwrap_or(1)
 }
 
 /// Ends the locks that expired long ago, and that nobody has wanted since.
@@ -89,7 +110,7 @@ fn tell_of_commits(
         let is_decided =
             Some(commit.lsn) <= commit_point || mutant!("a pending commit told to the others");
         if is_decided && commit.due_at <= cx.now {
-            commit.due_at = cx.now + TELL_EVERY;
+            commit.due_at = cx.now + time_to_tell(&commit.others);
             cx.actions.push(Action::Settle(Settlement::Resolve {
                 name: commit.name,
                 slots: commit.others.clone(),

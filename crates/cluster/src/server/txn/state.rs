@@ -19,6 +19,8 @@ pub(crate) struct Transactions {
     pub(super) checked_at: Time,
     /// Until when it grants no locks and takes no votes, for a backup (R49).
     pub(super) votes_paused_until: Time,
+    /// When any long attempt was last heard.
+    pub(super) prolonged_at: Option<Time>,
     /// The highest age of an attempt that it has seen: its Lamport clock.
     pub(super) age_max: u64,
     pub(super) counts: TransactionCounts,
@@ -43,6 +45,11 @@ pub struct TransactionCounts {
 }
 
 impl Transactions {
+    /// Returns whether a long attempt has been at work since `at`.
+    pub(crate) fn was_prolonged_since(&self, at: Time) -> bool {
+        self.prolonged_at >= Some(at)
+    }
+
     /// Returns whether no slot has a transaction.
     pub(crate) fn is_idle(&self) -> bool {
         self.tables.is_empty()
@@ -60,7 +67,7 @@ impl Server {
             counts.open_count += table.open_votes().count();
             for open in table.open_votes() {
                 let age = now.since(open.since);
-                if age >= self.stuck_after() {
+                if now.since(open.heard_at()) >= self.stuck_after() {
                     counts.stuck.push((*slot, open.vote.home, age));
                 }
             }

@@ -2,6 +2,7 @@
 //!
 //! | step | it appends, as one atomic batch |
 //! |---|---|
+//! | stage | pages to which no head leads yet |
 //! | vote | the vote |
 //! | commit | the home slot's changes, the commit record and the request id |
 //! | resolve | the vote's changes if it is committed, and the vote's end |
@@ -86,6 +87,14 @@ impl Server {
                 }
                 Ok(Done::Told(Answer::Yes))
             }
+            Step::Prolong(name) => {
+                if let Some(table) = self.transactions.tables.get_mut(&slot) {
+                    table.prolong(name, cx.now);
+                    self.transactions.prolonged_at = Some(cx.now);
+                }
+                Ok(Done::Now(reply_without_record(Answer::Yes)))
+            }
+            Step::Stage(name, owner, pages) => self.stage(slot, name, &owner, pages, cx),
             Step::Vote(name, home, edits) => self.vote(slot, name, home, edits, cx),
             Step::Commit(commit) => self.commit_attempt(slot, commit, cx),
             Step::Resolve(name, is_committed) => {

@@ -2,10 +2,11 @@
 //! (R40). `vote_resolution` ends it.
 
 use super::ledger_records::place_record;
-use super::lock_table::OpenVote;
+use super::lock_table::{OpenVote, Seen};
 use super::overdue::ASK_EVERY;
 use super::steps::{Done, reply_without_record};
 use crate::event::Refusal;
+use crate::map::level::Level;
 use crate::rules::pages;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
@@ -35,19 +36,26 @@ impl Server {
         let place = table.map_or(Ok(0), |table| table.votes().first_free())?;
         edits.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         let mut vote = Vote { name, home, read: Vec::new(), edits };
+        let mut is_long = false;
         // The keys that were only read must stay locked after a failover too.
         if let Some(holder) = table.and_then(|table| table.unvoted(name)) {
             vote.read = holder.keys.keys().filter(|key| !vote.writes(key)).cloned().collect();
+            is_long = holder.is_long() && self.map.level() >= Level::BACKLOGS;
         }
         let lsn = self.propose(slot, place_record(vote_key(place), vote.to_bytes()), cx)?;
-        let open = OpenVote { vote, since: cx.now, due_at: cx.now + ASK_EVERY };
+        let mut open =
+            OpenVote { vote, since: cx.now, prolonged_at: None, due_at: cx.now + ASK_EVERY };
+        if is_long {
+            open.prolong(cx.now);
+        }
         self.transactions.tables.entry(slot).or_default().open(place, open);
         self.transactions.counts.vote_count += 1;
         Ok(Done::Written(lsn))
     }
 
     /// Returns whether an attempt has its locks in a slot, and no value that it changes has expired
-    /// since it was read: readers may have seen it go.
+    /// since it was read: readers may have seen it go. A long attempt may delete such a value if it
+    /// has not read it (R61).
     pub(super) fn still_holds<'e>(
         &self,
         slot: SlotId,
@@ -60,9 +68,12 @@ impl Server {
             return mutant!("an attempt goes on without its locks");
         };
         for edit in edits.filter(|edit| pages::stands_for_itself(&edit.key)) {
-            let Some(&was_live) = holder.keys.get(&edit.key) else { return false };
-            let has_expired =
-                was_live && replica.newest(&edit.key, storage).is_none_or(|newest| !newest.is_live);
+            let Some(&seen) = holder.keys.get(&edit.key) else { return false };
+            if seen == Seen::Existence && edit.value.is_none() && holder.is_long() {
+                continue;
+            }
+            let has_expired = seen > Seen::NoValue
+                && replica.newest(&edit.key, storage).is_none_or(|newest| !newest.is_live);
             if has_expired && !mutant!("an expired value changed") {
                 return false;
             }

@@ -1,12 +1,16 @@
 //! The host of transactions and settlements, which does what `node` does in a real server.
 
+use std::collections::BTreeMap;
+
 use cluster::router::{Outcome, Try, TryId};
 use cluster::txn::{
-    Action, Answer, Event, Names, Plan, Ran, Read, Settlement, Step, StepId, Transaction, View,
+    Action, Answer, CallKind, Event, Lock, Names, Plan, Read, Settlement, Step, StepId,
+    Transaction, View,
 };
 use cluster::{Ask, Bytes, Refusal, Reply, ServerId, SlotId};
 use node::optimistic_reads::{OfStorage, answer_by_permit};
 
+use super::runs::{Due, Running, Told, limits_of};
 use super::{Happening, Waiter};
 use crate::hosts::asks::Owner;
 use crate::hosts::disk::Crash;
@@ -15,22 +19,23 @@ use crate::queue::{MS, Nanos, What};
 use crate::tell;
 use crate::world::World;
 
-/// How long a long run takes at most.
-const LONG_RUN_MAX: Nanos = 200 * MS;
-
 /// Bytes of pages that a transaction reads without a claim: those of a few dozen elements.
 const SMALL_LEN_MAX: usize = 1024;
 
 /// A transaction under way.
 #[derive(Debug)]
 pub struct Coordinator {
-    transaction: Transaction,
-    request: usize,
+    pub(super) transaction: Transaction,
+    pub(super) request: usize,
+    pub(super) running: Running,
+    kind: CallKind,
     /// The client id of its router, and the try that it is.
     tried: (u64, TryId),
     wake_at: Nanos,
-    /// The result of a run that ends at `wake_at`.
-    ran: Option<Ran>,
+    /// What happens at `wake_at` in place of a tick.
+    due: Option<Due>,
+    /// The keys that its steps read.
+    reads: BTreeMap<StepId, Vec<Bytes>>,
 }
 
 /// A round of a settlement under way.
@@ -58,33 +63,54 @@ impl World {
         let plan = all.workload.plan(&all.requests[request], tried.request);
         let small_len_max =
             Some(SMALL_LEN_MAX).filter(|_| self.plan.has_lists && !tried.may_be_large);
-        let transaction =
-            Transaction::new(Plan { small_len_max, claimed_len: tried.claimed_len, ..plan });
+        let kind = CallKind::of(all.workload.command(&all.requests[request]).shape, &[]);
+        let plan = Plan { small_len_max, claimed_len: tried.claimed_len, ..plan };
+        let mut transaction = Transaction::with_limits(plan, limits_of(request));
+        transaction.lock_early(all.hot_keys.get(kind));
         let connection = all.connections[index].as_ref().unwrap();
         let (node, tried) = (connection.node, (connection.router.ids().0, tried.id));
         let (number, wake_at) = (all.next_number(), self.now);
-        let coordinator = Coordinator { transaction, request, tried, wake_at, ran: None };
-        all.coordinators.insert(number, coordinator);
+        let coordinator = Coordinator {
+            transaction,
+            request,
+            tried,
+            wake_at,
+            running: Running::default(),
+            kind,
+            due: None,
+            reads: BTreeMap::new(),
+        };
+        self.coordinators.insert(number, coordinator);
         self.queue.push(wake_at, What::Transactions(node, Happening::Tick(number)));
     }
 
     pub(super) fn tick_coordinator(&mut self, number: usize) {
-        let coordinator = self.transactions.coordinators.get_mut(&number);
+        let coordinator = self.coordinators.get_mut(&number);
         if let Some(coordinator) = coordinator.filter(|it| it.wake_at <= self.now) {
             coordinator.wake_at = Nanos::MAX;
-            let event = coordinator.ran.take().map_or(Event::Tick, Event::Ran);
-            self.coordinate(number, event);
+            match coordinator.due.take().unwrap_or(Due::Step(Event::Tick)) {
+                Due::Step(event) => self.coordinate(number, event),
+                Due::Resume(told) => {
+                    if let Some((_, node)) = self.place_of(number) {
+                        self.resume_run(number, node, told);
+                    }
+                }
+            }
         }
     }
 
     pub(super) fn end_step(&mut self, number: usize, id: StepId, reply: Reply) {
+        let coordinator = self.coordinators.get_mut(&number);
+        if let Some(keys) = coordinator.and_then(|it| it.reads.remove(&id)) {
+            self.note_validation(number, &keys, &reply);
+        }
         self.coordinate(number, Event::Replied(id, reply));
     }
 
     /// Returns the connection and the server of a coordinator, unless it has ended or died.
     fn place_of(&self, number: usize) -> Option<(usize, usize)> {
         let all = &self.transactions;
-        let index = all.index_of(all.coordinators.get(&number)?.tried.0)?;
+        let index = all.index_of(self.coordinators.get(&number)?.tried.0)?;
         let connection = all.connections[index].as_ref()?;
         self.is_alive(connection.node, connection.boot).then_some((index, connection.node))
     }
@@ -98,7 +124,7 @@ impl World {
             now_ms: self.now / MS,
             names: all.names.entry(host.life).or_insert_with(|| Names::new(host.life)),
         };
-        let coordinator = all.coordinators.get_mut(&number).unwrap();
+        let coordinator = self.coordinators.get_mut(&number).unwrap();
         coordinator.transaction.step(host.local(self.now), event, view, &mut actions);
         let vanishes = self.has_mishap(1) && self.transactions.rng.u8(..4) == 0;
         if vanishes {
@@ -113,6 +139,14 @@ impl World {
     }
 
     fn act_for(&mut self, (number, node): (usize, usize), action: Action) {
+        let reads = &mut self.coordinators.get_mut(&number).unwrap().reads;
+        match &action {
+            Action::Send(id, _, Step::Look(read) | Step::Lock(Lock { read, .. })) => {
+                reads.insert(*id, read.keys.clone());
+            }
+            Action::Run { .. } => reads.clear(),
+            _ => {}
+        }
         match action {
             Action::Send(id, primary, Step::Look(read)) => {
                 let look = self.transactions.next_number();
@@ -132,17 +166,14 @@ impl World {
                     .into_iter()
                     .for_each(|to| self.send_step((node, to), (slot, step.clone()), None));
             }
-            Action::Run { is_long, now_ms } => {
-                let (all, host) = (&mut self.transactions, &self.servers[node]);
-                let mut program = all.program(all.coordinators[&number].request, self.now, false);
-                if self.plan.has_lists {
-                    (program.now_ms, program.is_apart) = (now_ms, true);
-                }
-                let coordinator = all.coordinators.get_mut(&number).unwrap();
-                let map = host.machine.as_ref().unwrap().map();
-                coordinator.ran = Some(coordinator.transaction.run(&program, map));
-                let takes = all.rng.u64(..if is_long { LONG_RUN_MAX } else { MS / 10 });
-                self.wake_coordinator((number, node), self.now + takes);
+            Action::Run { is_long, now_ms } => self.begin_run(number, node, now_ms, is_long),
+            Action::Resume(supply) => {
+                self.defer(number, node, Due::Resume(Told { answer: None, supply }), 0)
+            }
+            Action::Claim(_) => {
+                let is_free = self.transactions.rng.u8(..4) > 0;
+                let event = if is_free { Event::Claimed } else { Event::NotClaimed };
+                self.defer(number, node, Due::Step(event), 0);
             }
             Action::Settle(settlement) => self.settle(node, settlement),
             Action::WakeAt(at) => {
@@ -150,16 +181,30 @@ impl World {
                 self.wake_coordinator((number, node), self.true_time(time));
             }
             Action::End(outcome) => {
-                let (client, id) = self.transactions.coordinators.remove(&number).unwrap().tried;
+                let ended = self.coordinators.remove(&number).unwrap();
+                let (client, id) = ended.tried;
                 let is_done = matches!(outcome, Outcome::Replied(Reply::Updated { .. }));
+                if is_done {
+                    self.transactions
+                        .hot_keys
+                        .note(ended.kind, ended.transaction.undeclared_keys());
+                } else {
+                    self.transactions.hot_keys.forget(ended.kind);
+                }
                 self.tally.transactions += u64::from(is_done);
                 self.end_try(client, id, outcome);
             }
         }
     }
 
+    /// Has something happen to a coordinator after some time.
+    pub(super) fn defer(&mut self, number: usize, node: usize, due: Due, time: Nanos) {
+        self.coordinators.get_mut(&number).unwrap().due = Some(due);
+        self.wake_coordinator((number, node), self.now + time);
+    }
+
     fn wake_coordinator(&mut self, (number, node): (usize, usize), at: Nanos) {
-        self.transactions.coordinators.get_mut(&number).unwrap().wake_at = at;
+        self.coordinators.get_mut(&number).unwrap().wake_at = at;
         self.queue.push(at, What::Transactions(node, Happening::Tick(number)));
     }
 
@@ -204,19 +249,32 @@ impl World {
         }
     }
 
+    /// Asks a server for a permit, and reads by it.
+    pub(super) fn answer_by_permit(
+        &mut self,
+        node: usize,
+        slot: SlotId,
+        read: &Read,
+    ) -> Option<Answer> {
+        self.step(node, cluster::Event::PermitWanted(slot));
+        let host = &mut self.servers[node];
+        let permits = host.machine.as_ref()?.permits();
+        host.disk.set_clock(self.now / MS);
+        let now = host.local(self.now);
+        // In a cluster a record is published only when it is durable, so there is no sync to await.
+        answer_by_permit(&OfStorage(&*host.disk), &permits, slot, read, || now, || true)
+    }
+
     /// Answers a look by a permit, or sends it to the primary.
     pub(super) fn try_permit(&mut self, look: usize) {
         let Look { coordinator, id, primary, read } =
             self.transactions.looks.remove(&look).unwrap();
         let Some((_, node)) = self.place_of(coordinator) else { return };
-        self.step(node, cluster::Event::PermitWanted(id.slot));
-        let host = &mut self.servers[node];
-        let Some(machine) = host.machine.as_ref() else { return };
-        host.disk.set_clock(self.now / MS);
-        let now = host.local(self.now);
-        let records = OfStorage(&*host.disk);
-        // In a cluster a record is published only when it is durable, so there is no sync to await.
-        match answer_by_permit(&records, &machine.permits(), id.slot, &read, || now, || true) {
+        let answer = self.answer_by_permit(node, id.slot, &read);
+        if self.servers[node].machine.is_none() {
+            return;
+        }
+        match answer {
             Some(answer) => {
                 match &answer {
                     Answer::Found(found, _) => {

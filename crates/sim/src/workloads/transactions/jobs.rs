@@ -153,6 +153,10 @@ impl Routable for Job {
         self.program.workload.plan(self.request(), None)
     }
 
+    fn limits(&self) -> txn::Limits {
+        super::runs::limits_of(self.number())
+    }
+
     fn run_apart<T>(&self, limit: Option<Duration>, _: u64, run: impl FnOnce() -> T) -> T {
         simulation::delay(if limit.is_some() { Delay::LongRun } else { Delay::Preemption });
         run()

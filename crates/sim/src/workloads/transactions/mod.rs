@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `workload` | the requests, and the log of their runs |
 //! | `mod` | connections and their routers |
-//! | `coordinators` | the host of transactions and settlements |
+//! | `coordinators`, `runs` | the host of transactions and settlements |
 //! | `jobs` | the requests as a front end gives them to a standalone server |
 //! | `checks` | what must hold at the end |
 //! | `lists`, `list_checks` | the shipped commands for lists as the requests; what must hold of them |
@@ -26,6 +26,7 @@ mod list_checks;
 mod lists;
 #[cfg(test)]
 mod planted;
+mod runs;
 mod sweeps;
 mod workload;
 
@@ -34,7 +35,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use cluster::router::{Access, Event, Outcome, Place, Try, TryId};
-use cluster::txn::{Names, StepId};
+use cluster::txn::{HotKeys, Names, StepId};
 use cluster::{Ask, Lsn, Reply, ServerId, SlotId, Update};
 use fastrand::Rng;
 
@@ -45,7 +46,8 @@ use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
 use crate::world::World;
 pub(crate) use checks::Evidence;
-use coordinators::{Coordinator, Look, Settling};
+pub use coordinators::Coordinator;
+use coordinators::{Look, Settling};
 pub(crate) use jobs::Job;
 pub use lists::context;
 use sweeps::Sweeping;
@@ -104,7 +106,7 @@ struct Sent {
     may_lose_reply: bool,
 }
 
-/// The connections, their coordinators, and all that they have sent.
+/// The connections, and all that they have sent.
 #[derive(Debug)]
 pub struct Transactions {
     workload: Arc<Workload>,
@@ -114,12 +116,13 @@ pub struct Transactions {
     repeats: Vec<usize>,
     connections: [Option<Connection>; CONNECTION_COUNT],
     wake_at: [Nanos; CONNECTION_COUNT],
-    coordinators: BTreeMap<usize, Coordinator>,
     settlements: BTreeMap<usize, Settling>,
     looks: BTreeMap<usize, Look>,
     sweeps: BTreeMap<usize, Sweeping>,
     /// The names of each life of a server.
     names: BTreeMap<u64, Names>,
+    /// All servers share them, so that predictions are frequent, and often wrong.
+    hot_keys: HotKeys,
     /// The attempts under way, with their replies once these have arrived.
     waiters: BTreeMap<usize, (Waiter, Reply)>,
     /// The last number given to a connection, a coordinator, a settlement, a look or a sweep.
@@ -159,11 +162,11 @@ impl Transactions {
             repeats: Vec::new(),
             connections: Default::default(),
             wake_at: [0; CONNECTION_COUNT],
-            coordinators: BTreeMap::new(),
             settlements: BTreeMap::new(),
             looks: BTreeMap::new(),
             sweeps: BTreeMap::new(),
             names: BTreeMap::new(),
+            hot_keys: HotKeys::default(),
             waiters: BTreeMap::new(),
             counter: 0,
             mishap_rate: [0, 10, 40][rng.usize(..3)],

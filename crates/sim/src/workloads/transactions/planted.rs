@@ -10,6 +10,7 @@ use crate::run;
 const FOUND_BY: &[(&str, u64)] = &[
     ("a replica reads over a vote", 3),
     ("a snapshot of one round", 1),
+    ("a guess that is not validated", 1),
     ("a repeated request committed again", 1),
     ("a repetition with another home", 3),
 ];
@@ -18,7 +19,9 @@ const FOUND_BY: &[(&str, u64)] = &[
 const SEED_COUNT: u64 = 50;
 
 /// The tests of single state machines, which find all the others.
-const BY_HAND: [&str; 2] = [
+const BY_HAND: [&str; 4] = [
+    include_str!("../../../../cluster/tests/machine/large_transactions.rs"),
+    include_str!("../../../../cluster/tests/machine/routing.rs"),
     include_str!("../../../../cluster/tests/machine/transactions.rs"),
     include_str!("../../../../cluster/tests/machine/votes.rs"),
 ];
@@ -45,6 +48,7 @@ const FOUND_BY_LISTS: &[(&str, &str, u64)] = &[
     ("a group appended record by record", "R52", 25),
     ("a group sent record by record", "R52", 3),
     ("pages read without a second look", "R53", 3),
+    ("a page from a copy with another head", "R53", 1),
     ("pages published under a permit", "R53", 1),
     ("many pages read in the state machine", "R53", 4),
     ("a sweep that trusts its listing", "R54", 7),

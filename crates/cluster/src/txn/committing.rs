@@ -1,0 +1,274 @@
+//! The second half of an attempt: the run that counts is checked, or staged, voted on and committed
+//! (R40, R41, R45).
+
+use std::collections::BTreeMap;
+
+use names::token_of;
+
+use super::event::Action;
+use super::keys::Use;
+use super::limits::Setting;
+use super::machine::{Context, Phase, Transaction};
+use super::round::{Piece, Weight};
+use super::run::Results;
+use super::settlement::Settlement;
+use super::staging::{self, Batch};
+use super::steps::{CHANGES_LEN_MAX, Commit, Edit, Name, Step};
+use crate::event::{Refusal, Reply};
+use crate::router::Outcome;
+use crate::types::{Bytes, SlotId};
+
+/// Smaller differences between the changes of two slots do not decide which is the home.
+const HOME_LEN_UNIT: usize = 4096;
+
+/// Most bytes that a key takes in a vote besides its name, if it does not change.
+const READ_KEY_HEAD_LEN: usize = 3;
+
+/// What an attempt has in a slot that it has used.
+#[derive(Debug, Default)]
+pub(super) struct Share {
+    edits: Vec<Edit>,
+    /// Its keys there, and the bytes of its changes.
+    weight: Weight,
+}
+
+fn len_of(edits: &[Edit]) -> usize {
+    edits.iter().map(Edit::byte_len).sum()
+}
+
+impl Transaction {
+    /// Takes the run that counts: all its guesses were right.
+    pub(super) fn conclude(&mut self, results: Results, cx: &mut Context<'_>) {
+        let Results { reply, edits, heads, refusal, .. } = results;
+        if let Some(refusal) = refusal {
+            return self.refuse(refusal, cx);
+        }
+        if self.changes_an_expired_value(&edits) {
+            // Readers may have seen that value go, so it must not come back (R40).
+            let expired = self.attempt.keys.used().filter(|key| key.has_expired);
+            self.early_keys.extend(expired.map(|key| key.name.clone()));
+            return self.begin_attempt(cx);
+        }
+        self.attempt.reply = reply;
+        let Some(name) = self.attempt.name else { return self.check_snapshot(cx) };
+        let shares = &mut self.attempt.shares;
+        for key in self.attempt.keys.used() {
+            shares.entry(key.slot).or_default().weight.count += 1;
+        }
+        for (slot, edit) in edits {
+            shares.entry(slot).or_default().edits.push(edit);
+        }
+        for (slot, share) in shares {
+            if len_of(&share.edits) > self.limits.piece_len && self.setting != Setting::OldCluster {
+                let is_stored = |id| heads.contains_key(&id);
+                let batches = staging::take_batches(&mut share.edits, is_stored, &self.limits);
+                for Batch { owner, pages } in batches {
+                    let weight = Weight { count: pages.len(), len: len_of(&pages) };
+                    self.round.push_step(*slot, Step::Stage(name, owner, pages), weight);
+                }
+            }
+            share.weight.len = len_of(&share.edits);
+        }
+        match self.check_shares() {
+            Ok(()) => self.begin_round(Phase::Staging, cx),
+            Err(refusal) => self.refuse(refusal, cx),
+        }
+    }
+
+    fn changes_an_expired_value(&self, edits: &[(SlotId, Edit)]) -> bool {
+        let keys = &self.attempt.keys;
+        let is_forbidden = |edit: &Edit| {
+            let Some(key) = keys.get(&edit.key) else { return false };
+            // Among many keys some always expire, so a long clean-up would never end otherwise.
+            let is_unread_delete = edit.value.is_none() && key.used < Use::Value;
+            key.has_expired && !(is_unread_delete && self.is_long)
+        };
+        keys.used().any(|key| key.has_expired) && edits.iter().any(|(_, edit)| is_forbidden(edit))
+    }
+
+    /// Checks that each vote and the commit fit into one record or message.
+    fn check_shares(&self) -> Result<(), Refusal> {
+        let shares = &self.attempt.shares;
+        let keys = &self.attempt.keys;
+        // One change may be as large as any value, unless the record of the reply shares its batch.
+        let is_one_record = keys.used().nth(1).is_none()
+            && shares.values().all(|share| share.edits.len() <= 1)
+            && self.plan.reply_until_ms.is_none();
+        let len: usize = shares.values().map(|share| share.weight.len).sum();
+        if is_one_record || self.setting == Setting::Standalone {
+            return Ok(());
+        }
+        if self.setting == Setting::OldCluster {
+            return if len > CHANGES_LEN_MAX { Err(Refusal::TooManyBytes) } else { Ok(()) };
+        }
+        if len == 0 || len + keys.keys_len <= CHANGES_LEN_MAX {
+            return Ok(());
+        }
+        // A vote also names the keys that are locked and do not change.
+        let mut locked_lens = BTreeMap::<SlotId, usize>::new();
+        for key in keys.all() {
+            *locked_lens.entry(key.slot).or_default() += READ_KEY_HEAD_LEN + key.name.len();
+        }
+        for (slot, share) in shares {
+            let locked_len = locked_lens.get(slot).copied().unwrap_or(0);
+            if share.weight.len + locked_len <= CHANGES_LEN_MAX {
+                continue;
+            }
+            let changed = share.edits.iter().filter(|edit| keys.get(&edit.key).is_some());
+            let changed_len: usize = changed.map(|edit| READ_KEY_HEAD_LEN + edit.key.len()).sum();
+            let read_len = if shares.len() > 1 { locked_len - changed_len } else { 0 };
+            if share.weight.len + read_len > CHANGES_LEN_MAX {
+                return Err(Refusal::SlotOverflow);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the versions of a run's keys again. One key is a moment by itself, because each of its
+    /// pages was read together with its version.
+    fn check_snapshot(&mut self, cx: &mut Context<'_>) {
+        let keys = &self.attempt.keys;
+        if keys.used().nth(1).is_some() && !mutant!("a snapshot of one round") {
+            let mut pieces = BTreeMap::<SlotId, Piece>::new();
+            for key in keys.used() {
+                pieces.entry(key.slot).or_default().keys.push(key.name.clone());
+            }
+            for (slot, piece) in pieces {
+                self.round.push_read(slot, piece, self.limits.piece_count);
+            }
+        }
+        self.begin_round(Phase::Checking, cx);
+    }
+
+    fn name(&self) -> Name {
+        let Some(name) = self.attempt.name else { unreachable!("it has locks") };
+        name
+    }
+
+    /// Returns the slot that records the decision; `None` if there is nothing to record.
+    fn choose_home(&self, cx: &Context<'_>) -> Option<SlotId> {
+        let map = cx.view.map;
+        if self.plan.reply_until_ms.is_some()
+            && !mutant!("a repetition with another home")
+            && let Some(first) = self.plan.keys.first()
+        {
+            return Some(map.ring().slot_of(token_of(first)));
+        }
+        // The home's changes are written once, and those of a vote twice. A home at this server saves
+        // two messages.
+        let merit = |(slot, share): &(&SlotId, &Share)| {
+            (share.weight.len / HOME_LEN_UNIT, map.slot(**slot).primary_id() == self.plan.own)
+        };
+        let changed = self.attempt.shares.iter().filter(|(_, share)| !share.edits.is_empty());
+        changed.max_by_key(merit).map(|(slot, _)| *slot)
+    }
+
+    /// Has all slots but the home vote.
+    pub(super) fn ask_for_votes(&mut self, cx: &mut Context<'_>) {
+        let name = self.name();
+        let Some(home) = self.choose_home(cx) else { return self.confirm_reads(cx) };
+        let mut others = Vec::new();
+        let mut edits = Vec::new();
+        for (&slot, share) in &mut self.attempt.shares {
+            if share.edits.is_empty() && mutant!("no vote for what was read") {
+                continue;
+            }
+            if slot != home {
+                others.push(slot);
+            }
+            let own = std::mem::take(&mut share.edits);
+            if slot == home || self.setting == Setting::Standalone {
+                edits.extend(own.into_iter().map(|edit| (slot, edit)));
+            } else {
+                self.round.push_step(slot, Step::Vote(name, home, own), share.weight);
+            }
+        }
+        let kept = |until_ms| (self.attempt.reply[..].into(), until_ms);
+        let reply = self.plan.reply_until_ms.map(kept);
+        let commit = Commit { name, request: self.plan.request, others, edits, reply };
+        self.attempt.commit = Some((home, commit));
+        self.begin_round(Phase::Voting, cx);
+    }
+
+    /// Waits until what a run without changes has read is committed. Until then others read the
+    /// value before it, so no lock may end sooner.
+    fn confirm_reads(&mut self, cx: &mut Context<'_>) {
+        let may_be_pending = self.attempt.shares.len() > 1 && self.setting != Setting::Standalone;
+        if may_be_pending && !mutant!("locks ended while a read is pending") {
+            let step = Step::Renew(self.name());
+            for slot in self.attempt.shares.keys() {
+                self.round.push_step(*slot, step.clone(), Weight::default());
+            }
+        }
+        self.begin_round(Phase::Confirming, cx);
+    }
+
+    /// Ends the locks of a run without changes. The answers say whether they have stood until now.
+    pub(super) fn check_locks(&mut self, cx: &mut Context<'_>) {
+        let step = Step::Resolve(self.name(), false);
+        for (slot, share) in &self.attempt.shares {
+            self.round.push_step(*slot, step.clone(), share.weight);
+        }
+        self.begin_round(Phase::Checking, cx);
+    }
+
+    pub(super) fn send_commit(&mut self, cx: &mut Context<'_>) {
+        let lost_at = if let Phase::Committing { lost_at } = self.phase { lost_at } else { None };
+        if let Some((home, commit)) = &self.attempt.commit {
+            self.round.push_step(*home, Step::Commit(commit.clone()), Weight::default());
+        }
+        self.begin_round(Phase::Committing { lost_at }, cx);
+    }
+
+    /// Goes on after the commit. A long attempt resolves its votes itself, wave by wave: all at
+    /// once they would flood the replicas, because a resolution waits for no credit.
+    pub(super) fn resolve_votes(&mut self, cx: &mut Context<'_>) {
+        let Some((home, Commit { name, .. })) = self.attempt.commit else {
+            unreachable!("it was sent")
+        };
+        if !self.is_long || self.setting != Setting::Cluster {
+            return self.end_committed(cx);
+        }
+        for (slot, share) in self.attempt.shares.iter().filter(|(slot, _)| **slot != home) {
+            self.round.push_step(*slot, Step::Resolve(name, true), share.weight);
+        }
+        self.begin_round(Phase::Resolving, cx);
+    }
+
+    /// Answers the client of a committed attempt, and leaves the votes that may still be open to a
+    /// settlement.
+    pub(super) fn end_committed(&mut self, cx: &mut Context<'_>) {
+        let Some((home, Commit { name, others, .. })) = self.attempt.commit.take() else {
+            unreachable!("it was sent")
+        };
+        let has_votes = !others.is_empty() && self.setting != Setting::Standalone;
+        self.attempt.slots.remove(&home);
+        let mut slots = others;
+        slots.retain(|slot| self.attempt.slots.remove(slot));
+        if has_votes {
+            cx.actions.push(Action::Settle(if slots.is_empty() {
+                Settlement::Forget(name, home)
+            } else {
+                Settlement::Resolve { name, slots, is_committed: true, home: Some(home) }
+            }));
+        }
+        self.end_with_run(cx);
+    }
+
+    /// Ends a request that the home slot has executed before, and of which it keeps no commit record.
+    /// So either this attempt is resolved everywhere, or it was another, and this one never commits.
+    pub(super) fn end_repeated(&mut self, kept: Option<Bytes>, cx: &mut Context<'_>) {
+        let reply = match kept {
+            Some(reply) => Reply::Updated { reply: reply[..].into(), has_written: true },
+            None if self.plan.reply_until_ms.is_some() => Reply::Unknown,
+            None => return self.end_with_run(cx),
+        };
+        self.end(Outcome::Replied(reply), cx);
+    }
+
+    pub(super) fn end_with_run(&mut self, cx: &mut Context<'_>) {
+        let reply = std::mem::take(&mut self.attempt.reply).into();
+        let has_written = self.phase != Phase::Checking;
+        self.end(Outcome::Replied(Reply::Updated { reply, has_written }), cx);
+    }
+}

@@ -1,0 +1,160 @@
+//! The keys of an attempt: what it knows of each, and how its last run has used it (R60).
+
+use std::collections::HashMap;
+
+use super::limits::KEY_HEAD_LEN;
+use super::steps::Found;
+use crate::types::{Bytes, SlotId};
+
+/// Where the state of a key comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// Nowhere: it has only been written.
+    Unread,
+    /// From this server's own copy, which may be old or missing.
+    Guessed,
+    /// From a step, so it is locked if the attempt takes locks.
+    Fetched,
+}
+
+/// The most that a run has needed of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Use {
+    None,
+    Write,
+    Version,
+    Value,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Key {
+    pub(super) name: Bytes,
+    pub(super) slot: SlotId,
+    pub(super) found: Found,
+    pub(super) origin: Origin,
+    pub(super) used: Use,
+    /// Whether its value was live at the time of the runs, and had expired when it was fetched.
+    pub(super) has_expired: bool,
+}
+
+/// The keys, in the order in which they were met.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Keys {
+    all: Vec<Key>,
+    indexes: HashMap<Bytes, usize>,
+    pub(super) keys_len: usize,
+    pub(super) values_len: usize,
+    /// The time of the attempt's runs, from when it has fetched its first keys.
+    pub(super) now_ms: Option<u64>,
+    /// Whether the last run has seen a key in another state than a step has then found.
+    pub(super) has_wrong_guess: bool,
+    pub(super) has_locks: bool,
+    /// Whether guesses come from the primary's own copy. Those of other copies may give an absent
+    /// key another version, because each removes tombstones in its own time.
+    pub(super) has_exact_versions: bool,
+}
+
+impl Found {
+    pub(super) fn value_len(&self) -> usize {
+        self.value.as_ref().map_or(0, |value| value.len())
+    }
+
+    pub(super) fn is_live_at(&self, now_ms: u64) -> bool {
+        self.is_live && self.expires_at_ms.is_none_or(|at_ms| at_ms > now_ms)
+    }
+
+    /// Returns whether both are the same record, and agree on whether it is a live value.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        self.version == other.version && self.is_live == other.is_live
+    }
+}
+
+impl Keys {
+    pub(super) fn all(&self) -> &[Key] {
+        &self.all
+    }
+
+    pub(super) fn used(&self) -> impl Iterator<Item = &Key> {
+        self.all.iter().filter(|key| key.used > Use::None)
+    }
+
+    pub(super) fn get(&self, name: &[u8]) -> Option<&Key> {
+        self.all.get(*self.indexes.get(name)?)
+    }
+
+    pub(super) fn at(&mut self, index: usize) -> &mut Key {
+        let Some(key) = self.all.get_mut(index) else { unreachable!("no key is removed") };
+        key
+    }
+
+    /// Returns the index of a key, which it adds if it is new.
+    pub(super) fn add(&mut self, slot: SlotId, name: &[u8]) -> usize {
+        if let Some(index) = self.indexes.get(name) {
+            return *index;
+        }
+        let name = Bytes::from(name);
+        let index = self.all.len();
+        self.keys_len += KEY_HEAD_LEN + name.len();
+        self.indexes.insert(name.clone(), index);
+        self.all.push(Key {
+            name,
+            slot,
+            found: Found::default(),
+            origin: Origin::Unread,
+            used: Use::None,
+            has_expired: false,
+        });
+        index
+    }
+
+    pub(super) fn set(&mut self, index: usize, found: Found) {
+        self.values_len += found.value_len();
+        self.values_len -= std::mem::replace(&mut self.at(index).found, found).value_len();
+    }
+
+    /// Forgets what the last run has done.
+    pub(super) fn begin_run(&mut self) {
+        self.has_wrong_guess = false;
+        for key in &mut self.all {
+            key.used = Use::None;
+        }
+    }
+
+    /// Keeps what a step has found, as it was at the time of the runs, and compares it with what
+    /// the run has seen.
+    pub(super) fn keep(&mut self, slot: SlotId, name: &[u8], mut found: Found) {
+        let index = self.add(slot, name);
+        if !found.is_live {
+            if self.now_ms.is_some() && found.expires_at_ms > self.now_ms {
+                found.is_live = true;
+                self.at(index).has_expired = true;
+            } else {
+                found.value = None;
+            }
+        }
+        self.has_wrong_guess |= !self.agrees(index, &found);
+        self.at(index).origin = Origin::Fetched;
+        self.set(index, found);
+    }
+
+    fn agrees(&self, index: usize, found: &Found) -> bool {
+        let Some(Key { found: seen, origin, .. }) = self.all.get(index) else { return true };
+        let now_ms = self.now_ms.unwrap_or(0);
+        let is_live = found.is_live_at(now_ms);
+        match origin {
+            Origin::Unread => true,
+            // A repair may write a locked value again (R20), which changes only its version.
+            Origin::Fetched if self.has_locks => seen.is_live == found.is_live,
+            Origin::Fetched => seen.is_same(found) || mutant!("pages read without a second look"),
+            Origin::Guessed if seen.is_live_at(now_ms) != is_live => {
+                mutant!("a guess that is not validated")
+            }
+            Origin::Guessed if !is_live && !self.has_exact_versions => true,
+            // Equal bytes are not enough: a change of a page may leave its head as it was.
+            Origin::Guessed => {
+                seen.version == found.version
+                    || seen.value == found.value && mutant!("a guess validated by its bytes")
+            }
+        }
+    }
+}

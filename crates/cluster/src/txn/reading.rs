@@ -1,0 +1,237 @@
+//! The first half of an attempt: it fetches keys, runs the update, and validates the run's guesses
+//! (R60).
+
+use std::collections::BTreeMap;
+
+use super::event::{Action, Need, Supply};
+use super::keys::{Key, Keys, Origin, Use};
+use super::limits::Setting;
+use super::machine::{Context, Interruption, Phase, Transaction};
+use super::round::{Piece, Sent};
+use super::run::{NoHost, Ran, Results, Runner};
+use super::steps::{Found, LOCK_LIFETIME, Lock, Read, Step};
+use crate::event::Refusal;
+use crate::map::Map;
+use crate::router::Outcome;
+use crate::types::{SlotId, millis};
+use crate::update::Compute;
+
+/// Runs of an attempt that may guess. The next one locks each key when it meets it.
+const GUESSING_RUN_COUNT: u32 = 2;
+
+/// Bytes of values that a step may return before their size is known: for its whole wave, for
+/// itself, and for each of its keys, whichever is most.
+const WAVE_VALUES_LEN: usize = 256 << 10;
+const STEP_VALUES_LEN: usize = 4096;
+const KEY_VALUE_LEN: usize = 1024;
+
+/// A claim is this many times what is needed, so that it seldom has to grow.
+const CLAIM_FACTOR: usize = 2;
+
+impl Transaction {
+    /// Returns the run that [`Action::Run`] asks for.
+    #[doc(hidden)]
+    pub fn begin_run(&mut self) -> Runner {
+        let keys = std::mem::take(&mut self.attempt.keys);
+        self.runner(keys)
+    }
+
+    /// Runs the update without waiting. Each page that it needs costs another attempt.
+    #[deprecated(note = "use `begin_run`, whose run waits for what it needs")]
+    #[must_use]
+    pub fn run(&self, compute: &dyn Compute, map: &Map) -> Ran {
+        self.runner(self.attempt.keys.clone()).run(compute, map.ring(), &mut NoHost)
+    }
+
+    fn runner(&self, keys: Keys) -> Runner {
+        Runner {
+            keys,
+            first_key: self.plan.keys.first().cloned().unwrap_or_default(),
+            limits: self.limits,
+            setting: self.setting,
+            now_ms: self.attempt.run_ms,
+            claimed_len: self.claimed_len,
+            may_guess: self.attempt.run_count <= GUESSING_RUN_COUNT
+                || mutant!("a third run that guesses"),
+            has_long_limit: self.is_long,
+        }
+    }
+
+    /// Reads the attempt's keys that no step has read yet, and locks them if it takes locks.
+    pub(super) fn fetch_keys(&mut self, cx: &mut Context<'_>) {
+        // An older primary tells only with the value that it was still live at the time of the run.
+        let least = if self.setting == Setting::OldCluster { Use::Version } else { Use::Value };
+        let mut pieces = BTreeMap::<SlotId, Piece>::new();
+        for key in self.attempt.keys.all().iter().filter(|key| key.origin != Origin::Fetched) {
+            let piece = pieces.entry(key.slot).or_default();
+            piece.keys.push(key.name.clone());
+            piece.wants_values |= key.used >= least;
+        }
+        for (slot, piece) in pieces {
+            self.round.push_read(slot, piece, self.limits.piece_count);
+        }
+        self.begin_round(Phase::Reading, cx);
+    }
+
+    /// Returns the step that reads a piece, as one of `step_count` in a wave.
+    pub(super) fn read_step(
+        &mut self,
+        slot: SlotId,
+        piece: &Piece,
+        step_count: usize,
+        cx: &Context<'_>,
+    ) -> Step {
+        let len_max = (WAVE_VALUES_LEN / self.use_count_max / step_count)
+            .max(STEP_VALUES_LEN)
+            .max(piece.keys.len() * KEY_VALUE_LEN)
+            // The values may have grown since their size was told.
+            .max(piece.known_len.saturating_mul(CLAIM_FACTOR));
+        let is_for_a_run = self.attempt.run_count > 0 && self.phase != Phase::Checking;
+        let read = Read {
+            keys: piece.keys.clone(),
+            len_max: if piece.wants_values { Some(len_max as u64) } else { None },
+            now_ms: if is_for_a_run { self.attempt.run_ms } else { cx.view.now_ms },
+        };
+        let Some(name) = self.attempt.name else { return Step::Look(read) };
+        let is_first = self.attempt.slots.insert(slot);
+        let lifetime_ms = millis(LOCK_LIFETIME);
+        Step::Lock(Lock { name, age: self.attempt.age, lifetime_ms, is_first, read })
+    }
+
+    pub(super) fn take_found(&mut self, slot: SlotId, piece: Piece, found: Vec<Found>) {
+        let pairs = piece.keys.into_iter().zip(found);
+        if self.is_running {
+            self.attempt.supplied.extend(pairs);
+            return;
+        }
+        for (name, found) in pairs {
+            self.attempt.keys.keep(slot, &name, found);
+        }
+    }
+
+    /// Queues a piece again whose values have `len` bytes, which is more than was allowed.
+    pub(super) fn take_large(&mut self, slot: SlotId, sent: Sent, len: usize) {
+        if sent.is_first_lock {
+            // Nothing was locked, so the next request is the first again.
+            self.attempt.slots.remove(&slot);
+        }
+        let mut piece = Piece { known_len: len, ..sent.piece };
+        let key_len = len.div_ceil(piece.keys.len().max(1)).max(1);
+        let mut count_max = (self.limits.piece_len / key_len).max(1);
+        if self.is_running {
+            // The head and the first page must be read together. The others are only read ahead.
+            count_max = count_max.max(2);
+            piece.keys.truncate(count_max);
+            piece.known_len = key_len.saturating_mul(piece.keys.len());
+        }
+        self.round.push_read(slot, piece, count_max);
+    }
+
+    /// Returns whether the next wave of reads may leave. Otherwise the transaction is refused, or
+    /// waits for memory.
+    pub(super) fn may_read_on(&mut self, cx: &mut Context<'_>) -> bool {
+        let Keys { keys_len, values_len, .. } = self.attempt.keys;
+        let coming_len = self.round.known_len();
+        let held_len = if self.is_running { self.attempt.held_len } else { keys_len + values_len };
+        // After a run, what comes mostly takes the place of a guess.
+        let new_len = if self.attempt.run_count == 0 { coming_len } else { 0 };
+        let checked = self.limits.check(self.setting, keys_len, values_len.saturating_add(new_len));
+        if let Err(refusal) = checked {
+            self.refuse(refusal, cx);
+            return false;
+        }
+        // A reply may have a declared key's value as often as the key is named.
+        let len =
+            held_len.saturating_add(coming_len.max(new_len.saturating_mul(self.use_count_max)));
+        if len <= self.claimed_len {
+            return true;
+        }
+        self.claimed_len = len.saturating_mul(CLAIM_FACTOR);
+        self.phase = Phase::Claiming;
+        cx.actions.push(Action::Claim(self.claimed_len));
+        false
+    }
+
+    /// Ends the transaction, because the memory is not free. To wait for it with locks could
+    /// deadlock, so its router waits. Nobody knows how much a run will need, so that asks for more.
+    pub(super) fn end_without_memory(&mut self, cx: &mut Context<'_>) {
+        let factor = if self.is_running { CLAIM_FACTOR } else { 1 };
+        self.end(Outcome::Large(self.claimed_len.saturating_mul(factor)), cx);
+    }
+
+    /// Gets what the run waits for.
+    pub(super) fn take_need(&mut self, need: Need, cx: &mut Context<'_>) {
+        self.attempt.held_len = 0;
+        match need {
+            Need::Records { slot, key, pages: mut keys, held_len } => {
+                self.attempt.held_len = held_len;
+                keys.insert(0, key);
+                let piece = Piece { keys, wants_values: true, known_len: 0 };
+                self.round.push_read(slot, piece, usize::MAX);
+            }
+            Need::Memory(len) => self.attempt.held_len = len,
+            Need::Time => self.become_long(cx),
+        }
+        self.begin_round(Phase::Reading, cx);
+    }
+
+    /// Goes on, since all keys of the round have been read.
+    pub(super) fn end_reading(&mut self, cx: &mut Context<'_>) {
+        if self.is_running {
+            self.phase = Phase::Running;
+            let found = std::mem::take(&mut self.attempt.supplied);
+            cx.actions.push(Action::Resume(Some(Supply { found, claimed_len: self.claimed_len })));
+            return;
+        }
+        match self.attempt.results.take() {
+            Some(results) if !self.attempt.keys.has_wrong_guess => self.conclude(*results, cx),
+            _ => self.ask_for_run(cx),
+        }
+    }
+
+    /// The time of the runs is fixed after the first locks, so that requests for one key get their
+    /// times in the order of their commits.
+    fn ask_for_run(&mut self, cx: &mut Context<'_>) {
+        let attempt = &mut self.attempt;
+        attempt.has_new_time = attempt.keys.now_ms.is_none();
+        attempt.run_ms = attempt.keys.now_ms.unwrap_or(cx.view.now_ms);
+        if !attempt.keys.all().is_empty() {
+            attempt.keys.now_ms = Some(attempt.run_ms);
+        }
+        attempt.run_count += 1;
+        self.phase = Phase::Running;
+        self.is_running = true;
+        cx.actions.push(Action::Run { now_ms: attempt.run_ms, is_long: self.is_long });
+    }
+
+    pub(super) fn take_run(&mut self, mut results: Box<Results>, cx: &mut Context<'_>) {
+        self.is_running = false;
+        self.attempt.keys = std::mem::take(&mut results.keys);
+        match self.interruption.take() {
+            Some(Interruption::End(outcome)) => return self.end(outcome, cx),
+            Some(Interruption::NextAttempt) => return self.begin_attempt(cx),
+            None => {}
+        }
+        let keys = &mut self.attempt.keys;
+        if let Some(Need::Records { key, pages, .. }) = results.unmet.take() {
+            // Its host cannot wait.
+            self.lock_early(pages.into_iter().chain([key]));
+            self.begin_attempt(cx);
+        } else if let Some(refusal @ (Refusal::TooLarge | Refusal::TooMuchUsed)) = results.refusal {
+            self.refuse(refusal, cx);
+        } else if results.wants_time {
+            self.is_long = true;
+            self.begin_attempt(cx);
+        } else if keys.has_wrong_guess && !keys.has_locks {
+            // A key has changed under the run, and would do so again.
+            self.needs_locks = true;
+            self.begin_attempt(cx);
+        } else {
+            // A run whose time was taken before any lock only shows which keys it needs.
+            let was_read = |key: &Key| key.origin != Origin::Unread;
+            keys.has_wrong_guess |= keys.now_ms.is_none() && keys.used().any(was_read);
+            self.attempt.results = Some(results);
+            self.fetch_keys(cx);
+        }
+    }
+}

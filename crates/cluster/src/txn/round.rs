@@ -1,0 +1,110 @@
+//! A round: the steps of one phase. They leave in *waves*, each when the one before is answered, so
+//! that a large transaction fills no queue and holds no server's lock for long (R62).
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::limits::Limits;
+use super::steps::Step;
+use crate::types::{Bytes, ServerId, SlotId, Time};
+
+/// A step takes as long as so many keys, even if it has fewer.
+const STEP_KEY_COUNT: usize = 4;
+
+/// Keys of one slot that one step reads.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Piece {
+    pub(super) keys: Vec<Bytes>,
+    pub(super) wants_values: bool,
+    /// The bytes of the values, if an answer has told them. Otherwise 0.
+    pub(super) known_len: usize,
+}
+
+/// How much work a step is for its primary.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Weight {
+    pub(super) count: usize,
+    pub(super) len: usize,
+}
+
+/// A step that has not been sent.
+#[derive(Debug)]
+pub(super) enum Task {
+    Read(Piece),
+    Step(Step, Weight),
+}
+
+/// A step that is not answered.
+#[derive(Debug)]
+pub(super) struct Sent {
+    pub(super) to: ServerId,
+    /// Empty unless it reads keys.
+    pub(super) piece: Piece,
+    /// Whether it asks for the attempt's first locks in its slot.
+    pub(super) is_first_lock: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Round {
+    pub(super) queue: VecDeque<(SlotId, Task)>,
+    pub(super) open: BTreeMap<SlotId, Sent>,
+    /// The number of the last wave, and when it left.
+    pub(super) wave: u64,
+    pub(super) sent_at: Time,
+}
+
+impl Task {
+    fn weight(&self) -> Weight {
+        match self {
+            Self::Read(piece) => Weight { count: piece.keys.len(), len: piece.known_len },
+            Self::Step(_, weight) => *weight,
+        }
+    }
+}
+
+impl Round {
+    /// Drops all steps. Late replies are ignored.
+    pub(super) fn clear(&mut self) {
+        self.queue.clear();
+        self.open.clear();
+    }
+
+    pub(super) fn push_step(&mut self, slot: SlotId, step: Step, weight: Weight) {
+        self.queue.push_back((slot, Task::Step(step, weight)));
+    }
+
+    /// Queues a read, in pieces of up to `count_max` keys.
+    pub(super) fn push_read(&mut self, slot: SlotId, whole: Piece, count_max: usize) {
+        if whole.keys.len() <= count_max {
+            return self.queue.push_back((slot, Task::Read(whole)));
+        }
+        for keys in whole.keys.chunks(count_max) {
+            let known_len = whole.known_len / whole.keys.len() * keys.len();
+            let piece = Piece { keys: keys.to_vec(), wants_values: whole.wants_values, known_len };
+            self.queue.push_back((slot, Task::Read(piece)));
+        }
+    }
+
+    /// Returns the bytes that the queued reads are known to bring.
+    pub(super) fn known_len(&self) -> usize {
+        self.queue.iter().fold(0, |sum, (_, task)| sum.saturating_add(task.weight().len))
+    }
+
+    /// Takes the steps of the next wave. Each has another slot, which keeps a slot's steps in order.
+    pub(super) fn take_wave(&mut self, limits: &Limits) -> Vec<(SlotId, Task)> {
+        let mut slots = BTreeSet::new();
+        let mut sum = Weight::default();
+        for (slot, task) in &self.queue {
+            let weight = task.weight();
+            sum.count += weight.count.max(STEP_KEY_COUNT);
+            sum.len = sum.len.saturating_add(weight.len);
+            let is_full = sum.count > limits.wave_count || sum.len > limits.wave_len;
+            if is_full && !slots.is_empty() && !mutant!("all steps sent at once") {
+                break;
+            }
+            if !slots.insert(*slot) {
+                break;
+            }
+        }
+        self.queue.drain(..slots.len()).collect()
+    }
+}

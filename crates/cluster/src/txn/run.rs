@@ -1,0 +1,380 @@
+//! One run of an update at its coordinator (R53, R60).
+//!
+//! | it reads | from |
+//! |---|---|
+//! | a key that the attempt has fetched | memory |
+//! | another key | this server's own copy, as a *guess*; after two wrong runs, its primary |
+//! | a page | this server's own copy, if that has the head's version; otherwise its primary |
+//!
+//! For a primary the run *waits*: its host steps the coordinator meanwhile. Once a read has failed,
+//! all further ones fail, and the run counts for nothing.
+
+use std::collections::BTreeMap;
+
+use hashring::Ring;
+use names::{PagesId, token_of};
+
+use super::event::{Need, Supply};
+use super::keys::{Keys, Origin, Use};
+use super::limits::{Limits, Setting};
+use super::page_cache::PageCache;
+use super::steps::{Answer, Edit, Found, Read};
+use crate::event::Refusal;
+use crate::rules::pages::stands_for_itself;
+use crate::storage_types::Entry;
+use crate::types::{Bytes, SlotId};
+use crate::update::{Compute, Current, NewState, Records};
+
+/// A wait takes as long as this many reads, and so do these bytes of a value as one.
+const WAIT_READ_COUNT: usize = 16;
+const READ_LEN: usize = 4096;
+
+/// A reply and the changes are each copied once on their way.
+const COPY_COUNT: usize = 2;
+
+/// What a run needs from its server.
+#[doc(hidden)]
+pub trait RunHost {
+    /// Reads this server's own copy, however old or incomplete that is.
+    fn read_unchecked(&mut self, slot: SlotId, read: &Read) -> Option<Answer>;
+
+    /// Reads this server's own copy at one moment, if it has a permit.
+    fn read_by_permit(&mut self, slot: SlotId, read: &Read) -> Option<Answer>;
+
+    /// Reports [`Event::Needs`](super::Event::Needs), and steps the transaction until its
+    /// [`Action::Resume`](super::Action::Resume).
+    fn wait(&mut self, need: Need) -> Option<Supply>;
+}
+
+/// A run that has not begun. It has the attempt's keys until it ends.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Runner {
+    pub(super) keys: Keys,
+    pub(super) first_key: Bytes,
+    pub(super) limits: Limits,
+    pub(super) setting: Setting,
+    pub(super) now_ms: u64,
+    pub(super) claimed_len: usize,
+    pub(super) may_guess: bool,
+    pub(super) has_long_limit: bool,
+}
+
+/// What a run has brought.
+#[derive(Debug, Default)]
+pub struct Ran(pub(super) Box<Results>);
+
+#[derive(Debug, Default)]
+pub(super) struct Results {
+    pub(super) keys: Keys,
+    pub(super) reply: Vec<u8>,
+    pub(super) edits: Vec<(SlotId, Edit)>,
+    /// The stored collections that it has met, each with the index of its head among the keys.
+    pub(super) heads: BTreeMap<PagesId, usize>,
+    /// Why its first read failed.
+    pub(super) refusal: Option<Refusal>,
+    /// What its host did not bring.
+    pub(super) unmet: Option<Need>,
+    /// Whether it was stopped by the short time limit.
+    pub(super) wants_time: bool,
+}
+
+struct Run<'a> {
+    runner: Runner,
+    ring: &'a Ring,
+    host: &'a mut dyn RunHost,
+    results: Box<Results>,
+    pages: PageCache,
+    /// The pages that the update will probably read next.
+    ahead_id: Option<PagesId>,
+    ahead: Vec<u64>,
+    used_count: usize,
+    /// Its work since the coordinator last heard that it is long.
+    read_count: usize,
+    reserved_len: usize,
+}
+
+/// A host that has no copy, and cannot wait.
+pub(super) struct NoHost;
+
+impl RunHost for NoHost {
+    fn read_unchecked(&mut self, _: SlotId, _: &Read) -> Option<Answer> {
+        None
+    }
+
+    fn read_by_permit(&mut self, _: SlotId, _: &Read) -> Option<Answer> {
+        None
+    }
+
+    fn wait(&mut self, need: Need) -> Option<Supply> {
+        match need {
+            Need::Records { .. } => None,
+            Need::Memory(_) | Need::Time => {
+                Some(Supply { found: Vec::new(), claimed_len: usize::MAX })
+            }
+        }
+    }
+}
+
+/// Which of a [`RunHost`]'s reads is used.
+#[derive(Clone, Copy)]
+enum Check {
+    None,
+    Permit,
+}
+
+impl Runner {
+    /// Runs the update.
+    pub fn run(mut self, compute: &dyn Compute, ring: &Ring, host: &mut dyn RunHost) -> Ran {
+        self.keys.begin_run();
+        let first = self.first_key.clone();
+        let mut run = Run {
+            runner: self,
+            ring,
+            host,
+            results: Box::default(),
+            pages: PageCache::default(),
+            ahead_id: None,
+            ahead: Vec::new(),
+            used_count: 0,
+            read_count: 0,
+            reserved_len: 0,
+        };
+        run.results.reply = compute.run(run.slot_of(&first), &first, &mut run);
+        run.results.keys = run.runner.keys;
+        Ran(run.results)
+    }
+}
+
+impl Run<'_> {
+    /// Does `work` unless the run has failed, and remembers its failure.
+    fn unless_failed<T>(
+        &mut self,
+        work: impl FnOnce(&mut Self) -> Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        if let Some(refusal) = self.results.refusal {
+            return Err(refusal);
+        }
+        work(self).inspect_err(|refusal| self.results.refusal = Some(*refusal))
+    }
+
+    fn wait(&mut self, need: Need) -> Result<Vec<(Bytes, Found)>, Refusal> {
+        let Some(supply) = self.host.wait(need.clone()) else {
+            self.results.unmet = Some(need);
+            return Err(Refusal::Stopped);
+        };
+        self.runner.claimed_len = supply.claimed_len;
+        Ok(supply.found)
+    }
+
+    fn memory_len(&self) -> usize {
+        let Keys { keys_len, values_len, .. } = self.runner.keys;
+        let read_len = keys_len + values_len + self.pages.byte_len();
+        self.reserved_len.saturating_mul(COPY_COUNT).saturating_add(read_len)
+    }
+
+    /// Makes sure that memory is claimed for what it has, and for `more_len` bytes.
+    fn claim(&mut self, more_len: usize) -> Result<(), Refusal> {
+        let len = self.memory_len().saturating_add(more_len);
+        if len > self.runner.claimed_len {
+            self.wait(Need::Memory(len))?;
+        }
+        Ok(())
+    }
+
+    /// Counts a record that was read or written, and checks the limits.
+    fn count(&mut self, len: usize) -> Result<(), Refusal> {
+        let Runner { keys, limits, setting, .. } = &self.runner;
+        limits.check(*setting, keys.keys_len, keys.values_len)?;
+        self.read_count += 1 + len / READ_LEN;
+        if self.read_count > limits.long_read_count {
+            self.read_count = 0;
+            self.wait(Need::Time)?;
+        }
+        self.claim(0)
+    }
+
+    /// Notes how a key is used, and returns its index.
+    fn use_key(&mut self, slot: SlotId, name: &[u8], used: Use) -> Result<usize, Refusal> {
+        let index = self.runner.keys.add(slot, name);
+        let key = self.runner.keys.at(index);
+        if key.used == Use::None {
+            self.used_count += 1;
+        }
+        key.used = key.used.max(used);
+        if self.used_count > self.runner.setting.key_count_max() {
+            return Err(Refusal::TooManyKeys);
+        }
+        Ok(index)
+    }
+
+    /// Reads records of this server's own copy, once memory is claimed for them.
+    fn read_own(
+        &mut self,
+        slot: SlotId,
+        keys: Vec<Bytes>,
+        used: Use,
+        check: Check,
+    ) -> Result<Vec<Found>, Refusal> {
+        let mut read = Read { keys, len_max: None, now_ms: self.runner.now_ms };
+        loop {
+            if used == Use::Value {
+                let free_len = self.runner.claimed_len.saturating_sub(self.memory_len());
+                read.len_max = Some(free_len as u64);
+            }
+            let answer = match check {
+                Check::None => self.host.read_unchecked(slot, &read),
+                Check::Permit => self.host.read_by_permit(slot, &read),
+            };
+            match answer {
+                Some(Answer::Found(found, _)) => return Ok(found),
+                Some(Answer::Large(len)) => self.claim(len.try_into().unwrap_or(usize::MAX))?,
+                _ => return Ok(Vec::new()),
+            }
+        }
+    }
+
+    /// Waits until a step has read a key, and pages of it at the same moment. The run fails if it
+    /// has seen the key in another state.
+    fn fetch(&mut self, index: usize, pages: Vec<Bytes>) -> Result<(), Refusal> {
+        let held_len = self.memory_len();
+        let key = self.runner.keys.at(index);
+        let slot = key.slot;
+        let need = Need::Records { slot, key: key.name.clone(), pages, held_len };
+        let mut found = self.wait(need)?.into_iter();
+        self.read_count += WAIT_READ_COUNT;
+        if let Some((name, found)) = found.next() {
+            self.runner.keys.keep(slot, &name, found);
+        }
+        self.pages.add(found);
+        if self.runner.keys.has_wrong_guess { Err(Refusal::Stopped) } else { Ok(()) }
+    }
+
+    fn find_key(&mut self, slot: SlotId, name: &[u8], used: Use) -> Result<Found, Refusal> {
+        let index = self.use_key(slot, name, used)?;
+        let key = self.runner.keys.at(index).clone();
+        let lacks_value = used == Use::Value && key.found.is_live && key.found.value.is_none();
+        if key.origin == Origin::Unread && self.runner.may_guess {
+            let own = self.read_own(slot, vec![key.name], used, Check::None)?.pop();
+            self.runner.keys.set(index, own.unwrap_or_default());
+            self.runner.keys.at(index).origin = Origin::Guessed;
+        } else if key.origin == Origin::Unread {
+            self.fetch(index, Vec::new())?;
+        } else if lacks_value {
+            // A version has the same value in every copy.
+            match self.read_own(slot, vec![key.name], used, Check::None)?.pop() {
+                Some(own) if own.is_same(&key.found) => self.runner.keys.set(index, own),
+                _ => self.fetch(index, Vec::new())?,
+            }
+        }
+        let found = self.runner.keys.at(index).found.clone();
+        if let Some(id) = found.value.as_deref().and_then(PagesId::in_head) {
+            self.results.heads.insert(id, index);
+        }
+        Ok(found)
+    }
+
+    fn find_page(&mut self, slot: SlotId, name: &[u8]) -> Result<Found, Refusal> {
+        if let Some(found) = self.pages.get(name) {
+            return Ok(found);
+        }
+        // A host that cannot wait has its pages read with the attempt's first keys.
+        if let Some(early) = self.runner.keys.get(name) {
+            return Ok(early.found.clone());
+        }
+        let Some(&index) = PagesId::in_name(name).and_then(|id| self.results.heads.get(&id)) else {
+            // No stored head leads to it.
+            return Ok(Found::default());
+        };
+        let name = Bytes::from(name);
+        let head = self.runner.keys.at(index).clone();
+        let own = self.read_own(slot, vec![head.name, name.clone()], Use::Value, Check::Permit)?;
+        if let Ok([own_head, page]) = <[Found; 2]>::try_from(own)
+            && (own_head.is_same(&head.found) || mutant!("a page from a copy with another head"))
+        {
+            self.pages.add([(name, page.clone())]);
+            return Ok(page);
+        }
+        self.fetch(index, self.with_pages_ahead(&name))?;
+        self.pages.get(&name).ok_or(Refusal::Stopped)
+    }
+
+    /// Returns the name of a page, and of those that were announced to follow it.
+    fn with_pages_ahead(&self, name: &Bytes) -> Vec<Bytes> {
+        let mut pages = vec![name.clone()];
+        if let Some(id) = self.ahead_id {
+            let announced = self.ahead.iter().map(|number| Bytes::from(id.page(*number)));
+            let later = announced.skip_while(|page| page != name).skip(1);
+            pages.extend(later.take(self.runner.limits.piece_count));
+        }
+        pages
+    }
+
+    fn find(&mut self, slot: SlotId, name: &[u8], used: Use) -> Result<Found, Refusal> {
+        self.unless_failed(|run| {
+            let found = if stands_for_itself(name) {
+                run.find_key(slot, name, used)?
+            } else {
+                run.find_page(slot, name)?
+            };
+            run.count(found.value_len())?;
+            Ok(found)
+        })
+    }
+}
+
+impl Records for Run<'_> {
+    fn slot_of(&self, name: &[u8]) -> SlotId {
+        let known = if stands_for_itself(name) { self.runner.keys.get(name) } else { None };
+        known.map_or_else(|| self.ring.slot_of(token_of(name)), |key| key.slot)
+    }
+
+    fn read(
+        &mut self,
+        slot: SlotId,
+        name: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> Result<(), Refusal> {
+        let Found { version, value, expires_at_ms, .. } = self.find(slot, name, Use::Value)?;
+        look(value.as_deref().map(|value| Current { value, expires_at_ms, version }));
+        Ok(())
+    }
+
+    fn newest(&mut self, slot: SlotId, name: &[u8], now_ms: u64) -> Result<Option<Entry>, Refusal> {
+        let found = self.find(slot, name, Use::Version)?;
+        Ok(Some(Entry { lsn: found.version, is_live: found.is_live_at(now_ms) }))
+    }
+
+    fn write(&mut self, slot: SlotId, name: &[u8], state: NewState) {
+        if state == NewState::Same {
+            return;
+        }
+        let (value, expires_at_ms) = state.parts();
+        _ = self.unless_failed(|run| {
+            let key = if stands_for_itself(name) {
+                let index = run.use_key(slot, name, Use::Write)?;
+                run.runner.keys.at(index).name.clone()
+            } else {
+                name.into()
+            };
+            let edit = Edit { key, value: value.map(Bytes::from), expires_at_ms };
+            run.results.edits.push((slot, edit));
+            run.count(0)
+        });
+    }
+
+    fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {
+        self.ahead_id = Some(id);
+        numbers.clone_into(&mut self.ahead);
+    }
+
+    fn reserve(&mut self, len: usize) -> Result<(), Refusal> {
+        self.reserved_len = len;
+        self.unless_failed(|run| run.claim(0))
+    }
+
+    fn leave(&mut self) -> bool {
+        self.results.wants_time = !self.runner.has_long_limit;
+        self.results.wants_time
+    }
+}

@@ -1,0 +1,74 @@
+//! Takes the pages of new collections out of a slot's changes, to be written before its vote (R63).
+//!
+//! No head leads to them until the commit, so they need not be written at one moment.
+
+use std::collections::BTreeMap;
+
+use names::PagesId;
+
+use super::limits::Limits;
+use super::steps::Edit;
+use crate::types::Bytes;
+
+/// Pages that one step writes.
+pub(super) struct Batch {
+    /// The key whose head will lead to them.
+    pub(super) owner: Bytes,
+    pub(super) pages: Vec<Edit>,
+}
+
+/// Removes the anchors and pages of new collections from `edits`, and returns them in batches.
+pub(super) fn take_batches(
+    edits: &mut Vec<Edit>,
+    is_stored: impl Fn(PagesId) -> bool,
+    limits: &Limits,
+) -> Vec<Batch> {
+    let mut collections = BTreeMap::<PagesId, Batch>::new();
+    for edit in &*edits {
+        if let Some(id) = PagesId::in_name(&edit.key)
+            && (!is_stored(id) || mutant!("a stored collection staged"))
+            && *edit.key == *id.anchor()
+            && let Some(owner) = edit.value.clone()
+        {
+            collections.insert(id, Batch { owner, pages: Vec::new() });
+        }
+    }
+    let mut lens = BTreeMap::<PagesId, usize>::new();
+    for edit in &*edits {
+        if let Some(id) = PagesId::in_name(&edit.key) {
+            *lens.entry(id).or_default() += edit.byte_len();
+        }
+    }
+    // Each batch takes a sync, which a small collection is not worth.
+    collections.retain(|id, _| lens.get(id).is_some_and(|len| *len > limits.piece_len / 16));
+    for edit in std::mem::take(edits) {
+        match PagesId::in_name(&edit.key).and_then(|id| collections.get_mut(&id)) {
+            Some(collection) => collection.pages.push(edit),
+            None => edits.push(edit),
+        }
+    }
+    collections.into_iter().flat_map(|(id, whole)| split(id, whole, limits)).collect()
+}
+
+fn split(id: PagesId, whole: Batch, limits: &Limits) -> Vec<Batch> {
+    let Batch { owner, mut pages } = whole;
+    // The anchor goes first, because the sweep finds the pages of an aborted attempt by it.
+    let anchor = id.anchor();
+    pages.sort_by_key(|edit| *edit.key != *anchor);
+    if mutant!("pages staged before their anchor") {
+        pages.reverse();
+    }
+    let mut batches = Vec::<Batch>::new();
+    let mut len = 0;
+    for page in pages {
+        len += page.byte_len();
+        match batches.last_mut() {
+            Some(last) if len <= limits.piece_len => last.pages.push(page),
+            _ => {
+                len = page.byte_len();
+                batches.push(Batch { owner: owner.clone(), pages: vec![page] });
+            }
+        }
+    }
+    batches
+}

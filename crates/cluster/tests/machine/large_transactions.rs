@@ -1,0 +1,252 @@
+//! Transactions with many keys, undeclared ones and pages: their runs and steps are counted.
+
+use std::fmt;
+use std::sync::Arc;
+
+use bitcask::reserved::PREFIX;
+use cluster::txn::{Found, Limits, Plan, Step};
+use cluster::{
+    Bytes, Compute, Level, Lsn, NewState, Records, Refusal, Reply, SlotId, Storage as _,
+};
+use names::PagesId;
+use sim::client::slot_of;
+
+use crate::heard::assert_caught;
+use crate::host::put;
+use crate::rounds::{Rounds, key_of, keys_of, refusal_in};
+
+struct Function<F>(F);
+
+impl<F> fmt::Debug for Function<F> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Function")
+    }
+}
+
+impl<F: Fn(&mut dyn Records) + Send + Sync> Compute for Function<F> {
+    fn byte_len(&self) -> usize {
+        0
+    }
+
+    fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        self.0(records);
+        Vec::new()
+    }
+}
+
+fn get(records: &mut dyn Records, key: &[u8]) -> Option<Vec<u8>> {
+    let mut value = None;
+    let slot = records.slot_of(key);
+    records.read(slot, key, &mut |found| value = found.map(|it| it.value.to_vec())).ok()?;
+    value
+}
+
+fn set(records: &mut dyn Records, key: &[u8], value: &[u8]) {
+    let state = NewState::Value { value: value.to_vec(), expires_at_ms: None };
+    records.write(records.slot_of(key), key, state);
+}
+
+impl Rounds {
+    /// Executes a function that declares only the first key of slot 0, and lets it be settled.
+    fn execute(&mut self, function: impl Fn(&mut dyn Records) + Send + Sync + 'static) -> Reply {
+        let plan = Plan { keys: vec![key_of(0)], is_write: true, ..Plan::default() };
+        assert_eq!(self.begin_with(0, plan, Arc::new(Function(function))), None);
+        let (_, reply) = (0..1000).find_map(|_| self.play().pop()).unwrap();
+        for _ in 0..3 {
+            self.play();
+        }
+        reply
+    }
+
+    fn store(&mut self, key: &[u8], value: &[u8]) {
+        self.host.send(slot_of(key, 4), key, put(value));
+        self.play();
+    }
+
+    fn stored(&self, key: &[u8]) -> Option<Bytes> {
+        self.host.storage.read(slot_of(key, 4), key)?.value
+    }
+
+    /// Stores a collection under the first key of slot 0.
+    fn store_collection(&mut self, page_count: u64, page_len: usize) {
+        self.store(&key_of(0), &head());
+        for number in 1..=page_count {
+            self.store(&id().page(number), &vec![1; page_len]);
+        }
+    }
+
+    /// Returns the names in each batch that was staged.
+    fn staged(&self) -> Vec<Vec<Bytes>> {
+        let mut batches = Vec::new();
+        for step in self.waves.iter().flatten() {
+            if let Step::Stage(_, _, pages) = step {
+                batches.push(pages.iter().map(|page| page.key.clone()).collect());
+            }
+        }
+        batches
+    }
+}
+
+fn id() -> PagesId {
+    PagesId::new(&key_of(0), 7)
+}
+
+fn head() -> Vec<u8> {
+    [&PREFIX[..], &[1], &id().0.to_be_bytes()].concat()
+}
+
+/// Writes a collection of twenty pages over the first key of slot 0.
+fn write_collection(records: &mut dyn Records) {
+    get(records, &key_of(0));
+    for number in 1..=20 {
+        set(records, &id().page(number), &[2; 100]);
+    }
+    set(records, &id().anchor(), &key_of(0));
+    set(records, &key_of(0), &head());
+}
+
+fn write_keys(count: usize) -> impl Fn(&mut dyn Records) {
+    move |records| {
+        for key in (0..4).flat_map(|slot| keys_of(slot).take(count / 4)) {
+            get(records, &key);
+            set(records, &key, b"new");
+        }
+    }
+}
+
+#[test]
+fn a_run_whose_guesses_are_right_is_the_only_one_r60() {
+    let mut rounds = Rounds::new();
+    assert_eq!(refusal_in(&rounds.execute(write_keys(2000))), None);
+    // Locks, validation, votes, commit.
+    assert_eq!((rounds.run_count, rounds.waves.len()), (1, 4));
+}
+
+#[test]
+fn a_guess_with_the_right_bytes_and_another_version_is_wrong_r60() {
+    assert_caught(&["a guess validated by its bytes"], || {
+        let mut rounds = Rounds::new();
+        rounds.store(&key_of(1), b"same");
+        let value = Some(Bytes::from(*b"same"));
+        let old = Found { version: Lsn(1), is_live: true, value, expires_at_ms: None };
+        rounds.own_copy.insert(key_of(1), old);
+        rounds.execute(|records| _ = get(records, &key_of(1)));
+        rounds.run_count == 2
+    });
+}
+
+#[test]
+fn a_chain_of_keys_takes_three_runs_and_a_round_trip_for_each_key_r60() {
+    assert_caught(&["a third run that guesses", "a guess that is not validated"], || {
+        [10, 100].into_iter().all(|count| {
+            let mut rounds = Rounds::new();
+            let keys: Vec<_> = keys_of(1).take(count).collect();
+            for pair in keys.windows(2) {
+                rounds.store(&pair[0], &pair[1]);
+            }
+            rounds.execute(|records| {
+                let mut key = key_of(1).to_vec();
+                while let Some(next) = get(records, &key) {
+                    key = next;
+                }
+                set(records, &key_of(0), &key);
+            });
+            rounds.stored(&key_of(0)).as_ref() == keys.last()
+                && rounds.run_count == 3
+                && rounds.waves.len() == count + 3
+        })
+    });
+}
+
+#[test]
+fn a_run_waits_for_pages_and_those_that_it_announces_come_together_r53() {
+    // Pages of 100 KB come ten at a time, each time after an answer that tells their size.
+    for (page_count, page_len, read_count) in [(40, 100, 1), (400, 100, 10), (40, 100_000, 10)] {
+        let mut rounds = Rounds::new();
+        rounds.store_collection(page_count, page_len);
+        let reply = rounds.execute(move |records| {
+            get(records, &key_of(0));
+            for numbers in (1..=page_count).collect::<Vec<_>>().chunks(40) {
+                records.read_ahead(id(), numbers);
+                for number in numbers {
+                    assert_eq!(get(records, &id().page(*number)).unwrap().len(), page_len);
+                }
+            }
+        });
+        assert_eq!((refusal_in(&reply), rounds.run_count), (None, 1));
+        assert!(rounds.waves.len() <= read_count + 2, "{} waves", rounds.waves.len());
+    }
+}
+
+#[test]
+fn ten_times_the_keys_take_ten_times_the_steps_and_no_larger_waves_r62() {
+    assert_caught(&["all steps sent at once"], || {
+        let key_count = |step: &Step| match step {
+            Step::Lock(lock) => lock.read.keys.len(),
+            Step::Vote(_, _, edits) => edits.len(),
+            _ => 0,
+        };
+        let [few, many] = [1000, 10_000].map(|count| {
+            let mut rounds = Rounds::new();
+            assert_eq!(refusal_in(&rounds.execute(write_keys(count))), None);
+            assert!(keys_of(3).take(count / 4).all(|key| rounds.stored(&key).is_some()));
+            rounds.waves
+        });
+        let mut counts = many.iter().map(|wave| wave.iter().map(key_count).sum::<usize>());
+        many.concat().len() <= 10 * few.concat().len()
+            && counts.all(|count| count <= Limits::default().wave_count)
+    });
+}
+
+#[test]
+fn keys_have_their_limit_of_bytes_and_not_one_more_r62() {
+    for (less, refusal) in [(0, None), (1, Some(Refusal::TooMuchUsed))] {
+        let mut rounds = Rounds::new();
+        rounds.limits.used_len = 40 * (256 + key_of(0).len()) - less;
+        assert_eq!(refusal_in(&rounds.execute(write_keys(40))), refusal);
+        assert_eq!(rounds.stored(&key_of(0)).is_some(), refusal.is_none());
+    }
+}
+
+#[test]
+fn a_long_transaction_whose_resolution_is_lost_stays_committed_r62() {
+    assert_caught(&["a commit aborted for a lost resolution"], || {
+        let mut rounds = Rounds::new();
+        rounds.limits.wave_count = 1;
+        rounds.loses_resolutions = true;
+        let reply = rounds.execute(write_keys(4));
+        refusal_in(&reply).is_none() && (0..4).all(|slot| rounds.stored(&key_of(slot)).is_some())
+    });
+}
+
+#[test]
+fn a_large_new_collection_is_staged_from_its_anchor_on_and_committed_by_its_head_r63() {
+    assert_caught(&["pages staged before their anchor"], || {
+        let mut rounds = Rounds::new();
+        rounds.limits.piece_len = 1000;
+        rounds.execute(write_collection);
+        let Some(Step::Commit(commit)) = rounds.waves.concat().pop() else { panic!("no commit") };
+        assert_eq!(commit.edits.len(), 1);
+        assert!((1..=20).all(|number| rounds.stored(&id().page(number)).is_some()));
+        rounds.staged().len() == 5 && *rounds.staged()[0][0] == *id().anchor()
+    });
+}
+
+#[test]
+fn pages_to_which_a_stored_head_leads_are_not_staged_r63() {
+    assert_caught(&["a stored collection staged"], || {
+        let mut rounds = Rounds::new();
+        rounds.limits.piece_len = 1000;
+        rounds.store_collection(20, 100);
+        refusal_in(&rounds.execute(write_collection)).is_none() && rounds.staged().is_empty()
+    });
+}
+
+#[test]
+fn nothing_is_staged_below_format_level_4_r48() {
+    assert_caught(&["large steps below their level"], || {
+        let mut rounds = Rounds::at(Level::ZONES);
+        rounds.limits.piece_len = 1000;
+        refusal_in(&rounds.execute(write_collection)).is_none() && rounds.staged().is_empty()
+    });
+}

@@ -1,0 +1,153 @@
+//! A coordinator's runs. Each is a coroutine, so the world goes on while it reads or waits (R53).
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use cluster::txn::{Answer, Event, Limits, Need, Ran, Read, RunHost, Supply};
+use cluster::{Bytes, Reply, SlotId};
+use corosensei::{Coroutine, CoroutineResult, Yielder};
+use node::optimistic_reads::{OfStorage, answer_unchecked};
+
+use crate::queue::{MS, Nanos};
+use crate::world::World;
+
+/// How long a long run takes at most.
+const LONG_RUN_MAX: Nanos = 200 * MS;
+
+/// What a run asks its host.
+enum Asked {
+    Unchecked(SlotId, Read),
+    ByPermit(SlotId, Read),
+    Wait(Need),
+}
+
+/// What it is told. The part that it has not asked for is empty.
+#[derive(Debug, Default)]
+pub struct Told {
+    pub answer: Option<Answer>,
+    pub supply: Option<Supply>,
+}
+
+/// A coordinator's last run.
+#[derive(Default)]
+pub struct Running {
+    coroutine: Option<Coroutine<Told, Asked, Ran>>,
+    is_long: bool,
+    /// The keys that it has guessed, and its number in the log once it has ended.
+    guessed: BTreeSet<Bytes>,
+    number: Option<usize>,
+}
+
+/// What happens when a coordinator is woken next.
+#[derive(Debug)]
+pub enum Due {
+    Step(Event),
+    Resume(Told),
+}
+
+struct Host<'a>(&'a Yielder<Told, Asked>);
+
+impl fmt::Debug for Running {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Running")
+    }
+}
+
+impl RunHost for Host<'_> {
+    fn read_unchecked(&mut self, slot: SlotId, read: &Read) -> Option<Answer> {
+        self.0.suspend(Asked::Unchecked(slot, read.clone())).answer
+    }
+
+    fn read_by_permit(&mut self, slot: SlotId, read: &Read) -> Option<Answer> {
+        self.0.suspend(Asked::ByPermit(slot, read.clone())).answer
+    }
+
+    fn wait(&mut self, need: Need) -> Option<Supply> {
+        self.0.suspend(Asked::Wait(need)).supply
+    }
+}
+
+/// Returns the thresholds for a request. A third have such tiny ones that a few keys or pages take
+/// several waves, count as long, and are staged.
+pub fn limits_of(request: usize) -> Limits {
+    if !request.is_multiple_of(3) {
+        return Limits::default();
+    }
+    Limits {
+        piece_count: 1 + request % 2,
+        piece_len: [300, 600, 2000, 2000][request % 4],
+        wave_count: [4, 8, 8, 12, 16][request % 5],
+        wave_len: 1000,
+        long_read_count: [2, 5, 10, 20, 50, 100, 300][request % 7],
+        ..Limits::default()
+    }
+}
+
+impl World {
+    pub(super) fn begin_run(&mut self, number: usize, node: usize, now_ms: u64, is_long: bool) {
+        let all = &mut self.transactions;
+        let mut program = all.program(self.coordinators[&number].request, self.now, false);
+        if self.plan.has_lists {
+            program.now_ms = now_ms;
+            program.is_apart = true;
+        }
+        let coordinator = self.coordinators.get_mut(&number).unwrap();
+        let map = self.servers[node].machine.as_ref().unwrap().shared_map();
+        let runner = coordinator.transaction.begin_run();
+        let coroutine =
+            Coroutine::new(move |yielder, _| runner.run(&program, map.ring(), &mut Host(yielder)));
+        coordinator.running = Running { coroutine: Some(coroutine), is_long, ..Running::default() };
+        self.defer(number, node, Due::Resume(Told::default()), 0);
+    }
+
+    /// Lets a run go on until it asks for something, or ends.
+    pub(super) fn resume_run(&mut self, number: usize, node: usize, told: Told) {
+        let all = &mut self.transactions;
+        let running = &mut self.coordinators.get_mut(&number).unwrap().running;
+        let logged_count = || all.workload.runs.lock().unwrap().len();
+        let next_number = logged_count();
+        let answer = match running.coroutine.as_mut().unwrap().resume(told) {
+            CoroutineResult::Yield(Asked::Unchecked(slot, read)) => {
+                running.guessed.extend(read.keys.iter().cloned());
+                let disk = &mut self.servers[node].disk;
+                disk.set_clock(self.now / MS);
+                answer_unchecked(&OfStorage(&**disk), slot, &read)
+            }
+            CoroutineResult::Yield(Asked::ByPermit(slot, read)) => {
+                self.answer_by_permit(node, slot, &read)
+            }
+            CoroutineResult::Yield(Asked::Wait(need)) => {
+                return self.defer(number, node, Due::Step(Event::Needs(need)), 0);
+            }
+            CoroutineResult::Return(ran) => {
+                running.coroutine = None;
+                running.number = (logged_count() > next_number).then_some(next_number);
+                let takes = all.rng.u64(..if running.is_long { LONG_RUN_MAX } else { MS / 10 });
+                return self.defer(number, node, Due::Step(Event::Ran(ran)), takes);
+            }
+        };
+        let rng = &mut self.transactions.rng;
+        let takes = rng.u64(..4 * MS) >> rng.u8(..12);
+        self.defer(number, node, Due::Resume(Told { answer, supply: None }), takes);
+    }
+
+    /// A key that was guessed to be absent may be absent in a later version when it is validated.
+    /// That is then the version which the run has read, and which the checks must place (R60).
+    pub(super) fn note_validation(&mut self, number: usize, keys: &[Bytes], reply: &Reply) {
+        let all = &mut self.transactions;
+        let running = &mut self.coordinators.get_mut(&number).unwrap().running;
+        let Some(Answer::Found(found, _)) = reply.answer() else { return };
+        let Some(run) = running.number else { return };
+        let mut runs = all.workload.runs.lock().unwrap();
+        for (key, found) in keys.iter().zip(found) {
+            if !running.guessed.remove(key) {
+                continue;
+            }
+            for seen in &mut runs[run].reads {
+                if all.workload.keys[seen.key].1 == *key && !seen.is_live {
+                    seen.lsn = found.version;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Requests with many keys, pages and bytes: standalone, on three servers, and on six, where the
+//! client's server lacks half of the slots.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use harness::oracle::End;
+use harness::resp::Resp;
+use harness::{Server, Setup, eventually, figure, processors};
+
+/// An unoptimized program needs many times as long for a script.
+const FLAGS: [&str; 4] = ["--sync", "never", "--max-script-ms", "30000"];
+
+fn eval(client: &mut Resp, script: &str) -> String {
+    String::from_utf8(client.ask(&["EVAL", script, "1", "q"])).unwrap()
+}
+
+fn assert_numbers(client: &mut Resp, requests: &[(&str, i64)]) {
+    for (request, number) in requests {
+        assert_eq!(client.words(request), format!(":{number}\r\n"), "{request}");
+    }
+}
+
+/// Makes 3,000 jobs, each of which names another key, sorts them, and removes them.
+fn use_many_keys(client: &mut Resp) {
+    let fill = "for n = 1, 3000 do redis.call('rpush', 'q', n) redis.call('set', 'data:' .. n, -n)
+        redis.call('hset', 'job:' .. n, 'data', 'data:' .. n) end return redis.call('llen', 'q')";
+    assert_eq!(eval(client, fill), ":3000\r\n");
+    assert_eq!(client.words("SORT q BY data:* LIMIT 0 1"), "*1\r\n$4\r\n3000\r\n");
+    let drain = "local sum = 0 for _, n in ipairs(redis.call('lrange', 'q', 0, -1)) do
+        sum = sum - redis.call('getdel', redis.call('hget', 'job:' .. n, 'data'))
+        redis.call('del', 'job:' .. n) end redis.call('del', 'q') return sum";
+    assert_eq!(eval(client, drain), ":4501500\r\n");
+    assert_numbers(client, &[("DBSIZE", 0)]);
+}
+
+/// Grows a list by 20 MB at once, and searches, moves, trims and empties it.
+fn use_many_pages(client: &mut Resp) {
+    for (count, len) in [(10, 10), (2000, 2010)] {
+        let push = format!(
+            "local text = string.rep('x', 10000) for n = 1, {count} do
+            redis.call('rpush', 'q', n .. text) end return redis.call('llen', 'q')"
+        );
+        assert_eq!(eval(client, &push), format!(":{len}\r\n"));
+    }
+    assert_numbers(client, &[("RPUSH q end", 2011), ("RENAMENX q r", 1), ("LPOS r end", 2010)]);
+    assert_eq!(client.words("LTRIM r -1000 -1"), "+OK\r\n");
+    let pop = "local n = 0 while redis.call('lpop', 'r') do n = n + 1 end return n";
+    assert_eq!(eval(client, pop), ":1000\r\n");
+    assert_numbers(client, &[("DBSIZE", 0)]);
+}
+
+#[test]
+fn thousands_of_keys_and_tens_of_megabytes_work_on_one_three_and_six_servers_r62() {
+    let _processors = processors::reserve();
+    let work = |server: &Server| {
+        let mut client = Resp::connect(server.address());
+        use_many_keys(&mut client);
+        use_many_pages(&mut client);
+    };
+    work(&Server::start(&FLAGS));
+    for count in [3, 6] {
+        let cluster = Setup::of(count).with_servers(&FLAGS).start();
+        cluster.wait_until_settled();
+        work(&cluster.servers[0]);
+        eventually("all votes are resolved", || {
+            cluster.servers.iter().all(|server| figure(&server.ask("info"), "votes_open") == 0)
+        });
+    }
+}
+
+#[test]
+fn the_producers_of_a_queue_wait_for_long_searches_and_scripts_and_lose_nothing_r61() {
+    let cluster = Setup::of(3).with_servers(&FLAGS).start();
+    let mut client = Resp::connect(cluster.servers[0].address());
+    let mut push = vec!["RPUSH".to_owned(), "q".to_owned()];
+    push.extend(vec!["x".repeat(600); 5000]);
+    assert_eq!(client.ask(&push), b":5000\r\n");
+    let is_over = AtomicBool::new(false);
+    let produce = |server: &Server| {
+        let mut producer = Resp::connect(server.address());
+        let mut count = 0;
+        while !is_over.load(Ordering::Relaxed) {
+            producer.send_together(&vec!["RPUSH q new".to_owned(); 3]);
+            for _ in 0..3 {
+                let reply = producer.reply();
+                assert!(reply.starts_with(b":"), "{}", reply.escape_ascii());
+                count += 1;
+            }
+        }
+        count
+    };
+    let pushed_count = thread::scope(|scope| {
+        let producers: Vec<_> =
+            cluster.servers.iter().map(|it| scope.spawn(|| produce(it))).collect();
+        {
+            let _end = End(&is_over);
+            assert_eq!(client.words("LPOS q missing"), "$-1\r\n");
+            let pop = "for n = 1, 2000 do redis.call('lpop', 'q') end return 1";
+            assert_eq!(eval(&mut client, pop), ":1\r\n");
+        }
+        producers.into_iter().map(|producer| producer.join().unwrap()).sum::<i64>()
+    });
+    assert_numbers(&mut client, &[("LLEN q", 3000 + pushed_count)]);
+}
+
+#[test]
+fn a_script_that_takes_ever_more_keys_ends_at_its_time_limit_and_frees_them_r61() {
+    let cluster = Setup::of(3).with_servers(&["--max-script-ms", "300"]).start();
+    let mut client = Resp::connect(cluster.servers[0].address());
+    let endless = "while true do redis.call('incr', 'job:' .. redis.call('incr', 'q')) end";
+    let reply = eval(&mut client, endless);
+    assert!(reply.starts_with("-ERR the script took too long"), "{reply}");
+    assert_numbers(&mut client, &[("INCR q", 1), ("INCR job:1", 1), ("DBSIZE", 2)]);
+}
