@@ -155,6 +155,17 @@ fn a_write_does_not_overtake_a_report_that_is_refused_for_lack_of_leases_r30() {
 }
 
 #[test]
+fn a_report_between_two_writes_needs_no_leases_once_the_second_is_committed_r30() {
+    let (mut host, _) = crate::reads::unleased();
+    let [_, report, _] = [put(b"7"), add(0, None), put(b"8")].map(|ask| {
+        host.ask("n", ask);
+        host.last_op()
+    });
+    host.ack(host.out(B));
+    assert_eq!(host.reply(report), updated("7", false));
+}
+
+#[test]
 fn a_value_that_cannot_be_read_is_not_taken_for_none_r4() {
     let mut host = primary();
     host.ask("n", put(b"7"));

@@ -142,24 +142,39 @@ impl Server {
         };
         // The slot may have lost a copy since the write began.
         let lacks_copies = commits::is_on_too_few(self.lacks_copies(slot));
+        let last_pending = self.replica(slot).and_then(|replica| replica.pending.last());
+        let mut has_refused = false;
         let Some(primary) = self.primary_mut(slot) else { return };
         while let Some(waiter) = primary.waiters.pop_upto(upto) {
             let is_reading = waiter.reply.is_reading();
-            if is_reading && let Err(refusal) = may_read {
-                cx.refuse(waiter.op, refusal);
+            // The commit of a later record proves that this server was still the primary when it
+            // made the reply. A refusal could not be tried again behind that write (R30).
+            let needs_leases = is_reading && upto <= waiter.newest;
+            if needs_leases && let Err(refusal) = may_read {
+                if let Some(later) = last_pending.filter(|lsn| *lsn > waiter.newest) {
+                    primary.waiters.push(later, waiter);
+                } else {
+                    has_refused = true;
+                    cx.refuse(waiter.op, refusal);
+                }
             } else if !is_reading && lacks_copies {
                 cx.reply(waiter.op, waiter.reply.given_up());
             } else {
                 cx.reply(waiter.op, waiter.reply);
             }
         }
+        if has_refused {
+            self.note_refused_update(slot, cx.now);
+        }
         self.replication.unsent_commits.insert(slot);
     }
 
     /// Replies to an operation when the record with this lsn is committed.
     pub(crate) fn reply_after_commit(&mut self, slot: SlotId, lsn: Lsn, op: OpId, reply: Reply) {
-        if let Some(primary) = self.primary_mut(slot) {
-            primary.waiters.push(lsn, Waiter { op, reply });
+        let Some(replica) = self.replica_mut(slot) else { return };
+        let newest = replica.pending.last().unwrap_or(lsn);
+        if let Some(primary) = replica.primary_mut() {
+            primary.waiters.push(lsn, Waiter { op, reply, newest });
         }
     }
 

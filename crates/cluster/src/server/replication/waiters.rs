@@ -13,6 +13,8 @@ const KEPT_WAITER_COUNT_MAX: usize = 64;
 pub(super) struct Waiter {
     pub(super) op: OpId,
     pub(super) reply: Reply,
+    /// The slot's newest record when the reply was made.
+    pub(super) newest: Lsn,
 }
 
 /// Waiting operations, in the order of the records that they wait for, and then of their arrival.

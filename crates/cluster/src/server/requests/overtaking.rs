@@ -50,6 +50,11 @@ impl Server {
         });
     }
 
+    /// Records that an update was refused for lack of leases.
+    pub(crate) fn note_refused_update(&mut self, slot: SlotId, now: Time) {
+        self.requests.updates_refused_at.insert(slot, now);
+    }
+
     /// Returns whether a write must be refused because an update before it was, for lack of leases.
     /// If it overtook that update, the update could not be tried again (R30).
     pub(super) fn is_behind_refused_update(&self, slot: SlotId, now: Time) -> bool {

@@ -45,7 +45,7 @@ impl Server {
         let update = update.clone();
         let begun = self.update(slot, asked, &*update.0, writable, cx);
         if begun == Err(Refusal::Stopped) {
-            self.requests.updates_refused_at.insert(slot, cx.now);
+            self.note_refused_update(slot, cx.now);
         }
         begun
     }
