@@ -62,6 +62,26 @@ fn pages_go_however_their_head_ends_and_those_of_live_collections_stay_r54() {
 }
 
 #[test]
+fn the_pages_that_a_trim_cuts_off_go_also_after_a_rename_and_a_crash_r64() {
+    let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::of(3));
+    for servers in [&mut alone[..], &mut cluster.servers] {
+        let mut connection = Resp::connect(servers[0].address());
+        assert_eq!(connection.words("SELECT 1"), "+OK\r\n");
+        push(&mut connection, "{t}old", 1200);
+        let kept = connection.words("LRANGE {t}old 0 9");
+        assert_eq!(connection.words("LTRIM {t}old 0 9"), "+OK\r\n");
+        assert_eq!(connection.words("RENAME {t}old {t}new"), "+OK\r\n");
+        servers.iter_mut().for_each(Server::kill);
+        servers.iter_mut().for_each(Server::start_again);
+        // Ten leaves and their anchor.
+        await_pages(servers, 11);
+        let mut connection = Resp::connect(servers[0].address());
+        assert_eq!(connection.words("SELECT 1"), "+OK\r\n");
+        eventually("it is served", || connection.words("LRANGE {t}new 0 -1") == kept);
+    }
+}
+
+#[test]
 fn pages_go_after_a_clearing_r54() {
     let servers = [Server::start(&["--sync", "never"])];
     let mut connection = Resp::connect(servers[0].address());

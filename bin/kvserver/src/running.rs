@@ -296,6 +296,10 @@ fn check_whole(args: &Args, store: &Store, metadata: &Metadata) -> Result<(), Er
 fn call_context(args: &Args, limits: Limits) -> redis::CallContext {
     let mut cx = redis::CallContext::new(limits);
     cx.has_collections = false;
+    cx.has_backlogs = false;
+    if args.bootstrap.is_some() {
+        cx.slot_len_max = cluster::txn::CHANGES_LEN_MAX;
+    }
     cx.may_run_long = Duration::from_millis(args.max_script_ms) > redis::SHORT_RUN_MAX;
     cx
 }

@@ -100,7 +100,7 @@ pub use server::{Identity, Role, Server, SlotStatus, TransactionCounts, Waits};
 pub use slot_copies::SlotCopy;
 pub use storage::Storage;
 pub use storage_types::{Entry, Page, PendingInfo, Position, Refused};
-pub use sweep::{Owner, Sweep};
+pub use sweep::{CutSweep, Owner, Sweep};
 pub use types::{
     Bytes, Epoch, Incarnation, Lsn, Number, Record, Request, ServerId, Session, SlotId, SlotLoad,
     Time, Version,

@@ -8,8 +8,12 @@
 //! 3. One that also deletes the anchor, when that listing has ended.
 //!
 //! An id is never used again, so a sweep may stop anywhere, and begin anew at any primary.
+//!
+//! A large trim leaves a *cut*, which names the subtrees that it has cut off (R64). The primary
+//! repeats one update for it, until the cut is gone. That needs no look at the head: a page's
+//! number is never used again either.
 
-use names::PagesId;
+use names::{Cut, PagesId, Subtree};
 
 use crate::event::{Refusal, Reply};
 use crate::types::SlotId;
@@ -70,6 +74,9 @@ impl Sweep {
         let Some(name) = records.peek(slot, &anchor)?.and_then(|anchor| anchor.value) else {
             return Ok(false);
         };
+        if Cut::parse(&name).is_some() && !mutant!("a cut swept like a collection") {
+            return Ok(false);
+        }
         let head = records.peek(slot, &name)?;
         let (value, expires_at_ms) = head.map_or((None, None), |it| (it.value, it.expires_at_ms));
         match Owner::of(self.id, value.as_deref(), expires_at_ms, self.now_ms) {
@@ -95,5 +102,70 @@ impl Compute for Sweep {
 
     fn run(&self, slot: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
         if self.delete(slot, records) == Ok(true) { DONE.to_vec() } else { Vec::new() }
+    }
+}
+
+/// Deletes the next pages of a cut, and after the last one the cut itself. It writes only
+/// tombstones, so it works on a full disk.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct CutSweep {
+    /// The id of the cut's anchor.
+    pub id: PagesId,
+    /// Most records to delete.
+    pub count_max: usize,
+}
+
+impl CutSweep {
+    /// Returns how many records the update with this reply has deleted.
+    #[must_use]
+    pub fn deleted_count(reply: &Reply) -> usize {
+        let Reply::Updated { reply, .. } = reply else { return 0 };
+        reply.first_chunk().map_or(0, |count| usize::from_be_bytes(*count))
+    }
+
+    /// Returns the names of the records to delete.
+    fn find(&self, slot: SlotId, records: &mut dyn Records) -> Result<Vec<Vec<u8>>, Refusal> {
+        let anchor = self.id.anchor();
+        let value = records.peek(slot, &anchor)?.and_then(|anchor| anchor.value);
+        let mut found = Vec::new();
+        let Some(Cut { id, subtrees: mut stack }) = value.as_deref().and_then(Cut::parse) else {
+            return Ok(found);
+        };
+        while found.len() < self.count_max {
+            let Some(subtree) = stack.pop() else {
+                found.push(anchor);
+                break;
+            };
+            let name = id.page(subtree.page);
+            if subtree.level == 0 {
+                if records.newest(slot, &name, 0)?.is_some_and(|entry| entry.is_live) {
+                    found.push(name);
+                }
+            } else if let Some(page) = records.peek(slot, &name)?.and_then(|page| page.value) {
+                // The page goes after its children, because the next update finds them through it.
+                if mutant!("a page swept before its children") {
+                    found.push(name);
+                } else {
+                    stack.push(Subtree { level: 0, ..subtree });
+                }
+                stack.extend(subtree.children(&page).ok_or(Refusal::Broken)?);
+            }
+        }
+        Ok(found)
+    }
+}
+
+impl Compute for CutSweep {
+    fn byte_len(&self) -> usize {
+        size_of::<Self>()
+    }
+
+    fn run(&self, slot: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        let names = self.find(slot, records).unwrap_or_default();
+        for name in &names {
+            records.write(slot, name, NewState::Absent);
+        }
+        names.len().to_be_bytes().to_vec()
     }
 }

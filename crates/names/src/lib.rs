@@ -6,15 +6,20 @@
 //! |---|---|---|
 //! | `d`, a database 1, a key | a key of databases 1 to 15 | its `{tag}`, or else of the key |
 //! | `p`, an id 16, a number 1 to 8 | a page of a collection | the id's first 12 bits |
-//! | `a`, an id 16 | the *anchor* of these pages: its value is their owner's name | the same |
+//! | `a`, an id 16 | the *anchor* of these pages: its value is their owner's name, or a cut (R64) | the same |
 //!
 //! A collection's key has its *head* as value. A head begins with the same prefix, which no string may. Its
 //! type (1 byte) and the id of its pages follow. The id is zero if it has none.
+
+mod cut;
 
 use std::borrow::Cow;
 
 use bitcask::reserved::{ANCHOR, DATABASE, PAGE, PREFIX, is_reserved};
 use hashring::{SlotId, Token};
+
+#[doc(hidden)]
+pub use cut::{Cut, Subtree};
 
 /// The number of databases.
 pub const DATABASE_COUNT: u8 = 16;
@@ -118,6 +123,14 @@ impl PagesId {
         let digits = number.to_be_bytes();
         let digits = digits.split_at(number.leading_zeros() as usize / 8).1;
         [&PREFIX[..], &[PAGE], &self.0.to_be_bytes(), digits].concat()
+    }
+
+    /// Returns the number in the name of one of its pages.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn number_in(self, name: &[u8]) -> Option<u64> {
+        let digits = name.strip_prefix(&*self.page(0))?;
+        Some(digits.iter().fold(0, |number, digit| number << 8 | u64::from(*digit)))
     }
 
     /// Returns the name of the anchor.

@@ -12,7 +12,7 @@ use crate::execution::run_time::RunTime;
 use crate::flag::Flag;
 use crate::script::listings::{self, Listings};
 use crate::table;
-use crate::types::collection::LEAF_LEN_MAX;
+use crate::types::collection::{CUT_COUNT_MIN, LEAF_LEN_MAX};
 
 /// The version of Redis whose replies are given. Clients choose their commands by it.
 pub(crate) const REDIS_VERSION: &str = "7.0.15";
@@ -45,6 +45,12 @@ impl Failure {
         Self(Cow::Borrowed("ERR this value begins with bytes that are reserved for the servers"));
     /// Clients repeat a command after some other errors by themselves, but not after a plain `ERR`.
     pub(crate) const NOT_ONE_SLOT: Self = Self(Cow::Borrowed(CROSS_SLOT));
+    pub(crate) const TOO_MANY_BYTES: Self = Self(Cow::Borrowed(
+        "ERR too many bytes change together: at most 512 MiB; split the request",
+    ));
+    pub(crate) const TOO_MANY_BYTES_IN_SLOT: Self = Self(Cow::Borrowed(
+        "ERR too many bytes change together: in a cluster at most 15 MiB in one slot; split the request, or use fewer keys with one tag",
+    ));
     const NO_COLLECTIONS: Self = Self(Cow::Borrowed(
         "ERR collections and databases need Ringcask 0.1.6 or later on all servers",
     ));
@@ -86,6 +92,17 @@ pub struct CallContext {
     pub has_collections: bool,
     /// Most bytes of a collection's leaves. Tests use less, to get many levels.
     pub leaf_len_max: usize,
+    /// Whether all servers know staged and cut-off pages (R48).
+    #[doc(hidden)]
+    pub has_backlogs: bool,
+    /// A removal of so many whole pages leaves them to the sweep (R64).
+    #[doc(hidden)]
+    pub cut_count_min: u16,
+    /// Most bytes of the changes in one slot that are not staged. Only a cluster has a limit.
+    #[doc(hidden)]
+    pub slot_len_max: usize,
+    /// Whether a script gives the command.
+    pub(crate) is_in_script: bool,
     /// Whether the connection has subscriptions in RESP2, so that it could take replies for messages.
     pub(crate) only_listens: bool,
     /// Longest key and longest value in bytes.
@@ -109,6 +126,10 @@ impl CallContext {
             database: 0,
             has_collections: true,
             leaf_len_max: LEAF_LEN_MAX,
+            has_backlogs: true,
+            cut_count_min: CUT_COUNT_MIN,
+            slot_len_max: usize::MAX,
+            is_in_script: false,
             only_listens: false,
             key_len_max,
             value_len_max,

@@ -93,6 +93,7 @@ impl ForwardedSession {
         let mut cx = self.common.call_context;
         cx.now_ms = now_ms();
         cx.has_collections = map.has_collections();
+        cx.has_backlogs = map.level() >= cluster::Level::BACKLOGS;
         Some(cx)
     }
 

@@ -75,6 +75,18 @@ impl redis::Records for Stored<'_> {
         self.records.commit_point(self.records.slot_of(key)).0
     }
 
+    fn slot_of(&self, key: &[u8]) -> SlotId {
+        self.records.slot_of(key)
+    }
+
+    fn read_ahead(&mut self, id: names::PagesId, numbers: &[u64]) {
+        self.records.read_ahead(id, numbers);
+    }
+
+    fn reserve(&mut self, len: usize) -> redis::Outcome<()> {
+        self.records.reserve(len).map_err(failure)
+    }
+
     fn leave(&mut self) -> bool {
         self.records.leave()
     }

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use names::PagesId;
+use names::{Cut, PagesId};
 
 use super::limits::Limits;
-use super::steps::Edit;
+use super::steps::{CHANGES_LEN_MAX, Edit};
 use crate::types::Bytes;
 
 /// Pages that one step writes.
@@ -29,6 +29,8 @@ pub(super) fn take_batches(
             && (!is_stored(id) || mutant!("a stored collection staged"))
             && *edit.key == *id.anchor()
             && let Some(owner) = edit.value.clone()
+            // The sweep would take the pages of a staged cut, even if the attempt aborts (R64).
+            && Cut::parse(&owner).is_none()
         {
             collections.insert(id, Batch { owner, pages: Vec::new() });
         }
@@ -39,8 +41,10 @@ pub(super) fn take_batches(
             *lens.entry(id).or_default() += edit.byte_len();
         }
     }
-    // Each batch takes a sync, which a small collection is not worth.
-    collections.retain(|id, _| lens.get(id).is_some_and(|len| *len > limits.piece_len / 16));
+    // Each batch takes a sync, which a small collection is not worth while the vote has room.
+    if edits.iter().map(Edit::byte_len).sum::<usize>() <= CHANGES_LEN_MAX {
+        collections.retain(|id, _| lens.get(id).is_some_and(|len| *len > limits.piece_len / 16));
+    }
     for edit in std::mem::take(edits) {
         match PagesId::in_name(&edit.key).and_then(|id| collections.get_mut(&id)) {
             Some(collection) => collection.pages.push(edit),

@@ -1,4 +1,4 @@
-//! Finds the collections that are gone, and has their pages deleted (R54).
+//! Finds the collections that are gone and the cuts of trims, and has their pages deleted (R54, R64).
 //!
 //! One thread goes round the slots whose primary this server is, and looks at their anchors without
 //! the state machine's lock. What it sees is only a hint: each [`Sweep`] decides for itself. Whatever
@@ -13,9 +13,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bitcask::Store;
-use cluster::{Epoch, Lsn, Owner, SlotId, Sweep, Update};
+use cluster::{CutSweep, Epoch, Lsn, Owner, Reply, SlotId, Sweep, Update};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
-use names::PagesId;
+use names::{Cut, PagesId};
 
 use crate::node::Node;
 use crate::request::batch::{Batch, Outcome};
@@ -55,6 +55,21 @@ struct Live {
     until_ms: u64,
 }
 
+/// What an anchor seems to stand for.
+enum Anchored {
+    Live(Live),
+    Gone,
+    Cut,
+}
+
+/// The anchors of a slot that need a sweep.
+#[derive(Default)]
+struct Garbage {
+    /// Collections that seem to be gone.
+    suspects: Vec<PagesId>,
+    cuts: Vec<PagesId>,
+}
+
 /// The thread's state. A method that returns `None` was interrupted, because the server stops.
 struct Sweeper<'a> {
     node: &'a Arc<Node>,
@@ -64,6 +79,12 @@ struct Sweeper<'a> {
 }
 
 impl Program for Sweep {
+    fn to_update(&self, _: bool) -> Update {
+        Update(Arc::new(self.clone()))
+    }
+}
+
+impl Program for CutSweep {
     fn to_update(&self, _: bool) -> Update {
         Update(Arc::new(self.clone()))
     }
@@ -112,7 +133,10 @@ impl Sweeper<'_> {
         for slot in SlotId::all().take(self.node.welcome.slot_count.into()) {
             let known = self.live.remove(&slot).unwrap_or_default();
             let Some(epoch) = self.own_epoch(slot) else { continue };
-            let suspects = self.find_suspects(slot, known)?;
+            let Garbage { suspects, cuts } = self.find_garbage(slot, known)?;
+            for id in cuts {
+                self.delete_cut(slot, id)?;
+            }
             let checks = suspects.iter().map(|id| sweep_of(*id, Vec::new(), false)).collect();
             let kept = self.execute(slot, checks)?;
             let gone = suspects.into_iter().filter(|id| !kept.contains(id));
@@ -121,13 +145,14 @@ impl Sweeper<'_> {
         Some(())
     }
 
-    /// Returns the slot's collections that seem to be gone, and remembers the others.
-    fn find_suspects(
+    /// Returns the slot's anchors that need a sweep, and remembers the others.
+    fn find_garbage(
         &mut self,
         slot: SlotId,
         mut known: BTreeMap<PagesId, Live>,
-    ) -> Option<Vec<PagesId>> {
-        let (store, mut suspects) = (&self.node.store, Vec::new());
+    ) -> Option<Garbage> {
+        let store = &self.node.store;
+        let mut garbage = Garbage::default();
         for id in store.anchors(engine_slot(slot)).into_iter().map(PagesId) {
             let is_unchanged = |live: &Live| {
                 let newest = store.entry(engine_slot(slot), &live.owner);
@@ -135,13 +160,14 @@ impl Sweeper<'_> {
                     && live.until_ms > wall_clock::now_ms()
             };
             let (found, pause) = match known.remove(&id).filter(is_unchanged) {
-                Some(live) => (Ok(Some(live)), CHECK_PAUSE),
+                Some(live) => (Ok(Anchored::Live(live)), CHECK_PAUSE),
                 None => (self.read_owner(slot, id), READ_PAUSE),
             };
             match found {
-                Ok(Some(live)) => _ = self.live.entry(slot).or_default().insert(id, live),
-                Ok(None) => {
-                    suspects.push(id);
+                Ok(Anchored::Live(live)) => _ = self.live.entry(slot).or_default().insert(id, live),
+                Ok(Anchored::Cut) => garbage.cuts.push(id),
+                Ok(Anchored::Gone) => {
+                    garbage.suspects.push(id);
                     continue;
                 }
                 // Its readers report the damage.
@@ -149,20 +175,37 @@ impl Sweeper<'_> {
             }
             self.pause(pause)?;
         }
-        Some(suspects)
+        Some(garbage)
     }
 
-    /// Returns the owner of these pages, if it is their live head.
-    fn read_owner(&self, slot: SlotId, id: PagesId) -> bitcask::Result<Option<Live>> {
+    /// Reads an anchor and its owner.
+    fn read_owner(&self, slot: SlotId, id: PagesId) -> bitcask::Result<Anchored> {
         let read = |key: &[u8]| self.node.store.record(engine_slot(slot), key);
         let Some(owner) = read(&id.anchor())?.and_then(|anchor| anchor.value) else {
-            return Ok(None);
+            return Ok(Anchored::Gone);
         };
-        let Some(head) = read(&owner)? else { return Ok(None) };
+        if Cut::parse(&owner).is_some() {
+            return Ok(Anchored::Cut);
+        }
+        let Some(head) = read(&owner)? else { return Ok(Anchored::Gone) };
         Ok(match Owner::of(id, head.value.as_deref(), head.expires_at_ms, wall_clock::now_ms()) {
-            Owner::Live { until_ms } => Some(Live { owner, version: head.lsn, until_ms }),
-            Owner::Expired | Owner::Gone => None,
+            Owner::Live { until_ms } => Anchored::Live(Live { owner, version: head.lsn, until_ms }),
+            Owner::Expired | Owner::Gone => Anchored::Gone,
         })
+    }
+
+    /// Deletes the pages of a cut and its anchor, unless an update is refused.
+    fn delete_cut(&mut self, slot: SlotId, id: PagesId) -> Option<()> {
+        let sweep = [CutSweep { id, count_max: PAGE_COUNT_MAX }];
+        loop {
+            let replies = self.submit(slot, &sweep, |sweep| sweep.id)?;
+            let count = replies.first().map_or(0, CutSweep::deleted_count);
+            self.node.disk.swept_count.fetch_add(count as u64, Ordering::Relaxed);
+            self.pause(sweep_pause(&self.node.store, count))?;
+            if count < PAGE_COUNT_MAX {
+                return Some(());
+            }
+        }
     }
 
     /// Deletes the pages of collections whose end is committed, in one walk over the slot, and then
@@ -207,8 +250,8 @@ impl Sweeper<'_> {
                 page_count <= PAGE_COUNT_MAX
             });
             let some = rest.split_off(..fitting.count())?;
-            for (sweep, is_done) in some.iter().zip(self.submit(slot, some)?) {
-                if is_done {
+            for (sweep, reply) in some.iter().zip(self.submit(slot, some, |sweep| sweep.id)?) {
+                if Sweep::is_done(&reply) {
                     let count = sweep.pages.len() + usize::from(sweep.is_last);
                     self.node.disk.swept_count.fetch_add(count as u64, Ordering::Relaxed);
                 } else {
@@ -220,10 +263,15 @@ impl Sweeper<'_> {
         Some(failed)
     }
 
-    /// Gives updates to the state machine, and returns for each whether it was done.
-    fn submit(&mut self, slot: SlotId, sweeps: &[Sweep]) -> Option<Vec<bool>> {
-        let (batch, mut done) = (Batch::unordered(sweeps.len()), Vec::new());
-        let anchors: Vec<_> = sweeps.iter().map(|sweep| sweep.id.anchor()).collect();
+    /// Gives updates to the state machine, and returns their replies.
+    fn submit<P: Program>(
+        &mut self,
+        slot: SlotId,
+        sweeps: &[P],
+        id_of: fn(&P) -> PagesId,
+    ) -> Option<Vec<Reply>> {
+        let batch = Batch::unordered(sweeps.len());
+        let anchors: Vec<_> = sweeps.iter().map(|sweep| id_of(sweep).anchor()).collect();
         let operations = sweeps.iter().zip(&anchors).enumerate().map(|(index, (program, key))| {
             let task = Task::Run { key, program, request: None, is_retry: false };
             Operation { index, slot, task }
@@ -232,9 +280,11 @@ impl Sweeper<'_> {
         while !batch.wait(PAUSE_MIN) {
             self.stopped.try_recv().err().filter(|error| error.is_empty())?;
         }
-        batch.take(|_, it| {
-            done.push(matches!(it, Outcome::Replied(reply) if Sweep::is_done(&reply)))
+        let mut replies = Vec::new();
+        batch.take(|_, outcome| match outcome {
+            Outcome::Replied(reply) => replies.push(reply),
+            _ => replies.push(Reply::Unknown),
         });
-        Some(done)
+        Some(replies)
     }
 }

@@ -81,10 +81,19 @@ fn all(
     } else {
         out.array(hash.len())
     }
-    hash.each_member(ALL, Order::Ascending, |field, value| {
-        has_fields.then(|| out.bulk(field));
-        has_values.then(|| out.bulk(value));
-    });
+    if has_values {
+        hash.each_member(ALL, Order::Ascending, |field, value| {
+            if has_fields {
+                out.bulk(field);
+            }
+            out.bulk(value);
+        });
+    } else {
+        hash.pass_members(|field, _| {
+            hash.collect(field.len());
+            out.bulk(field);
+        });
+    }
     Ok(())
 }
 

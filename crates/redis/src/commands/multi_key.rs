@@ -8,7 +8,7 @@ use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Keys;
 use crate::command::{Command, Merge, command};
 use crate::execution::change::Change;
-use crate::execution::keyspace::{Keyspace, REPLY_LEN_MAX, too_long};
+use crate::execution::keyspace::{Keyspace, REPLY_LEN_MAX, Use, too_long};
 use crate::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
 use crate::flag::{Flag, Group};
 
@@ -25,11 +25,13 @@ pub(super) static COMMANDS: &[Command] = &[
 
 fn mget(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
     let keys = call.args_from(1);
+    let begin = out.written_len();
     out.array(keys.len());
     keys.iter().try_for_each(|key| {
         if out.written_len() > REPLY_LEN_MAX {
             return Err(too_long());
         }
+        keyspace.reserve(Use::Command, out.written_len() - begin)?;
         keyspace.look_at(&call.cx.name(key), &mut |current| {
             match call.cx.alive(current).filter(|current| !is_head(current.value)) {
                 Some(current) => out.bulk(current.value),

@@ -79,6 +79,7 @@ fn target(call: &Call<'_>) -> std::ops::Range<usize> {
 struct Lookup<'l, 'k> {
     call: &'l Call<'l>,
     db: &'l Database<'k>,
+    source: &'l Collection<'l>,
     /// Elements times patterns may be many more than there are arguments or records.
     len: Cell<usize>,
 }
@@ -90,6 +91,8 @@ impl Lookup<'_, '_> {
             Some(star) => self.read(pattern.split_at(star), element)?,
             None => (pattern == b"#").then(|| element.to_vec()),
         };
+        self.source.hold_item(found.as_ref().map_or(0, Vec::len));
+        self.db.check()?;
         let len = LOOKUP_LEN + pattern.len() + element.len() + found.as_ref().map_or(0, Vec::len);
         self.len.set(self.len.get() + len);
         let error = || format!("ERR a command reads at most {REPLY_LEN_MAX} bytes").into();
@@ -131,14 +134,19 @@ fn ordered(
     let (start, count) = (options.skipped_count, options.count_max.unwrap_or(usize::MAX));
     let read = |range, order| {
         let mut all = Vec::new();
+        let mut push = |element: &[u8]| {
+            source.hold_item(0);
+            all.push(element.to_vec());
+        };
         match source.kind {
-            Kind::List => source.main.each(range, order, |_, value| all.push(value.to_vec())),
-            _ => source.each_member(range, order, |member, _| all.push(member.to_vec())),
+            Kind::List => source.main.each(range, order, |_, value| push(value)),
+            _ => source.each_member(range, order, |member, _| push(member)),
         }
         all
     };
-    // A set has no order of its own to store.
-    let is_by_name = options.is_unsorted && source.kind == Kind::Set && options.target.is_some();
+    // A set has no order of its own to store, or for a script to rely on.
+    let needs_order = options.target.is_some() || lookup.call.cx.is_in_script;
+    let is_by_name = options.is_unsorted && source.kind == Kind::Set && needs_order;
     if options.is_unsorted && !is_by_name {
         let end = source.len().saturating_sub(start);
         return Ok(match options.is_descending && source.kind != Kind::Set {
@@ -168,8 +176,9 @@ fn ordered(
 }
 
 fn sort(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let (options, lookup) = (Options::parse(call)?, Lookup { call, db, len: Cell::new(0) });
+    let options = Options::parse(call)?;
     let source = db.open_any(call.key(), &[Kind::List, Kind::Set, Kind::SortedSet])?;
+    let lookup = Lookup { call, db, source: &source, len: Cell::new(0) };
     let elements = ordered(&source, &options, &lookup)?;
     let patterns = if options.gets.is_empty() { vec![&b"#"[..]] } else { options.gets };
     let mut target = options.target.map(|index| db.create(call.arg(index), Kind::List));

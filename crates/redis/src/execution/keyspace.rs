@@ -1,5 +1,7 @@
 //! The keys that commands work on: the stored [`Records`], and a [`Keyspace`] with changes on top.
 
+use hashring::SlotId;
+use names::PagesId;
 use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome};
@@ -13,6 +15,20 @@ use crate::types::collection::Database;
 /// Longest reply to a request: about this long, since it may end with a large value.
 pub const REPLY_LEN_MAX: usize = 512 << 20;
 
+/// Most bytes that a request collects as changes.
+pub(crate) const CHANGES_LEN_MAX: usize = 512 << 20;
+
+/// What a request needs memory for, besides its changes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Use {
+    /// The replies of the commands and scripts that have ended. No other runs now.
+    Reply,
+    /// The heap of the running script, between two of its commands.
+    Script,
+    /// The running command.
+    Command,
+}
+
 /// The newest record of a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Version {
@@ -22,7 +38,7 @@ pub struct Version {
     pub is_live: bool,
 }
 
-/// The stored records, which nobody else changes while a request runs.
+/// The stored records, which nobody else changes while a request runs. Any error ends the run.
 pub trait Records {
     /// Gives a key's value to `look`.
     ///
@@ -42,6 +58,25 @@ pub trait Records {
     /// Returns a version that every later write of the key will exceed, although it has no value now.
     fn mark(&self, _key: &[u8]) -> u64 {
         0
+    }
+
+    /// Returns the slot of a key.
+    #[doc(hidden)]
+    fn slot_of(&self, key: &[u8]) -> SlotId {
+        names::token_of(key).slot()
+    }
+
+    /// Says that these pages will probably be read next, in this order.
+    #[doc(hidden)]
+    fn read_ahead(&mut self, _id: PagesId, _numbers: &[u64]) {}
+
+    /// Says that the request now needs `len` bytes of memory in all.
+    ///
+    /// # Errors
+    /// The memory is not free.
+    #[doc(hidden)]
+    fn reserve(&mut self, _len: usize) -> Outcome<()> {
+        Ok(())
     }
 
     /// Says that the request cannot end here: it needs more time, or its client's own server. Returns
@@ -67,6 +102,16 @@ pub(crate) trait Keyspace {
 
     /// Moves the value of `from`, with its expiry, to another key.
     fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()>;
+
+    /// Returns an id for pages of the collection `owner`, which no record has yet.
+    fn new_pages_id(&mut self, owner: &[u8]) -> PagesId;
+
+    /// Says that these pages will probably be read next, in this order.
+    fn read_ahead(&mut self, id: PagesId, numbers: &[u64]);
+
+    /// Says how much memory a part of the request needs now. It fails if the request is refused as
+    /// a whole, for this reason or an earlier one.
+    fn reserve(&mut self, part: Use, len: usize) -> Outcome<()>;
 
     /// Adds a notice. It is undone like a change.
     fn emit(&mut self, notice: Notice);
@@ -120,6 +165,18 @@ impl<C: Fn(&[u8]) -> Outcome<()>> Keyspace for Guarded<'_, C> {
     fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()> {
         [from, to].into_iter().try_for_each(&self.check)?;
         self.keyspace.rename(from, to)
+    }
+
+    fn new_pages_id(&mut self, owner: &[u8]) -> PagesId {
+        self.keyspace.new_pages_id(owner)
+    }
+
+    fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {
+        self.keyspace.read_ahead(id, numbers);
+    }
+
+    fn reserve(&mut self, part: Use, len: usize) -> Outcome<()> {
+        self.keyspace.reserve(part, len)
     }
 
     fn emit(&mut self, notice: Notice) {

@@ -5,6 +5,8 @@
 //! | `request`, `run_time` | a command, a transaction or a script, and the time of one run |
 //! | `keyspace`, `read_cache` | what it reads |
 //! | `overlay`, `change` | its changes, until they are written |
+//! | `page_changes` | drops needless changes of pages, and fits the others into their slots |
+//! | `memory` | the memory that it reserves |
 //! | `forwarded` | a request as servers send it to each other |
 //!
 //! **Owns** the changes of one run. The caller commits them.
@@ -15,7 +17,9 @@
 pub(crate) mod change;
 pub(crate) mod forwarded;
 pub(crate) mod keyspace;
+mod memory;
 pub(crate) mod overlay;
+mod page_changes;
 pub(crate) mod read_cache;
 pub(crate) mod request;
 pub(crate) mod run_time;

@@ -4,11 +4,15 @@
 //! together. Commands that follow see them. A value is copied when it first changes, and edited in
 //! place from then on. After a savepoint the overlay also keeps what it needs to go back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use hashring::SlotId;
+use names::{PagesId, is_page};
 
 use crate::call::{Failure, Outcome};
 use crate::execution::change::{Change, Current, Edit, Written};
-use crate::execution::keyspace::{Keyspace, Look};
+use crate::execution::keyspace::{Keyspace, Look, Use};
+use crate::execution::memory::Memory;
 use crate::execution::read_cache::ReadCache;
 use crate::pubsub::envelope::Notice;
 use crate::pubsub::subscriptions::Message;
@@ -18,11 +22,18 @@ const CHANGE_HEAD_LEN: usize = 64;
 
 /// Present values, and changes to them that are not written yet.
 pub(crate) struct Overlay<'a> {
-    source: ReadCache<'a>,
-    changes: BTreeMap<Vec<u8>, Written>,
+    pub(super) source: ReadCache<'a>,
+    pub(super) changes: BTreeMap<Vec<u8>, Written>,
     /// Bytes of the changes, and the most that they may have.
-    len: usize,
-    len_max: usize,
+    pub(super) len: usize,
+    pub(super) len_max: usize,
+    /// Most bytes of one slot's changes that are not staged.
+    pub(super) slot_len_max: usize,
+    /// Bytes of the changes in each slot, without pages. It is made when a slot may have too many.
+    slot_lens: Option<BTreeMap<SlotId, usize>>,
+    /// The ids of pages that this request has made.
+    pub(super) new_ids: BTreeSet<PagesId>,
+    memory: Memory,
     notices: Vec<Notice>,
     savepoint: Option<Savepoint>,
     /// Why none of the changes may be written.
@@ -34,6 +45,8 @@ pub(crate) struct Overlay<'a> {
 struct Savepoint {
     len: usize,
     notice_count: usize,
+    /// Bytes of the changes that were changed again. The way back keeps at most these.
+    replaced_len: usize,
     undos: BTreeMap<Vec<u8>, Undo>,
 }
 
@@ -47,7 +60,7 @@ struct Undo {
     edits_len: usize,
 }
 
-fn change_len(key: &[u8], written: &Written) -> usize {
+pub(super) fn change_len(key: &[u8], written: &Written) -> usize {
     CHANGE_HEAD_LEN + key.len() + written.as_ref().map_or(0, |(value, _)| value.len())
 }
 
@@ -66,6 +79,10 @@ impl<'a> Overlay<'a> {
             changes: BTreeMap::new(),
             len: 0,
             len_max,
+            slot_len_max: usize::MAX,
+            slot_lens: None,
+            new_ids: BTreeSet::new(),
+            memory: Memory::default(),
             notices: Vec::new(),
             savepoint: None,
             refusal: None,
@@ -91,22 +108,78 @@ impl<'a> Overlay<'a> {
     fn recount(&mut self, old_len: usize, new_len: usize) -> Outcome<()> {
         let len = self.len - old_len + new_len;
         if len > self.len_max {
-            return Err("ERR too many bytes change together".into());
+            // A script that went on could leave half of a tree's change.
+            return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
         }
+        if let Some(savepoint) = &mut self.savepoint {
+            savepoint.replaced_len = savepoint.len.min(savepoint.replaced_len + old_len);
+        }
+        self.reserve_with(len)?;
         self.len = len;
         Ok(())
     }
 
-    fn replace(&mut self, key: &[u8], written: Written) {
+    /// Refuses the whole request if this is an error.
+    fn or_refuse<T>(&mut self, outcome: Outcome<T>) -> Outcome<T> {
+        outcome.inspect_err(|failure| _ = self.refusal.get_or_insert_with(|| failure.clone()))
+    }
+
+    /// Reserves all memory of the run, with changes of this length.
+    fn reserve_with(&mut self, changes_len: usize) -> Outcome<()> {
+        let undo_len = self.savepoint.as_ref().map_or(0, |savepoint| savepoint.replaced_len);
+        let len = changes_len + undo_len + self.source.memory_len();
+        let reserved = self.memory.reserve(len, self.source.records);
+        self.or_refuse(reserved)
+    }
+
+    /// Counts a key's change in its slot, after it has replaced one of `old_len` bytes.
+    fn recount_slot(&mut self, key: &[u8], old_len: usize) {
+        if self.slot_lens.is_none() && self.len <= self.slot_len_max || is_page(key) {
+            return;
+        }
+        let new_len = self.len_of(key);
+        let records = &*self.source.records;
+        let lens = self.slot_lens.get_or_insert_with(|| {
+            let mut lens = BTreeMap::new();
+            for (name, written) in self.changes.iter().filter(|(name, _)| !is_page(name)) {
+                let len = if name == key { old_len } else { change_len(name, written) };
+                *lens.entry(records.slot_of(name)).or_default() += len;
+            }
+            lens
+        });
+        let len = lens.entry(records.slot_of(key)).or_default();
+        *len = *len + new_len - old_len;
+    }
+
+    /// Refuses the request if a key's slot has too many changes that cannot be staged. A single
+    /// change may be as large as a value.
+    fn check_slot(&mut self, key: &[u8]) -> Outcome<()> {
+        let Some(lens) = self.slot_lens.as_ref().filter(|_| !is_page(key)) else { return Ok(()) };
+        let len = lens.get(&self.source.records.slot_of(key)).copied().unwrap_or(0);
+        if len > self.slot_len_max && len > self.len_of(key) {
+            return self.or_refuse(Err(Failure::TOO_MANY_BYTES_IN_SLOT));
+        }
+        Ok(())
+    }
+
+    /// Takes a key's change out. There must be no savepoint.
+    pub(super) fn forget(&mut self, key: &[u8]) {
+        self.len -= self.changes.remove(key).map_or(0, |written| change_len(key, &written));
+    }
+
+    fn replace(&mut self, key: &[u8], written: Written) -> Outcome<()> {
         let old = self.changes.insert(key.to_vec(), written);
+        self.recount_slot(key, old.as_ref().map_or(0, |old| change_len(key, old)));
         if let Some(undo) = open_undo(&mut self.savepoint, key) {
             undo.replaced = Some(old);
         }
+        self.check_slot(key)
     }
 
     /// Edits a value that has changed before.
     fn edit(&mut self, key: &[u8], edit: &Edit) -> Outcome<()> {
-        self.recount(self.len_of(key), change_len(key, &None) + edit.len)?;
+        let old_len = self.len_of(key);
+        self.recount(old_len, change_len(key, &None) + edit.len)?;
         let Some(Some(written)) = self.changes.get_mut(key) else {
             unreachable!("only a present value is edited")
         };
@@ -122,7 +195,8 @@ impl<'a> Overlay<'a> {
             None => {}
         }
         edit.apply(written);
-        Ok(())
+        self.recount_slot(key, old_len);
+        self.check_slot(key)
     }
 }
 
@@ -137,7 +211,10 @@ impl Keyspace for Overlay<'_> {
                 }));
             }
             None => {
-                self.source.read(key, &mut |current| change = look(current).into_whole(current))?;
+                let look =
+                    &mut |current: Option<Current<'_>>| change = look(current).into_whole(current);
+                let read = self.source.read(key, look);
+                self.or_refuse(read)?;
             }
         }
         let written = match change {
@@ -154,32 +231,55 @@ impl Keyspace for Overlay<'_> {
             Some(written) => {
                 Ok(written.as_ref().is_some_and(|(_, end)| end.is_none_or(|end| end > now_ms)))
             }
-            None => Ok(self.source.records.version(key, now_ms)?.is_live),
+            None => {
+                let version = self.source.records.version(key, now_ms);
+                Ok(self.or_refuse(version)?.is_live)
+            }
         }
     }
 
     fn put(&mut self, key: &[u8], written: Written) -> Outcome<()> {
         self.recount(self.len_of(key), change_len(key, &written))?;
-        self.replace(key, written);
-        Ok(())
+        self.replace(key, written)
     }
 
     fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()> {
         let mut stored = None;
         if !self.changes.contains_key(from) {
-            self.source.read(from, &mut |current| {
+            self.look_at(from, &mut |current| {
                 stored = current.map(|current| (current.value.to_vec(), current.expires_at_ms));
+                Change::Same
             })?;
         }
         let moved = self.changes.get(from).unwrap_or(&stored);
         let new_len = change_len(from, &None) + change_len(to, moved);
         self.recount(self.len_of(from) + self.len_of(to), new_len)?;
         let old = self.changes.insert(from.to_vec(), None);
+        self.recount_slot(from, old.as_ref().map_or(0, |old| change_len(from, old)));
         if let Some(undo) = open_undo(&mut self.savepoint, from) {
             undo.replaced = Some(old.clone());
         }
-        self.replace(to, old.unwrap_or(stored));
-        Ok(())
+        self.replace(to, old.unwrap_or(stored))
+    }
+
+    fn new_pages_id(&mut self, owner: &[u8]) -> PagesId {
+        let id = PagesId::new(owner, fastrand::u128(..) | 1);
+        self.new_ids.insert(id);
+        id
+    }
+
+    fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {
+        if !self.new_ids.contains(&id) {
+            self.source.records.read_ahead(id, numbers);
+        }
+    }
+
+    fn reserve(&mut self, part: Use, len: usize) -> Outcome<()> {
+        if let Some(refusal) = &self.refusal {
+            return Err(refusal.clone());
+        }
+        self.memory.set(part, len);
+        self.reserve_with(self.len)
     }
 
     fn emit(&mut self, notice: Notice) {
@@ -202,17 +302,25 @@ impl Keyspace for Overlay<'_> {
 
     fn set_savepoint(&mut self) {
         let notice_count = self.notices.len();
-        self.savepoint = Some(Savepoint { len: self.len, notice_count, undos: BTreeMap::new() });
+        self.savepoint = Some(Savepoint {
+            len: self.len,
+            notice_count,
+            replaced_len: 0,
+            undos: BTreeMap::new(),
+        });
     }
 
     fn end_savepoint(&mut self, is_undone: bool) {
-        let Some(Savepoint { len, notice_count, undos }) =
+        let Some(Savepoint { len, notice_count, undos, .. }) =
             self.savepoint.take().filter(|_| is_undone)
         else {
             return;
         };
         self.len = len;
         self.notices.truncate(notice_count);
+        if len == 0 || !undos.is_empty() {
+            self.slot_lens = None;
+        }
         if len == 0 {
             self.changes.clear();
         }

@@ -2,6 +2,7 @@
 //!
 //! `STRLEN`, `TTL` and `GETRANGE` need little of a value, but the store reads and checks all of it.
 //! A value is kept when it is read for the second time, so `MGET` of many keys keeps nothing.
+//! Pages are never kept here, because two scans would keep a whole collection.
 
 use std::collections::BTreeMap;
 
@@ -34,6 +35,11 @@ impl<'a> ReadCache<'a> {
         Self { records, values: BTreeMap::new(), len: 0 }
     }
 
+    /// Returns the bytes that it keeps.
+    pub(crate) fn memory_len(&self) -> usize {
+        self.len
+    }
+
     pub(crate) fn read(
         &mut self,
         key: &[u8],
@@ -46,7 +52,10 @@ impl<'a> ReadCache<'a> {
         self.records.read(key, &mut |current| {
             look(current);
             let Some(Current { value, expires_at_ms }) = current else { return };
-            if value.len() < CACHED_LEN_MIN || self.len + value.len() > LEN_MAX {
+            if value.len() < CACHED_LEN_MIN
+                || self.len + value.len() > LEN_MAX
+                || names::is_page(key)
+            {
                 return;
             }
             let was_read = self.values.contains_key(key);

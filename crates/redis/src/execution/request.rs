@@ -17,7 +17,9 @@ use crate::connection::permissions::{
     check_database, check_key, check_restrictions, has_denials_for,
 };
 use crate::execution::change::Current;
-use crate::execution::keyspace::{Guarded, Keyspace as _, Records, Version, execute};
+use crate::execution::keyspace::{
+    CHANGES_LEN_MAX, Guarded, Keyspace as _, Records, Use, Version, execute,
+};
 use crate::execution::overlay::Overlay;
 use crate::execution::read_cache::ReadCache;
 use crate::execution::run_time::{RunTime, write_time};
@@ -28,9 +30,6 @@ use crate::script::{is_time_over, seed_random, share_time, take_turn_for};
 
 /// Most keys of a request in a cluster.
 pub(crate) const KEY_COUNT_MAX: usize = 1024;
-
-/// Most bytes that a request collects as changes. A cluster has a lower limit of its own.
-const CHANGES_LEN_MAX: usize = 512 << 20;
 
 /// A request with more arguments for collections would hold up its server for tens of milliseconds.
 const SHORT_ARG_COUNT_MAX: usize = 4096;
@@ -437,6 +436,14 @@ impl<'a> Request<'a> {
         self.run_on_overlay(time, records, out, notices)
     }
 
+    fn overlay_on<'r>(&self, records: &'r mut dyn Records) -> Overlay<'r> {
+        let mut overlay = Overlay::new(ReadCache::new(records), CHANGES_LEN_MAX);
+        if self.call.cx.has_backlogs {
+            overlay.slot_len_max = self.call.cx.slot_len_max;
+        }
+        overlay
+    }
+
     /// Executes its commands, and gives their changes to `records` if the run counts.
     fn run_on_overlay(
         &self,
@@ -450,9 +457,12 @@ impl<'a> Request<'a> {
         let has_script = self.calls().any(Call::is_script);
         let may_stray = self.calls().any(|call| call.command.is(Flag::AnyKeys));
         let declared = if is_declared && may_stray { self.distinct_keys() } else { Vec::new() };
-        let mut overlay = Overlay::new(ReadCache::new(records), CHANGES_LEN_MAX);
+        let mut overlay = self.overlay_on(records);
         let has_strayed = Cell::new(false);
         let mut run = |call: &Call<'_>, out: &mut Vec<u8>| {
+            if overlay.reserve(Use::Reply, out.len()).is_err() {
+                return;
+            }
             let check = |key: &[u8]| {
                 self.check_key(call, key, &declared).inspect_err(|_| has_strayed.set(is_declared))
             };
@@ -488,22 +498,20 @@ impl<'a> Request<'a> {
         if self.call.listings().is_some_and(Listings::is_missing_one) {
             return Ok(());
         }
-        if let Some(refusal) = overlay.refusal.take() {
-            return Err(refusal);
-        }
-        let emitted = overlay.take_notices();
-        let changes = overlay.into_changes();
+        overlay.reserve(Use::Reply, out.len())?;
         let is_cut_short =
             has_strayed.get() || has_script && self.call.cx.may_run_long && is_time_over();
-        if is_cut_short && records.leave() {
+        if is_cut_short && overlay.source.records.leave() {
             return Ok(());
         }
         if has_strayed.get() {
             // The cluster's format level has no transactions.
             return Err(Failure::NOT_ONE_SLOT);
         }
+        let emitted = overlay.take_notices();
+        overlay.reduce_page_changes(self.call.cx)?;
         notices.0 = emitted;
-        changes.into_iter().for_each(|(key, written)| records.write(&key, written));
+        overlay.into_changes().into_iter().for_each(|(key, written)| records.write(&key, written));
         Ok(())
     }
 

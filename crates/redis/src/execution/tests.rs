@@ -291,7 +291,10 @@ fn a_command_that_reaches_the_limit_of_changes_halfway_changes_nothing() {
     let call = call_of(["mset"].into_iter().chain(keys.iter().flat_map(|key| [&**key, &value])));
     let mut reply = Vec::new();
     Request::of(call).run(&mut Stored(b"", &Cell::new(0)), &mut reply);
-    assert_eq!(reply, b"-ERR too many bytes change together\r\n");
+    assert_eq!(
+        reply,
+        b"-ERR too many bytes change together: at most 512 MiB; split the request\r\n"
+    );
 }
 
 #[test]

@@ -14,6 +14,7 @@ use std::cell::Cell;
 use mlua::{HookTriggers, Lua, VmState};
 
 use super::deadline;
+use crate::execution::keyspace::{Keyspace, Use};
 
 /// Most memory of a script, in bytes: a few of the largest values.
 pub(super) const MEMORY_LEN_MAX: usize = 256 << 20;
@@ -74,6 +75,16 @@ pub(super) fn check(lua: &Lua) -> mlua::Result<()> {
     if !deadline::is_over() {
         return Ok(());
     }
+    stop(lua)
+}
+
+/// Reserves memory for the script's heap and `len` more bytes. Ends the script if its request is
+/// refused, which then has the refusal as its reply.
+pub(super) fn reserve(lua: &Lua, keyspace: &mut dyn Keyspace, len: usize) -> mlua::Result<()> {
+    keyspace.reserve(Use::Script, lua.used_memory() + len).or_else(|_| stop(lua))
+}
+
+fn stop(lua: &Lua) -> mlua::Result<()> {
     let always = HookTriggers::new().every_nth_instruction(1);
     lua.set_global_hook(always, |_, _| Err(mlua::Error::runtime(TOO_LONG)))?;
     Err(mlua::Error::runtime(TOO_LONG))

@@ -139,6 +139,7 @@ pub(super) fn call(
     let mut guarded = Guarded { keyspace, check, admit: &|_| Ok(()) };
     let reply = execute(script, protocol, args.all(), &mut guarded);
     limits::check_len(lua, reply.len())?;
+    limits::reserve(lua, &mut guarded, reply.len())?;
     match read_reply(&reply) {
         Ok(Some((Reply::Error(text), _))) if is_raised => Err(error_reply(lua, text)),
         Ok(Some((Reply::Array(items), _))) if reply.starts_with(b"~") => {
@@ -158,7 +159,8 @@ fn execute(
     keyspace: &mut dyn Keyspace,
 ) -> Vec<u8> {
     let mut reply = Vec::new();
-    let cx = CallContext { protocol, database: script.database.get(), ..script.cx };
+    let cx =
+        CallContext { protocol, database: script.database.get(), is_in_script: true, ..script.cx };
     let call = call_of(args, cx).map_err(Failure::from);
     let admitted = call.and_then(|call| keyspace.admit(&call).map(|()| call));
     let refused: &str = match admitted {

@@ -6,34 +6,34 @@
 //!
 //! Deleting or replacing a collection touches only the head. The sweep finds the pages (R54).
 
-use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use names::{PagesId, is_head, token_of};
+use names::{Cut, PagesId, Subtree, is_head, token_of};
 
 use crate::call::{CallContext, Failure, Outcome};
 use crate::execution::change::{Change, Current};
-use crate::execution::keyspace::{Keyspace, REPLY_LEN_MAX};
+use crate::execution::keyspace::Keyspace;
 use crate::pubsub::envelope::Notice;
+use crate::types::source::{Access, DAMAGED};
 pub(crate) use crate::types::tree::{Head, Kind};
-use crate::types::tree::{Node, Pages, Source, Tree};
+use crate::types::tree::{Pages, Tree};
 
 /// Most bytes of a leaf, and so of a collection without pages. A change writes the whole leaf.
 pub(crate) const LEAF_LEN_MAX: usize = 1024;
 
-/// A collection that loses its last element leaves its pages to the sweep if they are more than this.
-const DELETED_COUNT_MAX: usize = 64;
+/// A removal of so many whole pages leaves them to the sweep. Their tombstones would have 100 KB.
+pub(crate) const CUT_COUNT_MIN: u16 = 1024;
 
-const DAMAGED: &str = "ERR a page of this key is missing or damaged; the key can only be deleted";
+/// A collection that loses its last page leaves its pages to the sweep if they are more than this.
+pub(crate) const DELETED_COUNT_MAX: usize = 64;
+
+/// What an element takes in a temporary result, besides its bytes.
+const ITEM_LEN: usize = 64;
 
 /// The keys of a command's database.
 pub(crate) struct Database<'k> {
     cx: CallContext,
-    keyspace: RefCell<&'k mut dyn Keyspace>,
-    /// Why the first page that was missed could not be read.
-    failure: RefCell<Option<Failure>>,
-    /// Bytes of the pages that were read.
-    read_len: Cell<usize>,
+    access: Access<'k>,
 }
 
 /// A collection that is open. It is empty if its key has no value.
@@ -58,29 +58,32 @@ struct Opened {
     meta: Vec<u8>,
 }
 
-/// The stored pages of one collection.
-struct Stored<'d, 'k>(&'d Database<'k>, Option<PagesId>);
-
-impl Source for Stored<'_, '_> {
-    fn read(&self, number: u64) -> Option<Node> {
-        let (Self(database, id), mut node) = (self, None);
-        if database.read_len.get() > REPLY_LEN_MAX {
-            database.fail(format!("ERR a command reads at most {REPLY_LEN_MAX} bytes").into());
-            return None;
-        }
-        let read = database.look(&id.as_ref()?.page(number), &mut |current| {
-            database.read_len.set(database.read_len.get() + current.value.len());
-            node = Node::parse(current.value);
-        });
-        read.map_err(|failure| database.fail(failure)).ok().and(node)
+/// Records subtrees of the pages `id` for the sweep (R64).
+pub(crate) fn put_cuts(
+    keyspace: &mut dyn Keyspace,
+    id: PagesId,
+    subtrees: &[Subtree],
+) -> Outcome<()> {
+    if mutant!("a trim that records no cut") {
+        return Ok(());
     }
-
-    fn note_damage(&self) {
-        self.0.fail(DAMAGED.into());
-    }
+    subtrees.chunks(Cut::SUBTREE_COUNT_MAX).try_for_each(|subtrees| {
+        let anchor = PagesId::new(&id.anchor(), fastrand::u128(..)).anchor();
+        keyspace.put(&anchor, Some((Cut { id, subtrees: subtrees.to_vec() }.to_bytes(), None)))
+    })
 }
 
 impl Collection<'_> {
+    /// Counts an item of `len` bytes that the command keeps in memory while the collection is open.
+    pub(crate) fn hold_item(&self, len: usize) {
+        self.pages.hold(ITEM_LEN + len);
+    }
+
+    /// Counts bytes that the command adds to its reply or its result.
+    pub(crate) fn collect(&self, len: usize) {
+        self.pages.source.collect(len);
+    }
+
     /// Returns the number of its elements.
     pub(crate) fn len(&self) -> usize {
         self.main.len()
@@ -109,23 +112,28 @@ impl<'k> Database<'k> {
         keyspace: &'k mut dyn Keyspace,
         run: impl FnOnce(&Self) -> Outcome<()>,
     ) -> Outcome<()> {
-        let (keyspace, failure, read_len) = (keyspace.into(), None.into(), 0.into());
-        let database = Self { cx, keyspace, failure, read_len };
+        let database = Self { cx, access: Access::new(keyspace) };
         let ran = run(&database);
-        database.check().and(ran)
+        database.access.check().and(ran)
     }
 
-    fn fail(&self, failure: Failure) {
-        self.failure.borrow_mut().get_or_insert(failure);
+    /// Counts bytes that the command adds to its reply or its result.
+    ///
+    /// # Errors
+    /// They are too many, or the command has failed before.
+    pub(crate) fn collect(&self, len: usize) -> Outcome<()> {
+        self.access.collect(len);
+        self.access.check()
     }
 
-    fn check(&self) -> Outcome<()> {
-        self.failure.borrow().clone().map_or(Ok(()), Err)
+    /// Returns the error if a page could not be read, or memory was refused.
+    pub(crate) fn check(&self) -> Outcome<()> {
+        self.access.check()
     }
 
     /// Gives a record's value to `look`, if it has one.
     fn look(&self, name: &[u8], look: &mut dyn FnMut(Current<'_>)) -> Outcome<()> {
-        self.keyspace.borrow_mut().look_at(name, &mut |current| {
+        self.access.keyspace.borrow_mut().look_at(name, &mut |current| {
             self.cx.alive(current).into_iter().for_each(&mut *look);
             Change::Same
         })
@@ -177,7 +185,11 @@ impl<'k> Database<'k> {
         let Head { kind, id, last_page, page_count, meta, roots } = head;
         // A new score changes three leaves.
         let leaves = (self.cx.leaf_len_max, kind == Kind::SortedSet);
-        let pages = Rc::new(Pages::new(Stored(self, id), (last_page, page_count), leaves));
+        let mut pages = Pages::new(self.access.source(id), (last_page, page_count), leaves);
+        if self.cx.has_backlogs && id.is_some() {
+            pages.cut_count_min = self.cx.cut_count_min.into();
+        }
+        let pages = Rc::new(pages);
         let [main, second] = roots.map(|root| Tree::new(root, &pages));
         Collection { main, second, meta, kind, pages, name, expires_at_ms, id, opened: None }
     }
@@ -185,7 +197,7 @@ impl<'k> Database<'k> {
     /// Stores the changes of a collection, if it has any. Each change writes the head, so the head's
     /// version stands for all pages.
     pub(crate) fn save(&self, collection: Collection<'_>) -> Outcome<()> {
-        self.check()?;
+        self.access.check()?;
         let is_same = |opened: &Opened| opened.meta == collection.meta;
         if !collection.pages.has_changed.get() && collection.opened.as_ref().is_some_and(is_same) {
             return Ok(());
@@ -194,24 +206,16 @@ impl<'k> Database<'k> {
         let (exists, is_ready) = (collection.exists(), collection.is_ready());
         let Collection { main, second, meta, kind, pages, name, expires_at_ms, id: old_id, .. } =
             collection;
-        let (mut keyspace, changes) = (self.keyspace.borrow_mut(), pages.changes.take());
-        if !exists
-            && (changes.len() > DELETED_COUNT_MAX || pages.count.get() > 0 || old_id.is_none())
-        {
-            let has_value = keyspace.has_value(&name, self.cx.now_ms)?;
-            return if has_value { keyspace.put(&name, None) } else { Ok(()) };
+        let id = if exists || pages.count.get() == 0 {
+            self.save_pages(&name, old_id, &pages)?
+        } else {
+            None
+        };
+        let mut keyspace = self.access.keyspace.borrow_mut();
+        if !exists && !keyspace.has_value(&name, self.cx.now_ms)? {
+            return Ok(());
         }
         let page_count = pages.count.get();
-        let new_id = || PagesId::new(&name, fastrand::u128(..) | 1);
-        let id = (page_count > 0).then(|| old_id.unwrap_or_else(new_id));
-        if let Some(used) = id.or(old_id) {
-            for (number, node) in changes {
-                keyspace.put(&used.page(number), node.map(|node| (node.to_bytes(), None)))?;
-            }
-            if id != old_id {
-                keyspace.put(&used.anchor(), id.map(|_| (name.clone(), None)))?;
-            }
-        }
         let last_page = if id.is_some() { pages.last.get() } else { 0 };
         let head = Head { kind, id, last_page, page_count, meta, roots: [main.root, second.root] };
         keyspace.put(&name, exists.then(|| (head.to_bytes(), expires_at_ms)))?;
@@ -219,6 +223,36 @@ impl<'k> Database<'k> {
             keyspace.emit(Notice::Ready(name));
         }
         Ok(())
+    }
+
+    /// Stores the changed pages of the collection `name`. Returns their id, unless none is left.
+    fn save_pages(
+        &self,
+        name: &[u8],
+        old_id: Option<PagesId>,
+        pages: &Pages<'_>,
+    ) -> Outcome<Option<PagesId>> {
+        let changes = pages.take_changes();
+        let cut_off = pages.cut_off.take();
+        let has_pages = pages.count.get() > 0;
+        let is_large = changes.len() > DELETED_COUNT_MAX || !cut_off.is_empty();
+        if !has_pages && (old_id.is_none() || is_large) {
+            return Ok(None);
+        }
+        let keyspace = &mut **self.access.keyspace.borrow_mut();
+        let id = old_id.unwrap_or_else(|| keyspace.new_pages_id(name));
+        for (number, node) in changes {
+            keyspace.put(&id.page(number), node.map(|node| (node.to_bytes(), None)))?;
+        }
+        put_cuts(keyspace, id, &cut_off)?;
+        if !has_pages {
+            keyspace.put(&id.anchor(), None)?;
+            return Ok(None);
+        }
+        if old_id.is_none() {
+            keyspace.put(&id.anchor(), Some((name.to_vec(), None)))?;
+        }
+        Ok(Some(id))
     }
 
     /// Gives the collection of the name `from` to the name `to` as well. If it `is_moved`, the caller
@@ -229,13 +263,24 @@ impl<'k> Database<'k> {
         let is_there = |id: &PagesId| {
             id.slot() == token_of(to).slot() || mutant!("pages left in another slot")
         };
-        match collection.id.filter(|id| is_moved && is_there(id)) {
-            Some(id) => self.keyspace.borrow_mut().put(&id.anchor(), Some((to.to_vec(), None)))?,
-            None => {
-                [&collection.main, &collection.second].into_iter().for_each(Tree::copy_pages);
-                collection.id = None;
-            }
+        let Some(old_id) = collection.id else { return self.save(collection) };
+        let id = if is_moved && is_there(&old_id) { old_id } else { self.copy_pages(&collection)? };
+        collection.id = Some(id);
+        // A script may lack the permission for the new key. The anchor must then keep its owner.
+        self.save(collection)?;
+        self.access.keyspace.borrow_mut().put(&id.anchor(), Some((to.to_vec(), None)))
+    }
+
+    /// Stores all pages of a collection under a new id, which it returns. They keep their numbers.
+    fn copy_pages(&self, collection: &Collection<'_>) -> Outcome<PagesId> {
+        let keyspace = &self.access.keyspace;
+        let id = keyspace.borrow_mut().new_pages_id(&collection.name);
+        for tree in [&collection.main, &collection.second] {
+            tree.each_page(&mut |number, node| {
+                let written = Some((node.to_bytes(), None));
+                self.access.note(keyspace.borrow_mut().put(&id.page(number), written));
+            });
         }
-        self.save(collection)
+        self.access.check().map(|()| id)
     }
 }

@@ -117,7 +117,7 @@ impl<'d> Collection<'d> {
     /// Returns a field's key in a compact hash, unless this value makes the hash too long for that form.
     fn key_in_sequence(&self, field: &[u8], value: &[u8]) -> Option<Vec<u8>> {
         let (mut found, mut next, mut len) = (None, 0, field.len() + value.len());
-        self.main.each(ALL, Order::Ascending, |key, other_value| {
+        self.main.pass(ALL, |key, other_value| {
             let (order, other) = parts(key, ORDER_LEN);
             next = number_in(order) + 1;
             match other == field {
@@ -153,16 +153,20 @@ impl<'d> Collection<'d> {
         key.and_then(|key| self.main.remove(&key)).is_some()
     }
 
-    /// Gives the members at some positions to `visit`, with their values, until it has seen enough.
-    pub(crate) fn scan_members(
-        &self,
-        range: Range<usize>,
-        order: Order,
-        mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) {
-        self.main.scan(range, order, |key, value| {
-            let (member, value) = self.member_in(key, value);
-            visit(member, value)
+    /// Shows the members and their values to `visit` in the order of the map, until it has seen
+    /// enough. All large collections have the same order there.
+    pub(crate) fn scan_members(&self, mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>) {
+        self.map().scan(ALL, Order::Ascending, |key, value| match self.kind {
+            Kind::SortedSet => visit(parts(key, ORDER_LEN).1, value),
+            _ => visit(self.member_in(key, value).0, value),
+        });
+    }
+
+    /// Shows all members and their values to `visit`, which must count what it collects.
+    pub(crate) fn pass_members(&self, mut visit: impl FnMut(&[u8], &[u8])) {
+        self.scan_members(|member, value| {
+            visit(member, value);
+            ControlFlow::Continue(())
         });
     }
 
@@ -177,7 +181,7 @@ impl<'d> Collection<'d> {
         (member, if self.kind == Kind::SortedSet { order } else { value })
     }
 
-    /// Gives the members at some positions to `visit`, with their values.
+    /// Gives the members at some positions to `visit`, which collects them with their values.
     pub(crate) fn each_member(
         &self,
         range: Range<usize>,
@@ -193,7 +197,10 @@ impl<'d> Collection<'d> {
     /// Returns the members at some positions, with their values.
     pub(crate) fn members(&self, range: Range<usize>) -> Vec<(Vec<u8>, Vec<u8>)> {
         let mut all = Vec::new();
-        self.each_member(range, Order::Ascending, |it, value| all.push((it.into(), value.into())));
+        self.each_member(range, Order::Ascending, |member, value| {
+            self.hold_item(0);
+            all.push((member.into(), value.into()));
+        });
         all
     }
 }

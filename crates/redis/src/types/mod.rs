@@ -3,6 +3,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `collection` | opens a key's head, and saves it with the changed pages |
+//! | `source` | reads pages for a command, and counts its memory |
 //! | `tree/` | the B-tree in those pages. A list is such a tree and nothing more |
 //! | `members`, `scores` | hashes, sets and sorted sets |
 //! | `stream/` | streams and their groups |
@@ -15,5 +16,6 @@
 pub(crate) mod collection;
 pub(crate) mod members;
 pub(crate) mod scores;
+mod source;
 pub(crate) mod stream;
 pub(crate) mod tree;

@@ -64,9 +64,17 @@ impl Collection<'_> {
 
     /// Removes the members of a sorted set at some positions.
     pub(crate) fn remove_ranks(&mut self, ranks: Range<usize>) {
+        let mut keys = Vec::new();
         self.main.each(ranks.clone(), Order::Ascending, |key, _| {
-            self.second.remove(&hashed(parts(key, size_of::<f64>()).1));
+            self.hold_item(0);
+            keys.push(hashed(parts(key, size_of::<f64>()).1));
         });
+        // In this order each page is read once, and can be announced.
+        keys.sort_unstable();
+        self.second.expect_ascending(keys.len());
+        for key in keys {
+            self.second.remove(&key);
+        }
         self.main.remove_range(ranks);
     }
 }

@@ -1,10 +1,11 @@
 //! The side in this process: requests run on a map, as they do on a server's records.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bitcask::reserved::PREFIX;
-use names::PagesId;
+use hashring::SlotId;
+use names::{Cut, PagesId};
 use redis::{CallContext, Current, Failure, Outcome, Records, Request, Version, Written};
 use resp::{Protocol, Writer};
 
@@ -14,9 +15,25 @@ use super::remote::Value;
 const LIMITS: protocol::Limits = protocol::Limits { key_len_max: 1024, value_len_max: 16 << 20 };
 
 /// Records, and a connection to them.
+#[derive(Clone)]
 pub(crate) struct Local {
-    records: BTreeMap<Vec<u8>, (Vec<u8>, Option<u64>)>,
-    cx: CallContext,
+    pub(crate) records: BTreeMap<Vec<u8>, (Vec<u8>, Option<u64>)>,
+    pub(crate) cx: CallContext,
+    pub(crate) costs: Costs,
+    pub(crate) is_counting_waits: bool,
+    /// Most memory that a request gets.
+    pub(crate) memory_len_max: usize,
+}
+
+/// What requests have asked of the records.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Costs {
+    pub(crate) read_count: usize,
+    /// Reads of records that had not come with an earlier one, as they do if they are announced.
+    pub(crate) wait_count: usize,
+    pub(crate) write_count: usize,
+    announced: Vec<Vec<u8>>,
+    fetched: BTreeSet<Vec<u8>>,
 }
 
 /// Returns whether this crate has a command, and it needs keys. A subcommand stands behind a space.
@@ -31,7 +48,13 @@ impl Local {
     pub(crate) fn new(leaf_len_max: usize) -> Self {
         let mut cx = CallContext::new(LIMITS);
         cx.leaf_len_max = leaf_len_max;
-        Self { records: BTreeMap::new(), cx }
+        Self {
+            records: BTreeMap::new(),
+            cx,
+            costs: Costs::default(),
+            is_counting_waits: false,
+            memory_len_max: usize::MAX,
+        }
     }
 
     fn current(&self, name: &[u8]) -> Option<Current<'_>> {
@@ -46,7 +69,13 @@ impl Local {
     }
 
     /// Checks that each head reaches all pages with its id once, counts them, and owns their anchor.
-    pub(crate) fn check_pages(&self) -> Result<(), String> {
+    /// The pages of cuts are deleted first.
+    pub(crate) fn check_pages(&mut self) -> Result<(), String> {
+        self.sweep_cuts();
+        let mut ids = self.records.keys().filter_map(|name| PagesId::in_name(name));
+        if let Some(id) = ids.find(|id| !self.records.contains_key(&id.anchor())) {
+            return Err(format!("the pages of {id:?} have no anchor"));
+        }
         for (name, Current { value, .. }) in self.live_keys() {
             let Some(id) = PagesId::in_head(value) else { continue };
             let head = &mut &value[PREFIX.len() + 1 + size_of::<PagesId>()..];
@@ -64,6 +93,22 @@ impl Local {
         Ok(())
     }
 
+    fn sweep_cuts(&mut self) {
+        let mut garbage = Vec::new();
+        for (name, (value, _)) in &self.records {
+            let Some(Cut { id, subtrees }) = Cut::parse(value) else { continue };
+            garbage.push(name.clone());
+            for subtree in subtrees {
+                let page = id.page(subtree.page);
+                if subtree.level > 0 {
+                    self.walk(id, &self.records[&page].0, &mut garbage);
+                }
+                garbage.push(page);
+            }
+        }
+        garbage.iter().for_each(|name| _ = self.records.remove(name));
+    }
+
     fn walk(&self, id: PagesId, node: &[u8], reached: &mut Vec<Vec<u8>>) {
         let [1..=u8::MAX, entries @ ..] = node else { return };
         let rest = &mut { entries };
@@ -74,6 +119,13 @@ impl Local {
             self.current(&page).inspect(|child| self.walk(id, child.value, reached));
             reached.push(page);
         }
+    }
+
+    /// Runs a request. A loop may need more than the short time limit in a build without optimization.
+    pub(crate) fn run(&mut self, request: &Request<'_>, reply: &mut Vec<u8>) {
+        request.run_apart(Some(Duration::from_secs(600)), fastrand::u64(..), || {
+            request.run(self, reply)
+        });
     }
 
     fn execute(&mut self, args: &[&[u8]], reply: &mut Vec<u8>) {
@@ -98,7 +150,7 @@ impl Local {
                 keys.iter().for_each(|(_, key)| out.bulk(key));
             }
             _ => match Request::parse(args.iter().map(|arg| (*arg).into()).collect(), self.cx) {
-                Ok(request) => drop(request.run(self, reply)),
+                Ok(request) => self.run(&request, reply),
                 Err(Failure(text)) if text.contains("Wrong number") => out.error(wrong_arity(args)),
                 Err(Failure(text)) => out.error(text.as_bytes()),
             },
@@ -139,8 +191,34 @@ impl Side for Local {
 
 impl Records for Local {
     fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
+        let costs = &mut self.costs;
+        costs.read_count += 1;
+        if self.is_counting_waits && costs.fetched.insert(key.to_vec()) {
+            costs.wait_count += 1;
+            costs.fetched.extend(costs.announced.iter().skip_while(|it| *it != key).cloned());
+        }
         look(self.current(key));
         Ok(())
+    }
+
+    fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {
+        if self.is_counting_waits {
+            self.costs.announced = numbers.iter().map(|number| id.page(*number)).collect();
+        }
+    }
+
+    fn reserve(&mut self, len: usize) -> Outcome<()> {
+        if len > self.memory_len_max { Err("ERR no memory".into()) } else { Ok(()) }
+    }
+
+    /// Only tags let keys share a slot here, so that a tiny limit refuses no `MOVE`.
+    fn slot_of(&self, key: &[u8]) -> SlotId {
+        let has_tag = key.contains(&b'{');
+        if has_tag || names::is_page(key) {
+            names::token_of(key).slot()
+        } else {
+            SlotId::of_key(key)
+        }
     }
 
     fn version(&mut self, key: &[u8], _: u64) -> Outcome<Version> {
@@ -148,6 +226,7 @@ impl Records for Local {
     }
 
     fn write(&mut self, key: &[u8], written: Written) {
+        self.costs.write_count += 1;
         match written {
             Some(record) => self.records.insert(key.to_vec(), record),
             None => self.records.remove(key),

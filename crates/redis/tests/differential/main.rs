@@ -6,6 +6,7 @@
 //! | `compare` | runs a sequence on two sides; lists the intended differences |
 //! | `remote` | a side behind a socket; starts `redis-server` |
 //! | `local` | the side in this process, on a map; checks its pages |
+//! | `sizes` | counts what large requests read, write and reserve on that side |
 //!
 //! | variable | meaning |
 //! |---|---|
@@ -17,6 +18,7 @@
 mod compare;
 mod local;
 mod remote;
+mod sizes;
 mod templates;
 
 use std::env;
@@ -45,7 +47,10 @@ fn random_commands_get_the_replies_of_redis() {
     let mut differences = Vec::new();
     for seed in seeds() {
         let steps = templates.sequence(seed, family.as_deref());
-        let mut local = Local::new(*fastrand::Rng::with_seed(!seed).choice(&[64, 1024]).unwrap());
+        let mut random = fastrand::Rng::with_seed(!seed);
+        let mut local = Local::new(*random.choice(&[64, 1024]).unwrap());
+        local.cx.cut_count_min = random.choice([2, 8, local.cx.cut_count_min]).unwrap();
+        local.cx.slot_len_max = random.choice([1500, 6000, usize::MAX]).unwrap();
         let compared = match &mut remote {
             Some(remote) => compare_sequence(&steps, remote, &mut reference.remote),
             None => compare_sequence(&steps, &mut local, &mut reference.remote),

@@ -1,6 +1,6 @@
 //! Commands that find the elements of a list by their positions or their values.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use resp::Writer;
 
@@ -64,27 +64,48 @@ pub(super) fn ltrim(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) ->
     db.save(list)
 }
 
-/// Returns the first `count` positions of a value, among the first `seen_count_max` elements. It begins
-/// at the end of the list if `sign` is negative.
-fn find(
-    list: &Collection<'_>,
-    value: &[u8],
-    sign: i64,
-    (count, seen_count_max): (usize, usize),
-) -> Vec<usize> {
-    let (len, mut seen_count, mut found) = (list.len(), 0, Vec::new());
-    let (range, order) = match sign {
-        0.. => (0..seen_count_max, Order::Ascending),
-        _ => (len.saturating_sub(seen_count_max)..len, Order::Descending),
-    };
-    list.main.scan(range, order, |_, element| {
-        seen_count += 1;
-        if element == value {
-            found.push(if sign < 0 { len - seen_count } else { seen_count - 1 });
-        }
-        if found.len() < count { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    });
-    found
+/// A search for a value.
+struct Search<'v> {
+    value: &'v [u8],
+    order: Order,
+    /// Which of the matches are wanted.
+    matches: Range<usize>,
+    /// Most elements to compare.
+    seen_count_max: usize,
+}
+
+impl<'v> Search<'v> {
+    /// Returns a search that begins at the end of the list if `sign` is negative.
+    fn new(value: &'v [u8], sign: i64, matches: Range<usize>) -> Self {
+        let order = if sign < 0 { Order::Descending } else { Order::Ascending };
+        Self { value, order, matches, seen_count_max: usize::MAX }
+    }
+
+    /// Gives the position of each wanted match to `visit`.
+    fn run(&self, list: &Collection<'_>, mut visit: impl FnMut(usize)) {
+        let mut range = match self.order {
+            Order::Ascending => 0..self.seen_count_max,
+            Order::Descending => list.len().saturating_sub(self.seen_count_max)..list.len(),
+        };
+        let mut match_count = 0;
+        list.main.scan(range.clone(), self.order, |_, element| {
+            let index =
+                if self.order == Order::Ascending { range.next() } else { range.next_back() };
+            if let Some(index) = index
+                && element == self.value
+            {
+                if match_count >= self.matches.start {
+                    visit(index);
+                }
+                match_count += 1;
+            }
+            if match_count < self.matches.end {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        });
+    }
 }
 
 /// Returns a count for which zero means that there is no limit.
@@ -95,7 +116,8 @@ fn limit(count: impl TryInto<usize>) -> usize {
 pub(super) fn linsert(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let offset = ["before", "after"].iter().position(|it| call.is(2, it)).ok_or(Failure::SYNTAX)?;
     let mut list = db.open(call.key(), Kind::List)?;
-    let pivot = find(&list, call.arg(3), 1, (1, usize::MAX)).pop();
+    let mut pivot = None;
+    Search::new(call.arg(3), 1, 0..1).run(&list, |index| pivot = Some(index));
     pivot.inspect(|pivot| list.main.insert_at(pivot + offset, call.arg(4)));
     out.integer(if pivot.is_none() && list.exists() { -1 } else { count(list.len()) });
     db.save(list)
@@ -104,12 +126,20 @@ pub(super) fn linsert(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) 
 pub(super) fn lrem(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let wanted = call.integer(2)?;
     let mut list = db.open(call.key(), Kind::List)?;
-    let mut found = find(&list, call.arg(3), wanted, (limit(wanted.unsigned_abs()), usize::MAX));
-    found.sort_unstable();
-    for run in found.chunk_by(|a, b| a + 1 == *b).rev() {
-        run.first().inspect(|first| list.main.remove_range(**first..**first + run.len()));
-    }
-    out.integer(count(found.len()));
+    let mut runs = Vec::<Range<usize>>::new();
+    let search = Search::new(call.arg(3), wanted, 0..limit(wanted.unsigned_abs()));
+    search.run(&list, |index| match runs.last_mut() {
+        Some(run) if run.end == index => run.end += 1,
+        Some(run) if run.start == index + 1 => run.start = index,
+        _ => {
+            list.collect(size_of::<Range<usize>>());
+            runs.push(index..index + 1);
+        }
+    });
+    out.integer(count(runs.iter().map(Range::len).sum()));
+    // The last run goes first, so that the others keep their positions.
+    runs.sort_unstable_by_key(|run| run.start);
+    runs.into_iter().rev().for_each(|run| list.main.remove_range(run));
     db.save(list)
 }
 
@@ -129,9 +159,14 @@ pub(super) fn lpos(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> 
         }
     }
     let (list, skipped) = (db.open(call.key(), Kind::List)?, limit(rank.unsigned_abs()) - 1);
-    let limits = (wanted.map_or(1, limit).saturating_add(skipped), limit(seen_count_max));
-    let found = find(&list, call.arg(2), rank, limits);
-    let found = found.get(skipped..).unwrap_or_default();
+    let matches = skipped..wanted.map_or(1, limit).saturating_add(skipped);
+    let mut search = Search::new(call.arg(2), rank, matches);
+    search.seen_count_max = limit(seen_count_max);
+    let mut found = Vec::new();
+    search.run(&list, |index| {
+        list.collect(size_of::<usize>());
+        found.push(index);
+    });
     match wanted {
         Some(_) => out.array(found.len()),
         None if found.is_empty() => out.null(),

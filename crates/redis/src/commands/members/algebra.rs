@@ -13,9 +13,7 @@ use crate::call::{Call, Failure, Outcome, count};
 use crate::command::KeyUse;
 use crate::commands::members::score_text;
 use crate::types::collection::{Collection, Database, Kind};
-use crate::types::members::ALL;
 use crate::types::scores;
-use crate::types::tree::Order;
 
 /// What is done with the operands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,60 +110,85 @@ impl<'d> Query<'d> {
         Ok(())
     }
 
+    /// Puts the smallest operand first. Scores are added in this order, as in Redis, which decides
+    /// how sums are rounded.
+    fn sort_operands(&mut self) {
+        self.operands.sort_by_key(|(operand, _)| operand.len());
+    }
+
     fn result(&mut self, operation: Operation) -> Scored {
-        // Scores are added in this order, as in Redis, which decides how sums are rounded.
-        if operation != Operation::Difference {
-            self.operands.sort_by_key(|(operand, _)| operand.len());
-        }
         match operation {
             Operation::Union => self.union(),
-            Operation::Intersection => self.intersection(),
+            Operation::Intersection => {
+                let mut common = Vec::new();
+                self.intersect(|operand, member, score| {
+                    common.push((copy(operand, member), score))
+                });
+                common
+            }
             Operation::Difference => self.difference(),
         }
     }
 
-    fn union(&self) -> Scored {
+    fn union(&mut self) -> Scored {
+        self.sort_operands();
         let mut all = BTreeMap::new();
         for (operand, weight) in &self.operands {
-            operand.each_member(ALL, Order::Ascending, |member, value| {
+            operand.pass_members(|member, value| {
                 let score = or_zero(scores::decode(value) * weight);
-                let entry = all.entry(member.to_vec());
-                entry.and_modify(|old| *old = (self.aggregate)(*old, score)).or_insert(score);
+                match all.get_mut(member) {
+                    Some(old) => *old = (self.aggregate)(*old, score),
+                    None => _ = all.insert(copy(operand, member), score),
+                }
             });
         }
         all.into_iter().collect()
     }
 
-    fn intersection(&self) -> Scored {
-        let mut common = Vec::new();
-        let Some(((smallest, weight), others)) = self.operands.split_first() else { return common };
-        smallest.scan_members(ALL, Order::Ascending, |member, value| {
+    /// Shows the common members and their scores to `visit`, and returns their number.
+    fn intersect(&mut self, mut visit: impl FnMut(&Collection<'_>, &[u8], f64)) -> usize {
+        self.sort_operands();
+        let Some(((smallest, weight), others)) = self.operands.split_first() else { return 0 };
+        others.iter().for_each(|(other, _)| other.map().expect_ascending(smallest.len()));
+        let mut count = 0;
+        smallest.scan_members(|member, value| {
             let first = or_zero(scores::decode(value) * weight);
             let score = others.iter().try_fold(first, |score, (other, weight)| {
                 Some((self.aggregate)(score, other.score_of(member)? * weight))
             });
-            common.extend(score.map(|score| (member.to_vec(), score)));
-            if common.len() < self.limit {
-                ControlFlow::Continue(())
-            } else {
-                ControlFlow::Break(())
+            if let Some(score) = score {
+                visit(smallest, member, score);
+                count += 1;
             }
+            if count < self.limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
-        common
+        count
     }
 
     fn difference(&self) -> Scored {
         let Some(((first, _), others)) = self.operands.split_first() else { return Vec::new() };
-        let mut left: BTreeMap<_, _> = first.members(ALL).into_iter().collect();
-        for (other, _) in others {
-            if other.len() <= left.len() {
-                other.each_member(ALL, Order::Ascending, |member, _| drop(left.remove(member)));
-            } else {
-                left.retain(|member, _| other.value_of(member).is_none());
+        // Looking each member up in many small operands would cost more than reading those.
+        let others = others.iter().map(|(other, _)| other);
+        let (small, large): (Vec<_>, Vec<_>) = others.partition(|it| it.len() <= first.len() / 2);
+        large.iter().for_each(|other| other.map().expect_ascending(first.len()));
+        let mut left = BTreeMap::new();
+        first.pass_members(|member, value| {
+            if large.iter().all(|other| other.value_of(member).is_none()) {
+                left.insert(copy(first, member), scores::decode(value));
             }
+        });
+        for other in small {
+            other.pass_members(|member, _| _ = left.remove(member));
         }
-        left.into_iter().map(|(member, value)| (member, scores::decode(&value))).collect()
+        left.into_iter().collect()
     }
+}
+
+/// Returns a copy of an operand's member for a result, and counts its memory.
+fn copy(operand: &Collection<'_>, member: &[u8]) -> Vec<u8> {
+    operand.collect(member.len());
+    operand.hold_item(0);
+    member.to_vec()
 }
 
 /// `SUNION`, `SINTER`, `SDIFF` and their other forms.
@@ -186,16 +209,17 @@ pub(crate) fn of_sets(
         query.read_options(call, keys.end, (operation, output))?;
     }
     query.open((call, db), keys, &[Kind::Set])?;
-    let mut result = query.result(operation);
-    match output {
-        Output::Reply => {
-            result.sort_by_cached_key(|(member, _)| parse_integer(member));
-            out.set(result.len());
-            result.iter().for_each(|(member, _)| out.bulk(member));
-        }
-        Output::Count => out.integer(count(result.len())),
-        Output::Store => return store(db, db.create(call.key(), Kind::Set), &result, out),
+    if output == Output::Count {
+        out.integer(count(query.intersect(|_, _, _| ())));
+        return Ok(());
     }
+    let mut result = query.result(operation);
+    if output == Output::Store {
+        return store(db, db.create(call.key(), Kind::Set), &result, out);
+    }
+    result.sort_by_cached_key(|(member, _)| parse_integer(member));
+    out.set(result.len());
+    result.iter().for_each(|(member, _)| out.bulk(member));
     Ok(())
 }
 
@@ -214,18 +238,19 @@ pub(crate) fn of_sorted_sets(
     let keys = Some(call.counted_keys(index)).filter(|it| !it.is_empty()).ok_or(Failure::SYNTAX)?;
     query.open((call, db), keys.clone(), &[Kind::SortedSet, Kind::Set])?;
     query.read_options(call, keys.end, (operation, output))?;
+    if output == Output::Count {
+        out.integer(count(query.intersect(|_, _, _| ())));
+        return Ok(());
+    }
     let mut result = query.result(operation);
     result.sort_unstable_by(|a, b| (a.1 + 0.0).total_cmp(&(b.1 + 0.0)).then_with(|| a.0.cmp(&b.0)));
-    match output {
-        Output::Reply => {
-            let layout = Layout::of(call, query.has_scores);
-            layout.begin(result.len(), out);
-            for (member, score) in &result {
-                layout.write(Kind::SortedSet, (member, &scores::encode(*score)), out);
-            }
-        }
-        Output::Count => out.integer(count(result.len())),
-        Output::Store => return store(db, db.create(call.key(), Kind::SortedSet), &result, out),
+    if output == Output::Store {
+        return store(db, db.create(call.key(), Kind::SortedSet), &result, out);
+    }
+    let layout = Layout::of(call, query.has_scores);
+    layout.begin(result.len(), out);
+    for (member, score) in &result {
+        layout.write(Kind::SortedSet, (member, &scores::encode(*score)), out);
     }
     Ok(())
 }

@@ -21,7 +21,6 @@ mod tests;
 use resp::{Protocol, Writer};
 
 use crate::call::{Call, Outcome, count};
-use crate::execution::keyspace::{REPLY_LEN_MAX, too_long};
 use crate::types::collection::{Database, Kind};
 use crate::types::scores;
 
@@ -93,8 +92,10 @@ pub(super) fn get(
 ) -> Outcome<()> {
     let collection = db.open(call.key(), kind)?;
     call.args_from(2).iter().try_for_each(|member| {
-        write_value(kind, collection.value_of(member).as_deref(), out);
-        if out.written_len() > REPLY_LEN_MAX { Err(too_long()) } else { Ok(()) }
+        let value = collection.value_of(member);
+        db.collect(value.as_ref().map_or(0, Vec::len))?;
+        write_value(kind, value.as_deref(), out);
+        Ok(())
     })
 }
 

@@ -35,6 +35,7 @@ fn draw(collection: &Collection<'_>, count: usize) -> Vec<(Vec<u8>, Vec<u8>)> {
 
 /// Writes `count` members, each of which is drawn from all.
 fn write_repeated(
+    db: &Database<'_>,
     collection: &Collection<'_>,
     (count, layout): (usize, Layout),
     out: &mut Writer<'_>,
@@ -58,6 +59,8 @@ fn write_repeated(
             return Err(too_long());
         }
     }
+    // Each member was counted once when it was read.
+    db.collect(reply_len - items.values().map(Vec::len).sum::<usize>())?;
     layout.begin(count, out);
     positions.iter().filter_map(|index| items.get(index)).for_each(|item| out.raw(item));
     Ok(())
@@ -89,7 +92,7 @@ pub(crate) fn members(
     let (signed, layout) = options.unwrap_or((1, Layout::Members));
     let count = usize::try_from(signed.unsigned_abs()).unwrap_or(usize::MAX);
     if signed < 0 && collection.exists() {
-        return write_repeated(&collection, (count, layout), out);
+        return write_repeated(db, &collection, (count, layout), out);
     }
     let mut drawn = draw(&collection, count);
     // Redis returns a whole sorted set from its end.

@@ -30,6 +30,8 @@ pub(crate) fn scan(
     let mut found = Vec::new();
     let next = walk(&collection, (cursor, count), |member, value| {
         if pattern.is_none_or(|pattern| glob::matches(pattern, member)) {
+            collection.collect(member.len() + value.len());
+            collection.hold_item(0);
             found.push(member.to_vec());
             found.extend(match kind {
                 Kind::Set => None,

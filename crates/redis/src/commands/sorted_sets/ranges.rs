@@ -220,6 +220,7 @@ pub(super) fn zrange(
 pub(super) fn zrangestore(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (Selection { set, ranks, .. }, mut members) = (select(call, db, None, true)?, Vec::new());
     set.each_member(ranks, Order::Ascending, |member, score| {
+        set.hold_item(0);
         members.push((member.to_vec(), scores::decode(score)));
     });
     algebra::store(db, db.create(call.key(), Kind::SortedSet), &members, out)

@@ -16,9 +16,6 @@ const ATTEMPT_COUNT: usize = 10;
 /// Highest `COUNT` of `XAUTOCLAIM` in Redis.
 const CLAIM_COUNT_MAX: usize = usize::MAX / 32;
 
-/// `XPENDING` looks for idle entries among so many at a time.
-const BATCH_COUNT: usize = 256;
-
 fn open<'d>(call: &Call<'_>, db: &'d Database<'_>) -> Outcome<(Stream<'d>, Group)> {
     let stream = Stream::open(db, call.key())?;
     let group = stream.group(call.arg(2)).ok_or_else(|| {
@@ -48,10 +45,8 @@ pub(super) fn xpending(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>)
     let (count, ids) = (call.clamped(at + 2)?, Id::parse_range(call.arg(at), call.arg(at + 1))?);
     let ((stream, group), now_ms) = (open(call, db)?, call.cx.now_ms);
     let range = stream.pending_between((&group, call.args.get(at + 3).map(|it| &**it)), ids);
-    let step = if idle_ms_min == 0 { count.max(1) } else { BATCH_COUNT };
-    let batches = range.clone().step_by(step).map(|start| first(start..range.end, step));
-    let all = batches.flat_map(|batch| stream.pending_at(&group, batch));
-    let idle: Vec<_> = all.filter(|it| it.idle_ms(now_ms) >= idle_ms_min).take(count).collect();
+    let range = if idle_ms_min == 0 { first(range, count) } else { range };
+    let idle = stream.find_pending(&group, range, count, |it| it.idle_ms(now_ms) >= idle_ms_min);
     out.array(idle.len());
     idle.iter().for_each(|pending| write_pending(pending, true, pending.idle_ms(now_ms), out));
     Ok(())
@@ -176,6 +171,7 @@ impl Claim {
         if self.has_only_ids {
             id.write(out)
         } else {
+            stream.trees.collect(fields.len());
             write_entry(id, Some(&fields), out)
         }
         self.claimed_count += 1;

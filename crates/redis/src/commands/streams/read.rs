@@ -219,7 +219,7 @@ fn deliver(
     now_ms: u64,
 ) -> Outcome<()> {
     let (extent, mut ids) = (stream.extent(), Vec::new());
-    stream.trees.main.each(range, Order::Ascending, |key, _| ids.push(Id::ending(key)));
+    stream.trees.main.pass(range, |key, _| ids.push(Id::ending(key)));
     for id in ids {
         let counted = group.exact_read_count(extent, id).map(|count| count + 1);
         (group.last_id, group.read_count) = (id, counted.or_else(|| extent.added_up_to(id)));
@@ -242,7 +242,8 @@ fn deliver_again(
     for pending in all {
         let (fields, delivery_count) = (stream.fields_of(pending.id), pending.delivery_count + 1);
         write_entry(pending.id, fields.as_deref(), out);
-        if fields.is_some() {
+        if let Some(fields) = fields {
+            stream.trees.collect(fields.len());
             stream.put_pending(
                 group,
                 &Pending { delivered_at_ms: now_ms, delivery_count, ..pending },

@@ -1,6 +1,6 @@
 //! The groups of a stream, their consumers and their pending entries.
 
-use std::ops::{Range, RangeInclusive};
+use std::ops::{ControlFlow, Range, RangeInclusive};
 
 use super::id::Id;
 use crate::call::Outcome;
@@ -178,10 +178,31 @@ impl Stream<'_> {
 
     /// Returns the pending entries at such positions.
     pub(crate) fn pending_at(&self, group: &Group, positions: Range<usize>) -> Vec<Pending> {
+        self.find_pending(group, positions, usize::MAX, |_| true)
+    }
+
+    /// Returns the first `count` pending entries at such positions that are wanted.
+    pub(crate) fn find_pending(
+        &self,
+        group: &Group,
+        positions: Range<usize>,
+        count: usize,
+        is_wanted: impl Fn(&Pending) -> bool,
+    ) -> Vec<Pending> {
         let mut all = Vec::new();
-        self.trees.second.each(positions, Order::Ascending, |key, value| match value {
-            [] => all.extend(self.pending(group, Id::ending(key))),
-            _ => all.push(Pending::parse(Id::ending(key), value)),
+        self.trees.second.scan(positions, Order::Ascending, |key, value| {
+            if all.len() == count {
+                return ControlFlow::Break(());
+            }
+            let pending = match value {
+                [] => self.pending(group, Id::ending(key)),
+                _ => Some(Pending::parse(Id::ending(key), value)),
+            };
+            if let Some(pending) = pending.filter(&is_wanted) {
+                self.trees.collect(size_of::<Pending>() + pending.consumer.len());
+                all.push(pending);
+            }
+            ControlFlow::Continue(())
         });
         all
     }

@@ -8,6 +8,8 @@
 use std::ops::Range;
 use std::rc::Rc;
 
+use names::Subtree;
+
 use super::node::{Child, Node, encode};
 use super::{Place, Tree, part_of};
 
@@ -26,14 +28,20 @@ struct Insertion<'e> {
     end: Option<End>,
 }
 
+/// The pages that a removal takes as a whole.
+#[derive(Default)]
+struct Dropped {
+    subtrees: Vec<Subtree>,
+    page_count: usize,
+    /// Their numbers, as long as they are too few for a cut.
+    pages: Vec<u64>,
+}
+
 impl Tree<'_> {
     /// Stores a key's value, and returns the old one.
     pub(crate) fn put(&mut self, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
         let (rank, old) = self.find(key);
-        // The result is discarded after a miss, and the search has asked for all pages on the way.
-        if !self.pages.has_missed.get() {
-            self.insert((Place::Key(key), rank), (key, value), old.is_some());
-        }
+        self.insert((Place::Key(key), rank), (key, value), old.is_some());
         old
     }
 
@@ -140,7 +148,9 @@ impl Tree<'_> {
     pub(crate) fn remove_range(&mut self, range: Range<usize>) {
         let Some(range) = part_of(&range, &(0..self.len())) else { return };
         let mut root = std::mem::take(&mut self.root);
-        self.remove_below(&mut root, &range);
+        let mut dropped = Dropped::default();
+        self.remove_below(&mut root, &range, &mut dropped);
+        self.free(dropped);
         while let Some((page, only)) = self.only_child(&root) {
             self.pages.free(page);
             root = Rc::unwrap_or_clone(only);
@@ -157,25 +167,32 @@ impl Tree<'_> {
     fn only_child(&self, root: &Node) -> Option<(u64, Rc<Node>)> {
         let first = root.entries().next().filter(|_| root.level > 0)?;
         let child = Some(first.child()).filter(|_| first.span.end == root.bytes.len())?;
-        let node = self.pages.load(child, root.level, true)?;
+        let node = self.pages.load(child, root.level)?;
         self.fits_the_head(&node).then_some((child.page, node))
     }
 
-    fn remove_below(&self, node: &mut Node, range: &Range<usize>) {
+    fn remove_below(&self, node: &mut Node, range: &Range<usize>, dropped: &mut Dropped) {
         let (mut kept, mut shrunk) = (Vec::with_capacity(node.bytes.len()), Vec::new());
+        if node.level > 1 && range.len() > 1 {
+            let touched = node.counted().filter(|(all, _)| part_of(range, all).is_some());
+            self.pages.read_ahead(touched.map(|(_, entry)| entry.child()));
+        }
         for (all, entry) in node.counted() {
             let part = part_of(range, &all);
             if part.as_ref().is_some_and(|part| part.len() == all.len()) {
-                self.free_below(&entry.child(), node.level);
+                if let Some(level) = node.level.checked_sub(1) {
+                    dropped.subtrees.push(Subtree { level, page: entry.child().page });
+                    self.count_below(entry.child(), node.level, dropped);
+                }
                 continue;
             }
-            let load = |part| Some((part, self.pages.load(entry.child(), node.level, true)?));
+            let load = |part| Some((part, self.pages.load(entry.child(), node.level)?));
             let Some((part, old)) = part.and_then(load) else {
                 kept.extend_from_slice(node.bytes.get(entry.span).unwrap_or_default());
                 continue;
             };
             let (mut child, page) = (Node::clone(&old), entry.child().page);
-            self.remove_below(&mut child, &part);
+            self.remove_below(&mut child, &part, dropped);
             let quarter = self.pages.len_max(&child) / 4;
             shrunk.extend(
                 (child.bytes.len() < quarter && old.bytes.len() >= quarter).then_some(page),
@@ -193,23 +210,36 @@ impl Tree<'_> {
         }
     }
 
-    /// Frees a child of a node on `level`, and all pages below it.
-    fn free_below(&self, child: &Child, level: u8) {
+    /// Counts a child of a node on `level`, and all pages below it.
+    fn count_below(&self, child: Child, level: u8, dropped: &mut Dropped) {
         if level > 1
-            && let Some(node) = self.pages.load(*child, level, false)
+            && let Some(node) = self.pages.load_once(child, level)
         {
-            node.entries().for_each(|entry| self.free_below(&entry.child(), node.level));
+            if node.level > 1 {
+                self.pages.read_ahead(node.children());
+            }
+            node.children().for_each(|below| self.count_below(below, node.level, dropped));
         }
-        if level > 0 {
-            self.pages.free(child.page);
+        dropped.page_count += 1;
+        if dropped.page_count < self.pages.cut_count_min {
+            dropped.pages.push(child.page);
+        }
+    }
+
+    /// Deletes a few pages, and leaves many to the sweep (R64).
+    fn free(&self, Dropped { subtrees, page_count, pages }: Dropped) {
+        if page_count < self.pages.cut_count_min {
+            pages.into_iter().for_each(|page| self.pages.free(page));
+        } else {
+            self.pages.count.set(self.pages.count.get().saturating_sub(page_count as u64));
+            self.pages.cut_off.borrow_mut().extend(subtrees);
         }
     }
 
     /// Joins child number `index` and the next one, if they fit into one page.
     fn join(&self, node: &mut Node, index: usize) -> Option<()> {
         let (first, next) = node.entries().zip(node.entries().skip(1)).nth(index)?;
-        let [joined, later] =
-            [&first, &next].map(|it| self.pages.load(it.child(), node.level, true));
+        let [joined, later] = [&first, &next].map(|it| self.pages.load(it.child(), node.level));
         let (mut joined, later) = (Rc::unwrap_or_clone(joined?), later?);
         joined.join(next.key, &later);
         if joined.is_overfull(self.pages.len_max(&joined)) {

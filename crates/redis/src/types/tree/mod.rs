@@ -5,16 +5,16 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `mod` | reads |
+//! | `mod` | finds a key |
+//! | `scan` | reads ranges |
 //! | `edit` | inserts and removes, and splits and joins nodes |
 //! | `node` | the bytes of a node |
 //! | `head` | the bytes of a collection's head, which has the roots |
 //! | `pages` | loads pages, and collects their changes |
 //!
-//! **No function fails.** If a page cannot be read, its [`Source`] is told, and the tree acts as if that
-//! part were empty and could not be changed. The caller must then discard the result. A transaction
-//! learns in this way of many pages that it must fetch, and not only of the first. So a loop must not
-//! wait for the tree to shrink or grow.
+//! **No function returns an error.** If a page cannot be read, or memory is refused, the [`Source`]
+//! has failed. No page is loaded from then on, so each function returns at once, and the caller must
+//! discard the result. So a loop must not wait for the tree to shrink or grow.
 //!
 //! **Owns** the stored form of heads and pages. `edit` splits and joins pages.
 //!
@@ -24,27 +24,23 @@ mod edit;
 mod head;
 mod node;
 mod pages;
+mod scan;
 #[cfg(test)]
 mod tests;
 
-use std::ops::{ControlFlow, Range};
+use std::cell::Cell;
+use std::ops::Range;
 use std::rc::Rc;
 
 pub(crate) use head::{Head, Kind};
 use node::Entry;
 pub(crate) use node::{Node, put_bytes, put_number, take_bytes, take_number};
 pub(crate) use pages::{Pages, Source};
+pub(crate) use scan::RESULT_LEN_MAX;
 
-/// A scan stops when it has missed this many more pages than it has read. So a transaction fetches
-/// twice as many with each run, and not much more than a scan needs that ends early.
-const MISS_COUNT_MAX: isize = 32;
-
-/// A scan that needs all its pages may miss this many more, if they are known to be small: 128 MiB.
-/// Otherwise a long reply would be written in vain by a dozen runs.
-const SMALL_MISS_COUNT_MAX: usize = 1 << 17;
-
-/// A scan keeps all pages of a collection with so few. A compact hash is scanned for each field.
-const KEPT_COUNT_MAX: u64 = 32;
+/// Searches in the order of their keys read ahead if they look for one entry in so many. They then
+/// need a good part of all leaves.
+const DENSE_SHARE: usize = 32;
 
 /// The direction of a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,13 +56,12 @@ enum Place<'k> {
     Index(usize),
 }
 
-/// Takes an entry's key and value, and says whether a scan goes on.
-type Visit<'v> = &'v mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
-
 /// A tree. Its root is no page: it is stored in the collection's head.
 pub(crate) struct Tree<'s> {
     pub(crate) root: Node,
     pages: Rc<Pages<'s>>,
+    /// Whether a search announces the pages behind those that it needs.
+    is_reading_ahead: Cell<bool>,
 }
 
 impl Place<'_> {
@@ -101,7 +96,7 @@ impl Place<'_> {
 
 impl<'s> Tree<'s> {
     pub(crate) fn new(root: Node, pages: &Rc<Pages<'s>>) -> Self {
-        Self { root, pages: Rc::clone(pages) }
+        Self { root, pages: Rc::clone(pages), is_reading_ahead: false.into() }
     }
 
     /// Returns the number of entries.
@@ -125,7 +120,11 @@ impl<'s> Tree<'s> {
                 if mutant!("a rank counted from the leaves") {
                     self.each(0..rank, Order::Ascending, |_, _| ());
                 }
-                self.pages.load(entry.child(), node.level, true)
+                let child = entry.child();
+                if self.is_reading_ahead.get() && self.pages.loaded(child.page).is_none() {
+                    self.pages.read_ahead(node.children().skip_while(|it| it.page != child.page));
+                }
+                self.pages.load(child, node.level)
             });
             if below.is_none() {
                 return (rank, None);
@@ -134,90 +133,9 @@ impl<'s> Tree<'s> {
         }
     }
 
-    /// Returns the key and the value at a position.
-    pub(crate) fn at(&self, index: usize) -> Option<(Vec<u8>, Vec<u8>)> {
-        self.entries(index..index.saturating_add(1), Order::Ascending).pop()
-    }
-
-    /// Returns the keys and values at some positions.
-    pub(crate) fn entries(&self, range: Range<usize>, order: Order) -> Vec<(Vec<u8>, Vec<u8>)> {
-        let mut all = Vec::new();
-        self.each(range, order, |key, value| all.push((key.to_vec(), value.to_vec())));
-        all
-    }
-
-    /// Gives the keys and values at some positions to `visit`.
-    pub(crate) fn each(
-        &self,
-        range: Range<usize>,
-        order: Order,
-        mut visit: impl FnMut(&[u8], &[u8]),
-    ) {
-        let credit = &mut (MISS_COUNT_MAX, SMALL_MISS_COUNT_MAX);
-        _ = self.scan_below(&self.root, (range, order), credit, &mut |key, value| {
-            visit(key, value);
-            ControlFlow::Continue(())
-        });
-    }
-
-    /// Does the same until `visit` has seen enough.
-    pub(crate) fn scan(
-        &self,
-        range: Range<usize>,
-        order: Order,
-        mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-    ) {
-        _ = self.scan_below(&self.root, (range, order), &mut (MISS_COUNT_MAX, 0), &mut visit);
-    }
-
-    /// `credit` is how many more pages it may miss: any, and small ones.
-    fn scan_below(
-        &self,
-        node: &Node,
-        (range, order): (Range<usize>, Order),
-        credit: &mut (isize, usize),
-        visit: Visit<'_>,
-    ) -> ControlFlow<()> {
-        let parts = node.counted().filter_map(|(all, entry)| Some((part_of(&range, &all)?, entry)));
-        let mut parts: Vec<_> = parts.collect();
-        if order == Order::Descending {
-            parts.reverse();
-        }
-        for (part, entry) in parts {
-            if node.level == 0 {
-                visit(entry.key, entry.value)?;
-                continue;
-            }
-            // A long scan would keep the whole collection.
-            let is_kept = node.level > 1 || part.len() < entry.child().count || part.len() == 1;
-            let is_kept = is_kept || self.pages.count.get() <= KEPT_COUNT_MAX;
-            let child = self.pages.load(entry.child(), node.level, is_kept);
-            match child {
-                Some(_) => credit.0 += 1,
-                // Only a leaf with one element can be large.
-                None if entry.child().count > 1 && credit.1 > 0 => credit.1 -= 1,
-                None => credit.0 -= 1,
-            }
-            match child {
-                Some(child) => self.scan_below(&child, (part, order), credit, visit)?,
-                None if credit.0 < 0 => return ControlFlow::Break(()),
-                None => {}
-            }
-        }
-        ControlFlow::Continue(())
-    }
-
-    /// Stores all its pages anew, for a copy under another id. They keep their numbers.
-    pub(crate) fn copy_pages(&self) {
-        self.copy_below(&self.root);
-    }
-
-    fn copy_below(&self, node: &Node) {
-        for child in node.entries().filter(|_| node.level > 0).map(|entry| entry.child()) {
-            let Some(below) = self.pages.load(child, node.level, false) else { continue };
-            self.copy_below(&below);
-            self.pages.store(Some(child.page), Rc::unwrap_or_clone(below));
-        }
+    /// Says that `count` keys will be searched for in ascending order.
+    pub(crate) fn expect_ascending(&self, count: usize) {
+        self.is_reading_ahead.set(count > DENSE_SHARE && count > self.len() / DENSE_SHARE);
     }
 }
 

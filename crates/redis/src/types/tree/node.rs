@@ -7,12 +7,17 @@
 //! Numbers take 7 bits of each byte, the lowest first. A leaf has level 0 and the tree's entries. An
 //! inner node has one entry for each child, whose value is the child's page and its number of elements.
 //! The key is above all keys of the child before, and not above any of its own. That of a first child
-//! means nothing.
+//! means nothing. The sweep reads inner nodes too (`names/cut.rs`).
 
 use std::ops::Range;
 
 /// An inner node has room for so many children, however long their keys are.
 const CHILD_COUNT_MIN: usize = 4;
+
+/// An inner node with longer entries than this still has as many children, while it is at most so
+/// many times as large. Otherwise long keys, as of pending entries, would double a tree's height.
+const CHILD_LEN: usize = 20;
+const STRETCH_MAX: usize = 4;
 
 /// A leaf or an inner node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -155,6 +160,11 @@ impl Node {
         Entries { rest: &self.bytes, len: self.bytes.len() }
     }
 
+    /// Returns its children, of which a leaf has none.
+    pub(super) fn children(&self) -> impl Iterator<Item = Child> {
+        self.entries().take_while(|_| self.level > 0).map(|entry| entry.child())
+    }
+
     /// Returns its entries, each with the positions of its elements among those below this node.
     pub(super) fn counted(&self) -> impl Iterator<Item = (Range<usize>, Entry<'_>)> {
         self.entries().scan(0_usize, |end, entry| {
@@ -178,7 +188,11 @@ impl Node {
 
     /// Returns whether it has more than `len_max` bytes, and can be split.
     pub(super) fn is_overfull(&self, len_max: usize) -> bool {
-        let count_min = if self.level == 0 { 1 } else { CHILD_COUNT_MIN };
+        let count_min = match self.level {
+            0 => 1,
+            _ if self.bytes.len() > STRETCH_MAX * len_max => CHILD_COUNT_MIN,
+            _ => CHILD_COUNT_MIN.max(len_max / CHILD_LEN),
+        };
         self.bytes.len() > len_max && self.entries().nth(count_min).is_some()
     }
 

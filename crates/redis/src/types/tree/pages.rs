@@ -1,21 +1,39 @@
 //! The pages of one collection, while a command uses them: those that it has read, and its changes.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use foldhash::HashMap;
+use names::Subtree;
 
 use super::node::{Child, Node};
 
-/// Where stored pages come from.
+/// Where stored pages and memory come from.
 pub(crate) trait Source {
     /// Returns a stored page, if it can be read.
     fn read(&self, number: u64) -> Option<Node>;
 
+    /// Says that these pages will probably be read next, in this order.
+    fn read_ahead(&self, numbers: &[u64]);
+
     /// Takes note that a page is missing, or contradicts its parent.
     fn note_damage(&self);
+
+    /// Returns whether the command has failed, so that all further work is in vain.
+    fn has_failed(&self) -> bool;
+
+    /// Counts bytes that the command adds to its reply or its result.
+    fn collect(&self, len: usize);
+
+    /// Takes note of the memory that the collection has now, for changed pages and for the rest.
+    fn resize(&self, changes_len: usize, other_len: usize);
 }
+
+/// Most bytes of unchanged pages that stay in memory, besides the last one.
+const KEPT_LEN_MAX: usize = 4 << 20;
+
+/// What a page in memory takes besides its entries.
+const PAGE_HEAD_LEN: usize = 64;
 
 /// A short leaf has half the bytes of another, but room for so many entries. Long entries thus need
 /// no more pages, each of which takes memory.
@@ -23,7 +41,7 @@ const SHORT_LEAF_COUNT_MIN: usize = 10;
 
 /// The pages of a collection's trees.
 pub(crate) struct Pages<'s> {
-    source: Box<dyn Source + 's>,
+    pub(crate) source: Box<dyn Source + 's>,
     /// Most bytes of a leaf. An inner node has a quarter of that, because its counts change so often.
     pub(super) leaf_len_max: usize,
     /// Whether leaves outside the head are short, so that a change writes less.
@@ -35,12 +53,21 @@ pub(crate) struct Pages<'s> {
     pub(crate) count: Cell<u64>,
     /// Whether a tree was changed, perhaps only in its root.
     pub(crate) has_changed: Cell<bool>,
-    /// Whether a page could not be read.
-    pub(super) has_missed: Cell<bool>,
-    /// `None`: the page could not be read.
-    read: RefCell<HashMap<u64, Option<Rc<Node>>>>,
+    /// A removal of so many whole pages cuts them off, and leaves them to the sweep (R64).
+    pub(crate) cut_count_min: usize,
+    pub(crate) cut_off: RefCell<Vec<Subtree>>,
+    /// Unchanged pages that may be needed again, and their bytes.
+    kept: RefCell<HashMap<u64, Rc<Node>>>,
+    kept_len: Cell<usize>,
     /// `None` deletes a page.
-    pub(crate) changes: RefCell<BTreeMap<u64, Option<Rc<Node>>>>,
+    changes: RefCell<HashMap<u64, Option<Rc<Node>>>>,
+    changes_len: Cell<usize>,
+    /// Other bytes that the command needs for this collection.
+    held_len: Cell<usize>,
+}
+
+fn memory_len(node: Option<&Rc<Node>>) -> usize {
+    PAGE_HEAD_LEN + node.map_or(0, |node| node.bytes.len())
 }
 
 impl<'s> Pages<'s> {
@@ -58,9 +85,13 @@ impl<'s> Pages<'s> {
             last: last.into(),
             count: count.into(),
             has_changed: false.into(),
-            has_missed: false.into(),
-            read: RefCell::default(),
+            cut_count_min: usize::MAX,
+            cut_off: RefCell::default(),
+            kept: RefCell::default(),
+            kept_len: 0.into(),
             changes: RefCell::default(),
+            changes_len: 0.into(),
+            held_len: 0.into(),
         }
     }
 
@@ -74,39 +105,111 @@ impl<'s> Pages<'s> {
         }
     }
 
-    /// Returns a child of a node on `level`. It stays in memory if it `is_kept`.
-    pub(super) fn load(&self, child: Child, level: u8, is_kept: bool) -> Option<Rc<Node>> {
-        let changed = self.changes.borrow().get(&child.page).cloned().flatten();
-        match changed.map(Some).or_else(|| self.read.borrow().get(&child.page).cloned()) {
-            Some(Some(node)) if node.level + 1 == level => return Some(node),
-            Some(None) => return None,
-            _ => {}
+    /// Returns a page if it is in memory.
+    pub(super) fn loaded(&self, page: u64) -> Option<Rc<Node>> {
+        let changed = self.changes.borrow().get(&page).cloned().flatten();
+        changed.or_else(|| self.kept.borrow().get(&page).cloned())
+    }
+
+    /// Returns a child of a node on `level`, and keeps it for a while.
+    pub(super) fn load(&self, child: Child, level: u8) -> Option<Rc<Node>> {
+        self.load_then(child, level, |node| self.keep(child.page, node))
+    }
+
+    /// Returns a child that is needed only once.
+    pub(super) fn load_once(&self, child: Child, level: u8) -> Option<Rc<Node>> {
+        self.load_then(child, level, |_| ())
+    }
+
+    fn load_then(
+        &self,
+        child: Child,
+        level: u8,
+        on_read: impl FnOnce(&Rc<Node>),
+    ) -> Option<Rc<Node>> {
+        if self.source.has_failed() {
+            return None;
         }
-        let fits =
-            |node: &Node| Some(node.level) == level.checked_sub(1) && node.count() == child.count;
+        let is_below = |node: &Node| Some(node.level) == level.checked_sub(1);
+        if let Some(node) = self.loaded(child.page).filter(|node| is_below(node)) {
+            return Some(node);
+        }
+        let fits = |node: &Node| is_below(node) && node.count() == child.count;
         let node = self.source.read(child.page).filter(fits).map(Rc::new);
-        if node.is_none() {
-            self.has_missed.set(true);
-            self.source.note_damage();
-        }
-        if is_kept || node.is_none() {
-            self.read.borrow_mut().insert(child.page, node.clone());
+        match &node {
+            Some(node) => on_read(node),
+            None => self.source.note_damage(),
         }
         node
+    }
+
+    fn keep(&self, page: u64, node: &Rc<Node>) {
+        let mut kept = self.kept.borrow_mut();
+        // The lowest levels go first, because their pages are needed again least often.
+        if self.kept_len.get() > KEPT_LEN_MAX {
+            for level in (0..=u8::MAX).take_while(|_| self.kept_len.get() > KEPT_LEN_MAX / 2) {
+                kept.retain(|_, node| node.level > level);
+                self.kept_len.set(kept.values().map(Some).map(memory_len).sum());
+            }
+        }
+        kept.insert(page, Rc::clone(node));
+        self.grow(&self.kept_len, memory_len(Some(node)));
+    }
+
+    /// Announces children that will be loaded in this order.
+    pub(super) fn read_ahead(&self, children: impl Iterator<Item = Child>) {
+        let numbers = children.map(|child| child.page).filter(|page| self.loaded(*page).is_none());
+        let numbers: Vec<_> = numbers.collect();
+        if numbers.len() > 1 {
+            self.source.read_ahead(&numbers);
+        }
+    }
+
+    /// Counts memory that the command needs as long as the collection is open.
+    pub(crate) fn hold(&self, len: usize) {
+        self.grow(&self.held_len, len);
+    }
+
+    fn grow(&self, part: &Cell<usize>, len: usize) {
+        part.set(part.get() + len);
+        self.source.resize(self.changes_len.get(), self.kept_len.get() + self.held_len.get());
+    }
+
+    fn change(&self, page: u64, node: Option<Rc<Node>>) {
+        let len = memory_len(node.as_ref());
+        if let Some(old) = self.changes.borrow_mut().insert(page, node) {
+            self.changes_len.set(self.changes_len.get() - memory_len(old.as_ref()));
+        }
+        self.grow(&self.changes_len, len);
+    }
+
+    fn remove_change(&self, page: u64) -> Option<Rc<Node>> {
+        let old = self.changes.borrow_mut().remove(&page)?;
+        self.changes_len.set(self.changes_len.get() - memory_len(old.as_ref()));
+        old
+    }
+
+    /// Takes the changes, in the order of their pages. `None` deletes a page.
+    pub(crate) fn take_changes(&self) -> Vec<(u64, Option<Rc<Node>>)> {
+        let mut changes = Vec::from_iter(self.changes.take());
+        changes.sort_unstable_by_key(|(page, _)| *page);
+        self.changes_len.set(0);
+        self.grow(&self.changes_len, 0);
+        changes
     }
 
     /// Returns a child that is to be changed, and the same as it is stored. If it has changed before, it
     /// is taken out of the changes instead, so that it needs no copy. The caller must put it back.
     pub(super) fn take(&self, child: Child, level: u8) -> Option<(Rc<Node>, Option<Rc<Node>>)> {
-        let node = self.load(child, level, true)?;
-        let changed = self.changes.borrow_mut().get_mut(&child.page).and_then(Option::take);
+        let node = self.load(child, level)?;
+        let changed = self.remove_change(child.page);
         let stored = changed.is_none().then(|| Rc::clone(&node));
         Some((node, stored))
     }
 
     /// Changes a page.
     pub(super) fn put(&self, page: u64, node: Rc<Node>) {
-        self.changes.borrow_mut().insert(page, Some(node));
+        self.change(page, Some(node));
     }
 
     /// Stores a node, in a new page unless it has one.
@@ -123,9 +226,10 @@ impl<'s> Pages<'s> {
 
     pub(super) fn free(&self, page: u64) {
         self.count.set(self.count.get().saturating_sub(1));
-        match page > self.stored_last {
-            true => self.changes.borrow_mut().remove(&page),
-            false => self.changes.borrow_mut().insert(page, None),
-        };
+        if page > self.stored_last {
+            self.remove_change(page);
+        } else {
+            self.change(page, None);
+        }
     }
 }

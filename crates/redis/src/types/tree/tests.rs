@@ -2,7 +2,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::ControlFlow;
 use std::rc::Rc;
 
 use fastrand::Rng;
@@ -28,6 +27,16 @@ impl Source for &Stored {
         Node::parse(self.pages.borrow().get(&number)?)
     }
 
+    fn read_ahead(&self, _: &[u64]) {}
+
+    fn has_failed(&self) -> bool {
+        false
+    }
+
+    fn collect(&self, _: usize) {}
+
+    fn resize(&self, _: usize, _: usize) {}
+
     fn note_damage(&self) {
         self.damage_count.set(self.damage_count.get() + 1);
     }
@@ -44,7 +53,7 @@ impl Stored {
         let mut tree = Tree::new(self.root.borrow().clone(), &pages);
         let (damage_count, result) = (self.damage_count.get(), run(&mut tree));
         if self.damage_count.get() == damage_count {
-            for (number, node) in pages.changes.take() {
+            for (number, node) in pages.take_changes() {
                 let bytes = node.map(|node| node.to_bytes());
                 self.written_len.set(self.written_len.get() + bytes.as_ref().map_or(0, Vec::len));
                 match bytes {
@@ -165,21 +174,6 @@ fn a_queue_fills_its_pages_and_its_costs_hardly_grow_with_its_length() {
         (stored.read_count.get(), stored.written_len.get())
     });
     assert!(costs[1].0 < costs[0].0 * 2 && costs[1].1 < costs[0].1 * 2, "{costs:?}");
-}
-
-#[test]
-fn a_run_asks_for_all_small_pages_that_it_needs_and_for_few_that_may_be_large_or_unneeded_r53() {
-    for (count, len, is_whole, miss_count) in
-        [(2000, 100, true, 200), (2000, 100, false, 35), (200, 2000, true, 35)]
-    {
-        let stored = list_of(count, &vec![0; len]);
-        stored.pages.borrow_mut().retain(|_, page| page[0] > 0);
-        stored.with(|tree| match is_whole {
-            true => tree.each(0..count, Order::Ascending, |_, _| ()),
-            false => tree.scan(0..count, Order::Ascending, |_, _| ControlFlow::Continue(())),
-        });
-        assert!(stored.damage_count.get().abs_diff(miss_count) <= 1, "{:?}", stored.damage_count);
-    }
 }
 
 #[test]

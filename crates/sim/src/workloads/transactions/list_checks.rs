@@ -5,7 +5,7 @@
 //! | R52, R53 | a run that counts has the model's reply, and writes the heads that the model changes |
 //! | R53 | no run in a server's state machine reads more than 256 pages |
 //! | R52 | at the end each head has the model's elements, and an anchor that names it |
-//! | R54 | each page is reached from one head, or has an anchor by which the sweep finds it |
+//! | R54, R64 | each page is reached from one head, or has an anchor by which the sweep finds it |
 //!
 //! The model begins with the lists that the run's heads stood for. Those runs are strictly
 //! serializable, happen once, and have told their clients. So each `LRANGE` is a state that its list had
@@ -67,6 +67,12 @@ fn execute<'a>(words: &[&'a str], lists: &mut [List<'a>], out: &mut Writer<'_>) 
         ["LPOP" | "RPOP", _] | ["LMOVE", ..] if count == 0 => out.null(),
         ["LPOP" | "RPOP", ..] if count == 0 => out.null_array(),
         ["LSET" | "RENAME", ..] if count == 0 => out.error("ERR no such key"),
+        ["LTRIM", _, start, stop] => {
+            list.elements.truncate(stop.parse::<usize>().unwrap() + 1);
+            list.elements.drain(..list.elements.len().min(start.parse().unwrap()));
+            out.simple("OK");
+            return list.elements.len() < count;
+        }
         _ if count == 0 => out.integer(0),
         [end @ ("LPOP" | "RPOP"), _] => out.bulk(list.pop(end).unwrap()),
         [end @ ("LPOP" | "RPOP"), _, wanted] => {
@@ -96,6 +102,10 @@ fn execute<'a>(words: &[&'a str], lists: &mut [List<'a>], out: &mut Writer<'_>) 
         ["RENAME", ..] => {
             other[0] = std::mem::take(list);
             out.simple("OK");
+        }
+        ["COPY", ..] => {
+            other[0] = list.clone();
+            out.integer(1);
         }
         ["PERSIST", _] => {
             out.integer(list.has_expiry.into());
@@ -139,7 +149,8 @@ fn check_run<'a>(
         let [found, expected] = [&run.reply, &reply].map(|it| it.escape_ascii());
         return Err(format!("R52: a reply is not the model's:\n  {found}\n  and not {expected}"));
     }
-    let changed = keys.into_iter().zip(lists).filter(|_| has_changed);
+    let source_count = usize::from(words[0] == "COPY");
+    let changed = keys.into_iter().zip(lists).skip(source_count).filter(|_| has_changed);
     let (deleted, put): (BTreeMap<_, _>, _) = changed.partition(|(_, it)| it.elements.is_empty());
     if !put.keys().eq(BTreeSet::from_iter(&run.puts)) || !deleted.keys().eq(&run.delete) {
         return Err(format!(
@@ -186,7 +197,7 @@ impl Evidence<'_> {
         pages.filter(|(name, _)| self.committed(name).is_some())
     }
 
-    /// Returns what the owner of these pages is, if they have an anchor.
+    /// Returns what the owner of these pages is, if they have an anchor. A cut has none that lives.
     fn owner_of(&self, id: PagesId) -> Option<Owner> {
         let head = self.committed(self.committed(&id.anchor())?.value.as_deref()?);
         let value = head.and_then(|head| head.value.as_deref());

@@ -17,6 +17,12 @@ use crate::workloads::client::slot_of;
 /// An inner page then has four children, so that twenty elements make three levels.
 const LEAF_LEN_MAX: usize = 64;
 
+/// A pop or a trim of so many pages cuts them off (R64).
+const CUT_COUNT_MIN: u16 = 3;
+
+/// A larger change rebuilds its list. Two heads fit.
+const SLOT_LEN_MAX: usize = 1000;
+
 /// The digits of a run's number behind a head.
 pub const MARK_LEN: usize = 8;
 
@@ -62,6 +68,8 @@ impl Command {
     pub fn parse(&self, now_ms: u64) -> redis::Request<'_> {
         let mut cx = context();
         (cx.now_ms, cx.database) = (now_ms, self.database);
+        cx.cut_count_min = CUT_COUNT_MIN;
+        cx.slot_len_max = SLOT_LEN_MAX;
         let args = self.words.iter().map(|word| word.as_bytes().into());
         redis::Request::parse(args.collect(), cx).unwrap()
     }
@@ -110,6 +118,8 @@ impl Workload {
             70..72 => ("DEL", one, Vec::new()),
             72..74 if has_expiry => ("PEXPIRE", one, vec![rng.u64(1..600).to_string()]),
             74..76 => ("PERSIST", one, Vec::new()),
+            76..81 => ("LTRIM", one, vec![rng.u8(..12).to_string(), rng.u8(8..40).to_string()]),
+            81..84 => ("COPY", two, words(&["REPLACE"])),
             _ => ("LRANGE", one, words(&["0", "-1"])),
         };
         Request {
@@ -193,6 +203,18 @@ impl redis::Records for Watched<'_> {
 
     fn write(&mut self, name: &[u8], written: Written) {
         self.changes.push((name.to_vec(), written));
+    }
+
+    fn slot_of(&self, key: &[u8]) -> SlotId {
+        self.records.slot_of(key)
+    }
+
+    fn read_ahead(&mut self, id: names::PagesId, numbers: &[u64]) {
+        self.records.read_ahead(id, numbers);
+    }
+
+    fn reserve(&mut self, len: usize) -> Outcome<()> {
+        self.records.reserve(len).map_err(failure)
     }
 
     fn leave(&mut self) -> bool {

@@ -44,15 +44,18 @@ const FOUND_BY_LISTS: &[(&str, &str, u64)] = &[
     ("pages left in another slot", "R51", 1),
     ("a page changed without its head", "R52", 1),
     ("pending pages overlooked", "R52", 1),
-    ("a page newer than its head refused", "R52", 19),
+    ("a page newer than its head refused", "R52", 15),
     ("a group appended record by record", "R52", 25),
-    ("a group sent record by record", "R52", 3),
+    ("a group sent record by record", "R52", 30),
     ("pages read without a second look", "R53", 3),
     ("a page from a copy with another head", "R53", 1),
     ("pages published under a permit", "R53", 1),
     ("many pages read in the state machine", "R53", 4),
     ("a sweep that trusts its listing", "R54", 7),
     ("an anchor swept before its pages", "R54", 1),
+    ("a cut swept like a collection", "R64", 1),
+    ("a page swept before its children", "R64", 1),
+    ("a trim that records no cut", "R64", 1),
     ("a reply that is not recorded", "R47", 1),
     ("request ids ignored", "R47", 2),
 ];
@@ -123,6 +126,11 @@ fn a_read_that_mixes_two_trees_or_holds_up_its_server_is_found_r53() {
 #[test]
 fn a_sweep_that_takes_live_pages_or_leaks_others_is_found_r54() {
     assert_found_by_lists("R54");
+}
+
+#[test]
+fn a_trim_that_leaks_the_pages_that_it_cuts_off_is_found_r64() {
+    assert_found_by_lists("R64");
 }
 
 #[test]

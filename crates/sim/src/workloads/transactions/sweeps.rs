@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use cluster::{
-    Ask, Bytes, Compute, Current, Entry, Epoch, NewState, Record, Records, Refusal, Reply, SlotId,
-    Sweep, Update,
+    Ask, Bytes, Compute, Current, CutSweep, Entry, Epoch, NewState, Record, Records, Refusal,
+    Reply, SlotId, Sweep, Update,
 };
-use names::PagesId;
+use names::{Cut, PagesId};
 
 use super::{BURST_EVERY, Happening, Waiter};
 use crate::hosts::asks::Owner;
@@ -27,6 +27,8 @@ pub struct Sweeping {
     slot: SlotId,
     epoch: Epoch,
     anchor: Record,
+    /// Whether the anchor is taken for a cut (R64).
+    is_cut: bool,
     /// The pages that are still to be deleted, once they are listed.
     pages: Option<Vec<Vec<u8>>>,
 }
@@ -100,7 +102,10 @@ impl World {
             for anchor in self.list_pages(node, slot).filter(|it| *it.key == id_of(it).anchor()) {
                 let boot = self.servers[node].boot;
                 let attempt = self.attempts.len();
-                self.send_sweep(Sweeping { node, boot, slot, epoch, anchor, pages: None });
+                // The update for a collection must do no harm to a cut.
+                let is_cut = anchor.value.as_deref().and_then(Cut::parse).is_some()
+                    && self.transactions.rng.u8(..4) > 0;
+                self.send_sweep(Sweeping { node, boot, slot, epoch, anchor, is_cut, pages: None });
                 self.attempts[attempt].held_until =
                     self.now + self.transactions.rng.u64(..BURST_EVERY);
             }
@@ -118,6 +123,7 @@ impl World {
             (id_of(anchor), pages.unwrap_or_default(), Bytes::clone(&anchor.key));
         let sweep = Sweep { id, pages, is_last, now_ms: self.now / MS };
         let update = match cluster::is_planted("a sweep that trusts its listing") {
+            _ if sweeping.is_cut => Update(Arc::new(CutSweep { id, count_max: count.div_ceil(6) })),
             true => Update(Arc::new(Hasty(sweep, anchor.clone()))),
             false => Update(Arc::new(sweep)),
         };
@@ -141,7 +147,9 @@ impl World {
         let mut sweeping = self.transactions.sweeps.remove(&number).unwrap();
         let Sweeping { node, boot, slot, epoch, ref anchor, .. } = sweeping;
         let is_own = self.is_alive(node, boot) && self.own_epoch(node, slot) == Some(epoch);
-        if is_own && Sweep::is_done(reply) {
+        if is_own && sweeping.is_cut && CutSweep::deleted_count(reply) > 0 {
+            self.send_sweep(sweeping);
+        } else if is_own && Sweep::is_done(reply) {
             let is_its = |it: &Record| id_of(it) == id_of(anchor) && it.key != anchor.key;
             let list = || self.list_pages(node, slot).filter(is_its).map(|it| it.key.to_vec());
             sweeping.pages.get_or_insert_with(|| list().collect());

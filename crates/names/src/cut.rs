@@ -1,0 +1,77 @@
+//! Subtrees that were cut off a collection, and wait for the sweep (R64).
+//!
+//! A *cut* is stored as an anchor with an id of its own, which has no pages. Its value is no key's
+//! name:
+//!
+//! ```text
+//! the reserved prefix 12 | p | id of the collection's pages 16 | { level 1 | page number 8 } …
+//! ```
+
+use crate::PagesId;
+
+/// A page with all pages below it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Subtree {
+    /// 0 if no page is below it.
+    pub level: u8,
+    /// The number of the page.
+    pub page: u64,
+}
+
+/// Subtrees that no head reaches any more.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cut {
+    /// The id of their pages.
+    pub id: PagesId,
+    /// The subtrees.
+    pub subtrees: Vec<Subtree>,
+}
+
+impl Cut {
+    /// Most subtrees of a cut, which is then as large as a page.
+    pub const SUBTREE_COUNT_MAX: usize = 100;
+
+    /// Returns the cut that an anchor's value is, if it is one.
+    #[must_use]
+    pub fn parse(value: &[u8]) -> Option<Self> {
+        let id = PagesId::in_name(value)?;
+        let (entries, []) = value.strip_prefix(&*id.page(0))?.as_chunks() else { return None };
+        let subtree =
+            |&[level, ref page @ ..]: &[u8; 9]| Subtree { level, page: u64::from_be_bytes(*page) };
+        Some(Self { id, subtrees: entries.iter().map(subtree).collect() })
+    }
+
+    /// Returns the value of its anchor.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = self.id.page(0);
+        for subtree in &self.subtrees {
+            bytes.push(subtree.level);
+            bytes.extend(subtree.page.to_be_bytes());
+        }
+        bytes
+    }
+}
+
+impl Subtree {
+    /// Returns its children, if `page` is an inner page of its level. `redis/types/tree/node.rs`
+    /// describes the bytes.
+    #[must_use]
+    pub fn children(self, page: &[u8]) -> Option<Vec<Self>> {
+        let level = self.level.checked_sub(1)?;
+        let mut rest = page.strip_prefix(&[self.level])?;
+        let mut children = Vec::new();
+        while !rest.is_empty() {
+            let key_len = take_number(&mut rest)?.try_into().ok()?;
+            let value_len = take_number(&mut rest)?.try_into().ok()?;
+            rest.split_off(..key_len)?;
+            children.push(Self { level, page: take_number(&mut rest.split_off(..value_len)?)? });
+        }
+        Some(children)
+    }
+}
+
+fn take_number(bytes: &mut &[u8]) -> Option<u64> {
+    let digits = bytes.split_off(..=bytes.iter().position(|byte| *byte < 0x80)?)?;
+    Some(digits.iter().rfold(0, |number, byte| number << 7 | u64::from(byte & 0x7f)))
+}

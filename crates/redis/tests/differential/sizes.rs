@@ -1,0 +1,321 @@
+//! What large requests read, write and reserve, and their limits.
+
+use names::{Cut, PagesId};
+use redis::Request;
+
+use super::compare::Side as _;
+use super::local::{Costs, Local};
+
+const MIB: usize = 1 << 20;
+
+/// An element of this length has a leaf of its own.
+const ELEMENT_LEN: usize = 600;
+
+/// Gives a command so many times. `#` becomes the number of the round, and `@` its element.
+const LOOP: &str = "for i = 1, ARGV[1] do
+    local words = {unpack(ARGV, 3)}
+    for at, word in ipairs(words) do
+        words[at] = word == '#' and i or word == '@' and i .. ARGV[2] or word
+    end
+    redis.call(unpack(words))
+end";
+
+/// How a command is given.
+#[derive(Clone, Copy, Debug)]
+enum Form {
+    Alone,
+    Multi,
+    Script,
+}
+
+fn words_of(line: &str, round: usize) -> Vec<String> {
+    let word = |word| match word {
+        "#" => round.to_string(),
+        "@" => round.to_string() + &".".repeat(ELEMENT_LEN),
+        word => word.to_owned(),
+    };
+    line.split(' ').map(word).collect()
+}
+
+impl Local {
+    fn ask_words(&mut self, words: &[impl AsRef<[u8]>]) -> String {
+        format!("{:?}", self.say(&words.iter().map(AsRef::as_ref).collect::<Vec<_>>()))
+    }
+
+    fn ask(&mut self, line: &str) -> String {
+        self.costs = Costs::default();
+        self.ask_words(&words_of(line, 0))
+    }
+
+    fn eval(&mut self, source: &str) -> String {
+        self.reply_to(
+            Request::parse(["eval", source, "0"].map(|it| it.as_bytes().into()).into(), self.cx)
+                .unwrap(),
+        )
+    }
+
+    fn reply_to(&mut self, request: Request<'_>) -> String {
+        self.costs = Costs::default();
+        let mut reply = Vec::new();
+        self.run(&request, &mut reply);
+        String::from_utf8(reply).unwrap()
+    }
+
+    /// Gives a command `count` times, and checks that it does not fail.
+    fn repeat(&mut self, form: Form, count: usize, line: &str) {
+        self.costs = Costs::default();
+        let commands = (1..=count).map(|round| words_of(line, round));
+        let args =
+            |words: Vec<String>| words.into_iter().map(|it| it.into_bytes().into()).collect();
+        let reply: String = match form {
+            Form::Alone => commands.map(|words| self.ask_words(&words) + "\n").collect(),
+            Form::Multi => {
+                let mut words = words_of("transaction k * 1 l ", 0);
+                for command in commands {
+                    words.push(command.len().to_string());
+                    words.extend(command);
+                }
+                self.reply_to(Request::from_forwarded(args(words), self.cx).unwrap().0)
+            }
+            Form::Script => {
+                let head = ["eval", LOOP, "0", &count.to_string(), &".".repeat(ELEMENT_LEN)];
+                let words = head.into_iter().chain(line.split(' ')).map(String::from).collect();
+                self.reply_to(Request::parse(args(words), self.cx).unwrap())
+            }
+        };
+        assert!(!reply.lines().any(|line| line.starts_with('-')), "{line}: {reply:.200}");
+    }
+
+    fn id_of(&self, key: &str) -> Option<PagesId> {
+        PagesId::in_head(&self.records[key.as_bytes()].0)
+    }
+
+    fn has_cut(&self) -> bool {
+        self.records.values().any(|(value, _)| Cut::parse(value).is_some())
+    }
+}
+
+/// Returns a collection of each type, with so many elements.
+fn filled(count: usize) -> Local {
+    let mut local = stream_of(count);
+    for line in ["rpush l @", "hset h # @", "sadd s @", "zadd z # @"] {
+        local.repeat(Form::Multi, count, line);
+    }
+    local
+}
+
+/// Returns a stream whose entries are new for one group, and pending for another.
+fn stream_of(count: usize) -> Local {
+    let mut local = Local::new(1024);
+    local.repeat(Form::Multi, count, "xadd x # f @");
+    local.ask("xgroup create x new 0");
+    local.ask("xgroup create x g 0");
+    local.ask("xreadgroup group g a-consumer-with-a-name-of-the-usual-length streams x >");
+    local
+}
+
+/// Commands for a whole collection.
+const WHOLE: [&str; 22] = [
+    "lrange l 0 -1",
+    "lpos l none",
+    "lrem l 0 none",
+    "linsert l before none a",
+    "lpop l 9999",
+    "sort l alpha",
+    "rename l other",
+    "copy z other",
+    "hgetall h",
+    "hkeys h",
+    "hscan h 0 count 9999",
+    "smembers s",
+    "sintercard 2 s s",
+    "sdiff s s",
+    "sunionstore other s",
+    "zrange z 0 -1",
+    "zinter 2 z s",
+    "zunionstore other 2 z s",
+    "zremrangebyscore z 9 inf",
+    "xrange x - +",
+    "xpending x g idle 999999 - + 9",
+    "xreadgroup group new c streams x >",
+];
+
+/// Commands for one element.
+const SINGLE: [&str; 13] = [
+    "lpop l",
+    "rpoplpush l other",
+    "lindex l #",
+    "ltrim l 1 -1",
+    "hget h #",
+    "hset h # v",
+    "hdel h #",
+    "sismember s @",
+    "spop s",
+    "zrank z @",
+    "zpopmin z",
+    "xrange x # #",
+    "xdel x #",
+];
+
+fn assert_linear(lines: &[&str], fill: fn(usize) -> Local, round_count: fn(usize) -> usize) {
+    let stores = [120, 1200].map(|count| (count, fill(count)));
+    let mut wrong = Vec::new();
+    for line in lines {
+        for form in [Form::Alone, Form::Multi, Form::Script] {
+            let [few, many] = stores.clone().map(|(count, mut local)| {
+                local.repeat(form, round_count(count), line);
+                local.costs.read_count
+            });
+            if many > 15 * few {
+                wrong.push((line, form, few, many));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:?}");
+}
+
+#[test]
+fn a_command_for_ten_times_the_elements_has_at_most_fifteen_times_the_reads() {
+    assert_linear(&WHOLE, filled, |_| 1);
+}
+
+#[test]
+fn a_loop_over_ten_times_the_elements_has_at_most_fifteen_times_the_reads() {
+    assert_linear(&SINGLE, filled, |count| count / 6);
+    // Many pending entries share a leaf, so it takes more of them to get as many leaves.
+    assert_linear(&["xack x g #"], |count| stream_of(8 * count), |count| count / 6);
+}
+
+#[test]
+fn a_command_for_a_whole_collection_announces_most_of_its_pages() {
+    let mut filled = filled(600);
+    filled.is_counting_waits = true;
+    for line in WHOLE {
+        let mut local = filled.clone();
+        local.ask(line);
+        let Costs { read_count, wait_count, .. } = local.costs;
+        assert!(wait_count < 10 + read_count / 5, "{line}: {wait_count} of {read_count}");
+    }
+}
+
+/// Returns a list of elements that have 1 MiB.
+fn large_list(count: usize) -> Local {
+    let mut local = Local::new(1024);
+    let element = "e".repeat(MIB);
+    (0..count).for_each(|_| _ = local.ask_words(&["rpush", "l", &element]));
+    local
+}
+
+#[test]
+#[ignore = "needs 600 MiB"]
+fn a_list_beyond_512_mib_is_searched_and_trimmed_in_little_memory_and_its_reply_is_not_built() {
+    let mut local = large_list(520);
+    local.memory_len_max = 20 * MIB;
+    assert!(local.ask("lrange l 0 -1").starts_with("-ERR a reply or a result has at most 512 MiB"));
+    assert_eq!(local.ask("lrange l 0 510"), "-ERR no memory");
+    local.memory_len_max = 2 * MIB;
+    assert_eq!(
+        local.eval("redis.call('lpos', 'l', 1) return redis.call('lrem', 'l', 0, 1)"),
+        ":0\r\n"
+    );
+    assert_eq!(local.ask("linsert l before none a"), ":-1");
+    assert_eq!(local.ask("ltrim l 0 1"), "+OK");
+}
+
+#[test]
+fn a_request_reserves_its_memory_as_it_grows_and_ends_when_that_is_refused() {
+    let mut local = large_list(40);
+    local.ask_words(&["set", "k", &"v".repeat(MIB)]);
+    local.memory_len_max = 8 * MIB;
+    let mget = format!("mget{}", " k".repeat(40));
+    for line in ["lrange l 0 -1", "lpop l 39", "copy l other", "sort l alpha limit 0 1", &mget] {
+        assert_eq!(local.ask(line), "-ERR no memory", "{line}");
+        assert!(local.costs.read_count < 12 && local.costs.write_count == 0, "{line}");
+    }
+    for step in ["t[i] = redis.pcall('get', 'k') .. i", "redis.pcall('copy', 'k', i)"] {
+        let source = format!("local t = {{}} for i = 1, 1/0 do pcall(function() {step} end) end");
+        assert_eq!(local.eval(&source), "-ERR no memory\r\n", "{step}");
+    }
+    assert_eq!(local.ask("lpos l none"), "$null");
+}
+
+#[test]
+fn a_large_trim_cuts_pages_off_and_they_go_whatever_becomes_of_the_collection_r64() {
+    let mut filled = filled(300);
+    filled.cx.cut_count_min = 100;
+    for (key, trim) in
+        [("l", "ltrim l -9 -1"), ("x", "xtrim x maxlen 9"), ("x", "xadd x maxlen 9 * f v")]
+    {
+        for then in ["type K", "move K 1", "rename K other", "copy K other", "lpop l 9", "del K"] {
+            let mut local = filled.clone();
+            local.ask(trim);
+            assert!(local.has_cut() && local.costs.write_count < 10, "{trim}");
+            assert!(local.costs.read_count < 40, "{trim}");
+            assert!(!local.ask(&then.replace('K', key)).starts_with('-'));
+            local.check_pages().unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_trim_stays_in_place_below_its_threshold_and_below_its_format_level_r64() {
+    for (count, has_backlogs, is_cut) in [(9, true, false), (10, true, true), (10, false, false)] {
+        let mut local = filled(20);
+        local.cx.cut_count_min = 10;
+        local.cx.has_backlogs = has_backlogs;
+        local.ask(&format!("ltrim l {count} -1"));
+        assert_eq!(local.has_cut(), is_cut);
+        local.check_pages().unwrap();
+    }
+}
+
+#[test]
+fn changes_beyond_a_slots_limit_become_cuts_or_rebuild_their_collection_once_r64() {
+    let mut filled = filled(300);
+    filled.ask("pexpireat l 99999999999999");
+    for (key, count, line, is_rebuilt) in
+        [("l", 200, "lpop l", false), ("l", 200, "rpush l @", true), ("h", 200, "hset h @ #", true)]
+    {
+        let [mut old, mut new] = [false, true].map(|has_backlogs| {
+            let mut local = filled.clone();
+            local.cx.slot_len_max = 10_000;
+            local.cx.has_backlogs = has_backlogs;
+            local.repeat(Form::Script, count, line);
+            local
+        });
+        assert!(old.id_of(key) == filled.id_of(key) && !old.has_cut(), "{line}");
+        assert_eq!((new.id_of(key) != old.id_of(key), new.has_cut()), (is_rebuilt, !is_rebuilt));
+        assert!(new.costs.write_count < if is_rebuilt { 600 } else { 10 }, "{line}");
+        new.check_pages().unwrap();
+        for read in ["lrange l 0 -1", "hgetall h", "pexpiretime l"] {
+            assert!(new.ask(read) == old.ask(read), "{line}: {read}");
+        }
+    }
+}
+
+#[test]
+fn the_pages_of_a_collection_that_ends_with_its_request_are_not_written() {
+    let mut local = filled(100);
+    for source in [
+        "redis.call('copy', 'z', 'made') redis.call('del', 'made')",
+        "while redis.call('lpop', 'l') do end",
+    ] {
+        assert_eq!(local.eval(source), "$-1\r\n");
+        assert_eq!(local.costs.write_count, 1, "{source}");
+        local.check_pages().unwrap();
+    }
+}
+
+#[test]
+fn a_script_is_refused_whole_as_soon_as_one_slot_has_too_many_changes() {
+    let mut local = Local::new(1024);
+    local.cx.database = 1;
+    local.cx.slot_len_max = 10 * (64 + names::of_key(1, b"{t}10").len() + 1);
+    let source = |prefix, last| {
+        format!("for i = 10, {last} do pcall(redis.pcall, 'incr', '{prefix}' .. i) end")
+    };
+    assert_eq!(local.eval(&source("{t}", "19")), "$-1\r\n");
+    assert_eq!(local.eval(&source("apart", "99")), "$-1\r\n");
+    assert!(local.eval(&source("{t}", "1/0")).contains("at most 15 MiB in one slot; split"));
+    assert_eq!((local.costs.read_count, local.costs.write_count), (11, 0));
+}
