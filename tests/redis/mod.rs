@@ -4,6 +4,7 @@ mod applications;
 mod blocking;
 mod clients;
 mod collections;
+mod full_disks;
 mod keyspace;
 mod large_requests;
 mod memory;

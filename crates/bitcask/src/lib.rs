@@ -108,6 +108,8 @@ mod write;
 
 pub use append::batch::{Appended, Prepared};
 pub use append::durability::Position;
+#[doc(hidden)]
+pub use append::free_space::Share;
 pub use backup::{BackupReport, OpenBackup, SealedFiles, renew_server_id};
 pub use clock::Clock;
 pub use config::{Config, MergeConfig, SyncPolicy};

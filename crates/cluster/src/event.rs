@@ -190,7 +190,7 @@ pub enum Refusal {
     TooManyKeys,
     /// The update changes more than [`CHANGES_LEN_MAX`](crate::txn::CHANGES_LEN_MAX) bytes.
     TooManyBytes,
-    /// Long work that makes progress has a key: try again until it has ended.
+    /// Long work that makes progress has a key, or a drain waits for a merge: try again until then.
     Occupied,
     /// The update's keys and the values that it reads have over 1 GiB.
     TooMuchUsed,

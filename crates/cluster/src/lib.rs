@@ -105,5 +105,5 @@ pub use types::{
     Bytes, Epoch, Incarnation, Lsn, Number, Record, Request, ServerId, Session, SlotId, SlotLoad,
     Time, Version,
 };
-pub use update::{Compute, Current, NewState, Records, Update, Updated};
+pub use update::{Compute, Current, NewState, Purpose, Records, Update, Updated};
 pub use write::Write;

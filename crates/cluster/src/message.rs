@@ -242,6 +242,9 @@ pub struct Beacon {
     pub leases: BTreeMap<ServerId, Version>,
     /// Whether the sender's disk is full.
     pub is_full: bool,
+    /// If so, how many bytes of drains it takes from the receiver until its next beacon (R65).
+    #[doc(hidden)]
+    pub drain_len: Option<u64>,
 }
 
 /// What a server states about itself when a heartbeat connection opens.

@@ -169,7 +169,7 @@ pub const TRANSACTION_MUTANTS: &[(&str, &str)] = &[
 ];
 
 /// Every defect of collections that can be planted, with the rule that it breaks. Some stand in
-/// `redis` and `node`, and a few in the simulator's host of the sweep.
+/// `bitcask`, `redis` and `node`, and a few in the simulator's host of the sweep.
 pub const COLLECTION_MUTANTS: &[(&str, &str)] = &[
     ("collections below their format level", "R48"),
     ("a string that begins like a head", "R51"),
@@ -178,7 +178,6 @@ pub const COLLECTION_MUTANTS: &[(&str, &str)] = &[
     ("a resumed restore adds to its key", "R51"),
     ("a cursor by rank", "R52"),
     ("a rank counted from the leaves", "R52"),
-    ("a pop on a full disk", "R52"),
     ("a page changed without its head", "R52"),
     ("pending pages overlooked", "R52"),
     ("a page newer than its head refused", "R52"),
@@ -206,6 +205,13 @@ pub const COLLECTION_MUTANTS: &[(&str, &str)] = &[
     ("a pop for a client that has gone", "R57"),
     ("a time-out that abandons a try", "R57"),
     ("a stream's end taken anew by each try", "R57"),
+    ("a push taken for a drain", "R65"),
+    ("a drain ignores the disks of replicas", "R65"),
+    ("a drain below its format level", "R65"),
+    ("a drain refused at once", "R65"),
+    ("drains take the whole reserve", "R65"),
+    ("long files on a full disk", "R65"),
+    ("merges wait for their trigger on a full disk", "R65"),
 ];
 
 /// Every defect of gossip that can be planted, with the rule that it breaks, for the gossip simulation.

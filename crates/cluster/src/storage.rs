@@ -101,6 +101,17 @@ pub trait Storage {
     fn appended(&self) -> Position;
     /// Returns whether puts are refused because only the reserve of the disk is left.
     fn is_full(&self) -> bool;
+    /// Returns how many bytes of a full disk's reserve are left for drains (R65). `None` if it takes
+    /// none, even after a merge.
+    #[doc(hidden)]
+    fn drain_len(&self) -> Option<u64> {
+        None
+    }
+    /// Returns whether the disk has space for more values of a slot that is being copied.
+    #[doc(hidden)]
+    fn takes_copies(&self) -> bool {
+        true
+    }
     /// Publishes a pending record. The highest lsn of a key wins, and so does that of a client's request (R1).
     fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]);
     /// Returns the pending records in lsn order, without their values.

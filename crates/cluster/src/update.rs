@@ -41,6 +41,17 @@ pub enum NewState {
     Absent,
 }
 
+/// What changes are for. It matters only on a full disk (R65).
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Purpose {
+    /// Anything.
+    #[default]
+    Any,
+    /// They work a backlog off, so they may use a share of the reserve.
+    Drain,
+}
+
 /// The result of [`Compute::compute`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Updated {
@@ -79,6 +90,10 @@ pub trait Records {
 
     /// Changes a key when the update has ended. Call it at most once for each key.
     fn write(&mut self, slot: SlotId, key: &[u8], state: NewState);
+
+    /// Says that the changes work a backlog off, so that a full disk takes them (R65).
+    #[doc(hidden)]
+    fn mark_as_drain(&mut self) {}
 
     /// Returns the key's newest value as it is stored, even if it has expired. Only a primary can.
     ///

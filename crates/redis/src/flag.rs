@@ -9,11 +9,11 @@ pub(crate) enum Flag {
     Admin,
     NoScript,
     NoAuth,
+    DenyOom,
 
     // Flags of Redis that only `COMMAND` shows.
     AllowBusy,
     Blocking,
-    DenyOom,
     Fast,
     Loading,
     MovableKeys,
@@ -50,6 +50,8 @@ pub(crate) enum Flag {
     Cluster,
     /// It deletes keys.
     Deletes,
+    /// It moves an element between lists, which workers must be able to do on a full disk.
+    Moves,
     /// Only the primary of its key may answer it.
     AtPrimary,
     /// It is `TIME`.

@@ -28,6 +28,8 @@ pub(super) struct Job<'a> {
     pub(super) request: Request<'a>,
     pub(super) command: router::Command,
     is_retry: bool,
+    /// Whether a disk is full. Only an update can then overwrite a value (R65).
+    meets_full_disk: bool,
     /// The time that its transaction has fixed. At a primary each run takes its own.
     fixed_time: Option<RunTime>,
     /// Where the replies end, in its window's `texts`, that come before its own.
@@ -61,7 +63,15 @@ impl<'a> Job<'a> {
             is_spanning: may_run_long
                 && node.is_spanning(request.keys(), request.may_be_forwarded()),
         };
-        Self { request, command, is_retry: false, fixed_time: None, text_end: 0, is_silent: false }
+        Self {
+            request,
+            command,
+            is_retry: false,
+            meets_full_disk: node.knows_of_full_disk(),
+            fixed_time: None,
+            text_end: 0,
+            is_silent: false,
+        }
     }
 
     /// Returns whether it may hold the state machine's lock for long.
@@ -123,8 +133,10 @@ impl Routable for Job<'_> {
         let key = self.key();
         let Attempt { request, is_retry, .. } = attempt;
         match self.request.as_put() {
-            Some((value, expires_at_ms)) => attempt.put(key, value, expires_at_ms),
-            None => Task::Run { key, program: self, request, is_retry },
+            Some((value, expires_at_ms)) if !self.meets_full_disk => {
+                attempt.put(key, value, expires_at_ms)
+            }
+            _ => Task::Run { key, program: self, request, is_retry },
         }
     }
 
@@ -180,11 +192,12 @@ impl Routable for Job<'_> {
 
 impl Program for Job<'_> {
     fn to_update(&self, is_retry: bool) -> Update {
-        let Self { command, text_end, is_silent, .. } = *self;
+        let Self { command, meets_full_disk, text_end, is_silent, .. } = *self;
         Update(Arc::new(Job {
             request: self.request.to_owned(),
             command,
             is_retry,
+            meets_full_disk,
             fixed_time: None,
             text_end,
             is_silent,

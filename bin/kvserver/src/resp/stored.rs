@@ -71,6 +71,10 @@ impl redis::Records for Stored<'_> {
         self.records.write(slot, key, state);
     }
 
+    fn mark_as_drain(&mut self) {
+        self.records.mark_as_drain();
+    }
+
     fn mark(&self, key: &[u8]) -> u64 {
         self.records.commit_point(self.records.slot_of(key)).0
     }

@@ -15,8 +15,8 @@
 //! | free on the disk, with what the store holds there | appends that are taken |
 //! |---|---|
 //! | the reserve and more | all |
-//! | less | deletes, merges, and puts that other servers count on: a full disk must refuse puts only (R8) |
-//! | less than [`LAST_LEN_MAX`], or a 64th of a small reserve | none: the rest is for the manifest |
+//! | less | deletes, merges, and puts that have a [share](super::free_space) of the reserve (R8) |
+//! | less than a mebibyte, or a 64th of a small reserve | none: the rest is for the manifest |
 
 use std::hint;
 use std::io;
@@ -27,6 +27,7 @@ use std::thread;
 
 use crate::append::batch::{Appended, Batch};
 use crate::append::durability::{Durability, Position};
+use crate::append::free_space::{self, FreeSpace};
 use crate::background::signals::Background;
 use crate::config::Config;
 use crate::disk::Disk;
@@ -36,16 +37,13 @@ use crate::format::data_file::{DataFile, FILE_HEADER_LEN, Footer};
 use crate::format::manifest::{Edit, Manifest};
 use crate::health::Health;
 use crate::lsn::Lsn;
-use crate::merge::trigger::merge_len;
+use crate::merge::trigger::{SpaceUsage, merge_len};
 use crate::rules::durable_writes;
 use crate::slot_id::Generation;
 
 /// Bytes that are appended before the free space is checked again.
 const SPACE_CHECK_LEN: u64 = 1 << 20;
 
-/// What is left to the manifest on a full disk, at most: ten edits of the largest everyday kind, and a merge of files without living
-/// records needs no more.
-const LAST_LEN_MAX: u64 = 1 << 20;
 /// The most that is held for the store on its disk: room for 100,000 deletes, or for a merge of what is mostly dead.
 const HELD_LEN_MAX: u64 = 8 << 20;
 /// Where a file ends at the latest: offsets of records have 32 bits.
@@ -73,10 +71,7 @@ struct Tail {
     position: u64,
     /// Bytes appended since the free space was looked at.
     unchecked_len: u64,
-    /// Not even half of the reserve was free.
-    is_scarce: bool,
-    /// Less than a full file was free beside the reserve: too little to let dead bytes wait for a merge.
-    is_tight: bool,
+    space: FreeSpace,
     /// Length at which the growing file is sealed early, so that a merge can remove its dead bytes.
     early_seal_len: Option<u64>,
     /// Length of the growing file at which the log tries again to begin another, after the disk had no room for one.
@@ -222,12 +217,32 @@ impl Log {
 
     /// Returns whether the last look found less than a full file beside the reserve.
     pub(crate) fn is_tight(&self) -> bool {
-        self.lock().is_tight
+        self.lock().space.is_tight
     }
 
     /// Returns whether the last look found not even half of the reserve.
     pub(crate) fn is_scarce(&self) -> bool {
-        self.lock().is_scarce
+        self.lock().space.is_scarce
+    }
+
+    /// Returns what the last look found.
+    pub(crate) fn space(&self) -> FreeSpace {
+        self.lock().space
+    }
+
+    /// Keeps `len` bytes for the running merge, and looks again if space is short. If the disk does
+    /// not tell, the last look stands.
+    pub(crate) fn keep_for_merge(&self, len: u64, context: &LogContext<'_>) -> FreeSpace {
+        let mut tail = self.lock();
+        tail.space.merging_len = len;
+        if tail.space.is_tight
+            && let Ok(free_len) = context.disk.free_len()
+        {
+            let files_len = context.files.space_usage().total_len();
+            tail.space.note(free_len, files_len, 0, context.config);
+            self.is_full.store(tail.space.is_full(), Ordering::Relaxed);
+        }
+        tail.space
     }
 
     /// Looks at the free space, and returns it.
@@ -295,12 +310,11 @@ fn as_refusal(error: Error, context: &LogContext<'_>) -> Error {
 fn check_free_space(log: &Log, tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<u64> {
     let free_len =
         context.disk.free_len().context("read the free space of", || context.folder())?;
-    let reserve_len = context.config.reserve_len;
+    let space_usage = context.files.space_usage();
     tail.unchecked_len = 0;
-    tail.is_tight = free_len < reserve_len.saturating_add(context.config.file_len_max);
-    tail.early_seal_len = early_seal_len(tail, context);
-    log.is_full.store(free_len < reserve_len.saturating_add(len), Ordering::Relaxed);
-    tail.is_scarce = free_len < (reserve_len / 2).saturating_add(len);
+    tail.space.note(free_len, space_usage.total_len(), len, context.config);
+    tail.early_seal_len = early_seal_len(tail, space_usage, context);
+    log.is_full.store(tail.space.is_full(), Ordering::Relaxed);
     if !log.is_full() {
         hold_room(context);
     }
@@ -322,7 +336,7 @@ fn check_space(log: &Log, tail: &mut Tail, batch: &Batch, context: &LogContext<'
         return Ok(());
     }
     let free_len = check_free_space(log, tail, len, context)?;
-    let last_len = (context.config.reserve_len / 64).min(LAST_LEN_MAX);
+    let last_len = free_space::last_len(context.config);
     let has_least = free_len >= last_len.saturating_add(len) || last_len == 0;
     if log.is_full() && (batch.is_refused_when_full() || !has_least) {
         return Err(Error::Full { folder: context.folder(), free_len });
@@ -332,11 +346,10 @@ fn check_space(log: &Log, tail: &mut Tail, batch: &Batch, context: &LogContext<'
 
 /// Wakes the merges when dead bytes have passed their trigger, and returns the length at which the file that grows is
 /// sealed then: merges cannot take it before, and where little lives, most of what is dead may be in it.
-fn early_seal_len(tail: &Tail, context: &LogContext<'_>) -> Option<u64> {
-    let space_usage = context.files.space_usage();
-    if !space_usage
-        .has_reached(context.config.merge_trigger(context.background.is_busy(), tail.is_tight))
-    {
+fn early_seal_len(tail: &Tail, space_usage: SpaceUsage, context: &LogContext<'_>) -> Option<u64> {
+    if !space_usage.has_reached(
+        context.config.merge_trigger(context.background.is_busy(), tail.space.is_tight),
+    ) {
         return None;
     }
     context.background.wake();
@@ -347,7 +360,8 @@ fn early_seal_len(tail: &Tail, context: &LogContext<'_>) -> Option<u64> {
 
 /// Makes sure that there is a file that can take `len` bytes.
 fn make_room(tail: &mut Tail, len: u64, context: &LogContext<'_>) -> Result<()> {
-    let len_max = context.config.file_len_max.min(tail.early_seal_len.unwrap_or(u64::MAX));
+    let len_max =
+        tail.space.file_len_max(context.config).min(tail.early_seal_len.unwrap_or(u64::MAX));
     let len_max = len_max.max(tail.next_try_len);
     let end = tail.active.as_ref().map(|active| active.footer.data_end + len);
     let has_records = tail.active.as_ref().is_some_and(|active| active.footer.record_count > 0);

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `batch` | encodes writes before the append lock is taken |
 //! | `log` | appends them to the growing data file, and begins the next one |
+//! | `free_space` | divides the reserve of a full disk |
 //! | `durability` | shares one sync among all threads that wait |
 //! | `publish` | makes records visible to readers |
 //! | `commit_point_writer` | stores how far each slot is committed |
@@ -16,5 +17,6 @@
 pub(crate) mod batch;
 pub(crate) mod commit_point_writer;
 pub(crate) mod durability;
+pub(crate) mod free_space;
 pub(crate) mod log;
 pub(crate) mod publish;

@@ -32,8 +32,9 @@ impl Candidate {
 pub(crate) struct MergePolicy {
     /// The dead bytes in all files from which merges run.
     pub(crate) trigger: Trigger,
-    /// Above zero: merges run whatever the trigger says, and take files with this many times fewer dead bytes. See [`sweep`](crate::merge::sweep).
-    pub(crate) tombstone_pressure: u64,
+    /// Above zero: merges run whatever the trigger says, and take files with this many times fewer dead bytes.
+    /// It comes from [tombstones](crate::merge::sweep), or from a disk that is nearly full.
+    pub(crate) pressure: u64,
     pub(crate) small_file_count: usize,
 }
 
@@ -42,14 +43,13 @@ impl MergePolicy {
     pub(crate) fn has_reached(&self, files: &[Candidate]) -> bool {
         let space_usage = SpaceUsage::of(files.iter().map(|file| (file.len, file.dead_len())));
         let any = Trigger { dead_percent: 0, dead_len_min: 0 };
-        space_usage.has_reached(if self.tombstone_pressure > 0 { any } else { self.trigger })
+        space_usage.has_reached(if self.pressure > 0 { any } else { self.trigger })
     }
 
     /// Returns whether one file has enough dead bytes.
     pub(crate) fn is_worth(&self, file: &Candidate) -> bool {
         file.dead_len() > 0
-            && file.dead_len() * 100 * self.tombstone_pressure.max(1)
-                >= file.len * INPUT_DEAD_PERCENT
+            && file.dead_len() * 100 * self.pressure.max(1) >= file.len * INPUT_DEAD_PERCENT
     }
 }
 
@@ -111,7 +111,7 @@ mod tests {
     const FULL: u64 = 1_000;
     const WORTH: MergePolicy = MergePolicy {
         trigger: Trigger { dead_percent: 30, dead_len_min: 0 },
-        tombstone_pressure: 0,
+        pressure: 0,
         small_file_count: 8,
     };
 
@@ -149,12 +149,12 @@ mod tests {
     #[test]
     fn where_tombstones_crowd_the_keydir_fewer_dead_bytes_are_enough() {
         let rows = files(&[(1000, 990), (1000, 900), (1000, 1000)]);
-        for (tombstone_pressure, expected) in
+        for (pressure, expected) in
             [(0, &[][..]), (1, &[]), (2, &[2]), (20, &[2, 1]), (100, &[2, 1])]
         {
-            let chosen = choose(&rows, 1 << 20, &MergePolicy { tombstone_pressure, ..WORTH });
+            let chosen = choose(&rows, 1 << 20, &MergePolicy { pressure, ..WORTH });
             let ids: Vec<_> = chosen.iter().map(|id| id.0).collect();
-            assert_eq!(ids, expected, "{tombstone_pressure}");
+            assert_eq!(ids, expected, "{pressure}");
         }
     }
 

@@ -10,7 +10,8 @@
 //!
 //! **Owns** the files that a merge writes, until the manifest names them.
 //!
-//! **May call** `disk/`, `format/`, `keydir/` and `rules/`; `background/` for its pace.
+//! **May call** `disk/`, `format/`, `keydir/` and `rules/`; `background/` for its pace; `append/`
+//! for the free space.
 
 pub(crate) mod choice;
 pub(crate) mod copy;

@@ -14,6 +14,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use crate::append::free_space::FreeSpace;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::format::data_file::{DataFile, FILE_HEADER_LEN};
@@ -26,6 +27,9 @@ use crate::rules::merges;
 
 /// Dead bytes for which the growing file is sealed before its time, unless tombstones crowd the keydir.
 const SEAL_DEAD_LEN_MIN: u64 = 64 << 10;
+
+/// On a full disk with few writes, a file is merged when a fiftieth of it is dead.
+const FULL_PRESSURE: u64 = 10;
 
 /// What a merge did.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -49,40 +53,65 @@ pub(crate) fn run(engine: &Engine, now: bool) -> Result<Option<MergeReport>> {
     if engine.config.has_background {
         engine.background.note_appended(engine.durability.appended().0);
     }
+    let space = engine.log.keep_for_merge(0, &engine.log_context());
+    let tombstone_pressure = sweep::run(engine, now_ms);
     let policy = MergePolicy {
-        tombstone_pressure: sweep::run(engine, now_ms),
-        trigger: engine
-            .config
-            .merge_trigger(engine.background.is_busy(), now || engine.log.is_tight()),
+        pressure: tombstone_pressure.max(space_pressure(engine, &space)),
+        trigger: engine.config.merge_trigger(engine.background.is_busy(), now || space.is_tight),
         small_file_count: engine.config.merge.small_file_count,
     };
-    seal_growing_if_worth(engine, &policy, now_ms)?;
-    let _no_appends = mutant!("merge stops writes").then(|| engine.log.hold());
+    let dead_len_min = if tombstone_pressure > 0 { 0 } else { SEAL_DEAD_LEN_MIN };
+    seal_growing_if_worth(engine, &policy, dead_len_min, now_ms)?;
     let files = engine.files.all();
-    let candidates =
-        files.iter().filter(|file| can_be_merged(file)).map(|file| candidate(file, now_ms));
+    // A file that is too large for the free space must not keep smaller ones from their merges.
+    let fits = |file: &DataFile| file.live_len() <= space.merge_len_max();
+    let candidates = files
+        .iter()
+        .filter(|file| can_be_merged(file) && fits(file))
+        .map(|file| candidate(file, now_ms));
     let candidates: Vec<_> = candidates.collect();
-    let chosen = choose(&candidates, engine.config.file_len_max, &policy);
+    let len_max = space.file_len_max(&engine.config).min(space.merge_len_max());
+    let chosen = choose(&candidates, len_max, &policy);
     let inputs: Vec<_> = files.into_iter().filter(|file| chosen.contains(&file.id)).collect();
-    if inputs.is_empty() || !has_space(engine, &inputs) {
+    let live_len = inputs.iter().map(|file| file.live_len()).sum();
+    if inputs.is_empty() || !has_space(engine, live_len) {
         return Ok(None);
     }
     engine.health.check()?;
+    engine.log.keep_for_merge(live_len, &engine.log_context());
     let merged = merge(engine, &inputs);
+    // The disk gets their space back when they are closed.
+    drop(inputs);
+    engine.log.keep_for_merge(0, &engine.log_context());
     if merged.is_err() {
         engine.counters.merges_failed.fetch_add(1, Ordering::Relaxed);
     }
     merged.map(Some)
 }
 
-fn seal_growing_if_worth(engine: &Engine, policy: &MergePolicy, now_ms: u64) -> Result<()> {
+/// Returns the [pressure](MergePolicy::pressure) of a disk that is nearly full. Its reserve would be
+/// used up long before the usual share of a large store is dead (R65).
+fn space_pressure(engine: &Engine, space: &FreeSpace) -> u64 {
+    if !space.is_nearly_full || mutant!("merges wait for their trigger on a full disk") {
+        0
+    } else if space.is_full() && !engine.background.is_busy() {
+        FULL_PRESSURE
+    } else {
+        1
+    }
+}
+
+fn seal_growing_if_worth(
+    engine: &Engine,
+    policy: &MergePolicy,
+    dead_len_min: u64,
+    now_ms: u64,
+) -> Result<()> {
     let files = engine.files.all();
     let all: Vec<_> = files.iter().map(|file| candidate(file, now_ms)).collect();
     let growing = files.iter().zip(&all).find(|(file, _)| !file.is_sealed());
     let is_worth = growing.is_some_and(|(_, growing)| {
-        (policy.tombstone_pressure > 0 || growing.dead_len() >= SEAL_DEAD_LEN_MIN)
-            && policy.is_worth(growing)
-            && policy.has_reached(&all)
+        growing.dead_len() >= dead_len_min && policy.is_worth(growing) && policy.has_reached(&all)
     });
     if !is_worth || engine.health.check().is_err() || !sweep::may_seal_early(engine) {
         return Ok(());
@@ -104,8 +133,7 @@ fn candidate(file: &Arc<DataFile>, now_ms: u64) -> Candidate {
 }
 
 /// Returns whether the copies fit on the disk, the reserve included.
-fn has_space(engine: &Engine, inputs: &[Arc<DataFile>]) -> bool {
-    let live_len: u64 = inputs.iter().map(|file| file.live_len()).sum();
+fn has_space(engine: &Engine, live_len: u64) -> bool {
     live_len == 0 || engine.disk.free_len().is_ok_and(|free_len| free_len > live_len)
 }
 
@@ -131,6 +159,7 @@ fn remove(engine: &Engine, outputs: &[Arc<DataFile>]) {
 }
 
 fn merge(engine: &Engine, inputs: &[Arc<DataFile>]) -> Result<MergeReport> {
+    let _no_appends = mutant!("merge stops writes").then(|| engine.log.hold());
     let mut copier = MergeCopier::new(engine);
     let outputs = match copy(engine, inputs, &mut copier) {
         Ok(outputs) => outputs,

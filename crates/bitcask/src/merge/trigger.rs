@@ -38,6 +38,10 @@ impl SpaceUsage {
             && self.dead_len * 100 >= self.len * u64::from(trigger.dead_percent)
     }
 
+    pub(crate) fn total_len(&self) -> u64 {
+        self.len
+    }
+
     pub(crate) fn live_len(&self) -> u64 {
         self.len.saturating_sub(self.dead_len)
     }

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crate::append::free_space::Share;
 use crate::background::maintain;
 use crate::backup::{BackupReport, OpenBackup};
 use crate::error::Result;
@@ -58,11 +59,21 @@ impl Store {
         self.engine.log.is_full()
     }
 
-    /// Returns whether the last look at the free space found not even half of the reserve: what others count on and is
-    /// [written from it](Self::append_pending_from_reserve) is better refused now than failed later.
+    /// Returns whether the last look at the free space found not even half of the reserve.
     #[must_use]
     pub fn is_scarce(&self) -> bool {
         self.engine.log.is_scarce()
+    }
+
+    /// Returns how many more bytes a kind of write may take of the reserve. There is no limit unless
+    /// the disk [is full](Self::is_full).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn left_of(&self, share: Share) -> u64 {
+        if !self.is_full() {
+            return u64::MAX;
+        }
+        self.engine.log.space().left_of(share, &self.engine.config)
     }
 
     /// Looks at the free space again if the last look found too little. Appends look by themselves; this is for a caller

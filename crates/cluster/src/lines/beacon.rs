@@ -1,12 +1,13 @@
 //! A beacon as a line of text.
 //!
 //! ```text
-//! beacon <sent_at> <echo> <marks> <version> <leases>
+//! beacon <sent_at> <echo> <marks> <version> <leases> [drain:<bytes>]
 //!
 //! <sent_at>   nanoseconds of the sender's clock
 //! <echo>      <incarnation>:<sent_at> of the newest beacon heard, or -
 //! <marks>     those that apply of lease,reads,full, or -: a primary lease, a read lease, a full disk that refuses puts
 //! <leases>    <server>:<version>,… sorted by server, or -
+//! <bytes>     how much of drains a full disk takes, from format level 4 on
 //! ```
 
 use std::collections::BTreeMap;
@@ -37,6 +38,10 @@ pub(super) fn write(out: &mut Vec<u8>, beacon: &Beacon) {
         out.push(b':');
         text::digits(out, version.0);
     });
+    if let Some(len) = beacon.drain_len {
+        out.extend_from_slice(b" drain:");
+        text::digits(out, len);
+    }
 }
 
 /// Parses a beacon, which is the rest of the line.
@@ -47,8 +52,20 @@ pub(super) fn read(words: &mut Words<'_>) -> Result<Beacon, LineError> {
     let [is_grant, is_read_grant, is_full] = words.flags("mark", ["lease", "reads", "full"])?;
     let version = words.version()?;
     let leases = read_leases(words)?;
+    let drain_len = read_drain_len(words)?;
     words.end("leases")?;
-    Ok(Beacon { sent_at, echo, is_grant, is_read_grant, version, leases, is_full })
+    Ok(Beacon { sent_at, echo, is_grant, is_read_grant, version, leases, is_full, drain_len })
+}
+
+fn read_drain_len(words: &mut Words<'_>) -> Result<Option<u64>, LineError> {
+    const PART: &str = "drain";
+    let mut ahead = *words;
+    if ahead.name() != PART.as_bytes() {
+        return Ok(None);
+    }
+    *words = ahead;
+    words.mark(b':', PART)?;
+    words.number(PART).map(Some)
 }
 
 fn read_echo(words: &mut Words<'_>) -> Result<(Incarnation, Time), LineError> {

@@ -39,7 +39,7 @@ fn len_of(edits: &[Edit]) -> usize {
 impl Transaction {
     /// Takes the run that counts: all its guesses were right.
     pub(super) fn conclude(&mut self, results: Results, cx: &mut Context<'_>) {
-        let Results { reply, edits, heads, refusal, .. } = results;
+        let Results { reply, edits, purpose, heads, refusal, .. } = results;
         if let Some(refusal) = refusal {
             return self.refuse(refusal, cx);
         }
@@ -50,6 +50,7 @@ impl Transaction {
             return self.begin_attempt(cx);
         }
         self.attempt.reply = reply;
+        self.attempt.purpose = purpose;
         let Some(name) = self.attempt.name else { return self.check_snapshot(cx) };
         let shares = &mut self.attempt.shares;
         for key in self.attempt.keys.used() {
@@ -64,7 +65,11 @@ impl Transaction {
                 let batches = staging::take_batches(&mut share.edits, is_stored, &self.limits);
                 for Batch { owner, pages } in batches {
                     let weight = Weight { count: pages.len(), len: len_of(&pages) };
-                    self.round.push_step(*slot, Step::Stage(name, owner, pages), weight);
+                    self.round.push_step(
+                        *slot,
+                        Step::Stage(name, owner, pages).with(purpose),
+                        weight,
+                    );
                 }
             }
             share.weight.len = len_of(&share.edits);
@@ -180,7 +185,8 @@ impl Transaction {
             if slot == home || self.setting == Setting::Standalone {
                 edits.extend(own.into_iter().map(|edit| (slot, edit)));
             } else {
-                self.round.push_step(slot, Step::Vote(name, home, own), share.weight);
+                let vote = Step::Vote(name, home, own).with(self.attempt.purpose);
+                self.round.push_step(slot, vote, share.weight);
             }
         }
         let kept = |until_ms| (self.attempt.reply[..].into(), until_ms);
@@ -215,7 +221,8 @@ impl Transaction {
     pub(super) fn send_commit(&mut self, cx: &mut Context<'_>) {
         let lost_at = if let Phase::Committing { lost_at } = self.phase { lost_at } else { None };
         if let Some((home, commit)) = &self.attempt.commit {
-            self.round.push_step(*home, Step::Commit(commit.clone()), Weight::default());
+            let step = Step::Commit(commit.clone()).with(self.attempt.purpose);
+            self.round.push_step(*home, step, Weight::default());
         }
         self.begin_round(Phase::Committing { lost_at }, cx);
     }

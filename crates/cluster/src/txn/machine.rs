@@ -20,6 +20,7 @@ use super::steps::{Answer, Commit, Found, LONG_AGE, Lock, Name, Step};
 use crate::event::{Refusal, Reply};
 use crate::router::{Outcome, Router};
 use crate::types::{Bytes, SlotId, Time};
+use crate::update::Purpose;
 
 /// How often the map is checked while steps are under way.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -85,6 +86,7 @@ pub(super) struct Attempt {
     /// The reply and the changes of the run that counts.
     pub(super) reply: Vec<u8>,
     pub(super) shares: BTreeMap<SlotId, Share>,
+    pub(super) purpose: Purpose,
     pub(super) commit: Option<(SlotId, Commit)>,
 }
 

@@ -23,7 +23,7 @@ use crate::event::Refusal;
 use crate::rules::pages::stands_for_itself;
 use crate::storage_types::Entry;
 use crate::types::{Bytes, SlotId};
-use crate::update::{Compute, Current, NewState, Records};
+use crate::update::{Compute, Current, NewState, Purpose, Records};
 
 /// A wait takes as long as this many reads, and so do these bytes of a value as one.
 const WAIT_READ_COUNT: usize = 16;
@@ -69,6 +69,7 @@ pub(super) struct Results {
     pub(super) keys: Keys,
     pub(super) reply: Vec<u8>,
     pub(super) edits: Vec<(SlotId, Edit)>,
+    pub(super) purpose: Purpose,
     /// The stored collections that it has met, each with the index of its head among the keys.
     pub(super) heads: BTreeMap<PagesId, usize>,
     /// Why its first read failed.
@@ -361,6 +362,12 @@ impl Records for Run<'_> {
             run.results.edits.push((slot, edit));
             run.count(0)
         });
+    }
+
+    fn mark_as_drain(&mut self) {
+        if self.runner.setting != Setting::OldCluster {
+            self.results.purpose = Purpose::Drain;
+        }
     }
 
     fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {

@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
-use crate::txn::codec::wire;
+use crate::txn::codec::{Wire, wire};
 use crate::types::{Bytes, Lsn, SlotId};
+use crate::update::Purpose;
 
 /// Most keys of a transaction in a cluster below format level 4.
 pub const KEY_COUNT_MAX: usize = 1024;
@@ -125,6 +126,8 @@ pub enum Step {
     Prolong(Name),
     /// Writes pages to which no head leads yet, if the attempt has the lock of their owner (R63).
     Stage(Name, Bytes, Vec<Edit>),
+    /// A vote, a commit or staged pages that may use a share of a full disk's reserve (R65).
+    Drain(Box<Step>),
 }
 
 /// The answer to a step.
@@ -153,11 +156,23 @@ wire!(struct Commit { name, request, others, edits, reply });
 wire!(enum Step {
     0 => Look(read), 1 => Lock(lock), 2 => Renew(name), 3 => Vote(name, home, edits),
     4 => Commit(commit), 5 => Resolve(name, is_committed), 6 => Decide(name), 7 => Forget(name),
-    8 => Prolong(name), 9 => Stage(name, owner, pages),
+    8 => Prolong(name), 9 => Stage(name, owner, pages), 10 => Drain(step),
 });
 wire!(enum Answer {
     0 => Found(found, age), 1 => Large(len), 2 => Yes, 3 => No, 4 => Undecided, 5 => Repeated(reply),
 });
+
+/// The step in a [`Step::Drain`].
+impl Wire for Box<Step> {
+    fn put(&self, out: &mut Vec<u8>) {
+        Step::put(self, out);
+    }
+
+    /// Takes only `Vote`, `Commit` and `Stage`, so that no input nests steps without end.
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        if matches!(input.first()?, 3 | 4 | 9) { Step::take(input).map(Self::new) } else { None }
+    }
+}
 
 impl Edit {
     /// What a change takes besides its key and value.
@@ -171,6 +186,14 @@ impl Edit {
 }
 
 impl Step {
+    /// Returns a step that writes, with the mark of its purpose.
+    pub(super) fn with(self, purpose: Purpose) -> Self {
+        match purpose {
+            Purpose::Any => self,
+            Purpose::Drain => Self::Drain(Box::new(self)),
+        }
+    }
+
     /// Returns the bytes of the keys and values that it brings to be written.
     #[must_use]
     pub fn byte_len(&self) -> usize {
@@ -179,6 +202,7 @@ impl Step {
                 edits.iter().map(Edit::byte_len).sum()
             }
             Self::Commit(commit) => commit.edits.iter().map(|(_, edit)| edit.byte_len()).sum(),
+            Self::Drain(step) => step.byte_len(),
             _ => 0,
         }
     }
@@ -186,6 +210,6 @@ impl Step {
     /// Returns whether it brings records, and so needs credit (R26).
     #[must_use]
     pub fn is_write(&self) -> bool {
-        matches!(self, Self::Vote(..) | Self::Commit(_) | Self::Stage(..))
+        matches!(self, Self::Vote(..) | Self::Commit(_) | Self::Stage(..) | Self::Drain(_))
     }
 }

@@ -51,6 +51,7 @@ fn a_beacon_has_leases_up_to_the_limit() {
             version: Version(u64::MAX),
             leases,
             is_full: true,
+            drain_len: Some(u64::MAX),
         })
     };
     let text = written(&beacon(LEASE_COUNT_MAX));

@@ -132,6 +132,7 @@ impl Maker {
             version: self.version(),
             leases: self.servers().into_iter().map(|id| (id, self.version())).collect(),
             is_full: self.is(),
+            drain_len: self.is().then_some(1 << 20),
         }
     }
 

@@ -109,6 +109,7 @@ fn beacons() -> [(Message, &'static str); 2] {
         version: Version(41),
         leases,
         is_full: true,
+        drain_len: None,
     };
     let bare = Beacon {
         sent_at: Time(0),
@@ -118,6 +119,7 @@ fn beacons() -> [(Message, &'static str); 2] {
         version: Version(0),
         leases: BTreeMap::new(),
         is_full: false,
+        drain_len: None,
     };
     [
         (

@@ -48,6 +48,7 @@ impl Heard {
             version: host.machine.map().version(),
             leases: [].into(),
             is_full: false,
+            drain_len: None,
         };
         self.say(host, Message::Beacon(beacon));
     }

@@ -18,6 +18,7 @@ mod commits;
 mod credit;
 mod damage;
 mod deferred;
+mod full_disks;
 mod groups;
 mod heard;
 mod large_slots;

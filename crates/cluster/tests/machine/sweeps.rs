@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use bitcask::reserved::PREFIX;
 use cluster::txn::{Lock, Name, Read, Step};
-use cluster::{
-    Ask, Compute, NewState, Records, Refusal, Reply, SlotId, Storage as _, Sweep, Update,
-};
+use cluster::{Ask, Storage as _, Sweep, Update};
 use names::PagesId;
 
 use crate::heard::assert_caught;
@@ -114,30 +112,10 @@ fn an_expired_head_goes_with_the_first_page_so_that_no_slower_clock_sees_it_r54(
     });
 }
 
-/// Takes the last element of a page: it deletes the page, and writes the head.
-#[derive(Debug)]
-struct Pop;
-
-impl Compute for Pop {
-    fn byte_len(&self) -> usize {
-        0
-    }
-
-    fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
-        records.write(slot, &ID.page(1), NewState::Absent);
-        records.write(slot, key, NewState::Value { value: PREFIX.into(), expires_at_ms: None });
-        Vec::new()
-    }
-}
-
 #[test]
-fn a_full_disk_refuses_a_pop_but_lets_a_collection_be_deleted_and_swept_r52() {
-    assert_caught(&["a pop on a full disk"], || {
-        let mut host = primary();
-        host.storage.is_low = true;
-        host.ask("k", Ask::Update { update: Update(Arc::new(Pop)), request: None });
-        let is_refused = host.last_reply() == Some(Reply::Refused(Refusal::Full));
-        host.ask("k", Ask::Delete { request: None });
-        is_refused && sweep(&mut host, true) == (true, [false; 3])
-    });
+fn a_full_disk_lets_a_collection_be_deleted_and_swept_r52() {
+    let mut host = primary();
+    host.storage.is_low = true;
+    host.ask("k", Ask::Delete { request: None });
+    assert_eq!(sweep(&mut host, true), (true, [false; 3]));
 }

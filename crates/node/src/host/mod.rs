@@ -62,6 +62,8 @@ pub(crate) struct Host {
     has_sole_copies: AtomicBool,
     /// Whether writes waited for credit at the last tick.
     is_throttled: AtomicBool,
+    /// Whether a peer's disk was full at the last tick.
+    has_full_peer: AtomicBool,
     /// When this server and all its peers last made progress.
     well_at: AtomicU64,
     /// Whether the server has hung up.
@@ -81,6 +83,7 @@ impl Host {
             inbox,
             has_sole_copies: AtomicBool::new(false),
             is_throttled: AtomicBool::new(false),
+            has_full_peer: AtomicBool::new(false),
             well_at: AtomicU64::new(0),
             is_ending: AtomicBool::new(false),
             pages,

@@ -174,7 +174,10 @@ impl Answers {
     }
 
     pub(super) fn push(&mut self, batch: &Arc<Batch>, index: usize, outcome: Outcome) {
-        if matches!(outcome, Outcome::Replied(Reply::Refused(Refusal::NeedsLocks))) {
+        if matches!(
+            outcome,
+            Outcome::Replied(Reply::Refused(Refusal::NeedsLocks | Refusal::Occupied))
+        ) {
             batch.cut();
         }
         match self.batches.last_mut() {

@@ -73,6 +73,7 @@ impl Ticker {
             core.hear();
             core.step_all([Event::Vitals(node.vitals()), Event::Tick]);
             node.host.is_throttled.store(core.machine.throttled_count() > 0, Ordering::Relaxed);
+            node.host.has_full_peer.store(core.machine.has_full_peer(), Ordering::Relaxed);
             if core.machine.is_all_well(clock::now()) {
                 node.host.well_at.store(clock::now().0, Ordering::Relaxed);
             }
@@ -111,6 +112,13 @@ impl Node {
         while !batch.wait(limit / 8)
             && !router::Router::has_timed_out(clock::now(), since, self.well_at(), limit)
         {}
+    }
+
+    /// Returns whether the disk of this server is full, or that of one which shares slots with it.
+    #[doc(hidden)]
+    #[inline]
+    pub fn knows_of_full_disk(&self) -> bool {
+        self.store.is_full() || self.host.has_full_peer.load(Ordering::Relaxed)
     }
 
     /// Returns whether writes wait for other servers. A client should then send no more until its own are answered.

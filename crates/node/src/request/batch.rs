@@ -54,7 +54,7 @@ type Then = Box<dyn FnOnce(Vec<Outcome>, Option<u64>) + Send>;
 #[derive(Default)]
 pub struct Batch {
     state: Mutex<State>,
-    /// Whether one of its updates must run as a transaction. Later ones must not overtake it.
+    /// Whether one of its updates must run again. Later ones must not overtake it.
     is_cut: AtomicBool,
     /// The number of the connection whose order its operations keep.
     connection_number: u64,
@@ -105,7 +105,7 @@ impl Batch {
         self.connection_number
     }
 
-    /// Notes that one of its updates must run as a transaction. It is called under the state machine's lock.
+    /// Notes that one of its updates must run again. It is called under the state machine's lock.
     pub(crate) fn cut(&self) {
         self.is_cut.store(true, Ordering::Relaxed);
     }

@@ -10,9 +10,9 @@
 //! released, or earlier if something must read them. Each record has a position, and so has each commit point that must be stored. A
 //! sync makes durable whatever was flushed before it began.
 //!
-//! **Full disk.** When only the reserve is free, the state machine takes no more puts ([`Storage::is_full`]). Puts that it took before, or that
-//! another server has in its log, are still written, from the reserve. When half of the reserve is used, these are refused too, as
-//! are copies for learners, because merges need the rest.
+//! **Full disk.** When only the reserve is free, the state machine takes no more puts
+//! ([`Storage::is_full`]), except drains. Those, copies for learners, and puts that another server
+//! has in its log are each written up to their share of the reserve. Merges need the rest (R65).
 //!
 //! When the reserve is used up, or no file can be opened, staged records *wait*. The state machine knows them as appended, but not as
 //! durable. The storage takes no more records, and tries again every [`SPACE_RETRY`]. Then it publishes the records, notes commit points
@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bitcask::{Error, Found, Op, Store, Write};
+use bitcask::{Error, Found, Op, Share, Store, Write};
 use cluster::{
     Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, RequestEntry, SlotId,
     Storage,
@@ -464,7 +464,7 @@ impl Storage for NodeStorage {
         // The state machine checks for free space before it accepts a put. Records that a primary has in its log are accepted
         // while there is any.
         let has_put = records.iter().any(|record| record.value.is_some());
-        if stage.is_waiting() || has_put && self.store.is_scarce() {
+        if stage.is_waiting() || has_put && self.store.left_of(Share::Promised) == 0 {
             return Err(Refused::Full);
         }
         for (index, record) in records.iter().enumerate() {
@@ -572,6 +572,19 @@ impl Storage for NodeStorage {
 
     fn is_full(&self) -> bool {
         self.store.is_full() || self.stage.borrow().is_waiting()
+    }
+
+    fn drain_len(&self) -> Option<u64> {
+        let stage = self.stage.borrow();
+        if stage.is_waiting() {
+            return None;
+        }
+        let staged_len = stage.len + stage.commits.byte_len();
+        Some(self.store.left_of(Share::Drains).saturating_sub(staged_len as u64))
+    }
+
+    fn takes_copies(&self) -> bool {
+        self.store.left_of(Share::Copies) > 0
     }
 
     fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {

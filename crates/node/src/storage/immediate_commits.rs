@@ -79,6 +79,11 @@ impl ImmediateCommits {
         self.has(slot).then(|| self.prepared.as_ref()?.get(slot, key))?
     }
 
+    /// Returns about the bytes of the staged records.
+    pub(crate) fn byte_len(&self) -> usize {
+        self.prepared.as_ref().map_or(0, Prepared::len_max)
+    }
+
     /// Returns whether the slot has staged records.
     pub(crate) fn has(&self, slot: SlotId) -> bool {
         let word = self.slots.get(usize::from(slot.index() / WORD_LEN));

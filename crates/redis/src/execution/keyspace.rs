@@ -55,6 +55,10 @@ pub trait Records {
     /// Takes a change. It is called when the request has run, at most once for each key.
     fn write(&mut self, key: &[u8], written: Written);
 
+    /// Says that the changes work a backlog off, so that a full disk takes them (R65).
+    #[doc(hidden)]
+    fn mark_as_drain(&mut self) {}
+
     /// Returns a version that every later write of the key will exceed, although it has no value now.
     fn mark(&self, _key: &[u8]) -> u64 {
         0

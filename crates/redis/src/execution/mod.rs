@@ -7,6 +7,7 @@
 //! | `overlay`, `change` | its changes, until they are written |
 //! | `page_changes` | drops needless changes of pages, and fits the others into their slots |
 //! | `memory` | the memory that it reserves |
+//! | `drains` | whether a full disk takes it |
 //! | `forwarded` | a request as servers send it to each other |
 //!
 //! **Owns** the changes of one run. The caller commits them.
@@ -15,6 +16,7 @@
 //! `connection/`.
 
 pub(crate) mod change;
+pub(crate) mod drains;
 pub(crate) mod forwarded;
 pub(crate) mod keyspace;
 mod memory;

@@ -17,6 +17,7 @@ use crate::connection::permissions::{
     check_database, check_key, check_restrictions, has_denials_for,
 };
 use crate::execution::change::Current;
+use crate::execution::drains::DrainCheck;
 use crate::execution::keyspace::{
     CHANGES_LEN_MAX, Guarded, Keyspace as _, Records, Use, Version, execute,
 };
@@ -389,6 +390,9 @@ impl<'a> Request<'a> {
         records.read(key, &mut |current| {
             written = self.call.at(time).change(current, out).into_written(current)
         })?;
+        if !self.call.may_add() {
+            records.mark_as_drain();
+        }
         written.into_iter().for_each(|written| records.write(key, written));
         Ok(())
     }
@@ -459,14 +463,17 @@ impl<'a> Request<'a> {
         let declared = if is_declared && may_stray { self.distinct_keys() } else { Vec::new() };
         let mut overlay = self.overlay_on(records);
         let has_strayed = Cell::new(false);
+        let drains = DrainCheck::default();
         let mut run = |call: &Call<'_>, out: &mut Vec<u8>| {
             if overlay.reserve(Use::Reply, out.len()).is_err() {
                 return;
             }
+            drains.note_call(call);
             let check = |key: &[u8]| {
                 self.check_key(call, key, &declared).inspect_err(|_| has_strayed.set(is_declared))
             };
             let admit = &|given: &Call<'_>| {
+                drains.note_script_call(given);
                 self.check_command(call, given).inspect_err(|_| has_strayed.set(is_declared))
             };
             // Others may reach the limit of changes when half of them is done. Scripts undo their own.
@@ -510,6 +517,9 @@ impl<'a> Request<'a> {
         }
         let emitted = overlay.take_notices();
         overlay.reduce_page_changes(self.call.cx)?;
+        if drains.is_drain() {
+            overlay.source.records.mark_as_drain();
+        }
         notices.0 = emitted;
         overlay.into_changes().into_iter().for_each(|(key, written)| records.write(&key, written));
         Ok(())

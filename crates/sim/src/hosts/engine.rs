@@ -547,6 +547,15 @@ impl Storage for EngineStorage {
         self.adapter().appended()
     }
 
+    /// This store has no reserve.
+    fn drain_len(&self) -> Option<u64> {
+        None
+    }
+
+    fn takes_copies(&self) -> bool {
+        !self.full
+    }
+
     fn is_full(&self) -> bool {
         self.full
     }

@@ -146,6 +146,14 @@ impl Storage for Watch<'_> {
         self.disk.appended()
     }
 
+    fn drain_len(&self) -> Option<u64> {
+        self.disk.drain_len()
+    }
+
+    fn takes_copies(&self) -> bool {
+        self.disk.takes_copies()
+    }
+
     fn is_full(&self) -> bool {
         self.disk.is_full()
     }

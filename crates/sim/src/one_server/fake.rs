@@ -22,6 +22,8 @@ pub struct Fake {
     pub room: usize,
     /// Whether it is full, but for its reserve.
     pub is_low: bool,
+    /// What it then has left for drains.
+    pub drain_len: Option<u64>,
     /// Calls that are durable on return, by name, each with how many slots it was for.
     pub calls: Vec<(&'static str, usize)>,
     /// Request floors that were raised.
@@ -35,6 +37,7 @@ impl Default for Fake {
             unreadable: BTreeSet::new(),
             room: usize::MAX,
             is_low: false,
+            drain_len: None,
             lens: BTreeMap::new(),
             calls: Vec::new(),
             request_floors: Vec::new(),
@@ -121,6 +124,9 @@ impl Storage for Fake {
         self.inner.appended()
     }
 
+    fn drain_len(&self) -> Option<u64> {
+        self.drain_len
+    }
     fn is_full(&self) -> bool {
         self.is_low || self.inner.is_full()
     }

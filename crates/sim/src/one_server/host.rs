@@ -67,6 +67,8 @@ pub struct Host {
     pub keeps: bool,
     /// How far the peers' clocks are ahead.
     pub peers_ahead: Duration,
+    /// What the peers' beacons allow for drains, if their disks are full.
+    pub peers_drain_len: Option<u64>,
     version: u64,
     epochs: u64,
     op: u64,
@@ -108,6 +110,7 @@ impl Host {
             syncs: true,
             keeps: true,
             peers_ahead: Duration::from_secs(100),
+            peers_drain_len: None,
             version,
             epochs,
             op,
@@ -317,7 +320,8 @@ impl Host {
             is_read_grant: true,
             version: Version(self.version),
             leases: leases.collect(),
-            is_full: false,
+            is_full: self.peers_drain_len.is_some(),
+            drain_len: self.peers_drain_len,
         };
         self.step(Event::Received(link, Message::Beacon(beacon)));
     }

@@ -1,11 +1,11 @@
-//! A large collection is swept on a full disk, while merges come only once a minute (R54).
+//! A large collection is swept (R54) or drained (R65) on a full disk, while merges come late.
 //!
 //! The engine and the sweep's pauses are the shipped ones. The disk and the time are simulated.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bitcask::{Config, Error, Lsn, SimDisk, SlotId, Store, SyncPolicy, Write};
+use bitcask::{Config, Error, Lsn, Share, SimDisk, SlotId, Store, SyncPolicy, Write};
 use cluster::Planted;
 use names::PagesId;
 
@@ -64,4 +64,93 @@ fn a_sweep_leaves_merges_the_room_that_they_need_r54() {
     assert!(left_len < full_len * 2 / 3, "{left_len} of {full_len} bytes are left");
     let _planted = Planted::new("a sweep that takes the whole reserve");
     assert!(sweep_on_a_full_disk().is_err_and(|error| error.is_full()));
+}
+
+/// A queue that has filled a disk, beside much other data. Data files may be longer than the reserve.
+struct Backlog {
+    store: Store,
+    lsn: u64,
+    page_count: u64,
+}
+
+impl Backlog {
+    const PAGE: &[u8] = &[0; 8 << 10];
+
+    fn new() -> Self {
+        let disk = Arc::new(SimDisk::new(1));
+        disk.world().set_capacity(Some(12 << 20));
+        let config = Config {
+            sync: SyncPolicy::Never,
+            reserve_len: 2 << 20,
+            has_background: false,
+            ..Config::default()
+        };
+        let (store, _) = Store::open_on(disk, config).unwrap();
+        store.create_slots(&[SlotId::new(0).unwrap()]).unwrap();
+        let mut backlog = Self { store, lsn: 0, page_count: 0 };
+        for number in 0..1000 {
+            backlog.write(&format!("other {number}"), Some(Self::PAGE)).unwrap();
+        }
+        while !backlog.store.is_full() {
+            backlog.write(&format!("page {}", backlog.page_count), Some(Self::PAGE)).unwrap();
+            backlog.write(&format!("beside {}", backlog.page_count), Some(Self::PAGE)).unwrap();
+            backlog.page_count += 1;
+            backlog.store.free_len().unwrap();
+        }
+        backlog
+    }
+
+    fn write(&mut self, key: &str, value: Option<&[u8]>) -> Result<(), Error> {
+        let slot = SlotId::new(0).unwrap();
+        self.lsn += 1;
+        let write = match value {
+            Some(value) => Write::put(slot, Lsn(self.lsn), key.as_bytes(), value),
+            None => Write::delete(slot, Lsn(self.lsn), key.as_bytes()),
+        };
+        let mut prepared = self.store.prepare(&[write])?;
+        prepared.use_reserve();
+        self.store.commit(self.store.append_prepared(prepared)?)
+    }
+
+    /// Writes a page as a drain, and returns whether it fitted. Merges run only when it must wait.
+    fn drain(&mut self, key: &str) -> bool {
+        let fits = || self.store.left_of(Share::Drains) > Self::PAGE.len() as u64;
+        let has_fitted = fits() || self.store.maintain().is_ok() && fits();
+        has_fitted && self.write(key, Some(Self::PAGE)).is_ok()
+    }
+}
+
+/// Returns whether the whole queue is popped, which writes twice the reserve, and puts are taken again.
+fn is_backlog_worked_off() -> bool {
+    let mut backlog = Backlog::new();
+    let is_popped = (0..backlog.page_count).all(|number| {
+        (0..4).all(|_| backlog.drain("head"))
+            && backlog.write(&format!("page {number}"), None).is_ok()
+    });
+    is_popped && backlog.store.maintain().is_ok() && !backlog.store.is_full()
+}
+
+#[test]
+fn merges_win_back_what_drains_write_and_free_r65() {
+    assert!(is_backlog_worked_off());
+    for name in ["long files on a full disk", "merges wait for their trigger on a full disk"] {
+        let _planted = Planted::new(name);
+        assert!(!is_backlog_worked_off(), "{name}");
+    }
+}
+
+/// Returns whether deletes still free the disk after drains that only add have taken all they can.
+fn do_deletes_help_after_drains() -> bool {
+    let mut backlog = Backlog::new();
+    while backlog.drain(&format!("result {}", backlog.lsn)) {}
+    let mut every_second = (0..1000).step_by(2).map(|number| format!("other {number}"));
+    let is_deleted = every_second.all(|key| backlog.write(&key, None).is_ok());
+    is_deleted && backlog.store.maintain().is_ok() && !backlog.store.is_full()
+}
+
+#[test]
+fn drains_leave_deletes_and_merges_the_room_that_they_need_r65() {
+    assert!(do_deletes_help_after_drains());
+    let _planted = Planted::new("drains take the whole reserve");
+    assert!(!do_deletes_help_after_drains());
 }

@@ -44,6 +44,7 @@ impl Server {
         let Some(peer) = self.peers.get_mut(&id) else { return };
         peer.lease.note_beacon(arrived_at, incarnation, beacon.sent_at);
         peer.health.is_full = beacon.is_full;
+        peer.health.drain_len = beacon.drain_len;
         // A time from before a restart or a pause says nothing about this server's clock.
         if let Some((echoed_incarnation, sent_at)) = beacon.echo
             && echoed_incarnation == own_incarnation
@@ -112,6 +113,7 @@ impl Server {
             return;
         }
         let granted = self.leases_to_grant(id, peer, cx.now);
+        let is_full = cx.storage.is_full();
         let beacon = Beacon {
             sent_at: cx.now,
             echo: peer.lease.echo(),
@@ -119,7 +121,8 @@ impl Server {
             is_read_grant: granted == Granted::BothLeases,
             version: self.version(),
             leases: self.held_leases(cx.now),
-            is_full: cx.storage.is_full(),
+            is_full,
+            drain_len: if is_full { self.drain_len_to_grant(cx.storage) } else { None },
         };
         self.note_grants(id, &beacon);
         if let Some(HeartbeatLink { link, .. }) = heartbeat_link {

@@ -54,6 +54,8 @@ pub(crate) struct Health {
     pub(super) is_suspect: bool,
     /// Whether its newest beacon says that its disk is full.
     pub(super) is_full: bool,
+    /// What is left of the bytes of drains that its last beacon has allowed (R65).
+    pub(super) drain_len: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -102,9 +104,17 @@ impl Health {
     /// Forgets what belonged to an earlier life of the peer.
     pub(super) fn forget_life(&mut self, now: Time) {
         // An accusation stands until the ECS has answered it, also if the peer restarts.
-        let Self { life, link, accused, is_suspect, is_full, .. } = *self;
-        *self =
-            Self { life, link, accused, is_suspect, is_full, wanted_at: now, ..Self::default() };
+        let Self { life, link, accused, is_suspect, is_full, drain_len, .. } = *self;
+        *self = Self {
+            life,
+            link,
+            accused,
+            is_suspect,
+            is_full,
+            drain_len,
+            wanted_at: now,
+            ..Self::default()
+        };
     }
 
     /// Keeps it from becoming a member for a while, twice as long as the last time.
@@ -136,6 +146,15 @@ impl Health {
 
     pub(crate) fn has_full_disk(&self) -> bool {
         self.is_full
+    }
+
+    pub(crate) fn drain_len(&self) -> Option<u64> {
+        self.drain_len
+    }
+
+    /// Counts a drain that is sent to its full disk.
+    pub(crate) fn charge_drain(&mut self, len: u64) {
+        self.drain_len = self.drain_len.map(|left_len| left_len.saturating_sub(len));
     }
 
     /// Returns what its present life has stated that it can do.

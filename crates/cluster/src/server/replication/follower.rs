@@ -128,7 +128,8 @@ impl Server {
             {
                 continue;
             }
-            if cx.storage.append(slot, record).is_err() {
+            let has_room = record.value.is_none() || cx.storage.takes_copies();
+            if !has_room || cx.storage.append(slot, record).is_err() {
                 return false;
             }
             cx.storage.publish(slot, record.lsn, &record.key);

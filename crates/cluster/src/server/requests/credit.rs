@@ -45,9 +45,9 @@ pub(super) enum QueueAt {
     Back,
 }
 
-/// Returns whether an operation has just been told to run as a transaction.
+/// Returns whether an operation has just been told to run as a transaction, or after a merge.
 fn was_sent_back(op: OpId, cx: &Context<'_>) -> bool {
-    matches!(cx.actions.last(), Some(Action::Reply(to, Reply::Refused(Refusal::NeedsLocks))) if *to == op)
+    matches!(cx.actions.last(), Some(Action::Reply(to, Reply::Refused(Refusal::NeedsLocks | Refusal::Occupied))) if *to == op)
 }
 
 impl Server {

@@ -55,12 +55,15 @@ impl Server {
         self.replica_alone(slot, request.map(RequestId::from), storage)?;
         let ran = match self.run_update(slot, key, compute, storage) {
             Ok(ran) if ran.locked.is_some() => return None,
-            Ok(ran) if ran.has_put() && storage.is_full() => {
-                return Some(Reply::Refused(Refusal::Full));
-            }
             Ok(ran) => ran,
             Err(refusal) => return Some(Reply::Refused(refusal)),
         };
+        if storage.is_full()
+            && let Err(refusal) =
+                self.claim_for_update(slot, key, request.map(RequestId::from), &ran, storage)
+        {
+            return Some(Reply::Refused(refusal));
+        }
         match &ran.changes[..] {
             [] => {}
             [one] if one.slot == slot => {
@@ -174,9 +177,7 @@ impl Server {
         if ran.changes.iter().any(|change| change.slot != slot) {
             return Err(Refusal::Stopped);
         }
-        if ran.has_put() {
-            self.check_free_space(slot, cx.storage)?;
-        }
+        self.claim_for_update(slot, &asked.key, asked.request(), &ran, cx.storage)?;
         let records = self.request_records(slot, asked, compute, &ran, cx.storage);
         let lsn = self.propose_batch(slot, proposals_of(&asked.key, ran.changes, records), cx)?;
         let reply = Reply::Updated { reply: ran.reply.into(), has_written: true };
@@ -184,10 +185,30 @@ impl Server {
         Ok(Begun::Waits)
     }
 
+    /// Checks that the slot's disks take an update's changes (R65).
+    fn claim_for_update(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        request: Option<RequestId>,
+        ran: &Ran,
+        storage: &mut dyn Storage,
+    ) -> Result<(), Refusal> {
+        if !ran.has_put() {
+            return Ok(());
+        }
+        let reply_len = if request.is_some() { ran.reply.len().min(REPLY_LEN_MAX) } else { 0 };
+        let claimed = self.claim_space(slot, ran.sizes(key), reply_len, ran.purpose, storage);
+        if claimed.is_err_and(Refusal::is_transient) {
+            self.divert_request(request);
+        }
+        claimed
+    }
+
     /// Returns an update's request entry, and the record of its reply if that needs one (R47). The
     /// record is left out where it could make the update fail.
     fn request_records(
-        &self,
+        &mut self,
         slot: SlotId,
         asked: &Operation,
         compute: &dyn Compute,
@@ -207,7 +228,8 @@ impl Server {
             records.entry = Some(packed);
         } else if ran.reply.len() <= REPLY_LEN_MAX
             && ran.reply.len() + ran.changes_len(&asked.key) <= CHANGES_LEN_MAX
-            && self.check_free_space(slot, storage).is_ok()
+            // Beside a put, its space is claimed already.
+            && (ran.has_put() || self.claim_spare_space(slot, Edit::HEAD_LEN + ran.reply.len(), storage))
         {
             records.reply = Some(ledger::reply_record(request, &ran.reply, until_ms));
         }

@@ -14,6 +14,7 @@
 //! | `writes` | puts and deletes |
 //! | `execute`, `update_run` | updates: commands, transactions and scripts |
 //! | `repeats`, `packed_reply` | answers a repeated request with its first result |
+//! | `full_disks` | which changes a full disk takes |
 //! | `overtaking` | keeps writes behind one that was refused |
 //! | `state` | the queues, and how other folders wake them |
 //!
@@ -27,6 +28,7 @@ mod credit;
 mod credit_queue;
 mod defer;
 mod execute;
+mod full_disks;
 mod lease_waits;
 mod operation;
 mod overtaking;
@@ -40,6 +42,7 @@ mod wait_queue;
 mod writes;
 
 pub(super) use credit::WAIT_MAX;
+pub(super) use full_disks::ChangeSize;
 pub(super) use operation::{Begun, Operation};
 pub(super) use state::Requests;
 pub use wait_queue::Waits;

@@ -25,7 +25,12 @@ pub(super) struct Diverted {
 impl Server {
     /// Records that a write is refused and will be tried again.
     pub(super) fn divert(&mut self, asked: &Operation) {
-        if let Some(RequestId { client, number }) = asked.request() {
+        self.divert_request(asked.request());
+    }
+
+    /// Does the same for a write that is no operation yet.
+    pub(super) fn divert_request(&mut self, request: Option<RequestId>) {
+        if let Some(RequestId { client, number }) = request {
             let diverted = Diverted { number, checks_left: DIVERTED_CHECK_COUNT };
             self.requests.diverted.insert(client, diverted);
         }

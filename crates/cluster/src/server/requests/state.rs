@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::credit_queue::CreditQueue;
+use super::full_disks::Shortage;
 use super::operation::Operation;
 use super::overtaking::Diverted;
 use super::wait_queue::{UnservedSlots, WaitQueue};
@@ -40,6 +41,8 @@ pub(crate) struct Requests {
     pub(super) diverted: BTreeMap<u64, Diverted>,
     /// When an update of each slot was last refused for lack of leases.
     pub(super) updates_refused_at: BTreeMap<SlotId, Time>,
+    /// The slots whose last drain did not fit on a full disk (R65).
+    pub(super) shortages: BTreeMap<SlotId, Shortage>,
 }
 
 /// An operation, and the locked key that it has met.

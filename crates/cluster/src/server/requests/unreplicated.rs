@@ -74,16 +74,16 @@ impl Server {
     }
 
     /// Writes an atomic batch if this also commits it. `None`: it does not, and nothing was done.
+    /// The caller has claimed the space.
     pub(crate) fn commit_alone(
         &mut self,
         now: Time,
         writes: &[(SlotId, Write<'_>)],
         storage: &mut dyn Storage,
     ) -> Option<Result<(), Refused>> {
-        let has_put = writes.iter().any(|(_, write)| write.value.is_some());
         let mut slots = writes.iter().map(|(slot, _)| *slot);
         let are_alone = slots.all(|slot| self.replica_alone(slot, None, storage).is_some());
-        if !are_alone || has_put && storage.is_full() {
+        if !are_alone {
             return None;
         }
         let mut placed = Vec::with_capacity(writes.len());

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use names::{is_page, token_of};
 use smallvec::SmallVec;
 
+use super::full_disks::ChangeSize;
 use crate::event::{Outcome, Refusal};
 use crate::map::level::Level;
 use crate::server::replication::{Newest, Replica};
@@ -15,7 +16,7 @@ use crate::storage::Storage;
 use crate::storage_types::Entry;
 use crate::txn::steps::{CHANGES_LEN_MAX, Edit, READ_LEN_MAX};
 use crate::types::{Bytes, Lsn, Record, SlotId};
-use crate::update::{Compute, Current, NewState, Records};
+use crate::update::{Compute, Current, NewState, Purpose, Records};
 use crate::write::Write;
 
 /// Shorter values do not count against [`READ_LEN_MAX`]: all keys of an update have 4 MiB of them.
@@ -42,6 +43,7 @@ pub(super) type Changes = SmallVec<[KeyChange; 1]>;
 #[derive(Debug, Default)]
 pub(super) struct Ran {
     pub(super) changes: Changes,
+    pub(super) purpose: Purpose,
     pub(super) reply: Vec<u8>,
     /// The newest pending record that it has read.
     pub(super) pending: Option<Lsn>,
@@ -82,9 +84,17 @@ pub(super) fn outcome_of(changes: &[KeyChange]) -> Outcome {
 
 impl Ran {
     pub(super) fn has_put(&self) -> bool {
-        let is_put = |change: &KeyChange| change.state != NewState::Absent;
-        let is_pop = || mutant!("a pop on a full disk") && !self.changes.iter().all(is_put);
-        self.changes.iter().any(is_put) && !is_pop()
+        self.changes.iter().any(|change| change.state != NewState::Absent)
+    }
+
+    pub(super) fn sizes<'a>(
+        &'a self,
+        own_key: &'a [u8],
+    ) -> impl Iterator<Item = ChangeSize<'a>> + Clone {
+        self.changes.iter().map(|change| {
+            let Write { key, value, .. } = change.as_write(own_key);
+            ChangeSize { slot: change.slot, key, value_len: value.map(<[u8]>::len) }
+        })
     }
 
     /// Returns the bytes of its changes, as [`CHANGES_LEN_MAX`] counts them.
@@ -220,6 +230,10 @@ impl Records for Run<'_> {
             let key = if is_own { None } else { Some(key.into()) };
             self.ran.changes.push(KeyChange { slot, key, state });
         }
+    }
+
+    fn mark_as_drain(&mut self) {
+        self.ran.purpose = Purpose::Drain;
     }
 
     fn peek(&mut self, slot: SlotId, key: &[u8]) -> Result<Option<Record>, Refusal> {

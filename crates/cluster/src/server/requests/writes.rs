@@ -11,7 +11,6 @@ use crate::rules::{reconciliation, safe_reads};
 use crate::server::replication::{Phase, Proposal};
 use crate::server::server_machine::{Context, Server};
 use crate::server::txn::{Awaited, Intent};
-use crate::storage::Storage;
 use crate::types::{Lsn, SlotId, Time};
 use crate::write::Effect;
 
@@ -64,8 +63,8 @@ impl Server {
         let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
         let newest = replica.newest(&asked.key, cx.storage);
         let Some(write) = asked.write() else { unreachable!("reads do not come here") };
-        if write.value.is_some() {
-            self.check_free_space(slot, cx.storage)?;
+        if write.value.is_some() && self.has_full_disk(slot, cx.storage) {
+            return Err(Refusal::Full);
         }
         let live = newest.filter(|newest| newest.is_live).map(|newest| newest.lsn);
         let outcome = match write.effect(live) {
@@ -115,18 +114,6 @@ impl Server {
     /// Returns whether a slot has fewer complete copies than `--min-copies` requires.
     pub(crate) fn lacks_copies(&self, slot: SlotId) -> bool {
         !self.membership.are_enough_copies(self.map.slot(slot).members().count())
-    }
-
-    /// Refuses a put while the disk of any member is full. Deletes need no such check (R8).
-    pub(crate) fn check_free_space(
-        &self,
-        slot: SlotId,
-        storage: &dyn Storage,
-    ) -> Result<(), Refusal> {
-        let is_full = |id| self.peers.get(id).is_some_and(|peer| peer.health.has_full_disk());
-        let is_any_full = storage.is_full()
-            || self.primary(slot).is_some_and(|primary| primary.followers.keys().any(is_full));
-        if is_any_full { Err(Refusal::Full) } else { Ok(()) }
     }
 
     /// Replies to a write that changes nothing with what is stored, now or when the leases for that

@@ -8,6 +8,7 @@ use super::steps::{Done, reply_with_record, reply_without_record};
 use crate::event::{Outcome, Refusal, Reply};
 use crate::request_id::RequestId;
 use crate::server::replication::Proposal;
+use crate::server::requests::ChangeSize;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::storage_types::Refused;
@@ -16,6 +17,7 @@ use crate::txn::ledger;
 use crate::txn::ledger::commit_key;
 use crate::txn::steps::{Answer, Commit, Edit, Name};
 use crate::types::SlotId;
+use crate::update::Purpose;
 use crate::write::Write;
 
 impl Server {
@@ -24,6 +26,7 @@ impl Server {
         &mut self,
         slot: SlotId,
         mut commit: Commit,
+        purpose: Purpose,
         cx: &mut Context<'_>,
     ) -> Result<Done, Refusal> {
         self.may_write(slot)?;
@@ -40,9 +43,7 @@ impl Server {
             }
             return Ok(Done::Told(answer));
         }
-        if commit.edits.iter().any(|(_, edit)| edit.value.is_some()) {
-            self.check_free_space(slot, cx.storage)?;
-        }
+        self.claim_for_commit(slot, &commit, purpose, cx.storage)?;
         if let Some(request) = commit.request
             && let Some((reply, until_ms)) = &commit.reply
         {
@@ -56,6 +57,24 @@ impl Server {
         self.release_locks(slot, name);
         self.transactions.counts.commit_count += 1;
         Ok(done)
+    }
+
+    /// Checks that the disks take a commit's changes, its record and its reply (R65).
+    fn claim_for_commit(
+        &mut self,
+        home: SlotId,
+        commit: &Commit,
+        purpose: Purpose,
+        storage: &mut dyn Storage,
+    ) -> Result<(), Refusal> {
+        let has_record = !commit.others.is_empty() && !self.config.is_standalone;
+        if !has_record && commit.edits.iter().all(|(_, edit)| edit.value.is_none()) {
+            return Ok(());
+        }
+        let record_len = Edit::HEAD_LEN + size_of_val(&commit.others[..]);
+        let reply_len = commit.reply.as_ref().map_or(0, |(reply, _)| reply.len());
+        let sizes = commit.edits.iter().map(|(slot, edit)| ChangeSize::of(*slot, edit));
+        self.claim_space(home, sizes, record_len + reply_len, purpose, storage)
     }
 
     /// Returns the answer to an attempt that must not commit.
@@ -97,8 +116,7 @@ impl Server {
     ) -> Result<Done, Refusal> {
         let Commit { name, request, others, edits, .. } = commit;
         // Without other slots, nobody will ask.
-        let place =
-            if others.is_empty() { None } else { Some(self.place_for_commit(slot, cx.storage)?) };
+        let place = if others.is_empty() { None } else { Some(self.place_for_commit(slot)?) };
         let mut proposals = Vec::with_capacity(edits.len() + 1);
         proposals.extend(edits.into_iter().map(|(_, edit)| Proposal::from(edit)));
         if let Some(place) = place
@@ -118,9 +136,8 @@ impl Server {
         Ok(Done::Written(lsn))
     }
 
-    /// Returns a free place for a commit, if the disks have space for its record.
-    fn place_for_commit(&self, slot: SlotId, storage: &dyn Storage) -> Result<usize, Refusal> {
-        self.check_free_space(slot, storage)?;
+    /// Returns a free place for a commit.
+    fn place_for_commit(&self, slot: SlotId) -> Result<usize, Refusal> {
         self.transactions.tables.get(&slot).map_or(Ok(0), |table| table.commits.first_free())
     }
 

@@ -6,9 +6,11 @@
 use super::steps::{Done, reply_without_record};
 use crate::event::Refusal;
 use crate::server::replication::Proposal;
+use crate::server::requests::ChangeSize;
 use crate::server::server_machine::{Context, Server};
 use crate::txn::steps::{Answer, Edit, Name};
 use crate::types::SlotId;
+use crate::update::Purpose;
 
 impl Server {
     /// Appends pages, if the attempt still has the lock of their owner.
@@ -18,6 +20,7 @@ impl Server {
         name: Name,
         owner: &[u8],
         pages: Vec<Edit>,
+        purpose: Purpose,
         cx: &mut Context<'_>,
     ) -> Result<Done, Refusal> {
         self.may_write(slot)?;
@@ -28,7 +31,9 @@ impl Server {
         if !has_lock || !are_pages {
             return Ok(Done::Now(reply_without_record(Answer::No)));
         }
-        self.check_free_space(slot, cx.storage)?;
+        // It is not tried again: each try of a result that is too large would use the share up (R65).
+        let sizes = pages.iter().map(|page| ChangeSize::of(slot, page));
+        self.claim_space(slot, sizes, 0, purpose, cx.storage).or(Err(Refusal::Full))?;
         if self.config.is_standalone {
             return self.write_standalone(pages.iter().map(|page| (slot, page)), cx);
         }

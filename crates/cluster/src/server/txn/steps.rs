@@ -16,6 +16,7 @@ use crate::server::requests::{Begun, Operation};
 use crate::server::server_machine::{Context, Server};
 use crate::txn::steps::{Answer, Step};
 use crate::types::{Bytes, Lsn, SlotId, Time};
+use crate::update::Purpose;
 
 /// How a step has ended.
 pub(super) enum Done {
@@ -54,7 +55,7 @@ impl Server {
             Step::Decide(_) | Step::Resolve(_, true) => Some(step.clone()),
             _ => None,
         };
-        match self.execute_step(slot, op, step, cx)? {
+        match self.execute_step(slot, op, step, Purpose::Any, cx)? {
             Done::Now(reply) => Ok(Begun::Answered(reply)),
             Done::Told(answer) => self.tell(slot, op, answer, retry, cx.now),
             Done::Written(_) if mutant!("a step answered before its record is committed") => {
@@ -73,6 +74,7 @@ impl Server {
         slot: SlotId,
         op: OpId,
         step: Step,
+        purpose: Purpose,
         cx: &mut Context<'_>,
     ) -> Result<Done, Refusal> {
         match step {
@@ -94,9 +96,10 @@ impl Server {
                 }
                 Ok(Done::Now(reply_without_record(Answer::Yes)))
             }
-            Step::Stage(name, owner, pages) => self.stage(slot, name, &owner, pages, cx),
-            Step::Vote(name, home, edits) => self.vote(slot, name, home, edits, cx),
-            Step::Commit(commit) => self.commit_attempt(slot, commit, cx),
+            Step::Stage(name, owner, pages) => self.stage(slot, name, &owner, pages, purpose, cx),
+            Step::Vote(name, home, edits) => self.vote(slot, name, home, edits, purpose, cx),
+            Step::Commit(commit) => self.commit_attempt(slot, commit, purpose, cx),
+            Step::Drain(step) => self.execute_step(slot, op, *step, Purpose::Drain, cx),
             Step::Resolve(name, is_committed) => {
                 let decision = if is_committed { Decision::Committed } else { Decision::Aborted };
                 self.resolve(slot, name, decision, cx)

@@ -8,12 +8,14 @@ use super::steps::{Done, reply_without_record};
 use crate::event::Refusal;
 use crate::map::level::Level;
 use crate::rules::pages;
+use crate::server::requests::ChangeSize;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::txn::codec::Wire as _;
 use crate::txn::ledger::{Vote, vote_key};
 use crate::txn::steps::{Answer, Edit, Name};
 use crate::types::SlotId;
+use crate::update::Purpose;
 
 impl Server {
     /// Appends a vote, if the attempt still has its locks. They then stand until the vote is
@@ -24,6 +26,7 @@ impl Server {
         name: Name,
         home: SlotId,
         mut edits: Vec<Edit>,
+        purpose: Purpose,
         cx: &mut Context<'_>,
     ) -> Result<Done, Refusal> {
         self.may_write(slot)?;
@@ -31,7 +34,6 @@ impl Server {
         if is_paused || !self.still_holds(slot, name, edits.iter(), cx.storage) {
             return Ok(Done::Now(reply_without_record(Answer::No)));
         }
-        self.check_free_space(slot, cx.storage)?;
         let table = self.transactions.tables.get(&slot);
         let place = table.map_or(Ok(0), |table| table.votes().first_free())?;
         edits.sort_unstable_by(|a, b| a.key.cmp(&b.key));
@@ -42,7 +44,11 @@ impl Server {
             vote.read = holder.keys.keys().filter(|key| !vote.writes(key)).cloned().collect();
             is_long = holder.is_long() && self.map.level() >= Level::BACKLOGS;
         }
-        let lsn = self.propose(slot, place_record(vote_key(place), vote.to_bytes()), cx)?;
+        // The changes are written twice: in the vote, and when it is resolved.
+        let record = vote.to_bytes();
+        let sizes = vote.edits.iter().map(|edit| ChangeSize::of(slot, edit));
+        self.claim_space(slot, sizes, Edit::HEAD_LEN + record.len(), purpose, cx.storage)?;
+        let lsn = self.propose(slot, place_record(vote_key(place), record), cx)?;
         let mut open =
             OpenVote { vote, since: cx.now, prolonged_at: None, due_at: cx.now + ASK_EVERY };
         if is_long {

@@ -11,21 +11,21 @@ mod positions;
 
 use crate::command::Run::Collections;
 use crate::command::{Command, command};
-use crate::flag::Flag::{Blocking, DenyOom, Fast, MovableKeys, NoScript, ReadOnly, Write};
+use crate::flag::Flag::{Blocking, DenyOom, Fast, MovableKeys, Moves, NoScript, ReadOnly, Write};
 use crate::flag::Group;
 use ends::End::{Left, Right};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("blmove", 6, &[Write, DenyOom, NoScript, Blocking], (1, 2, 1), Collections(ends::lmove), Group::List.since("6.2.0"), "Moves an element to another list, or waits for one").blocks(ends::blmove_wait),
+    command("blmove", 6, &[Write, DenyOom, NoScript, Blocking], (1, 2, 1), Collections(ends::lmove), Group::List.since("6.2.0"), "Moves an element to another list, or waits for one").blocks(ends::blmove_wait).with(Moves),
     command("blmpop", -5, &[Write, Blocking, MovableKeys], (0, 0, 0), Collections(|call, db, out| ends::lmpop(call, db, out, 2)), Group::List.since("7.0.0"), "Pops elements of the first list that has any, or waits for some").more_keys(|call| call.counted_keys(2)).blocks(ends::blmpop_wait),
     command("blpop", -3, &[Write, NoScript, Blocking], (1, -2, 1), Collections(|call, db, out| ends::bpop(call, db, out, Left)), Group::List.since("2.0.0"), "Pops the first element of the first list that has any, or waits for one").blocks(ends::last_wait),
     command("brpop", -3, &[Write, NoScript, Blocking], (1, -2, 1), Collections(|call, db, out| ends::bpop(call, db, out, Right)), Group::List.since("2.0.0"), "Pops the last element of the first list that has any, or waits for one").blocks(ends::last_wait),
-    command("brpoplpush", 4, &[Write, DenyOom, NoScript, Blocking], (1, 2, 1), Collections(ends::rpoplpush), Group::List.since("2.2.0"), "Moves the last element to the front of another list, or waits for one").blocks(ends::last_wait),
+    command("brpoplpush", 4, &[Write, DenyOom, NoScript, Blocking], (1, 2, 1), Collections(ends::rpoplpush), Group::List.since("2.2.0"), "Moves the last element to the front of another list, or waits for one").blocks(ends::last_wait).with(Moves),
     command("lindex", 3, &[ReadOnly], (1, 1, 1), Collections(positions::lindex), Group::List.since("1.0.0"), "Returns the element at a position"),
     command("linsert", 5, &[Write, DenyOom], (1, 1, 1), Collections(positions::linsert), Group::List.since("2.2.0"), "Inserts an element before or after another").only_writes(),
     command("llen", 2, &[ReadOnly, Fast], (1, 1, 1), Collections(positions::llen), Group::List.since("1.0.0"), "Counts the elements of a list"),
-    command("lmove", 5, &[Write, DenyOom], (1, 2, 1), Collections(ends::lmove), Group::List.since("6.2.0"), "Moves an element to another list"),
+    command("lmove", 5, &[Write, DenyOom], (1, 2, 1), Collections(ends::lmove), Group::List.since("6.2.0"), "Moves an element to another list").with(Moves),
     command("lmpop", -4, &[Write, MovableKeys], (0, 0, 0), Collections(|call, db, out| ends::lmpop(call, db, out, 1)), Group::List.since("7.0.0"), "Pops elements of the first list that has any").more_keys(|call| call.counted_keys(1)),
     command("lpop", -2, &[Write, Fast], (1, 1, 1), Collections(|call, db, out| ends::pop(call, db, out, Left)), Group::List.since("1.0.0"), "Removes and returns the first elements of a list"),
     command("lpos", -3, &[ReadOnly], (1, 1, 1), Collections(positions::lpos), Group::List.since("6.0.6"), "Returns the positions of an element"),
@@ -36,7 +36,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("lset", 4, &[Write, DenyOom], (1, 1, 1), Collections(positions::lset), Group::List.since("1.0.0"), "Replaces the element at a position").only_writes().confirms_its_change(),
     command("ltrim", 4, &[Write], (1, 1, 1), Collections(positions::ltrim), Group::List.since("1.0.0"), "Keeps only the elements between two positions").only_writes().confirms_its_change(),
     command("rpop", -2, &[Write, Fast], (1, 1, 1), Collections(|call, db, out| ends::pop(call, db, out, Right)), Group::List.since("1.0.0"), "Removes and returns the last elements of a list"),
-    command("rpoplpush", 3, &[Write, DenyOom], (1, 2, 1), Collections(ends::rpoplpush), Group::List.since("1.2.0"), "Moves the last element to the front of another list"),
+    command("rpoplpush", 3, &[Write, DenyOom], (1, 2, 1), Collections(ends::rpoplpush), Group::List.since("1.2.0"), "Moves the last element to the front of another list").with(Moves),
     command("rpush", -3, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| ends::push(call, db, out, (Right, true))), Group::List.since("1.0.0"), "Adds elements to the end of a list").only_writes(),
     command("rpushx", -3, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| ends::push(call, db, out, (Right, false))), Group::List.since("2.2.0"), "Adds elements to the end of a list that exists").only_writes(),
 ];

@@ -81,6 +81,7 @@ fn every_defect_of_collections_is_planted_by_some_test() {
         let by_hand = [
             include_str!("../../../../cluster/tests/machine/sweeps.rs"),
             include_str!("../../scenarios/reserve.rs"),
+            include_str!("../../../../cluster/tests/machine/full_disks.rs"),
         ];
         let is_planted = FOUND_BY_LISTS.iter().any(|it| it.0 == *name)
             || crate::workloads::queues::tests::FOUND.iter().any(|it| it.0 == *name)

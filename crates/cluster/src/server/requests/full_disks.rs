@@ -1,0 +1,213 @@
+//! Decides which changes a slot takes while the disk of a member is full (R8, R65).
+//!
+//! | the changes | are |
+//! |---|---|
+//! | only deletes | taken, and never come here |
+//! | marked as [draining](Purpose::Drain), or no longer than what they replace | taken if they fit into each full disk's share for drains |
+//! | any others | refused |
+//!
+//! When a share is used up, merges usually win it back in a moment. So the refusal is at first one
+//! that routers try again, which slows workers down to the pace of merges.
+//!
+//! Each beacon of a full server tells a primary how much it may send until the next one.
+
+use std::time::Duration;
+
+use crate::event::Refusal;
+use crate::map::level::Level;
+use crate::server::server_machine::Server;
+use crate::storage::Storage;
+use crate::txn::steps::Edit;
+use crate::types::{ServerId, SlotId, Time};
+use crate::update::Purpose;
+
+/// How long a slot's drains are tried again. A merge of a full data file takes a few seconds.
+const PACED_MAX: Duration = Duration::from_secs(10);
+
+/// A shortage is forgotten when no drain has met it for this long.
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
+
+/// More changes count as growth, because comparing them would hold the server's lock for long.
+const COMPARED_COUNT_MAX: usize = 1024;
+
+/// A record that is this much longer than its successor is not read for its exact length.
+const CLEARLY_LONGER_LEN: usize = 4096;
+
+/// A share is divided among so many primaries at most. More rarely drain at full speed together.
+const SHARING_COUNT_MAX: usize = 4;
+
+/// The time in which no drain of a slot has fitted.
+#[derive(Debug)]
+pub(super) struct Shortage {
+    since: Time,
+    last_at: Time,
+}
+
+/// A change, as far as its size matters.
+#[derive(Clone, Copy)]
+pub(crate) struct ChangeSize<'a> {
+    pub(crate) slot: SlotId,
+    pub(crate) key: &'a [u8],
+    /// `None` for a delete.
+    pub(crate) value_len: Option<usize>,
+}
+
+impl<'a> ChangeSize<'a> {
+    pub(crate) fn of(slot: SlotId, edit: &'a Edit) -> Self {
+        Self { slot, key: &edit.key, value_len: edit.value.as_ref().map(|value| value.len()) }
+    }
+
+    fn record_len(self) -> usize {
+        Edit::HEAD_LEN + self.key.len() + self.value_len.unwrap_or(0)
+    }
+}
+
+impl Server {
+    /// Returns whether the disk of a server that holds the slot is full.
+    pub(crate) fn has_full_disk(&self, slot: SlotId, storage: &dyn Storage) -> bool {
+        storage.is_full() || self.full_followers(slot).next().is_some()
+    }
+
+    /// Returns whether a server that shares slots with this one has a full disk.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_full_peer(&self) -> bool {
+        self.peers.values().any(|peer| peer.health.has_full_disk())
+    }
+
+    fn full_followers(&self, slot: SlotId) -> impl Iterator<Item = ServerId> {
+        let followers = self.primary(slot).into_iter().flat_map(|primary| primary.followers.keys());
+        followers
+            .filter(|id| self.peers.get(id).is_some_and(|peer| peer.health.has_full_disk()))
+            .copied()
+    }
+
+    /// Checks that the slot's disks take these changes, and `extra_len` bytes of other records.
+    ///
+    /// # Errors
+    /// `Occupied` if merges may soon make space for them, and otherwise `Full`.
+    pub(crate) fn claim_space<'a>(
+        &mut self,
+        slot: SlotId,
+        changes: impl Iterator<Item = ChangeSize<'a>> + Clone,
+        extra_len: usize,
+        purpose: Purpose,
+        storage: &mut dyn Storage,
+    ) -> Result<(), Refusal> {
+        if self.has_full_disk(slot, storage) {
+            let left_len = self.drain_len(slot, storage).ok_or(Refusal::Full)?;
+            if purpose != Purpose::Drain && self.would_grow(changes.clone(), storage) {
+                return Err(Refusal::Full);
+            }
+            let len = (extra_len + changes.map(ChangeSize::record_len).sum::<usize>()) as u64;
+            if len > left_len {
+                return Err(self.note_shortage(slot));
+            }
+            self.charge_drain(slot, len);
+        }
+        self.requests.shortages.remove(&slot);
+        Ok(())
+    }
+
+    /// Returns whether the slot's disks take a record that could also be left out.
+    pub(super) fn claim_spare_space(
+        &mut self,
+        slot: SlotId,
+        len: usize,
+        storage: &dyn Storage,
+    ) -> bool {
+        if !self.has_full_disk(slot, storage) {
+            return true;
+        }
+        let fits = self.drain_len(slot, storage).is_some_and(|left_len| len as u64 <= left_len);
+        if fits {
+            self.charge_drain(slot, len as u64);
+        }
+        fits
+    }
+
+    /// Returns the least that a disk of the slot has left for drains; `None` if one takes none.
+    fn drain_len(&self, slot: SlotId, storage: &dyn Storage) -> Option<u64> {
+        let mut len = if storage.is_full() { self.own_drain_len(storage)? } else { u64::MAX };
+        if mutant!("a drain ignores the disks of replicas") {
+            return Some(len);
+        }
+        for id in self.full_followers(slot) {
+            len = len.min(self.peers.get(&id)?.health.drain_len()?);
+        }
+        Some(len)
+    }
+
+    fn own_drain_len(&self, storage: &dyn Storage) -> Option<u64> {
+        if self.map.level() < Level::BACKLOGS && !mutant!("a drain below its format level") {
+            return None;
+        }
+        storage.drain_len()
+    }
+
+    /// Returns how many bytes of drains each primary may send to this server's full disk.
+    pub(crate) fn drain_len_to_grant(&self, storage: &dyn Storage) -> Option<u64> {
+        let sharing_count = self.peers.values().count().clamp(1, SHARING_COUNT_MAX);
+        Some(self.own_drain_len(storage)? / sharing_count as u64)
+    }
+
+    fn charge_drain(&mut self, slot: SlotId, len: u64) {
+        for id in self.full_followers(slot).collect::<Vec<_>>() {
+            if let Some(peer) = self.peers.get_mut(&id) {
+                peer.health.charge_drain(len);
+            }
+        }
+    }
+
+    /// Returns the refusal of a drain that does not fit.
+    fn note_shortage(&mut self, slot: SlotId) -> Refusal {
+        let now = self.ticked_at.unwrap_or_default();
+        let since = match self.requests.shortages.get(&slot) {
+            Some(shortage) if now.since(shortage.last_at) < FORGOTTEN_AFTER => shortage.since,
+            _ => now,
+        };
+        self.requests.shortages.insert(slot, Shortage { since, last_at: now });
+        let is_paced = now.since(since) < PACED_MAX && !mutant!("a drain refused at once");
+        if is_paced { Refusal::Occupied } else { Refusal::Full }
+    }
+
+    /// Returns whether the changes leave more live bytes than they replace.
+    fn would_grow<'a>(
+        &self,
+        changes: impl Iterator<Item = ChangeSize<'a>> + Clone,
+        storage: &mut dyn Storage,
+    ) -> bool {
+        if mutant!("a push taken for a drain") {
+            return false;
+        }
+        if changes.clone().nth(COMPARED_COUNT_MAX).is_some() {
+            return true;
+        }
+        let mut old_len = 0;
+        let mut new_len = 0;
+        for change in changes {
+            match (self.replaced_len(change, storage), change.value_len) {
+                (Some(len), value_len) => {
+                    old_len += len;
+                    new_len += value_len.unwrap_or(0);
+                }
+                (None, Some(_)) => new_len += change.record_len(),
+                (None, None) => {}
+            }
+        }
+        new_len > old_len
+    }
+
+    /// Returns the bytes of the value that a change replaces, or somewhat fewer of a much longer one.
+    fn replaced_len(&self, change: ChangeSize<'_>, storage: &mut dyn Storage) -> Option<usize> {
+        let ChangeSize { slot, key, .. } = change;
+        if !self.replica(slot)?.newest(key, storage)?.is_live {
+            return None;
+        }
+        let stored_len = self.stored_len(slot, key, storage);
+        if stored_len >= change.record_len() + CLEARLY_LONGER_LEN {
+            return Some(stored_len - key.len() - CLEARLY_LONGER_LEN);
+        }
+        Some(self.read_ledger(slot, key, storage).ok()??.len())
+    }
+}

@@ -1,0 +1,162 @@
+//! A full disk takes drains as far as its share goes, and nothing that grows (R65).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::txn::{Commit, Name, Step, Wire as _};
+use cluster::{Ask, Compute, Link, NewState, Purpose, Records, Refusal, Reply, SlotId, Update};
+
+use crate::heard::assert_caught;
+use crate::host::{B, Host, put};
+use crate::reads::unleased;
+
+const VALUE_LEN: usize = 1000;
+/// Enough for one change.
+const SHARE: Option<u64> = Some(1500);
+const DRAIN: Change = Change { len: VALUE_LEN + 1, purpose: Purpose::Drain };
+
+/// Gives its key a value of a length.
+#[derive(Clone, Copy, Debug)]
+struct Change {
+    len: usize,
+    purpose: Purpose,
+}
+
+impl Compute for Change {
+    fn byte_len(&self) -> usize {
+        self.len
+    }
+
+    fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        if self.purpose == Purpose::Drain {
+            records.mark_as_drain();
+        }
+        records.write(slot, key, NewState::Value { value: vec![0; self.len], expires_at_ms: None });
+        b"element".into()
+    }
+
+    fn reply_until_ms(&self) -> Option<u64> {
+        Some(u64::MAX)
+    }
+}
+
+/// Returns a primary with the key `k`, and the link of its replica.
+fn primary() -> (Host, Link) {
+    let (mut host, link) = unleased();
+    host.raise_level();
+    host.echo(link);
+    host.ask("k", put(&[0; VALUE_LEN]));
+    host.ack(host.out(B));
+    (host, link)
+}
+
+fn fill(host: &mut Host) {
+    host.storage.is_low = true;
+    host.storage.drain_len = SHARE;
+}
+
+fn reply_to(host: &mut Host, key: &str, change: Change, request: Option<(u64, u64)>) -> Reply {
+    host.ask(key, Ask::Update { update: Update(Arc::new(change)), request });
+    host.ack(host.out(B));
+    host.last_reply().unwrap()
+}
+
+fn execute(host: &mut Host, key: &str, change: Change) -> Result<(), Refusal> {
+    match reply_to(host, key, change, None) {
+        Reply::Updated { has_written: true, .. } => Ok(()),
+        Reply::Refused(refusal) => Err(refusal),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_full_disk_takes_drains_and_overwrites_that_do_not_grow_r65() {
+    let plain = |len| Change { len, purpose: Purpose::Any };
+    let table = [
+        ("new", DRAIN, Ok(())),
+        ("k", plain(VALUE_LEN), Ok(())),
+        ("k", plain(VALUE_LEN + 1), Err(Refusal::Full)),
+        ("new", plain(0), Err(Refusal::Full)),
+    ];
+    assert_caught(&["a push taken for a drain"], || {
+        table.into_iter().all(|(key, change, expected)| {
+            let (mut host, _) = primary();
+            fill(&mut host);
+            execute(&mut host, key, change) == expected
+        })
+    });
+}
+
+#[test]
+fn a_repeated_drain_gets_its_first_reply_r65() {
+    let (mut host, _) = primary();
+    fill(&mut host);
+    let first = reply_to(&mut host, "k", DRAIN, Some((7, 127)));
+    assert_eq!(first, Reply::Updated { reply: b"element"[..].into(), has_written: true });
+    host.storage.drain_len = Some(0);
+    assert_eq!(reply_to(&mut host, "k", DRAIN, Some((7, 127))), first);
+}
+
+#[test]
+fn a_full_replica_is_sent_no_more_than_its_last_beacon_allows_r65() {
+    assert_caught(&["a drain ignores the disks of replicas"], || {
+        let (mut host, link) = primary();
+        host.peers_drain_len = SHARE;
+        (0..2).all(|_| {
+            host.echo(link);
+            execute(&mut host, "k", DRAIN).is_ok()
+                && execute(&mut host, "k", DRAIN) == Err(Refusal::Occupied)
+        })
+    });
+}
+
+#[test]
+fn drains_wait_ten_seconds_for_merges_and_are_then_refused_until_one_fits_r65() {
+    assert_caught(&["a drain refused at once"], || {
+        let (mut host, link) = primary();
+        fill(&mut host);
+        let steps = [
+            (0, Some(0), Err(Refusal::Occupied)),
+            (99, Some(0), Err(Refusal::Occupied)),
+            (1, Some(0), Err(Refusal::Full)),
+            (0, SHARE, Ok(())),
+            (0, Some(0), Err(Refusal::Occupied)),
+        ];
+        steps.into_iter().all(|(beacon_count, drain_len, expected)| {
+            for _ in 0..beacon_count {
+                host.wait(Duration::from_millis(100));
+                host.echo(link);
+                host.ack(host.out(B));
+            }
+            host.storage.drain_len = drain_len;
+            execute(&mut host, "k", DRAIN) == expected
+        })
+    });
+}
+
+#[test]
+fn a_cluster_with_older_servers_takes_no_drains_r65() {
+    assert_caught(&["a drain below its format level"], || {
+        let (mut host, link) = unleased();
+        host.echo(link);
+        fill(&mut host);
+        execute(&mut host, "k", DRAIN) == Err(Refusal::Full)
+    });
+}
+
+#[test]
+fn only_a_step_that_writes_can_carry_the_mark_of_a_drain() {
+    let name = Name { run: 1, number: 1 };
+    let commit = Commit { name, request: None, others: vec![], edits: vec![], reply: None };
+    let vote = Step::Vote(name, SlotId::FIRST, vec![]);
+    for (step, is_valid) in [
+        (vote.clone(), true),
+        (Step::Commit(commit), true),
+        (Step::Stage(name, b"k"[..].into(), vec![]), true),
+        (Step::Renew(name), false),
+        (Step::Drain(Box::new(vote)), false),
+    ] {
+        let marked = Step::Drain(Box::new(step));
+        assert_eq!(Step::from_bytes(&marked.to_bytes()), is_valid.then_some(marked));
+    }
+}

@@ -1,0 +1,65 @@
+//! Tells the requests that work a backlog off, which a full disk still takes (R65).
+//!
+//! | a request | is a drain if |
+//! |---|---|
+//! | a command | Redis allows it at `maxmemory`, or it moves an element between lists |
+//! | a script | its first write is one. Setting a lock before that does not count |
+//! | a `MULTI` | all its commands and scripts that write are |
+//!
+//! A primary also takes other requests if they do not grow the data. It finds that out by itself.
+
+use std::cell::Cell;
+
+use crate::call::Call;
+use crate::flag::Flag;
+
+/// The longest value that is taken for a lock, if it expires. It is enough for a UUID and a number.
+const LOCK_LEN_MAX: usize = 64;
+
+/// Watches the commands of one run.
+#[derive(Debug, Default)]
+pub(crate) struct DrainCheck {
+    has_drained: Cell<bool>,
+    has_added: Cell<bool>,
+    /// Whether the script that runs now has made its first write.
+    has_script_written: Cell<bool>,
+}
+
+impl Call<'_> {
+    /// Returns whether it may add data, and is not needed to work a backlog off.
+    pub(crate) fn may_add(&self) -> bool {
+        self.command.is(Flag::DenyOom) && !self.command.is(Flag::Moves)
+    }
+
+    /// BullMQ's check for stalled jobs begins with such a write.
+    fn sets_lock(&self) -> bool {
+        matches!(self.as_put(), Some((value, Some(_))) if value.len() <= LOCK_LEN_MAX)
+    }
+}
+
+impl DrainCheck {
+    /// Notes a command or a script that the client has sent, before it is executed.
+    pub(crate) fn note_call(&self, call: &Call<'_>) {
+        self.has_script_written.set(false);
+        if call.command.is(Flag::Write) {
+            self.note_write(call);
+        }
+    }
+
+    /// Notes a command that a script gives.
+    pub(crate) fn note_script_call(&self, call: &Call<'_>) {
+        if !self.has_script_written.get() && call.command.is(Flag::Write) && !call.sets_lock() {
+            self.has_script_written.set(true);
+            self.note_write(call);
+        }
+    }
+
+    fn note_write(&self, call: &Call<'_>) {
+        let noted = if call.may_add() { &self.has_added } else { &self.has_drained };
+        noted.set(true);
+    }
+
+    pub(crate) fn is_drain(&self) -> bool {
+        self.has_drained.get() && !self.has_added.get()
+    }
+}
