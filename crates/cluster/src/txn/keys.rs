@@ -1,6 +1,9 @@
 //! The keys of an attempt: what it knows of each, and how its last run has used it (R60).
 
-use std::collections::HashMap;
+use std::hash::BuildHasher as _;
+
+use foldhash::fast::RandomState;
+use hashbrown::HashTable;
 
 use super::limits::KEY_HEAD_LEN;
 use super::steps::Found;
@@ -37,11 +40,19 @@ pub(super) struct Key {
     pub(super) has_expired: bool,
 }
 
+/// Where a key is. With its hash the table grows without reading a million names.
+#[derive(Clone, Copy, Debug)]
+struct Place {
+    hash: u64,
+    index: usize,
+}
+
 /// The keys, in the order in which they were met.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Keys {
     all: Vec<Key>,
-    indexes: HashMap<Bytes, usize>,
+    places: HashTable<Place>,
+    hasher: RandomState,
     pub(super) keys_len: usize,
     pub(super) values_len: usize,
     /// The time of the attempt's runs, from when it has fetched its first keys.
@@ -79,7 +90,14 @@ impl Keys {
     }
 
     pub(super) fn get(&self, name: &[u8]) -> Option<&Key> {
-        self.all.get(*self.indexes.get(name)?)
+        self.all.get(self.index_of(self.hasher.hash_one(name), name)?)
+    }
+
+    fn index_of(&self, hash: u64, name: &[u8]) -> Option<usize> {
+        let is_it = |place: &Place| {
+            place.hash == hash && self.all.get(place.index).is_some_and(|key| *key.name == *name)
+        };
+        self.places.find(hash, is_it).map(|place| place.index)
     }
 
     pub(super) fn at(&mut self, index: usize) -> &mut Key {
@@ -89,13 +107,14 @@ impl Keys {
 
     /// Returns the index of a key, which it adds if it is new.
     pub(super) fn add(&mut self, slot: SlotId, name: &[u8]) -> usize {
-        if let Some(index) = self.indexes.get(name) {
-            return *index;
+        let hash = self.hasher.hash_one(name);
+        if let Some(index) = self.index_of(hash, name) {
+            return index;
         }
         let name = Bytes::from(name);
         let index = self.all.len();
         self.keys_len += KEY_HEAD_LEN + name.len();
-        self.indexes.insert(name.clone(), index);
+        self.places.insert_unique(hash, Place { hash, index }, |place| place.hash);
         self.all.push(Key {
             name,
             slot,

@@ -37,8 +37,8 @@ impl Default for Limits {
         Self {
             piece_count: 1024,
             piece_len: 1 << 20,
-            wave_count: 4096,
-            wave_len: 4 << 20,
+            wave_count: 2048,
+            wave_len: 1 << 20,
             long_read_count: 4096,
             used_len: USED_LEN_MAX,
             has_read_limit: false,

@@ -3,7 +3,7 @@
 //! There are two generations. When the newer one is full it replaces the older one, and a page that
 //! is found in the older one moves back.
 
-use std::collections::HashMap;
+use foldhash::HashMap;
 
 use crate::txn::steps::Found;
 use crate::types::Bytes;

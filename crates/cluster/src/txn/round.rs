@@ -8,7 +8,7 @@ use super::steps::Step;
 use crate::types::{Bytes, ServerId, SlotId, Time};
 
 /// A step takes as long as so many keys, even if it has fewer.
-const STEP_KEY_COUNT: usize = 4;
+const STEP_KEY_COUNT: usize = 2;
 
 /// Keys of one slot that one step reads.
 #[derive(Clone, Debug, Default)]

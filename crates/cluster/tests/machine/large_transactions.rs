@@ -186,7 +186,7 @@ fn ten_times_the_keys_take_ten_times_the_steps_and_no_larger_waves_r62() {
             Step::Vote(_, _, edits) => edits.len(),
             _ => 0,
         };
-        let [few, many] = [1000, 10_000].map(|count| {
+        let [few, many] = [800, 8000].map(|count| {
             let mut rounds = Rounds::new();
             assert_eq!(refusal_in(&rounds.execute(write_keys(count))), None);
             assert!(keys_of(3).take(count / 4).all(|key| rounds.stored(&key).is_some()));

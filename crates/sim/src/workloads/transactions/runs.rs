@@ -76,7 +76,7 @@ pub fn limits_of(request: usize) -> Limits {
     Limits {
         piece_count: 1 + request % 2,
         piece_len: [300, 600, 2000, 2000][request % 4],
-        wave_count: [4, 8, 8, 12, 16][request % 5],
+        wave_count: [2, 4, 4, 6, 8][request % 5],
         wave_len: 1000,
         long_read_count: [2, 5, 10, 20, 50, 100, 300][request % 7],
         ..Limits::default()
