@@ -190,6 +190,13 @@ fn collections_and_databases_open_no_way_to_other_keys() {
             MOVE ro:set 2 => NOPERM
             EVAL return(redis.call('get','wo:{t}1')) 1 own:{t}l => NOPERM
             EVAL return(#redis.call('keys','wo:*')) 0 => :0
+            EVAL return(#redis.call('scan',0,'match','wo:*','count',99)[2]) 0 => :0
+            EVAL return(redis.call('scan',0,'count',99,'type','set')) 0 => ro:set
+            EVAL return(redis.call('pubsub','numsub','wo:1')) 0 => NOPERM
+            MULTI => OK
+            SET wo:new 1 => QUEUED
+            KEYS wo:* => QUEUED
+            EXEC => *0
             SELECT 0 => OK
             EVAL redis.call('select',1);return(redis.call('rpop','wo:list')) 1 own:1 => NOPERM";
         converse(|request| redis.words(request), script);
@@ -255,6 +262,8 @@ fn a_user_who_is_limited_to_databases_reaches_no_other() {
             XREAD BLOCK 0 STREAMS k $ => NOPERM
             SCAN 0 => NOPERM
             DBSIZE => NOPERM
+            EVAL return(redis.call('dbsize')) 0 => NOPERM
+            EVAL return(redis.call('scan',0)) 0 => NOPERM
             FLUSHDB => NOPERM
             EVAL return(redis.call('get','k')) 0 => NOPERM
             MULTI => OK

@@ -14,5 +14,6 @@ mod refusals;
 pub(crate) mod replies;
 mod routing;
 mod scripts;
+mod surveys;
 mod sweeps;
 mod transactions;

@@ -10,7 +10,7 @@ use crate::command::{Command, Run, Wait};
 use crate::execution::change::{Change, Current};
 use crate::execution::run_time::RunTime;
 use crate::flag::Flag;
-use crate::script::listings::{self, Listings};
+use crate::survey::Need;
 use crate::table;
 use crate::types::collection::{CUT_COUNT_MIN, LEAF_LEN_MAX};
 
@@ -195,20 +195,12 @@ pub(crate) fn check_name_len(len: usize) -> Outcome<()> {
 pub(crate) struct KnownScript {
     pub(crate) sha: String,
     pub(crate) source: Vec<u8>,
-    /// Whether it names the command `KEYS`.
-    pub(crate) names_keys: bool,
-    /// In the copy for one execution of such a script, the replies to that.
-    pub(crate) listings: Option<Listings>,
+    pub(crate) survey_need: Need,
 }
 
 impl KnownScript {
     pub(crate) fn new(sha: String, source: &[u8]) -> Self {
-        Self {
-            sha,
-            source: source.into(),
-            names_keys: listings::are_needed_by(source),
-            listings: None,
-        }
+        Self { sha, source: source.into(), survey_need: Need::of(source) }
     }
 }
 

@@ -12,6 +12,7 @@ use crate::execution::keyspace::Keyspace;
 use crate::flag::{Flag, Group, Origin};
 use crate::pubsub::subscriptions::Kind;
 use crate::server::Server;
+use crate::survey::View;
 use crate::types::collection::Database;
 
 /// Executes a command for one key: writes the reply, and returns the key's change.
@@ -72,6 +73,10 @@ pub(crate) type Blocks = fn(&Call<'_>) -> Outcome<Option<Wait>>;
 /// The number is the time of the call's arrival, in milliseconds since 1970-01-01 UTC.
 pub(crate) type Pins = fn(&mut Call<'_>, u64, &mut dyn Server) -> Outcome<()>;
 
+/// Executes a command about all servers inside a request.
+pub(crate) type Surveyed =
+    fn(&mut View<'_>, &Call<'_>, &mut dyn Keyspace, &mut Writer<'_>) -> Outcome<()>;
+
 /// A command.
 #[derive(Debug)]
 pub struct Command {
@@ -102,6 +107,7 @@ pub struct Command {
     pub(crate) names_database: Option<fn(&Call<'_>, usize) -> bool>,
     pub(crate) blocks: Option<Blocks>,
     pub(crate) pins: Option<Pins>,
+    pub(crate) surveyed: Option<Surveyed>,
     /// The kind of channel in argument 1, if it publishes argument 2.
     pub(crate) publishes: Option<Kind>,
 }
@@ -143,6 +149,7 @@ pub(crate) const fn command(
         names_database: None,
         blocks: None,
         pins: None,
+        surveyed: None,
         publishes: None,
     };
     if has_bar(name.as_bytes()) {
@@ -215,6 +222,10 @@ impl Command {
 
     pub(crate) const fn pins(self, pins: Pins) -> Self {
         Self { pins: Some(pins), ..self }
+    }
+
+    pub(crate) const fn surveyed(self, surveyed: Surveyed) -> Self {
+        Self { surveyed: Some(surveyed), ..self }
     }
 
     pub(crate) const fn publishes(self, kind: Kind) -> Self {

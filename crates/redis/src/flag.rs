@@ -38,7 +38,7 @@ pub(crate) enum Flag {
     Unqueued,
     /// It does not wait until the connection's earlier commands have ended.
     NoWait,
-    /// It looks at all keys, so it cannot be part of a transaction.
+    /// It looks at all keys.
     AllKeys,
     /// It ends a transaction, also if it is refused.
     EndsMulti,
@@ -76,8 +76,6 @@ pub(crate) enum Flag {
     ForSubscribers,
     /// It cannot be part of a transaction.
     NoMulti,
-    /// It is `KEYS`, which a script can call by its [listings](crate::script::listings).
-    Lists,
 }
 
 impl Flag {

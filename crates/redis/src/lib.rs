@@ -16,6 +16,7 @@
 //! | `commands/` | the commands, by family |
 //! | `types/` | lists, hashes, sets, sorted sets and streams as records; the tree in their pages |
 //! | `script/` | Lua |
+//! | `survey/` | `SCAN`, `INFO` and their like inside a script or a transaction |
 //! | `pubsub/`, `blocking/` | messages; clients that wait |
 //! | `command`, `flag`, `table`, `call` | what a row is; its flags; all rows; a command with its arguments |
 //! | `server` | what commands need from the server |
@@ -39,6 +40,7 @@ pub mod pieces;
 mod pubsub;
 mod script;
 mod server;
+mod survey;
 mod table;
 mod types;
 

@@ -23,12 +23,12 @@ use crate::table;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("dbsize", 1, &[ReadOnly, Fast], (0, 0, 0), Session(dbsize), Group::Server.since("1.0.0"), "Counts the keys").with(Flag::AllKeys),
+    command("dbsize", 1, &[ReadOnly, Fast], (0, 0, 0), Session(dbsize), Group::Server.since("1.0.0"), "Counts the keys").with(Flag::AllKeys).surveyed(|view, call, _, out| view.dbsize(call, out)),
     command("flushall", -1, &[Write], (0, 0, 0), Session(flushall), Group::Server.since("1.0.0"), "Deletes all keys of all databases").with_all(&[Flag::AllKeys, Flag::AllDatabases]),
     command("flushdb", -1, &[Write], (0, 0, 0), Session(flushdb), Group::Server.since("1.0.0"), "Deletes all keys of the database").with(Flag::AllKeys),
-    command("keys", 2, &[ReadOnly], (0, 0, 0), Session(keys), Group::Generic.since("1.0.0"), "Returns all keys that match a pattern").with_all(&[Flag::AllKeys, Flag::NeedsRead, Flag::Lists]),
+    command("keys", 2, &[ReadOnly], (0, 0, 0), Session(keys), Group::Generic.since("1.0.0"), "Returns all keys that match a pattern").with_all(&[Flag::AllKeys, Flag::NeedsRead]).surveyed(|view, call, _, out| view.keys(call, out)),
     command("randomkey", 1, &[ReadOnly], (0, 0, 0), Session(randomkey), Group::Generic.since("1.0.0"), "Returns any key").with_all(&[Flag::AllKeys, Flag::NeedsRead]),
-    command("scan", -2, &[ReadOnly], (0, 0, 0), Session(scan), Group::Generic.since("2.8.0"), "Returns the keys in parts").with_all(&[Flag::AllKeys, Flag::NeedsRead]),
+    command("scan", -2, &[ReadOnly], (0, 0, 0), Session(scan), Group::Generic.since("2.8.0"), "Returns the keys in parts").with_all(&[Flag::AllKeys, Flag::NeedsRead]).surveyed(|view, call, keyspace, out| view.scan(call, keyspace, out)),
 ];
 
 /// Writes the clearing of a slot (R50): `clear <its key> <one of 4,096 positions on the ring>`. It is not in the
@@ -53,14 +53,14 @@ const DELETED_COUNT_MAX: usize = 50_000;
 const COUNT_DEFAULT: usize = 10;
 
 /// Keys that are fetched together. `FLUSHALL` deletes them with one sync.
-pub(super) const PAGE_COUNT: usize = 20_000;
+pub(crate) const PAGE_COUNT: usize = 20_000;
 
 /// Stretches of the ring that `FLUSHALL` walks at the same time, so that several primaries have work.
 const STRETCH_COUNT: u64 = 8;
 
 /// Gives all keys of a database from a cursor on to `take`, page by page, with the number of keys on the page that
 /// the user may not read.
-pub(super) fn walk(
+pub(crate) fn walk(
     cx: &mut Context<'_>,
     (database, mut cursor, count): (u8, u64, usize),
     mut take: impl FnMut(KeyPage, usize) -> ControlFlow<()>,
@@ -79,7 +79,7 @@ pub(super) fn walk(
     Ok(())
 }
 
-fn write_keys(keys: &[Vec<u8>], out: &mut Writer<'_>) {
+pub(crate) fn write_keys(keys: &[impl AsRef<[u8]>], out: &mut Writer<'_>) {
     out.array(keys.len());
     keys.iter().for_each(|key| out.bulk(key));
 }
@@ -89,23 +89,38 @@ fn dbsize(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     Ok(())
 }
 
-fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let cursor = parse_cursor(call.arg(1)).ok_or(Failure::from("ERR invalid cursor"))?;
-    let (mut pattern, mut kind, mut count) = (None, None, COUNT_DEFAULT);
-    let mut options = call.args_from(2).iter();
-    while let Some(option) = options.next() {
-        let value = options.next().ok_or(Failure::SYNTAX)?;
-        match option.to_ascii_lowercase().as_slice() {
-            b"count" => {
-                let number = parse_integer(value).ok_or(Failure::NOT_AN_INTEGER)?;
-                let number = usize::try_from(number).ok().filter(|number| *number > 0);
-                count = number.ok_or(Failure::SYNTAX)?;
+/// The arguments of `SCAN`.
+pub(crate) struct ScanOptions<'a> {
+    pub(crate) cursor: u64,
+    pub(crate) count: usize,
+    pub(crate) pattern: Option<&'a [u8]>,
+    pub(crate) kind: Option<&'a [u8]>,
+}
+
+impl<'a> ScanOptions<'a> {
+    pub(crate) fn parse(call: &'a Call<'_>) -> Outcome<Self> {
+        let cursor = parse_cursor(call.arg(1)).ok_or(Failure::from("ERR invalid cursor"))?;
+        let mut parsed = Self { cursor, count: COUNT_DEFAULT, pattern: None, kind: None };
+        let mut options = call.args_from(2).iter();
+        while let Some(option) = options.next() {
+            let value = options.next().ok_or(Failure::SYNTAX)?;
+            match option.to_ascii_lowercase().as_slice() {
+                b"count" => {
+                    let number = parse_integer(value).ok_or(Failure::NOT_AN_INTEGER)?;
+                    let number = usize::try_from(number).ok().filter(|number| *number > 0);
+                    parsed.count = number.ok_or(Failure::SYNTAX)?;
+                }
+                b"match" => parsed.pattern = Some(value),
+                b"type" => parsed.kind = Some(value),
+                _ => return Err(Failure::SYNTAX),
             }
-            b"match" => pattern = Some(value),
-            b"type" => kind = Some(value),
-            _ => return Err(Failure::SYNTAX),
         }
+        Ok(parsed)
     }
+}
+
+fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let ScanOptions { cursor, count, pattern, kind } = ScanOptions::parse(call)?;
     let is_wanted = |key: &Vec<u8>| pattern.is_none_or(|it| glob::matches(it, key));
     let (mut found, mut seen_count, mut next) = (Vec::new(), 0, 0);
     walk(cx, (call.cx.database, cursor, count), |page, hidden_count| {
@@ -123,7 +138,7 @@ fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
 }
 
 /// Keeps the keys that have a type. One whose value cannot be read stays: it must not hide the others.
-fn keep_type(
+pub(crate) fn keep_type(
     keys: &mut Vec<Vec<u8>>,
     kind: &[u8],
     (call, cx): (&Call<'_>, &mut Context<'_>),
@@ -131,9 +146,13 @@ fn keep_type(
     let command = table::find(b"type").ok_or(Failure::SYNTAX)?;
     let questions = keys.iter().map(|key| Request::of(Call::of(command, [&**key], call.cx)));
     let mut replies = cx.server.execute(questions.collect()).into_iter();
-    let is_other = |name: &[u8]| !name.trim_ascii_end().eq_ignore_ascii_case(kind);
-    keys.retain(|_| replies.next().is_some_and(|it| !it.strip_prefix(b"+").is_some_and(is_other)));
+    keys.retain(|_| replies.next().is_some_and(|reply| !is_other_type(&reply, kind)));
     Ok(())
+}
+
+/// Returns whether a reply to `TYPE` names another type than `kind`.
+pub(crate) fn is_other_type(reply: &[u8], kind: &[u8]) -> bool {
+    reply.strip_prefix(b"+").is_some_and(|name| !name.trim_ascii_end().eq_ignore_ascii_case(kind))
 }
 
 fn keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {

@@ -17,6 +17,7 @@ use crate::execution::request::{Step, Transaction};
 use crate::flag::Flag;
 use crate::script::cache::{NO_SCRIPT, ScriptCache};
 use crate::script::sha1_hex;
+use crate::survey;
 
 /// A transaction that is being put together.
 #[derive(Default)]
@@ -45,6 +46,7 @@ impl Execution {
         let step = match call.command.run {
             // This step needs a transaction, which a cluster of a lower format level may not have.
             _ if call.command.is(Flag::ShowsTime) && call.cx.has_collections => Step::Time,
+            Run::Session(_) if call.command.is(Flag::AllKeys) => Step::Call(call),
             Run::Session(_) => self.defer(call),
             Run::Plain(_) => {
                 cx.session.answer(&call, cx.server, &mut reply);
@@ -98,15 +100,27 @@ impl Execution {
         Ok(())
     }
 
-    /// Leaves the request for the server to execute and answer. With deferred commands it does both
-    /// itself, because the connection's next command depends on them.
-    pub(super) fn begin(self, exec: Call<'static>, cx: &mut Context<'_>, out: &mut Writer<'_>) {
+    /// Leaves the request for the server to execute and answer. With deferred commands or a survey it
+    /// does both itself, because the connection's next command depends on them.
+    pub(super) fn begin(
+        self,
+        exec: Call<'static>,
+        cx: &mut Context<'_>,
+        out: &mut Writer<'_>,
+    ) -> Outcome<()> {
         let request = cx.session.request_of(exec, Some(Box::new(self.transaction)));
-        let Some(placeholder) = self.placeholder else {
+        let reply = if request.calls().any(Call::needs_survey) {
+            survey::execute(request, cx)?
+        } else if self.placeholder.is_some() {
+            cx.server.execute(vec![request]).pop().unwrap_or_default()
+        } else {
             cx.session.request = Some(request);
-            return;
+            return Ok(());
         };
-        let reply = cx.server.execute(vec![request]).pop().unwrap_or_default();
+        let Some(placeholder) = self.placeholder else {
+            out.raw(&reply);
+            return Ok(());
+        };
         let error = reply.strip_prefix(b"-");
         if error.is_some_and(|text| text.starts_with(RESULT_GONE.as_bytes())) {
             for call in &self.deferred {
@@ -121,5 +135,6 @@ impl Execution {
             start = offset + placeholder.len();
         }
         out.raw(reply.get(start..).unwrap_or_default());
+        Ok(())
     }
 }

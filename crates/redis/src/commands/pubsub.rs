@@ -1,11 +1,11 @@
 //! `PUBLISH`, `SUBSCRIBE`, `PUBSUB` and their like. Channels belong to no database and to no slot.
 
 use access::Need;
-use resp::Writer;
+use resp::{Arg, Writer};
 
 use crate::call::{Call, CallContext, Failure, Outcome, count};
 use crate::command::Run::{Keys, Session};
-use crate::command::{Command, command};
+use crate::command::{Command, Surveyed, command};
 use crate::connection::permissions::check_channel;
 use crate::connection::session::Context;
 use crate::execution::keyspace::Keyspace;
@@ -23,11 +23,11 @@ const LISTENS: &[Flag] = &[Flag::ForSubscribers, Flag::NoMulti];
 pub(super) static COMMANDS: &[Command] = &[
     command("psubscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Listens to the channels that match patterns").with_all(LISTENS),
     command("publish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("2.0.0"), "Sends a message to a channel").publishes(Channel),
-    command("pubsub|channels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Channel)), Group::PubSub.since("2.8.0"), "Lists the channels that have subscribers"),
-    command("pubsub|numpat", 2, &[PubSub, Loading, Stale], (0, 0, 0), Session(numpat), Group::PubSub.since("2.8.0"), "Counts the patterns that have subscribers"),
-    command("pubsub|numsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Channel)), Group::PubSub.since("2.8.0"), "Counts the subscribers of channels"),
-    command("pubsub|shardchannels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Shard)), Group::PubSub.since("7.0.0"), "Lists the shard channels that have subscribers"),
-    command("pubsub|shardnumsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Shard)), Group::PubSub.since("7.0.0"), "Counts the subscribers of shard channels"),
+    command("pubsub|channels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Channel)), Group::PubSub.since("2.8.0"), "Lists the channels that have subscribers").surveyed(SURVEYED_CHANNELS),
+    command("pubsub|numpat", 2, &[PubSub, Loading, Stale], (0, 0, 0), Session(numpat), Group::PubSub.since("2.8.0"), "Counts the patterns that have subscribers").surveyed(SURVEYED_NUMPAT),
+    command("pubsub|numsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Channel)), Group::PubSub.since("2.8.0"), "Counts the subscribers of channels").surveyed(SURVEYED_NUMSUB),
+    command("pubsub|shardchannels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Shard)), Group::PubSub.since("7.0.0"), "Lists the shard channels that have subscribers").surveyed(SURVEYED_CHANNELS),
+    command("pubsub|shardnumsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Shard)), Group::PubSub.since("7.0.0"), "Counts the subscribers of shard channels").surveyed(SURVEYED_NUMSUB),
     command("punsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Stops listening to patterns").with_all(LISTENS),
     command("spublish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("7.0.0"), "Sends a message to a shard channel").publishes(Shard),
     command("ssubscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Shard)), Group::PubSub.since("7.0.0"), "Listens to shard channels").with_all(LISTENS),
@@ -35,6 +35,14 @@ pub(super) static COMMANDS: &[Command] = &[
     command("sunsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Shard)), Group::PubSub.since("7.0.0"), "Stops listening to shard channels").with_all(LISTENS),
     command("unsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Channel)), Group::PubSub.since("2.0.0"), "Stops listening to channels").with_all(LISTENS),
 ];
+
+const SURVEYED_CHANNELS: Surveyed =
+    |view, call, _, out| view.reply_or(call, out, |out| out.array(0));
+const SURVEYED_NUMPAT: Surveyed =
+    |view, call, _, out| view.reply_or(call, out, |out| out.integer(0));
+const SURVEYED_NUMSUB: Surveyed = |view, call, _, out| {
+    view.reply_or(call, out, |out| write_counts(call.args_from(1), std::iter::repeat(0), out))
+};
 
 /// Most subscriptions of one kind that a connection can have.
 const SUBSCRIPTION_COUNT_MAX: usize = 1 << 20;
@@ -146,12 +154,16 @@ fn numsub(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>, kind: Kin
     let names = call.args_from(1);
     call.cx.check_messages()?;
     names.iter().try_for_each(|name| check_channel(&cx.session.login, Need::Read(name)))?;
+    write_counts(names, cx.server.exchange().subscriber_counts(kind, names), out);
+    Ok(())
+}
+
+fn write_counts(names: &[Arg<'_>], counts: impl IntoIterator<Item = i64>, out: &mut Writer<'_>) {
     out.array(2 * names.len());
-    for (name, count) in names.iter().zip(cx.server.exchange().subscriber_counts(kind, names)) {
+    for (name, count) in names.iter().zip(counts) {
         out.bulk(name);
         out.integer(count);
     }
-    Ok(())
 }
 
 #[cfg(test)]

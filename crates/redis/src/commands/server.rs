@@ -17,7 +17,7 @@ use crate::pubsub::subscriptions::Kind;
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
     command("config|get", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(config), Group::Server.since("2.0.0"), "Returns settings"),
-    command("info", -1, &[Loading, Stale], (0, 0, 0), Session(info), Group::Server.since("1.0.0"), "Describes the server"),
+    command("info", -1, &[Loading, Stale], (0, 0, 0), Session(info), Group::Server.since("1.0.0"), "Describes the server").surveyed(|view, call, _, out| view.reply_or(call, out, |out| out.verbatim(""))),
     command("lastsave", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(lastsave), Group::Server.since("1.0.0"), "Returns the time of the last write to disk"),
     command("slowlog|get", -2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_get), Group::Server.since("2.2.12"), "Returns the latest slow commands"),
     command("slowlog|len", 2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_len), Group::Server.since("2.2.12"), "Counts the entries of the slow log"),

@@ -85,7 +85,9 @@ impl Queue {
     /// Adds a command, or returns why it cannot be part of the transaction.
     pub(crate) fn push(&mut self, call: &Call<'_>) -> Result<(), String> {
         let (calls, len) = (self.calls.get_or_insert_default(), self.calls_len + call.byte_len());
-        if call.command.is_any(&[Flag::AllKeys, Flag::NoMulti]) {
+        // A survey needs a transaction, which a cluster of a lower format level may not have.
+        let has_survey = call.command.surveyed.is_some() && call.cx.has_collections;
+        if call.command.is(Flag::NoMulti) || call.command.is(Flag::AllKeys) && !has_survey {
             return Err(format!("ERR {} is not supported in a transaction", call.command.name));
         }
         if calls.len() >= CALL_COUNT_MAX {
@@ -177,6 +179,5 @@ fn exec(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         let present = CallContext { database: queued.cx.database, ..call.cx };
         execution.add(Call { cx: present, ..queued }, cx);
     }
-    execution.begin(Call::of(call.command, [], call.cx), cx, out);
-    Ok(())
+    execution.begin(Call::of(call.command, [], call.cx), cx, out)
 }

@@ -14,8 +14,8 @@ use crate::connection::stats::Meter;
 use crate::execution::request::{Request, Scope, Transaction};
 use crate::flag::Flag;
 use crate::pubsub::subscriptions::{Kind, Subscriptions};
-use crate::script::listings;
 use crate::server::{Server, Shared};
+use crate::survey;
 use crate::table;
 
 /// How much of an unknown command is shown in the error.
@@ -200,8 +200,9 @@ impl Session {
             Run::One(_) => return Accepted::Request(Request::of(call)),
             _ if call.command.publishes.is_some() => return Accepted::Message(call),
             Run::Keys(_) | Run::Collections(_) => match self.shared.scripts.attach(&mut call) {
-                Ok(()) if call.script.as_ref().is_some_and(|script| script.names_keys) => {
-                    return match listings::execute(&call, &mut Context { session: self, server }) {
+                Ok(()) if call.needs_survey() => {
+                    let request = self.request_of(call.clone(), None);
+                    return match survey::execute(request, &mut Context { session: self, server }) {
                         Ok(mut reply) => {
                             out.append(&mut reply);
                             Accepted::Answered(call)

@@ -128,6 +128,9 @@ pub(crate) trait Keyspace {
         Ok(())
     }
 
+    /// Executes a command about all servers, from the request's [survey](crate::survey).
+    fn survey(&mut self, call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()>;
+
     /// Takes a command's error. Some refuse the whole request, even if a script catches them.
     fn note_failure(&mut self, failure: &Failure);
 
@@ -198,6 +201,10 @@ impl<C: Fn(&[u8]) -> Outcome<()>> Keyspace for Guarded<'_, C> {
         self.keyspace.admit(call)
     }
 
+    fn survey(&mut self, call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+        self.keyspace.survey(call, out)
+    }
+
     fn note_failure(&mut self, failure: &Failure) {
         self.keyspace.note_failure(failure);
     }
@@ -223,6 +230,9 @@ pub(crate) fn execute(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Ve
             run(call, database, &mut Writer::new(out, call.cx.protocol))
         }),
         Run::Plain(run) => run(call, &mut Writer::new(out, call.cx.protocol)),
+        Run::Session(_) if call.command.surveyed.is_some() => {
+            keyspace.survey(call, &mut Writer::new(out, call.cx.protocol))
+        }
         Run::Session(_) => {
             Err(format!("ERR {} is not supported in scripts", call.command.name).into())
         }

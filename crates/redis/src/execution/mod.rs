@@ -12,7 +12,7 @@
 //!
 //! **Owns** the changes of one run. The caller commits them.
 //!
-//! **May call** `commands/`, `script/`, `types/` and `pubsub/`, and the permissions of
+//! **May call** `commands/`, `script/`, `survey/`, `types/` and `pubsub/`, and the permissions of
 //! `connection/`.
 
 pub(crate) mod change;

@@ -8,14 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hashring::SlotId;
 use names::{PagesId, is_page};
+use resp::Writer;
 
-use crate::call::{Failure, Outcome};
+use crate::call::{Call, Failure, Outcome};
 use crate::execution::change::{Change, Current, Edit, Written};
 use crate::execution::keyspace::{Keyspace, Look, Use};
 use crate::execution::memory::Memory;
 use crate::execution::read_cache::ReadCache;
 use crate::pubsub::envelope::Notice;
 use crate::pubsub::subscriptions::Message;
+use crate::survey::{self, KeyChange, View};
 
 /// What a change takes besides its key and value.
 const CHANGE_HEAD_LEN: usize = 64;
@@ -38,6 +40,9 @@ pub(crate) struct Overlay<'a> {
     savepoint: Option<Savepoint>,
     /// Why none of the changes may be written.
     pub(crate) refusal: Option<Failure>,
+    /// The request's survey, if it has one, and the changed keys that this has not been told of.
+    pub(crate) view: Option<View<'a>>,
+    unreported: BTreeSet<Vec<u8>>,
 }
 
 /// The way back to an earlier state of the changes.
@@ -86,6 +91,8 @@ impl<'a> Overlay<'a> {
             notices: Vec::new(),
             savepoint: None,
             refusal: None,
+            view: None,
+            unreported: BTreeSet::new(),
         }
     }
 
@@ -162,12 +169,30 @@ impl<'a> Overlay<'a> {
         Ok(())
     }
 
+    fn note_change(&mut self, key: &[u8]) {
+        if self.view.is_some() && !is_page(key) {
+            self.unreported.insert(key.to_vec());
+        }
+    }
+
+    /// Tells the view of the keys that have changed since the last call.
+    fn report_changes(&mut self, view: &mut View<'_>, now_ms: u64) -> Outcome<()> {
+        while let Some(name) = self.unreported.pop_first() {
+            let version = self.source.records.version(&name, now_ms);
+            let was_live = self.or_refuse(version)?.is_live;
+            let is_live = self.has_value(&name, now_ms)?;
+            view.note_change(&KeyChange { name, was_live, is_live });
+        }
+        Ok(())
+    }
+
     /// Takes a key's change out. There must be no savepoint.
     pub(super) fn forget(&mut self, key: &[u8]) {
         self.len -= self.changes.remove(key).map_or(0, |written| change_len(key, &written));
     }
 
     fn replace(&mut self, key: &[u8], written: Written) -> Outcome<()> {
+        self.note_change(key);
         let old = self.changes.insert(key.to_vec(), written);
         self.recount_slot(key, old.as_ref().map_or(0, |old| change_len(key, old)));
         if let Some(undo) = open_undo(&mut self.savepoint, key) {
@@ -180,6 +205,7 @@ impl<'a> Overlay<'a> {
     fn edit(&mut self, key: &[u8], edit: &Edit) -> Outcome<()> {
         let old_len = self.len_of(key);
         self.recount(old_len, change_len(key, &None) + edit.len)?;
+        self.note_change(key);
         let Some(Some(written)) = self.changes.get_mut(key) else {
             unreachable!("only a present value is edited")
         };
@@ -254,6 +280,7 @@ impl Keyspace for Overlay<'_> {
         let moved = self.changes.get(from).unwrap_or(&stored);
         let new_len = change_len(from, &None) + change_len(to, moved);
         self.recount(self.len_of(from) + self.len_of(to), new_len)?;
+        self.note_change(from);
         let old = self.changes.insert(from.to_vec(), None);
         self.recount_slot(from, old.as_ref().map_or(0, |old| change_len(from, old)));
         if let Some(undo) = open_undo(&mut self.savepoint, from) {
@@ -294,6 +321,15 @@ impl Keyspace for Overlay<'_> {
         Ok(())
     }
 
+    fn survey(&mut self, call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+        let run = call.command.surveyed.ok_or(Failure::SYNTAX)?;
+        let mut view = self.view.take().ok_or_else(|| survey::unforeseen(call))?;
+        let reported = self.report_changes(&mut view, call.cx.now_ms);
+        let ran = reported.and_then(|()| run(&mut view, call, self, out));
+        self.view = Some(view);
+        ran
+    }
+
     fn note_failure(&mut self, failure: &Failure) {
         if failure.is_missing_level() {
             self.refusal = Some(failure.clone());
@@ -322,9 +358,10 @@ impl Keyspace for Overlay<'_> {
             self.slot_lens = None;
         }
         if len == 0 {
-            self.changes.clear();
+            std::mem::take(&mut self.changes).keys().for_each(|key| self.note_change(key));
         }
         for (key, Undo { replaced, edits, .. }) in undos {
+            self.note_change(&key);
             let present = self.changes.remove(&key);
             let Some(mut written) = replaced.unwrap_or(present) else { continue };
             if let Some(written) = &mut written {

@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
 use std::time::Duration;
 
 use access::Login;
@@ -26,8 +27,8 @@ use crate::execution::read_cache::ReadCache;
 use crate::execution::run_time::{RunTime, write_time};
 use crate::flag::Flag;
 use crate::pubsub::envelope::Notices;
-use crate::script::listings::Listings;
 use crate::script::{is_time_over, seed_random, share_time, take_turn_for};
+use crate::survey::{Survey, View};
 
 /// Most keys of a request in a cluster.
 pub(crate) const KEY_COUNT_MAX: usize = 1024;
@@ -44,6 +45,7 @@ pub struct Request<'a> {
     scope: Scope,
     /// The [names] of its keys, if any is not in database 0. Otherwise they are the keys themselves.
     names: Box<[Vec<u8>]>,
+    pub(crate) survey: Option<Arc<Survey>>,
 }
 
 /// The keys that a request may use.
@@ -104,7 +106,7 @@ impl<'a> Request<'a> {
         transaction: Option<Box<Transaction<'a>>>,
         scope: Scope,
     ) -> Self {
-        let mut request = Self { call, transaction, scope, names: Box::default() };
+        let mut request = Self { call, transaction, scope, names: Box::default(), survey: None };
         let may_have_names = request.call.cx.database > 0 || request.transaction.is_some();
         if may_have_names && request.calls().any(|call| call.cx.database > 0) {
             let named =
@@ -167,7 +169,7 @@ impl<'a> Request<'a> {
     /// names, and all commands, so the user must have permission for that.
     #[must_use]
     pub fn may_be_forwarded(&self) -> bool {
-        if self.call.listings().is_some() || self.steps().any(|step| matches!(step, Step::Time)) {
+        if self.survey.is_some() || self.steps().any(|step| matches!(step, Step::Time)) {
             return false;
         }
         let Scope::Any(Some(login)) = &self.scope else { return true };
@@ -333,7 +335,13 @@ impl<'a> Request<'a> {
             })
         });
         let (scope, names) = (self.scope.clone(), self.names.clone());
-        Request { call: self.call.to_owned(), transaction, scope, names }
+        Request {
+            call: self.call.to_owned(),
+            transaction,
+            scope,
+            names,
+            survey: self.survey.clone(),
+        }
     }
 
     /// Returns a request for each of its keys, if they need not be used at one moment.
@@ -437,6 +445,11 @@ impl<'a> Request<'a> {
         {
             return Ok(());
         }
+        let lists_much =
+            self.survey.as_ref().is_some_and(|it| it.is_long_for(self.calls().count()));
+        if lists_much && records.leave() {
+            return Ok(());
+        }
         self.run_on_overlay(time, records, out, notices)
     }
 
@@ -462,6 +475,7 @@ impl<'a> Request<'a> {
         let may_stray = self.calls().any(|call| call.command.is(Flag::AnyKeys));
         let declared = if is_declared && may_stray { self.distinct_keys() } else { Vec::new() };
         let mut overlay = self.overlay_on(records);
+        overlay.view = self.survey.as_deref().map(View::new);
         let has_strayed = Cell::new(false);
         let drains = DrainCheck::default();
         let mut run = |call: &Call<'_>, out: &mut Vec<u8>| {
@@ -489,7 +503,6 @@ impl<'a> Request<'a> {
             }
             overlay.end_savepoint(out.get(begin) == Some(&b'-'));
         };
-        self.call.listings().inspect(|listings| listings.begin_run());
         match &self.transaction {
             None => run(&self.call.at(time), out),
             Some(transaction) => {
@@ -502,15 +515,17 @@ impl<'a> Request<'a> {
                 });
             }
         }
-        if self.call.listings().is_some_and(Listings::is_missing_one) {
-            return Ok(());
+        let answered = overlay.view.take().map_or(Ok(()), View::finish);
+        if answered.is_ok() {
+            overlay.reserve(Use::Reply, out.len())?;
         }
-        overlay.reserve(Use::Reply, out.len())?;
         let is_cut_short =
             has_strayed.get() || has_script && self.call.cx.may_run_long && is_time_over();
         if is_cut_short && overlay.source.records.leave() {
             return Ok(());
         }
+        // A run that was cut short has not found all its questions, so it gets its time first.
+        answered?;
         if has_strayed.get() {
             // The cluster's format level has no transactions.
             return Err(Failure::NOT_ONE_SLOT);

@@ -14,6 +14,7 @@ use std::cell::Cell;
 use mlua::{HookTriggers, Lua, VmState};
 
 use super::deadline;
+use crate::call::Outcome;
 use crate::execution::keyspace::{Keyspace, Use};
 
 /// Most memory of a script, in bytes: a few of the largest values.
@@ -88,6 +89,11 @@ fn stop(lua: &Lua) -> mlua::Result<()> {
     let always = HookTriggers::new().every_nth_instruction(1);
     lua.set_global_hook(always, |_, _| Err(mlua::Error::runtime(TOO_LONG)))?;
     Err(mlua::Error::runtime(TOO_LONG))
+}
+
+/// Ends a command of a script whose time is over.
+pub(crate) fn check_time() -> Outcome<()> {
+    if deadline::is_over() { Err(TOO_LONG.into()) } else { Ok(()) }
 }
 
 /// Checks the time, and that there is memory for `len` bytes outside of Lua and one copy of them.

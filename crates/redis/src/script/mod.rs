@@ -18,7 +18,7 @@
 //! | `deadline`, `limits` | the time of scripts; how a script is held to its limits |
 //! | `arguments`, `errors`, `values`, `tables` | what passes between Lua and Rust |
 //! | `string_library`, `pattern` | Lua's own functions, in versions that can be interrupted |
-//! | `cache`, `listings` | the scripts that a server knows; `KEYS` in scripts |
+//! | `cache` | the scripts that a server knows |
 //! | the others | the libraries `redis`, `cjson`, `cmsgpack`, `bit` and `struct` |
 //!
 //! **Owns** the Lua states and the cache of scripts.
@@ -35,7 +35,6 @@ mod json;
 mod json_encode;
 mod json_settings;
 mod limits;
-pub(crate) mod listings;
 mod msgpack;
 mod pattern;
 mod pool;
@@ -51,6 +50,7 @@ mod vm;
 
 pub use deadline::TIME_MAX as SHORT_RUN_MAX;
 pub(crate) use deadline::{is_over as is_time_over, share_time};
+pub(crate) use limits::check_time;
 pub use pool::suspend_scripts;
 pub(crate) use pool::take_turn_for;
 pub(crate) use random::{index_below as random_index, seed as seed_random};

@@ -9,9 +9,9 @@ use sha1::{Digest, Sha1};
 
 use super::arguments::{Arguments, function};
 use super::errors::error_reply;
-use super::limits::{self, TOO_LONG, WORK_LEN_MAX};
+use super::limits::{self, WORK_LEN_MAX};
 use super::source::{Script, hex_of};
-use super::{deadline, values};
+use super::values;
 use crate::call::{Call, CallContext, Failure, REDIS_VERSION};
 use crate::execution::keyspace::{self, Guarded, Keyspace};
 use crate::flag::{Flag, Group};
@@ -135,7 +135,7 @@ pub(super) fn call(
     // One long text can be thousands of arguments, and one large value the value of as many keys.
     let texts = args.all().iter().filter_map(Value::as_string);
     limits::check_len(lua, texts.map(|text| text.as_bytes().len()).sum())?;
-    let check = |_: &[u8]| if deadline::is_over() { Err(TOO_LONG.into()) } else { Ok(()) };
+    let check = |_: &[u8]| limits::check_time();
     let mut guarded = Guarded { keyspace, check, admit: &|_| Ok(()) };
     let reply = execute(script, protocol, args.all(), &mut guarded);
     limits::check_len(lua, reply.len())?;
@@ -179,12 +179,6 @@ fn execute(
         {
             let name = call.arg(0).escape_ascii();
             &format!("ERR {name} command is not allowed with BLOCK option from scripts")
-        }
-        Ok(call) if call.command.is(Flag::Lists) && script.listings.is_some() => {
-            match script.listings.and_then(|listings| listings.reply(&call)) {
-                Some(reply) => return reply,
-                None => "ERR the keys are not listed yet",
-            }
         }
         Ok(call) if call.command.is(Flag::Selects) => {
             let mut out = Writer::new(&mut reply, protocol);

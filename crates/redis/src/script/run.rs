@@ -24,16 +24,7 @@ impl<'a> Script<'a> {
         let is_read_only = call.command.is(Flag::ReadOnly);
         let sha = call.script.as_ref().map(|script| &*script.sha);
         let (source, database) = (call.source(), call.cx.database.into());
-        Ok(Self {
-            source,
-            sha,
-            keys,
-            args,
-            is_read_only,
-            database,
-            listings: call.listings(),
-            cx: call.cx,
-        })
+        Ok(Self { source, sha, keys, args, is_read_only, database, cx: call.cx })
     }
 
     /// Runs the script and appends its reply. What a script did before an error stays, as in Redis,

@@ -6,7 +6,6 @@ use resp::Arg;
 use sha1::{Digest, Sha1};
 
 use crate::call::CallContext;
-use crate::script::listings::Listings;
 
 /// A script with its arguments.
 #[derive(Debug)]
@@ -19,7 +18,6 @@ pub(crate) struct Script<'a> {
     pub(super) is_read_only: bool,
     /// The database that it has selected last.
     pub(super) database: Cell<u8>,
-    pub(super) listings: Option<&'a Listings>,
     pub(super) cx: CallContext,
 }
 
