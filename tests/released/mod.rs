@@ -5,6 +5,7 @@
 //! of every key: value and version. Today's must answer the same.
 
 mod history;
+mod queues;
 mod types;
 
 use bitcask::{Config, Lsn, SlotId, Store};
