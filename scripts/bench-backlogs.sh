@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures large requests beside Redis, and prints a table in Markdown. `scripts/bench-backlogs.sh --help` lists the options.
+# Measures large requests and job queues with a backlog beside Redis, and prints a table in Markdown. `--help` lists the options.
 #
 # Each measurement gets new servers, which sync every write. Redis is one server. The work and its checks are in
 # tests/clients/backlogs.
@@ -33,6 +33,10 @@ huge-keys     : a script creates 1,000,000 keys
 huge-changes  : a script writes 256 MiB to 16,384 keys
 huge-rename   : RENAME of a list of 256 MiB
 huge-hash     : HSET loads 5,000,000 fields of 100 bytes
+queue-bullmq  : BullMQ with 100,000 jobs: the time of each phase, without a bystander
+queue-celery  : the same for Celery
+queue-rq      : the same for RQ
+queue-sidekiq : the same for Sidekiq
 TXT
 }
 
@@ -121,22 +125,34 @@ removals() {
     grep -sE 'asked: .*(deposed|removed) |away for longer' "$dir/ringcask/ecs.log" || true
 }
 
+# run_row NAME: becomes the row's program.
+run_row() {
+    local folder=$top/tests/clients/backlogs
+    case $1 in
+    queue-*) exec "$folder/run.sh" "${1#queue-}" "$address" $((100000 / divisor)) ;;
+    *) exec "$clients/requirements/bin/python" -B "$folder/large_requests.py" "$1" "$address" "$divisor" "${server_pids[@]}" ;;
+    esac
+}
+
 # measure_row NAME KIND TITLE
 measure_row() {
-    local earlier removed=no
+    local earlier removed=no code=0
     start_servers "$2"
     earlier=$(removals)
-    "$clients/requirements/bin/python" -B "$top/tests/clients/backlogs/large_requests.py" \
-        "$1" "$address" "$divisor" "${server_pids[@]}" >"$dir/cells" 2>"$dir/errors" &
+    run_row "$1" >"$dir/out" 2>"$dir/errors" &
     pids+=($!)
-    if ! wait $!; then
-        has_failed=true
-        echo "FAILED: $(tail -n 1 "$dir/errors" | cut -c 1-200) | | |" >"$dir/cells"
-    fi
+    wait $! || code=$? has_failed=true
     [ "$(removals)" = "$earlier" ] || removed=yes has_failed=true
-    echo "| $1 | $3 | $(<"$dir/cells") | $removed |"
-    if [[ -s $dir/errors || $removed == yes ]]; then
-        find "$dir" -maxdepth 2 \( -name errors -o -name '*.log' \) -size +0 -exec tail -v -n 8 {} + >&2
+    while read -r; do
+        case $1 in
+        queue-*) echo "| $1: ${REPLY% *} | $3 | ${REPLY##* } | | | | $removed |" ;;
+        *) echo "| $1 | $3 | $REPLY | $removed |" ;;
+        esac
+    done <"$dir/out"
+    [ "$code" -eq 0 ] || echo "| $1 | $3 | FAILED | | | | $removed |"
+    if [[ $code -ne 0 || $removed == yes || $(<"$dir/out") == *inf* ]]; then
+        tail -n 30 "$dir/errors" >&2
+        find "$dir" -maxdepth 2 -name '*.log' -size +0 -exec tail -v -n 8 {} + >&2
     fi
     stop
 }

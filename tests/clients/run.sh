@@ -4,7 +4,7 @@
 #   run.sh PROGRAM… -- HOST:PORT [HOST:PORT …]
 #   run.sh --list       prints the programs. Each works on a standalone server and on a cluster, or needs a cluster
 #   run.sh --install    installs the clients, and the applications of applications/, and runs nothing
-#   run.sh --lint       checks the Python and JavaScript of both folders with ruff and ESLint
+#   run.sh --lint       checks the Python and JavaScript of all these folders with ruff and ESLint
 #
 # Prints `ok NAME` or `FAILED NAME` for each program, with its output if it failed. A program named *_cluster gets every
 # address, any other one the first. Clients are installed once, into $CLIENTS_DIR (default: target/clients).

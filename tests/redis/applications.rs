@@ -33,6 +33,9 @@ const KILLS: [&str; 7] = [
     "rq/own",
     "sidekiq/other",
 ];
+const BACKLOGS: [&str; 4] = ["bullmq/backlog", "celery/backlog", "rq/backlog", "sidekiq/backlog"];
+/// Jobs of a backlog. `scripts/bench-backlogs.sh` runs the same phases with 100,000.
+const BACKLOG_JOB_COUNT: usize = 3000;
 /// Applications that a run draws.
 const DRAWN_COUNT: usize = 3;
 /// Jobs that run while a server is killed.
@@ -41,6 +44,8 @@ const JOB_COUNT: usize = 2000;
 const SLOW_JOB_COUNT: usize = 400;
 /// How long an application may make no progress. RQ finds an abandoned job after 70 seconds.
 const PATIENCE: Duration = Duration::from_secs(180);
+/// How long all phases of a backlog may take on a busy machine.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(900);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Lines of a program's output that are shown when a test fails: its last.
 const SHOWN_COUNT: usize = 60;
@@ -66,7 +71,7 @@ fn draw(names: &[&'static str], count: usize) -> Vec<&'static str> {
 
 /// Returns those of `names` that `chosen` means: `rq` means `rq` and `rq/own`.
 fn named(names: &[&'static str], chosen: &str) -> Vec<&'static str> {
-    let known = [&QUEUES[..], &OTHERS, &KILLS].concat();
+    let known = [&QUEUES[..], &OTHERS, &KILLS, &BACKLOGS].concat();
     assert!(known.contains(&chosen), "RINGCASK_APPLICATIONS: `{chosen}` is none of {known:?}");
     let is_meant = |name: &&str| *name == chosen || name.split('/').next() == Some(chosen);
     names.iter().copied().filter(is_meant).collect()
@@ -76,10 +81,14 @@ fn named(names: &[&'static str], chosen: &str) -> Vec<&'static str> {
 ///
 /// # Panics
 /// After [`PATIENCE`].
-fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
+fn wait_until(what: &str, is_done: impl FnMut() -> bool) {
+    wait_at_most(PATIENCE, what, is_done);
+}
+
+fn wait_at_most(limit: Duration, what: &str, mut is_done: impl FnMut() -> bool) {
     let begun_at = Instant::now();
     while !is_done() {
-        assert!(begun_at.elapsed() < PATIENCE, "waited {PATIENCE:?} in vain: {what}");
+        assert!(begun_at.elapsed() < limit, "waited {limit:?} in vain: {what}");
         thread::sleep(LOOK_EVERY);
     }
 }
@@ -312,5 +321,20 @@ fn queues_lose_no_job_when_a_server_is_killed() {
             (name, "own") => kill_own_server(name),
             (name, _) => kill_another_server(name),
         }
+    }
+}
+
+#[test]
+#[ignore = "heavy: installs applications from their registries"]
+fn queues_work_with_a_backlog_on_three_servers() {
+    for drawn in draw(&BACKLOGS, 1) {
+        let cluster = three_servers().start();
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/backlogs/run.sh");
+        let mut command = Command::new(script);
+        command.arg(drawn.trim_end_matches("/backlog"));
+        command.args([cluster.servers[0].address().to_string(), BACKLOG_JOB_COUNT.to_string()]);
+        let mut program = Group::spawn(command.stdin(Stdio::null()).stdout(io::stderr()));
+        wait_at_most(BACKLOG_TIMEOUT, "all phases end", || program.ended().is_some());
+        assert!(program.ended().unwrap().success(), "{drawn} failed");
     }
 }
