@@ -35,11 +35,14 @@ pub(super) const TOO_LONG: &str = "ERR the script took too long, so nothing of i
 thread_local! {
     /// The bytes of all [`Held`].
     static HELD_LEN: Cell<usize> = const { Cell::new(0) };
+    /// The heap when the script began: libraries, and the scripts that were compiled before.
+    static BASE_LEN: Cell<usize> = const { Cell::new(0) };
 }
 
 /// Sets the limits for a script that begins.
 pub(super) fn start(lua: &Lua) -> mlua::Result<()> {
     lua.set_memory_limit(MEMORY_LEN_MAX)?;
+    BASE_LEN.set(lua.used_memory());
     hook_every(lua, instruction_count(lua))
 }
 
@@ -82,7 +85,9 @@ pub(super) fn check(lua: &Lua) -> mlua::Result<()> {
 /// Reserves memory for the script's heap and `len` more bytes. Ends the script if its request is
 /// refused, which then has the refusal as its reply.
 pub(super) fn reserve(lua: &Lua, keyspace: &mut dyn Keyspace, len: usize) -> mlua::Result<()> {
-    keyspace.reserve(Use::Script, lua.used_memory() + len).or_else(|_| stop(lua))
+    // With the base, every script of a job library would need a claim, and wait for large replies.
+    let own_len = lua.used_memory().saturating_sub(BASE_LEN.get());
+    keyspace.reserve(Use::Script, own_len + len).or_else(|_| stop(lua))
 }
 
 fn stop(lua: &Lua) -> mlua::Result<()> {
@@ -108,8 +113,10 @@ pub(super) fn check_len(lua: &Lua, len: usize) -> mlua::Result<()> {
 /// Calls `wait`, whose scripts are not charged what this thread's script holds.
 pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
     let held_len = HELD_LEN.take();
+    let base_len = BASE_LEN.get();
     let waited = wait();
     HELD_LEN.set(held_len);
+    BASE_LEN.set(base_len);
     waited
 }
 
