@@ -44,7 +44,7 @@ usage() {
     cat <<TXT
 Usage: scripts/bench-backlogs.sh [OPTIONS] [-- FLAGS OF KVSERVER]
 
-Prints the time of each row, the latency of a bystander (100 GETs and SETs of other keys a second, at the same server;
+Prints the time of each row, the latency of a bystander (100 GETs and SETs of other keys a second, on ten connections to the same server;
 inf after an error), the highest peak memory of a server, and whether a server was removed from a slot.
 Exits with 1 if a result is wrong or a server was removed.
 

@@ -10,6 +10,7 @@ import re
 import sys
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from multiprocessing.connection import Connection
 from pathlib import Path
@@ -21,6 +22,8 @@ from redis.retry import Retry
 MIB = 1 << 20
 # Requests a second of a bystander or a producer.
 RATE = 100
+# With one connection, any latency above 1 / RATE would add up without end.
+CLIENT_COUNT = 10
 REPLY_SECONDS_MAX = 600
 # Most elements of a command that fills a collection.
 BATCH_COUNT = 1000
@@ -49,25 +52,31 @@ def batches(count: int, size: int) -> Iterator[range]:
 
 
 def repeat(address: str, step: Step, parent: Connection) -> None:
-    """Calls `step` at RATE until the parent sends an end. A latency counts from when its request was due, so a stall hides none."""
+    """Calls `step` at RATE on CLIENT_COUNT connections until the parent sends an end."""
     client = connect(address)
+
+    def measure(index: int, due: float) -> float:
+        """A latency counts from when its request was due, so a stall hides none."""
+        try:
+            step(client, index)
+        except RedisError as error:
+            print(f"{step.__name__}: {error}", file=sys.stderr)
+            return float("inf")
+        return time.monotonic() - due
+
     latencies = []
     begun_at = time.monotonic()
     end = float("inf")
     parent.send("ready")
-    for index in itertools.count():
-        due = begun_at + index / RATE
-        if parent.poll(max(0, due - time.monotonic())):
-            end = parent.recv()
-        if due > end:
-            break
-        try:
-            step(client, index)
-            latencies.append(time.monotonic() - due)
-        except RedisError as error:
-            print(f"{step.__name__}: {error}", file=sys.stderr)
-            latencies.append(float("inf"))
-    parent.send(sorted(latencies))
+    with ThreadPoolExecutor(CLIENT_COUNT) as clients:
+        for index in itertools.count():
+            due = begun_at + index / RATE
+            if parent.poll(max(0, due - time.monotonic())):
+                end = parent.recv()
+            if due > end:
+                break
+            latencies.append(clients.submit(measure, index, due))
+    parent.send(sorted(latency.result() for latency in latencies))
 
 
 def bystander(client: Redis, index: int) -> None:
