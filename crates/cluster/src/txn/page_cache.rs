@@ -3,7 +3,8 @@
 //! There are two generations. When the newer one is full it replaces the older one, and a page that
 //! is found in the older one moves back.
 
-use foldhash::HashMap;
+use foldhash::fast::RandomState;
+use hashbrown::HashMap;
 
 use crate::txn::steps::Found;
 use crate::types::Bytes;
@@ -13,7 +14,8 @@ const GENERATION_LEN: usize = 128 << 10;
 
 #[derive(Debug, Default)]
 struct Generation {
-    pages: HashMap<Bytes, Found>,
+    /// Nothing depends on its order.
+    pages: HashMap<Bytes, Found, RandomState>,
     len: usize,
 }
 

@@ -8,7 +8,7 @@ use cluster::txn::{Found, Limits, Plan, Step};
 use cluster::{
     Bytes, Compute, Level, Lsn, NewState, Records, Refusal, Reply, SlotId, Storage as _,
 };
-use names::PagesId;
+use names::{Cut, PagesId, Subtree};
 use sim::client::slot_of;
 
 use crate::heard::assert_caught;
@@ -249,4 +249,18 @@ fn nothing_is_staged_below_format_level_4_r48() {
         rounds.limits.piece_len = 1000;
         refusal_in(&rounds.execute(write_collection)).is_none() && rounds.staged().is_empty()
     });
+}
+
+#[test]
+fn a_cut_is_not_staged_because_an_abort_would_leave_it_to_the_sweep_r64() {
+    let mut rounds = Rounds::new();
+    rounds.limits.piece_len = 100;
+    rounds.store_collection(1, 100);
+    let reply = rounds.execute(|records| {
+        get(records, &key_of(0));
+        let cut = Cut { id: id(), subtrees: vec![Subtree { level: 0, page: 1 }] };
+        set(records, &PagesId::new(&key_of(0), 8).anchor(), &cut.to_bytes());
+        set(records, &key_of(0), &head());
+    });
+    assert!(refusal_in(&reply).is_none() && rounds.staged().is_empty());
 }
