@@ -515,3 +515,28 @@ fn a_process_that_lets_in_other_machines_is_named_in_log_status_and_page() {
     assert!([&ecs, &server].iter().all(|one| one.log().matches("NO AUTHENTICATION").count() == 1));
     assert!(server.log().contains("unencrypted"));
 }
+
+#[test]
+fn a_rename_that_a_script_is_denied_leaves_the_collection_its_pages_r54() {
+    let secrets = Secrets::new(&[SHOP]);
+    let server = secrets.server("USERS");
+    let mut redis = Resp::connect(server.address());
+    let long = "e".repeat(2000);
+    let script = format!(
+        "AUTH shop shop-word => OK
+        SELECT 1 => OK
+        RPUSH own:{{t}}kept {long} {long} => :2
+        EVAL return(redis.pcall('rename',KEYS[1],'ro:{{t}}')) 1 own:{{t}}kept => NOPERM"
+    );
+    converse(|request| redis.words(request), &script);
+    let mut line = server.connect();
+    assert_eq!(line.ask("auth root root-word"), "auth_success");
+    // When two more lists of that slot have been swept in turn, a whole round has passed.
+    let page_count = harness::figure(&line.ask("info"), "pages");
+    for _ in 0..2 {
+        assert_eq!(redis.number(&format!("RPUSH own:{{t}}gone {long} {long}")), Some(2));
+        assert_eq!(redis.number("DEL own:{t}gone"), Some(1));
+        eventually("it is swept", || harness::figure(&line.ask("info"), "pages") <= page_count);
+    }
+    assert!(redis.words("LINDEX own:{t}kept 1").contains(&long));
+}

@@ -120,3 +120,21 @@ fn large_replies_wait_for_memory_while_small_ones_pass() {
         }
     });
 }
+
+#[test]
+fn a_list_of_twice_its_servers_memory_is_searched_trimmed_and_deleted_r53() {
+    const COUNT: usize = 200;
+    let server = Server::start(&["--sync", "never", "--cache-bytes", "8MiB"]);
+    let mut client = Resp::connect(server.address());
+    let element = "e".repeat(MIB);
+    for count in 1..=COUNT {
+        assert_eq!(client.ask(&["RPUSH", "list", &element]), format!(":{count}\r\n").as_bytes());
+    }
+    assert_eq!(client.number("RPUSH list end"), Some(201));
+    assert_eq!(client.number("LPOS list end"), Some(200));
+    assert_eq!(client.words("LTRIM list 100 -1"), "+OK\r\n");
+    assert_eq!(client.number("LREM list 0 end"), Some(1));
+    assert_eq!(client.number("DEL list"), Some(1));
+    eventually("its pages are swept", || figure(&server.ask("info"), "pages") == 0);
+    assert!(peak_len(&server) < COUNT * MIB / 2, "{} MiB", peak_len(&server) / MIB);
+}
