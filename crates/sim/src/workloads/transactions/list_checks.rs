@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use cluster::{Owner, Record};
-use names::{PagesId, is_page};
+use names::{Cut, PagesId, is_page};
 use redis::{Current, Outcome, Version, Written};
 use resp::{Protocol, Writer};
 
@@ -204,6 +204,25 @@ impl Evidence<'_> {
         Some(Owner::of(id, value, head.and_then(|head| head.expires_at_ms), self.now / MS))
     }
 
+    /// Returns the committed pages to which cuts lead (R64).
+    fn cut_pages(&self) -> Vec<Vec<u8>> {
+        let value_of = |name: &[u8]| self.committed(name)?.value.as_deref();
+        let anchors = self.pages().filter(|(name, id)| **name == *id.anchor());
+        let mut found = Vec::new();
+        for Cut { id, mut subtrees } in anchors.filter_map(|(name, _)| Cut::parse(value_of(name)?))
+        {
+            while let Some(subtree) = subtrees.pop() {
+                let name = id.page(subtree.page);
+                let Some(page) = value_of(&name) else { continue };
+                if subtree.level > 0 {
+                    subtrees.extend(subtree.children(page).unwrap());
+                }
+                found.push(name);
+            }
+        }
+        found
+    }
+
     /// Returns pages that the sweep must still take, now or when their head has expired.
     pub(super) fn garbage(&self) -> Option<String> {
         let is_garbage = |owner: &Owner| *owner != Owner::Live { until_ms: u64::MAX };
@@ -235,6 +254,11 @@ impl Evidence<'_> {
         for key in 0..self.transactions.workload.keys.len() {
             for page in self.check_head(key, &written)? {
                 reached.insert(page).then_some(()).ok_or("R52: a page is reached twice")?;
+            }
+        }
+        for page in self.cut_pages() {
+            if !reached.insert(page) {
+                return Err("R64: a cut leads to a page that a head or another cut has".into());
             }
         }
         let is_leaked = |(name, id): &(&[u8], PagesId)| {
