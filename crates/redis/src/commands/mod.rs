@@ -3,7 +3,7 @@
 //! **Owns** the arguments, replies and error texts of commands.
 //!
 //! **May call** `types/` for collections, `execution/` for other keys, and `connection/`,
-//! `blocking/`, `pubsub/` and `script/` for the commands about them.
+//! `blocking/`, `pubsub/`, `script/` and `survey/` for the commands about them.
 
 pub(crate) mod all_keys;
 mod arguments;

@@ -7,7 +7,7 @@
 //!
 //! **Owns** each connection's user, database, protocol and queued transaction.
 //!
-//! **May call** `commands/`, `execution/`, `blocking/`, `pubsub/` and `script/`.
+//! **May call** `commands/`, `execution/`, `blocking/`, `pubsub/`, `script/` and `survey/`.
 
 pub(crate) mod clients;
 pub(crate) mod permissions;

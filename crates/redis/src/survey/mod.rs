@@ -21,7 +21,7 @@
 //!
 //! **Owns** the answers for one request.
 //!
-//! **May call** `commands/`, `connection/` and `execution/`.
+//! **May call** `commands/`, `connection/`, `execution/` and `script/`.
 
 mod answers;
 mod listing;

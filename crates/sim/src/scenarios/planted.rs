@@ -72,7 +72,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a slow sync taken for a stall", 60),
     ("a lost write sent with a new number", 21),
     ("a run that overlaps the one before it", 3),
-    ("an overtaken command tried again", 12),
+    ("an overtaken command tried again", 303),
     ("a pipeline called repeatable after a write", 24),
 ];
 

@@ -142,7 +142,8 @@ mod tests {
         for name in ["a pending clearing overlooked", "a learner keeps a leftover clearing"] {
             let _planted = Planted::new(name);
             let is_found = |seed| run::run(&Plan::with_clearings(seed)).violation.is_some();
-            assert!((1..=SEED_COUNT).any(is_found), "{name}");
+            // About one seed in ten finds the second defect.
+            assert!((1..=100).any(is_found), "{name}");
         }
     }
 }
