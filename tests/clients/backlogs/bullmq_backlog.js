@@ -120,7 +120,8 @@ const phases = {
     },
 
     async clean(queue) {
-        const count = Math.floor(JOB_COUNT / 3);
+        // BullMQ rounds a larger count up to a multiple of 10,000.
+        const count = Math.min(Math.floor(JOB_COUNT / 3), 10_000);
         assert.equal((await queue.clean(0, count, 'wait')).length, count);
         await expectCounts(queue, { waiting: JOB_COUNT - WORKED_COUNT - 1 - count, completed: 1 });
     },
