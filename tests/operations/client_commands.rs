@@ -84,6 +84,22 @@ fn bench_measures_the_server_that_the_client_uses() {
     assert!(lines.len() == 2 && lines[0].starts_with('{'), "{}", piped.stdout);
 }
 
+#[test]
+fn each_workload_of_queues_gets_the_replies_that_it_expects() {
+    let server = Server::start(&[]);
+    let plain = ["enqueue", "push", "job", "mixed", "lpush", "zadd", "script", "set", "get"];
+    let others = [("enqueue --depth 5 --database 1", 3), ("xadd", 1), ("brpop --lists 4", 1)];
+    for (workload, count) in plain.map(|name| (name, 3)).into_iter().chain(others) {
+        let words = format!("bench queues {workload} --once -c 3");
+        let ended = one_shot(&server, &words.split(' ').collect::<Vec<_>>());
+        assert_eq!(ended.code(), 0, "{workload}: {ended:?}");
+        assert!(ended.stdout.contains(&format!("\"operations\":{count},")), "{ended:?}");
+    }
+    server.ask("put taken:list a string");
+    let ended = one_shot(&server, &["bench", "queues", "lpush", "--once", "--prefix", "taken:"]);
+    assert!(ended.code() == 1 && ended.stderr.contains("50 wrong"), "{ended:?}");
+}
+
 fn library(server: &Server) -> Client {
     Client::new(vec![server.address().to_string()], Config::default())
 }

@@ -9,6 +9,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 use crate::mix::Mix;
 use crate::number;
 use crate::outage::OutageArgs;
+use crate::queues::QueuesArgs;
 use crate::target::{Protocol, Target};
 
 const EXAMPLES: &str = "\
@@ -33,6 +34,7 @@ Examples:
   kvbench -s 127.0.0.1:6379 --proto redis --mix a --depth 16 --json
   kvbench -s 127.0.0.1:7001,127.0.0.1:7002 --mix set --compare redis@127.0.0.1:6379 --redis-wait 2
   kvbench outage -s 127.0.0.1:7001,127.0.0.1:7002 --duration 30
+  kvbench queues job -s 127.0.0.1:7001,127.0.0.1:7002 -c 300
   kvbench --mix set --compare redis@127.0.0.1:6379 --compare memcached@127.0.0.1:11211
 
 Exit code: 0 if all went well, 1 if the run failed or a reply was wrong, refused or unknown, 2 for wrong usage.";
@@ -148,6 +150,8 @@ pub(crate) struct Args {
 pub(crate) enum Mode {
     /// Measure how long writes wait while a cluster changes, and check that it loses no acknowledged write
     Outage(OutageArgs),
+    /// Measure the work of job queues in Redis's protocol, check every reply, and print JSON
+    Queues(QueuesArgs),
 }
 
 /// A distribution of keys.
@@ -160,7 +164,7 @@ pub(crate) enum Dist {
 }
 
 /// Reads an address, whose host may be a name. Prefers IPv4 if the name has several addresses.
-fn address(text: &str) -> Result<SocketAddr, String> {
+pub(crate) fn address(text: &str) -> Result<SocketAddr, String> {
     let found = text.to_socket_addrs().map_err(|error| error.to_string())?;
     found.min_by_key(SocketAddr::is_ipv6).ok_or_else(|| "the name has no address".into())
 }

@@ -20,6 +20,7 @@
 //!
 //! In a cluster each request goes to the server of its key ([`routes`]). `kvbench outage` measures how long writes
 //! wait when a cluster loses servers, and whether any acknowledged write is lost ([`outage`]).
+//! `kvbench queues` does the work of job queues in Redis's protocol ([`queues`]).
 
 mod args;
 mod bench;
@@ -34,6 +35,7 @@ mod number;
 mod outage;
 mod plan;
 mod proto;
+mod queues;
 mod report;
 mod routes;
 mod run;
@@ -68,6 +70,9 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let plan = match Args::try_parse_from(args) {
         Ok(Args { mode: Some(Mode::Outage(outage)), .. }) => {
             return finish(outage::run(&outage, &mut std::io::stdout().lock()));
+        }
+        Ok(Args { mode: Some(Mode::Queues(queues)), .. }) => {
+            return finish(queues::run(&queues, &mut std::io::stdout().lock()));
         }
         Ok(args) => Plan::try_from(args),
         Err(error) => {

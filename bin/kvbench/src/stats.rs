@@ -144,7 +144,7 @@ pub(crate) fn shortened(words: &[u8]) -> String {
     format!("{}{dots}", front.escape_ascii())
 }
 
-fn histogram() -> Histogram<u32> {
+pub(crate) fn histogram() -> Histogram<u32> {
     match Histogram::new_with_bounds(LATENCY_MIN, LATENCY_MAX, DIGITS) {
         Ok(histogram) => histogram,
         Err(error) => unreachable!("constant bounds: {error}"),
