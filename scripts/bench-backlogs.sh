@@ -88,7 +88,6 @@ parse() {
 
 # start_servers KIND: sets `address` to the last server's, and `server_pids`.
 start_servers() {
-    local ecs i
     mkdir -p "$parent"
     dir=$(mktemp -d "$parent/bench.XXXXXX")
     mkdir "$dir/ringcask" "$dir/redis"
@@ -100,25 +99,11 @@ start_servers() {
         redis-cli -p "$port" config set busy-reply-threshold 600000 >/dev/null
         server_pids=("${pids[@]}")
         ;;
-    1)
-        launch kvserver 1 "${server_flags[@]}"
-        server_pids=("${pids[@]}")
-        ;;
     *)
-        launch ecs ecs --log-level info --replicas $(($1 < 3 ? $1 : 3))
-        ecs=$address
-        for i in $(seq "$1"); do
-            launch kvserver "$i" --bootstrap "$ecs" --stay "${server_flags[@]}"
-        done
-        wait_until "the cluster" $! "$dir/ringcask/ecs.log" has_registered "$1"
-        "$binaries/kvclient" cluster --ecs "$ecs" health --settled --wait 120 >/dev/null || fail "the cluster did not settle"
-        server_pids=("${pids[@]:1}")
+        start_ringcask_servers "$1" "${server_flags[@]}"
+        server_pids=("${pids[@]: -$1}")
         ;;
     esac
-}
-
-has_registered() {
-    [ "$(grep -c ' registered' "$dir/ringcask/ecs.log")" -ge "$1" ]
 }
 
 removals() {

@@ -15,13 +15,17 @@ keys=1m
 requests=200000
 keys_large=2k
 elements=1m
-servers=ringcask,redis,memcached
+servers=ringcask,redis,memcached,kvrocks
 rows=()
 parent=$top/target
 dir=
 before=
 has_transactions=
 has_collections=
+has_workers=
+sync_delay=
+# The command that Ringcask and Redis are started through.
+wrapper=(env)
 pids=()
 third=()
 declare -A addresses=()
@@ -33,6 +37,7 @@ declare -A addresses=()
 # in a table of their own. Of them `resp_sync` and `resp_three` sync every write, and there Redis does not wait for its replicas.
 # The rows of `txn` are transactions on three servers, with their number of keys as the mix: see bench-transactions.sh.
 # Those of `coll_*` are collections and job queues: see bench-collections.sh.
+# Those of `workers*` share a queue on so many servers, and their mix has arguments of measure.py: see bench-workers.sh.
 readonly grid="
 get-50-1    : memory :  50 :  1 : get : GET, 50 connections
 set-50-1    : memory :  50 :  1 : set : SET, 50 connections
@@ -104,6 +109,43 @@ tls-get-1     : tls    : 50 :  1 : get : GET, depth 1, with and without TLS
 tls-set-16    : tls    : 50 : 16 : set : SET, depth 16, with and without TLS
 tls-get-16    : tls    : 50 : 16 : get : GET, depth 16, with and without TLS
 passed-get-1  : passed : 50 :  1 : get : GET, depth 1, an own key and one that is forwarded
+w1-lpush           : workers1 :  50 : 1 : lpush : LPUSH on one key
+w1-zadd            : workers1 :  50 : 1 : zadd : ZADD on one key
+w1-enqueue         : workers1 :  50 : 1 : enqueue : enqueue
+w1-job             : workers1 :  50 : 1 : job : job
+w1-script          : workers1 :  50 : 1 : script : a script with one INCR
+w1-one-lpush       : workers1 :   1 : 1 : lpush : LPUSH, 1 connection
+w1-one-job         : workers1 :   1 : 1 : job : job, 1 connection
+w1-plain-get       : workers1 :  50 : 1 : get : GET
+w1-plain-set       : workers1 :  50 : 1 : set : SET
+w3-enqueue         : workers3 :  50 : 1 : enqueue : enqueue
+w3-enqueue-2ms     : workers3 :  50 : 1 : enqueue --delay-ms 2 : enqueue
+w3-300-enqueue-2ms : workers3 : 300 : 1 : enqueue --delay-ms 2 : enqueue, 300 connections
+w3-job             : workers3 :  50 : 1 : job : job
+w3-job-2ms         : workers3 :  50 : 1 : job --delay-ms 2 : job
+w3-300-job-2ms     : workers3 : 300 : 1 : job --delay-ms 2 : job, 300 connections
+w3-burst-10ms      : workers3 : 300 : 1 : push --once --delay-ms 10 : a burst of 300 enqueues
+w3-tag             : workers3 :  50 : 1 : job --tagged-via all : job with a tag
+w3-tag-primary     : workers3 :  50 : 1 : job --tagged-via primary : job with a tag, at its primary
+w3-tag-other       : workers3 :  50 : 1 : job --tagged-via other : job with a tag, through another server
+w3-mixed-2ms       : workers3 :   1 : 1 : mixed --delay-ms 2 : mixed, 1 connection
+w3-pipeline-multi  : workers3 :   1 : 1000 : push --once : a pipeline of 1,000 enqueues
+w3-pipeline-mixed  : workers3 :   1 : 167 : mixed --once : a pipeline of 1,002 mixed writes
+w3-lpush           : workers3 :  50 : 1 : lpush : LPUSH on one key
+w3-zadd            : workers3 :  50 : 1 : zadd : ZADD on one key
+w3-sidekiq-2ms     : workers3 :  50 : 1 : sidekiq --delay-ms 2 : Sidekiq, 50 jobs at a time
+w3-bullmq-2ms      : workers3 :  50 : 1 : bullmq --delay-ms 2 : BullMQ, 50 jobs at a time
+w3-one-lpush       : workers3 :   1 : 1 : lpush : LPUSH, 1 connection
+w3-one-enqueue     : workers3 :   1 : 1 : enqueue : enqueue, 1 connection
+w3-one-job         : workers3 :   1 : 1 : job : job, 1 connection
+w3-plain-get       : workers3 :  50 : 1 : get : GET
+w3-plain-set       : workers3 :  50 : 1 : set : SET
+w3-idle-xadd-1     : workers3 :   1 : 1 : xadd --pause 50ms : XADD, 1 idle consumer
+w3-idle-xadd-300   : workers3 : 300 : 1 : xadd --pause 50ms : XADD, 300 idle consumers
+w3-idle-brpop-1    : workers3 :   1 : 1 : brpop : a job for BRPOP over 1 queue
+w3-idle-brpop-100  : workers3 :   1 : 1 : brpop --lists 100 : a job for BRPOP over 100 queues
+w6-enqueue-2ms     : workers6 :  50 : 1 : enqueue --delay-ms 2 : enqueue
+w6-job-2ms         : workers6 :  50 : 1 : job --delay-ms 2 : job
 "
 
 # Seconds a server may take to listen, and between two looks.
@@ -129,15 +171,16 @@ Options:
   --keys N           keys of 100 B values [default: $keys]
   --keys-large N     keys of 100 KiB values [default: $keys_large]
   --elements N       in the collections of '*-zadd', 'size-*' and 'reply*'; ten times as many in 'memory-*' [default: $elements]
-  --servers A,B,C    which servers [default: $servers]
+  --servers A,B,C    which servers; kvrocks is only in the rows 'w1-*' [default: $servers]
   --dir FOLDER       where the temporary folder is made; a real disk, for the synced rows [default: target]
-  --before FOLDER    in the rows 'resp*', also measure the programs in this folder, such as those of the last release
+  --before FOLDER    in the rows 'resp*' and 'w*', also measure the programs in this folder, such as those of the last release
+  --sync-delay MS    in the rows 'w*', add this to every sync of all stores [default: what the row's name says, or 0]
   --help             show this
 
 RINGCASK_BINARIES names a folder with kvserver and kvbench to use instead of building them.
 
-Rows:
-$(each_row | awk -F' *: *' '{ printf "  %-13s %s\n", $1, $6 }')
+Rows ('w1-*', 'w3-*' and 'w6-*' have so many servers, and 50 connections unless they say otherwise):
+$(each_row | awk -F' *: *' '{ printf "  %-18s %s\n", $1, $6 }')
 TXT
 }
 
@@ -161,7 +204,7 @@ parse() {
             usage
             exit 0
             ;;
-        --row | --runs | --seconds | --warmup | --requests | --keys | --keys-large | --elements | --servers | --dir | --before)
+        --row | --runs | --seconds | --warmup | --requests | --keys | --keys-large | --elements | --servers | --dir | --before | --sync-delay)
             [ $# -ge 2 ] || fail "$1 needs a value; see --help" 2
             set_option "$1" "$2"
             shift 2
@@ -187,6 +230,11 @@ set_option() {
     --servers) servers=$2 ;;
     --dir) parent=$2 ;;
     --before) before=$2 ;;
+    --sync-delay)
+        [[ $2 =~ ^[0-9]{1,3}(\.[0-9]+)?$ ]] || fail "--sync-delay needs milliseconds below 1000" 2
+        # shellcheck disable=SC2034 # bench-workers.sh reads it.
+        sync_delay=$2
+        ;;
     esac
 }
 
@@ -195,10 +243,10 @@ check_servers() {
     local name program found=()
     for name in ${servers//,/ }; do
         case $name in
-        ringcask) program= ;;
+        ringcask | kvrocks) program= ;;
         redis) program=redis-cli ;;
         memcached) program=memcached ;;
-        *) fail "no server $name: ringcask, redis or memcached" 2 ;;
+        *) fail "no server $name: ringcask, redis, memcached or kvrocks" 2 ;;
         esac
         if [ -n "$program" ] && ! command -v "$program" >/dev/null; then
             note "$program is not installed (Debian: apt-get install ${program/redis-cli/redis}); its column stays empty"
@@ -263,7 +311,7 @@ start() {
         "start_pair_$group"
         return
     fi
-    for name in $servers; do
+    for name in ${servers//kvrocks/}; do
         [[ "$group $name" != "sync memcached" && "$group $name" != *"3 memcached" ]] || continue
         mkdir "$dir/$name"
         case $group in
@@ -277,7 +325,7 @@ start() {
 launch() {
     local program=$1 home=$dir/ringcask/$2
     shift 2
-    "$binaries/$program" --port 0 --dir "$home" --log-level warn "$@" </dev/null >"$home.out" 2>"$home.log" &
+    "${wrapper[@]}" "$binaries/$program" --port 0 --dir "$home" --log-level warn "$@" </dev/null >"$home.out" 2>"$home.log" &
     pids+=($!)
     wait_until "$program" $! "$home.log" grep -qs listening "$home.out"
     read -r _ address <"$home.out"
@@ -307,6 +355,29 @@ start_ringcask_cluster() {
     addresses[ringcask]=$(IFS=,; echo "${members[*]}")
 }
 
+# start_ringcask_servers COUNT FLAG …: a standalone server or a settled cluster, which syncs every write.
+start_ringcask_servers() {
+    local ecs members=() i
+    if [ "$1" -eq 1 ]; then
+        launch kvserver 1 "${@:2}"
+        addresses[ringcask]=$address
+        return
+    fi
+    launch ecs ecs --log-level info --replicas $(($1 < 3 ? $1 : 3))
+    ecs=$address
+    for i in $(seq "$1"); do
+        launch kvserver "$i" --bootstrap "$ecs" --stay "${@:2}"
+        members+=("$address")
+    done
+    wait_until "the cluster" $! "$dir/ringcask/ecs.log" has_registered "$1"
+    "$binaries/kvclient" cluster --ecs "$ecs" health --settled --wait 120 >/dev/null || fail "the cluster did not settle"
+    addresses[ringcask]=$(IFS=,; echo "${members[*]}")
+}
+
+has_registered() {
+    [ "$(grep -c ' registered' "$dir/ringcask/ecs.log")" -ge "$1" ]
+}
+
 has_all_copies() {
     "$binaries/kvclient" cluster --ecs "$1" status 2>/dev/null | grep -q 'slots have their 3 copies$'
 }
@@ -323,8 +394,8 @@ start_redis_cluster() {
         free_port
         ports+=("$port")
         mkdir "$dir/redis/$i"
-        redis-server --bind 127.0.0.1 --port "$port" --cluster-port $((port + 10000)) --dir "$dir/redis/$i" --save '' \
-            "${settings[@]}" </dev/null >"$dir/redis/$i.log" 2>&1 &
+        "${wrapper[@]}" redis-server --bind 127.0.0.1 --port "$port" --cluster-port $((port + 10000)) --dir "$dir/redis/$i" --save '' \
+            --repl-diskless-sync-delay 0 "${settings[@]}" </dev/null >"$dir/redis/$i.log" 2>&1 &
         pids+=($!)
         wait_until redis-server $! "$dir/redis/$i.log" is_listening "$port"
     done
@@ -353,7 +424,7 @@ start_redis() {
     local persistence=(--appendonly no)
     [ "$1" != sync ] || persistence=(--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0)
     free_port
-    redis-server --bind 127.0.0.1 --port "$port" --dir "$dir/redis" --save '' "${persistence[@]}" \
+    "${wrapper[@]}" redis-server --bind 127.0.0.1 --port "$port" --dir "$dir/redis" --save '' "${persistence[@]}" \
         </dev/null >"$dir/redis/log" 2>&1 &
     pids+=($!)
     wait_until redis-server $! "$dir/redis/log" is_listening "$port"
@@ -565,6 +636,10 @@ measure() {
             [[ $servers != *redis* || $servers != *ringcask* ]] || has_collections=true
             continue
         fi
+        if [[ $kind == workers* ]]; then
+            [[ $servers != *ringcask* ]] || has_workers=true
+            continue
+        fi
         if is_pair "$kind"; then
             [[ $servers == *redis* && $servers == *ringcask* ]] || continue
             is_pair "$group" || printf '\n| redis-benchmark, 50 connections | first | second | first ÷ second |\n|---|---|---|---|\n'
@@ -601,6 +676,7 @@ main() {
     stop
     [ -z "$has_transactions" ] || RINGCASK_BINARIES=$binaries to_its_end "$top/scripts/bench-transactions.sh" "$@"
     [ -z "$has_collections" ] || RINGCASK_BINARIES=$binaries to_its_end "$top/scripts/bench-collections.sh" "$@"
+    [ -z "$has_workers" ] || RINGCASK_BINARIES=$binaries to_its_end "$top/scripts/bench-workers.sh" "$@"
 }
 
 # Other benchmarks of this folder read this file for its functions.
