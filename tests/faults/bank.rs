@@ -2,10 +2,12 @@
 //!
 //! | clients | transfer with | add up with |
 //! |---|---|---|
-//! | half of them, by the library | `snapshot` and `txn` | `snapshot` |
-//! | the others, by Redis's protocol | `WATCH`, `MGET` and `MULTI`; or a script | `MGET` |
+//! | ten, by the library | `snapshot` and `txn` | `snapshot` |
+//! | ten, by Redis's protocol | `WATCH`, `MGET` and `MULTI`; or a script | `MGET` |
+//! | eighty, in [bursts](crate::bursts) | the same, from a few accounts | |
 //!
-//! All share the same accounts. [`ledger`](harness::workloads::ledger) judges what they were told.
+//! All share the same accounts, and Redis clients have different [`users`].
+//! [`ledger`](harness::workloads::ledger) judges what they were told.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,13 +19,19 @@ use fastrand::Rng;
 use hashring::{Ring, Token};
 use resp::{Reply, read_reply};
 
+use crate::bursts::Bursts;
 use crate::cluster::SLOTS;
 use crate::counters::Caller;
 use crate::patience::wait_for;
+use crate::users::{self, User};
 use harness::workloads::ledger::{self, ACCOUNT_COUNT, Ledger, OPENING_BALANCE, Transfer};
 
-const CLIENT_COUNT: u32 = 20;
-/// Between two turns of a client.
+const CLIENT_COUNT: u32 = 100;
+/// Those of them that work steadily.
+const STEADY_COUNT: u32 = 20;
+/// The accounts that pay in a burst: few, so that requests at one server share a key.
+const HOT_ACCOUNT_COUNT: usize = 5;
+/// Between two turns of a steady client.
 const PAUSE: Duration = Duration::from_millis(80);
 /// In one of so many turns a client adds up all accounts.
 const TOTAL_EVERY: u32 = 8;
@@ -37,9 +45,10 @@ const LOCKED_MAX: Duration = Duration::from_secs(2);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
 /// Most keys of a snapshot.
 const SNAPSHOT_KEY_COUNT: usize = 1024;
-/// The transfer as a script. It does not declare its receipt.
-const SCRIPT: &str = "redis.call('DECRBY',KEYS[1],ARGV[1]);redis.call('INCRBY',KEYS[2],ARGV[1]);\
-                      return(redis.call('INCR',ARGV[2]))";
+/// The transfer as a script. It does not declare its receipt, and writes it first, so that a denial
+/// changes nothing.
+const SCRIPT: &str = "local\tcount=redis.call('INCR',ARGV[2]);redis.call('DECRBY',KEYS[1],ARGV[1]);\
+                      redis.call('INCRBY',KEYS[2],ARGV[1]);return(count)";
 /// How the errors begin that say that nothing was done.
 pub(crate) const REFUSALS: [&str; 4] =
     ["TRYAGAIN", "OOM", "NOREPLICAS", "ERR the command was not executed"];
@@ -53,6 +62,16 @@ pub(crate) struct Bank {
     /// Whether clients begin no turns.
     is_paused: Arc<AtomicBool>,
     threads: Vec<JoinHandle<Ledger>>,
+}
+
+/// A client.
+struct Customer {
+    /// Its receipts have this in their keys.
+    name: String,
+    teller: Teller,
+    accounts: Arc<[String]>,
+    rng: Rng,
+    ledger: Ledger,
 }
 
 /// A client's way to the servers.
@@ -77,7 +96,7 @@ impl Bank {
     ///
     /// # Errors
     /// If the cluster takes no transaction.
-    pub(crate) fn open(round: u32, addresses: &[String]) -> Result<Self, String> {
+    pub(crate) fn open(round: u32, addresses: &[String], bursts: Bursts) -> Result<Self, String> {
         let accounts: Arc<[_]> = (0..ACCOUNT_COUNT).map(|n| format!("b{round}-{n}")).collect();
         let (mut opener, balance) = (client(addresses, 0, TIMEOUT), OPENING_BALANCE.to_string());
         let mut opening = opener.transaction();
@@ -91,12 +110,23 @@ impl Bank {
         let sockets: Vec<_> = addresses.iter().map(|it| it.parse().expect("an address")).collect();
         let [is_over, is_paused] = <[Arc<AtomicBool>; 2]>::default();
         let begin = |number: u32| {
-            let (flags, accounts) = ([&is_over, &is_paused].map(Arc::clone), Arc::clone(&accounts));
-            let teller = match (number % 2, number as usize / 2) {
-                (0, first) => Teller::Lines(client(addresses, first, TIMEOUT).into()),
-                (_, first) => Teller::Redis(Caller::new(&sockets, first)),
+            let flags = [&is_over, &is_paused].map(Arc::clone);
+            let teller = if number < STEADY_COUNT / 2 {
+                Teller::Lines(client(addresses, number as usize, TIMEOUT).into())
+            } else {
+                Teller::Redis(Caller::with_user(&sockets, number as usize))
             };
-            thread::spawn(move || work(teller, (round, number), &accounts, flags))
+            let customer = Customer {
+                name: format!("b{round}-{number}"),
+                teller,
+                accounts: Arc::clone(&accounts),
+                rng: Rng::with_seed(u64::from(round) << 32 | u64::from(number)),
+                ledger: Ledger::default(),
+            };
+            thread::spawn(move || match number {
+                ..STEADY_COUNT => customer.work_steadily(flags),
+                _ => customer.work_in_bursts(bursts),
+            })
         };
         let threads = (0..CLIENT_COUNT).map(begin).collect();
         Ok(Self { accounts, addresses: addresses.to_vec(), is_over, is_paused, threads })
@@ -169,35 +199,53 @@ impl Bank {
     }
 }
 
-fn work(
-    mut teller: Teller,
-    (round, client): (u32, u32),
-    accounts: &[String],
-    [is_over, is_paused]: [Arc<AtomicBool>; 2],
-) -> Ledger {
-    let mut ledger = Ledger::default();
-    let mut rng = Rng::with_seed(u64::from(round) << 32 | u64::from(client));
-    while !wait_for(PAUSE, || is_over.load(Ordering::Relaxed)) {
-        if is_paused.load(Ordering::Relaxed) {
-            continue;
+impl Customer {
+    fn work_steadily(mut self, [is_over, is_paused]: [Arc<AtomicBool>; 2]) -> Ledger {
+        while !wait_for(PAUSE, || is_over.load(Ordering::Relaxed)) {
+            if is_paused.load(Ordering::Relaxed) {
+                continue;
+            }
+            if self.rng.u32(..TOTAL_EVERY) == 0 {
+                self.ledger.totals.extend(self.teller.total(&self.accounts));
+            } else {
+                self.pay(ACCOUNT_COUNT);
+            }
         }
-        if rng.u32(..TOTAL_EVERY) == 0 {
-            ledger.totals.extend(teller.total(accounts));
-            continue;
+        self.ledger
+    }
+
+    fn work_in_bursts(mut self, mut bursts: Bursts) -> Ledger {
+        while bursts.wait_for_next() {
+            self.pay(HOT_ACCOUNT_COUNT);
         }
-        let kind = match teller {
-            Teller::Lines(_) => ledger::TXN,
-            Teller::Redis(_) if rng.bool() => ledger::MULTI,
-            Teller::Redis(_) => ledger::SCRIPT,
+        self.ledger
+    }
+
+    /// Tries a transfer from one of the first `payer_count` accounts, and notes its outcome.
+    fn pay(&mut self, payer_count: usize) {
+        let Self { name, teller, accounts, rng, ledger } = self;
+        let (kind, owner) = match teller {
+            Teller::Lines(_) => (ledger::TXN, User::Default),
+            Teller::Redis(caller) if rng.bool() => (ledger::MULTI, caller.user),
+            Teller::Redis(caller) => (ledger::SCRIPT, caller.user.draw_owner(rng)),
         };
-        let from = rng.usize(..ACCOUNT_COUNT);
+        let from = rng.usize(..payer_count);
         let to = (from + rng.usize(1..ACCOUNT_COUNT)) % ACCOUNT_COUNT;
-        let receipt = format!("b{round}-{client}-{}", ledger.transfers.len());
+        let receipt = owner.own_key(&format!("{name}-{}", ledger.transfers.len()));
         let transfer = Transfer { kind, from, to, sum: rng.i64(1..1000), receipt, is_done: None };
-        let is_done = teller.transfer(&transfer, [&accounts[from], &accounts[to]]);
+        let keys = [&*accounts[from], &*accounts[to]];
+        let is_done = match teller {
+            // A trespass must leave no trace, even if no reply comes.
+            Teller::Redis(caller) if caller.user != owner => {
+                let reply = caller.ask(&script(&transfer, keys));
+                let is_done = reply.is_some_and(|it| !it.starts_with(b"-"));
+                assert!(!is_done, "{:?} was allowed {transfer:?}", caller.user);
+                Some(false)
+            }
+            _ => teller.transfer(&transfer, keys),
+        };
         ledger.transfers.push(Transfer { is_done, ..transfer });
     }
-    ledger
 }
 
 impl Teller {
@@ -214,11 +262,10 @@ impl Teller {
 
     /// Tries a transfer. Returns whether it is done; `None` if that is unknown.
     fn transfer(&mut self, transfer: &Transfer, [from, to]: [&str; 2]) -> Option<bool> {
-        let Transfer { kind, sum, receipt, .. } = transfer;
         let (caller, request) = match self {
             Self::Lines(client) => return txn(client, transfer, [from, to].map(str::as_bytes)),
-            Self::Redis(caller) if *kind == ledger::SCRIPT => {
-                (caller, format!("EVAL {SCRIPT} 2 {from} {to} {sum} {receipt}"))
+            Self::Redis(caller) if transfer.kind == ledger::SCRIPT => {
+                (caller, script(transfer, [from, to]))
             }
             Self::Redis(caller) => {
                 if queue(caller, transfer, [from, to]).is_none() {
@@ -231,12 +278,17 @@ impl Teller {
         match read_reply(&caller.ask(&request)?).expect("a reply").expect("a whole one").0 {
             Reply::Array(_) | Reply::Integer(1) => Some(true),
             Reply::Null => Some(false),
+            Reply::Error(text) if users::is_denial(text) => panic!("{transfer:?} was denied"),
             Reply::Error(text) => {
                 REFUSALS.iter().any(|it| text.starts_with(it.as_bytes())).then_some(false)
             }
             other => panic!("{other:?} is the reply to {transfer:?}"),
         }
     }
+}
+
+fn script(transfer: &Transfer, [from, to]: [&str; 2]) -> String {
+    format!("EVAL {SCRIPT} 2 {from} {to} {} {}", transfer.sum, transfer.receipt)
 }
 
 fn txn(client: &mut Client, transfer: &Transfer, [from, to]: [&[u8]; 2]) -> Option<bool> {

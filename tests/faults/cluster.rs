@@ -86,7 +86,7 @@ impl Cluster {
         let ecs: Vec<Node> = (1..=node_count).map(node).collect();
         let bootstrap = listed(&ecs);
         let users = top.join("users");
-        fs::write(&users, "default nopass read write admin\n").expect("a file can be written");
+        fs::write(&users, crate::users::file()).expect("a file can be written");
         let reserve = RESERVE_LEN.to_string();
         let flags = [
             "--bootstrap",

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use resp::{Reply, read_reply};
 
 use crate::patience::wait_for;
+use crate::users::{PASSWORD, User};
 use harness::resp::Resp;
 use harness::workloads::tallies::{Count, Grab, Tallies};
 
@@ -39,12 +40,26 @@ pub(crate) struct Counters {
 pub(crate) struct Caller {
     addresses: Vec<SocketAddr>,
     next: usize,
+    pub(crate) user: User,
     connection: Option<Resp>,
 }
 
 impl Caller {
     pub(crate) fn new(addresses: &[SocketAddr], first: usize) -> Self {
-        Self { addresses: addresses.to_vec(), next: first, connection: None }
+        Self { addresses: addresses.to_vec(), next: first, user: User::Default, connection: None }
+    }
+
+    /// Returns client `number`, which logs in as its user.
+    pub(crate) fn with_user(addresses: &[SocketAddr], number: usize) -> Self {
+        Self { user: User::of_client(number), ..Self::new(addresses, number) }
+    }
+
+    fn open(&self, address: SocketAddr) -> Option<Resp> {
+        let mut connection = Resp::open(address, TIMEOUT).ok()?;
+        let User::Restricted(name) = self.user else { return Some(connection) };
+        let reply = connection.try_ask(&["AUTH", name, PASSWORD]).ok()?;
+        assert!(!reply.starts_with(b"-WRONGPASS"), "{name} cannot log in at {address}");
+        (reply == b"+OK\r\n").then_some(connection)
     }
 
     /// Connects to the next server unless it has a connection. Returns whether it has one now.
@@ -52,7 +67,7 @@ impl Caller {
         if self.connection.is_none() {
             self.next += 1;
             let address = self.addresses[self.next % self.addresses.len()];
-            self.connection = Resp::open(address, TIMEOUT).ok();
+            self.connection = self.open(address);
         }
         self.connection.is_some()
     }

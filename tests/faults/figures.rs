@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::fault::Kind;
+use crate::users::DENIALS;
 use harness::workloads::jobs;
 use harness::workloads::ledger;
 use sim::history::{Operation, Status, Told};
@@ -102,6 +103,9 @@ impl Figures {
         let missing = deck.iter().filter(|kind| !self.faults.contains_key(*kind));
         if length >= COMPLETE_FROM {
             complaints.extend(missing.map(|kind| format!("no fault of the kind {}", kind.name())));
+            if !self.queue_counts.contains_key(DENIALS) {
+                complaints.push("no script of the queue was denied".to_owned());
+            }
         }
         complaints
     }

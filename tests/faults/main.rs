@@ -26,6 +26,8 @@
 //! | [`counters`] | Redis clients that count up and want locks, and whether what they were told is right |
 //! | [`bank`] | clients that move money in transactions, and whether it adds up |
 //! | [`queue`] | Redis clients that push, move and pop jobs, and whether each is popped once |
+//! | [`bursts`] | when most clients of these two send a request together |
+//! | [`users`] | their users, and what each must be denied |
 //! | [`everyday`] | the first round: an upgrade, restarts, a reload and a backup, which must harm nobody |
 //! | [`fault`] | the faults: how each is made, proven and undone |
 //! | [`halfway`] | kills in the middle of a join or a leave |
@@ -56,6 +58,7 @@
 
 mod args;
 mod bank;
+mod bursts;
 mod cluster;
 mod copies;
 mod counters;
@@ -71,6 +74,7 @@ mod queue;
 mod relay;
 mod round;
 mod shelter;
+mod users;
 
 use std::process::ExitCode;
 

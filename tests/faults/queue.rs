@@ -2,6 +2,10 @@
 //!
 //! Each job takes a page of its own, and the first list begins with enough for two levels of pages below its head.
 //! Reading all of it is therefore a transaction. [`jobs`](harness::workloads::jobs) judges what clients were told.
+//!
+//! The clients have different [`users`], and most work in [bursts](crate::bursts). Each pop with an
+//! unknown outcome excuses a lost job, and a burst could have dozens. So a burst pops by a script
+//! that leaves the job in a receipt.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,12 +17,16 @@ use fastrand::Rng;
 use resp::{Reply, read_reply};
 
 use crate::bank::REFUSALS;
+use crate::bursts::Bursts;
 use crate::counters::Caller;
 use crate::patience::wait_for;
+use crate::users::{self, DENIALS};
 use harness::workloads::jobs::{self, Jobs};
 
-const CLIENT_COUNT: usize = 6;
-/// Between two turns of a client.
+const CLIENT_COUNT: usize = 100;
+/// Those of them that work steadily.
+const STEADY_COUNT: usize = 6;
+/// Between two turns of a steady client.
 const PAUSE: Duration = Duration::from_millis(50);
 /// Bytes of a job: more than half a leaf.
 const JOB_LEN: usize = 520;
@@ -26,13 +34,21 @@ const JOB_LEN: usize = 520;
 const FIRST_COUNT: usize = 300;
 /// How long the cluster may take to serve the lists when no fault is there.
 const SERVED_MAX: Duration = Duration::from_secs(60);
+/// Pops a job into a receipt. It uses the receipt first, so that a denial changes nothing.
+const POP_SCRIPT: &str = "redis.call('DEL',ARGV[1]);local\tjob=redis.call('RPOP',KEYS[1]);\
+                          if(job)then\tredis.call('SET',ARGV[1],job)end;return(job)";
+/// Reads both lists, and the receipts that follow them. `MGET` returns nothing for a list.
+const READ_SCRIPT: &str = "return{redis.call('LRANGE',KEYS[1],0,-1),\
+                           redis.call('LRANGE',KEYS[2],0,-1),redis.call('MGET',unpack(KEYS))}";
+/// The name under which the pops of [`POP_SCRIPT`] are counted.
+const SCRIPT_POPS: &str = "pops by script";
 
 /// The queue of one round, with its clients at work.
 #[derive(Debug)]
 pub(crate) struct Queue {
     opener: Worker,
     is_over: Arc<AtomicBool>,
-    threads: Vec<JoinHandle<Result<Jobs, String>>>,
+    threads: Vec<JoinHandle<Result<Worker, String>>>,
 }
 
 /// A client.
@@ -42,6 +58,8 @@ struct Worker {
     caller: Caller,
     lists: [String; 2],
     jobs: Jobs,
+    /// The receipts of its scripts whose outcome is unknown.
+    open_receipts: Vec<String>,
 }
 
 /// How a command has ended. One that is done has the jobs of its reply.
@@ -70,25 +88,31 @@ impl Queue {
     ///
     /// # Errors
     /// If the cluster takes no list.
-    pub(crate) fn open(round: u32, addresses: &[String]) -> Result<Self, String> {
+    pub(crate) fn open(round: u32, addresses: &[String], bursts: Bursts) -> Result<Self, String> {
         let sockets: Vec<SocketAddr> =
             addresses.iter().map(|it| it.parse().expect("an address")).collect();
-        let worker = |number| Worker {
+        let worker = |number, caller| Worker {
             number,
-            caller: Caller::new(&sockets, number),
+            caller,
             lists: ["waiting", "active"].map(|name| format!("q{round}-{name}")),
             jobs: Jobs::default(),
+            open_receipts: Vec::new(),
         };
-        let (mut opener, is_over) = (worker(CLIENT_COUNT), Arc::<AtomicBool>::default());
+        let mut opener = worker(CLIENT_COUNT, Caller::new(&sockets, 0));
+        let is_over = Arc::<AtomicBool>::default();
         opener.insist("LPUSH", |it| it.push(FIRST_COUNT))?;
         let begin = |number| {
-            let (mut worker, is_over) = (worker(number), Arc::clone(&is_over));
+            let mut worker = worker(number, Caller::with_user(&sockets, number));
+            let is_over = Arc::clone(&is_over);
             let mut rng = Rng::with_seed(u64::from(round) << 32 | number as u64);
             thread::spawn(move || {
+                if number >= STEADY_COUNT {
+                    return worker.work_in_bursts(bursts, &mut rng);
+                }
                 while !wait_for(PAUSE, || is_over.load(Ordering::Relaxed)) {
                     worker.take_turn(&mut rng)?;
                 }
-                Ok(worker.jobs)
+                Ok(worker)
             })
         };
         let threads = (0..CLIENT_COUNT).map(begin).collect();
@@ -102,13 +126,16 @@ impl Queue {
     pub(crate) fn judge(self) -> Result<Jobs, String> {
         let Self { mut opener, is_over, threads } = self;
         is_over.store(true, Ordering::Relaxed);
+        let mut keys = opener.lists.to_vec();
         for thread in threads {
-            opener.jobs.add(thread.join().expect("no client panics")?);
+            let worker = thread.join().expect("no client panics")?;
+            opener.jobs.add(worker.jobs);
+            keys.extend(worker.open_receipts);
         }
-        // A move whose outcome is unknown may still happen, so both lists are read at one moment.
+        // A move whose outcome is unknown may still happen, so all keys are read at one moment.
         let lists = opener.lists.join(" ");
-        let both = "return{redis.call('LRANGE',KEYS[1],0,-1),redis.call('LRANGE',KEYS[2],0,-1)}";
-        let left = opener.insist("reading", |it| it.ask(&format!("EVAL_RO {both} 2 {lists}")))?;
+        let read = format!("EVAL_RO {READ_SCRIPT} {} {}", keys.len(), keys.join(" "));
+        let left = opener.insist("reading", |it| it.ask(&read))?;
         opener.jobs.check(&left)?;
         opener.insist("DEL", |it| it.ask(&format!("DEL {lists}")))?;
         Ok(opener.jobs)
@@ -167,6 +194,46 @@ impl Worker {
         self.jobs.pushed.extend(new.into_iter().map(|job| (job, is_done)));
         self.jobs.count(jobs::PUSHES, usize::from(is_done == Some(true)));
         Ok(told)
+    }
+
+    /// Sends one command in each burst. Pushes balance what leaves the first list.
+    fn work_in_bursts(mut self, mut bursts: Bursts, rng: &mut Rng) -> Result<Self, String> {
+        let [waiting, active] = self.lists.clone();
+        while bursts.wait_for_next() {
+            match rng.u8(..8) {
+                0..4 => _ = self.push(1)?,
+                4 => _ = self.ask(&format!("LMOVE {waiting} {active} RIGHT LEFT"))?,
+                _ => self.pop_by_script(rng)?,
+            }
+        }
+        Ok(self)
+    }
+
+    /// Pops a job into its own receipt, or trespasses.
+    fn pop_by_script(&mut self, rng: &mut Rng) -> Result<(), String> {
+        let user = self.caller.user;
+        let owner = user.draw_owner(rng);
+        let receipt = owner.own_key(&format!("{}-{:x}", self.number, rng.u64(..)));
+        let request = format!("EVAL {POP_SCRIPT} 1 {} {receipt}", self.lists[0]);
+        if owner != user {
+            match self.caller.ask(&request) {
+                Some(reply) if users::is_denial(&reply) => self.jobs.count(DENIALS, 1),
+                Some(reply) if !reply.starts_with(b"-") => {
+                    return Err(format!("{user:?} was allowed to write {receipt}"));
+                }
+                _ => {}
+            }
+            return Ok(());
+        }
+        match self.ask(&request)? {
+            Told::Done(found) => {
+                self.jobs.count(SCRIPT_POPS, found.len());
+                self.jobs.popped.extend(found);
+            }
+            Told::Unknown => self.open_receipts.push(receipt),
+            Told::Refused => {}
+        }
+        Ok(())
     }
 
     /// Sends one command. Pushes and pops balance each other.

@@ -21,6 +21,7 @@ use fastrand::Rng;
 
 use crate::args::Args;
 use crate::bank::Bank;
+use crate::bursts::Bursts;
 use crate::cluster::{Cluster, Movement, RING_COUNT_MIN};
 use crate::copies;
 use crate::counters::Counters;
@@ -62,6 +63,16 @@ enum Events {
     Everyday,
     /// Faults, for so long.
     Faults(Duration),
+}
+
+impl Events {
+    /// Everyday events have no bursts: they have workers of their own, which nothing may refuse.
+    fn bursts(self) -> Bursts {
+        match self {
+            Self::Everyday => Bursts::during(Duration::ZERO),
+            Self::Faults(length) => Bursts::during(length),
+        }
+    }
 }
 
 /// A run.
@@ -140,8 +151,9 @@ impl Run {
         let plan = self.plan();
         let load = plan.start();
         let counters = Counters::start(plan.round, &plan.addresses);
-        let bank = Bank::open(plan.round, &plan.addresses)?;
-        let queue = Queue::open(plan.round, &plan.addresses)?;
+        let bursts = events.bursts();
+        let bank = Bank::open(plan.round, &plan.addresses, bursts)?;
+        let queue = Queue::open(plan.round, &plan.addresses, bursts.staggered())?;
         let began_at = Instant::now();
         let movement = match events {
             Events::Everyday => Movement::Still,

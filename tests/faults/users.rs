@@ -1,0 +1,65 @@
+//! The users of the bank and the queue.
+//!
+//! All may use the accounts and the lists. Besides these, a restricted user has only the keys that
+//! begin with its name. Scripts write a receipt there without declaring it, so the permission is
+//! checked while they run. Some *trespass*: they name another user's receipt, and must be denied.
+//! A request that runs as another member of its group is therefore wrongly denied, or wrongly done.
+
+use fastrand::Rng;
+
+/// Everybody's password.
+pub(crate) const PASSWORD: &str = "password";
+/// Its hash, a cheap one: `printf password | argon2 somesalt -id -t 2 -m 8 -e`.
+const HASH: &str =
+    "$argon2id$v=19$m=256,t=2,p=1$c29tZXNhbHQ$nf65EOgLrQMR/uIPnA4rEsF5h7TKyQwu9U1bMCHGi/4";
+/// Six and the default user make seven, which no number of servers divides. So each server has
+/// clients of all users.
+const RESTRICTED: [&str; 6] = ["u1", "u2", "u3", "u4", "u5", "u6"];
+/// One of so many scripts of a restricted user trespasses.
+const TRESPASS_EVERY: u32 = 5;
+/// The name under which denials are counted.
+pub(crate) const DENIALS: &str = "denied scripts";
+
+/// Returns the text of the servers' file of users.
+pub(crate) fn file() -> String {
+    let line =
+        |name| format!("{name} {HASH} read=b write=b read=q write=q read={name} write={name}\n");
+    format!("default nopass read write admin\n{}", RESTRICTED.map(line).concat())
+}
+
+/// Returns whether an error says that the user lacks a permission.
+pub(crate) fn is_denial(error: &[u8]) -> bool {
+    String::from_utf8_lossy(error).contains("NOPERM")
+}
+
+/// A user.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum User {
+    /// It needs no login, and may do everything.
+    Default,
+    Restricted(&'static str),
+}
+
+impl User {
+    /// Returns the user of client `number`.
+    pub(crate) fn of_client(number: usize) -> Self {
+        let name = RESTRICTED.get(number % (RESTRICTED.len() + 1));
+        name.copied().map_or(Self::Default, Self::Restricted)
+    }
+
+    /// Returns a key that no other restricted user may use.
+    pub(crate) fn own_key(self, rest: &str) -> String {
+        match self {
+            Self::Default => format!("default:{rest}"),
+            Self::Restricted(name) => format!("{name}:{rest}"),
+        }
+    }
+
+    /// Draws whose receipt a script of this user writes: mostly its own.
+    pub(crate) fn draw_owner(self, rng: &mut Rng) -> Self {
+        if self == Self::Default || rng.u32(..TRESPASS_EVERY) > 0 {
+            return self;
+        }
+        Self::of_client(rng.usize(..))
+    }
+}
