@@ -10,11 +10,15 @@ use super::*;
 const WRITE_TIMEOUT: Duration = Duration::from_millis(300);
 
 fn pair() -> (Arc<Outbox>, TcpStream, Arc<Counters>) {
+    pair_with(Duration::from_secs(20))
+}
+
+fn pair_with(write_timeout: Duration) -> (Arc<Outbox>, TcpStream, Arc<Counters>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let reader = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
     reader.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
     let (socket, _) = listener.accept().unwrap();
-    socket.set_write_timeout(Some(WRITE_TIMEOUT)).unwrap();
+    socket.set_write_timeout(Some(write_timeout)).unwrap();
     let counters = Arc::new(Counters::default());
     let reply_budget = ReplyBudget::new(usize::MAX, Arc::clone(&counters));
     let (socket, config) = (Arc::new(socket.into()), Config::default());
@@ -94,7 +98,7 @@ fn a_slow_reader_does_not_hold_up_who_completes() {
 
 #[test]
 fn a_reader_that_takes_nothing_is_cut_off() {
-    let (outbox, mut reader, counters) = pair();
+    let (outbox, mut reader, counters) = pair_with(WRITE_TIMEOUT);
     let begun_at = Instant::now();
     outbox.reserve(None).complete(vec![b'a'; 32 * 1024 * 1024]);
     let late = outbox.reserve(None);

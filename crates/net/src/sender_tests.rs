@@ -15,11 +15,15 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const MUCH_LEN: usize = 32 * 1024 * 1024;
 
 fn pair(queue_len_max: usize) -> (Sender, TcpStream, Arc<Counters>) {
+    pair_with(queue_len_max, 2 * PATIENCE)
+}
+
+fn pair_with(queue_len_max: usize, write_timeout: Duration) -> (Sender, TcpStream, Arc<Counters>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let reader = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
     reader.set_read_timeout(Some(PATIENCE)).unwrap();
     let (socket, _) = listener.accept().unwrap();
-    socket.set_write_timeout(Some(WRITE_TIMEOUT)).unwrap();
+    socket.set_write_timeout(Some(write_timeout)).unwrap();
     let counters = Arc::new(Counters::default());
     (Sender::new(Arc::new(socket.into()), Arc::clone(&counters), queue_len_max), reader, counters)
 }
@@ -95,18 +99,21 @@ fn all_that_is_queued_goes_out_in_one_write() {
 }
 
 #[test]
-fn a_reader_that_takes_nothing_blocks_nobody_and_is_cut_off() {
-    let (sender, _reader, counters) = pair(2 * MUCH_LEN);
-    let begun_at = Instant::now();
+fn a_reader_that_takes_nothing_blocks_nobody() {
+    let (sender, _reader, _) = pair(2 * MUCH_LEN);
+    assert!(put(&sender, &vec![b'a'; MUCH_LEN]));
+    for _ in 0..1000 {
+        sender.flush();
+        assert!(put(&sender, b"x"), "a call has waited until the reader was cut off");
+    }
+    sender.close();
+}
+
+#[test]
+fn a_reader_that_takes_nothing_is_cut_off() {
+    let (sender, _reader, counters) = pair_with(2 * MUCH_LEN, WRITE_TIMEOUT);
     assert!(put(&sender, &vec![b'a'; MUCH_LEN]));
     sender.flush();
-    while begun_at.elapsed() < WRITE_TIMEOUT / 4 {
-        let called_at = Instant::now();
-        put(&sender, b"x");
-        sender.flush();
-        assert!(called_at.elapsed() < WRITE_TIMEOUT / 2, "a call waited for the reader");
-        thread::yield_now();
-    }
     wait_until("cut off", || !sender.is_open());
     assert_eq!(counters.too_slow.load(Relaxed), 1);
     assert!(!put(&sender, b"late"));

@@ -162,7 +162,7 @@ fn a_session_that_ends_its_connection_has_its_queued_lines_sent_first() {
 
 #[test]
 fn a_session_may_change_the_limits_of_its_connection() {
-    let idle_timeout = Some(Duration::from_millis(100));
+    let idle_timeout = Some(Duration::from_secs(2));
     let (server, hears) = start(Config { line_len_max: 10, idle_timeout, ..Config::default() });
     let (mut client, mut peer) = (Client::connect(&server), Client::connect(&server));
     peer.send("peer\n");

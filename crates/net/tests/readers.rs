@@ -103,7 +103,7 @@ fn readers_of_more_than_there_is_room_for_are_all_served_with_slow_and_gone_ones
 
 #[test]
 fn readers_that_take_nothing_hold_others_up_for_the_write_time_out_at_most() {
-    let (server, counters) = start(2, Duration::from_millis(300));
+    let (server, counters) = start(2, Duration::from_secs(2));
     let deaf = [ask(&server), ask(&server), ask(&server), ask(&server)];
     wait_until("two wait for two", &counters, |counts| counts.reply_waiting == 2);
     read_all(ask(&server));

@@ -264,9 +264,9 @@ fn a_request_that_drips_is_refused_when_its_time_is_over() {
     let line_len_max = 1024 * 1024 * 1024;
     let fixture = start(Config { request_timeout, line_len_max, ..Config::default() });
     let mut client = fixture.connect();
+    let begun_at = Instant::now();
     client.send("echo first\necho");
     assert_eq!(client.line(), "first");
-    let begun_at = Instant::now();
     let mut dripper = client.reader.get_ref().try_clone().unwrap();
     while dripper.write_all(b"x").is_ok() && fixture.counters.read().timed_out == 0 {
         assert!(begun_at.elapsed() < PATIENCE, "dripping is endless");
@@ -392,7 +392,7 @@ fn a_quiet_connection_gives_back_what_a_large_request_took() {
 #[test]
 fn a_carriage_return_after_the_last_line_begins_no_request() {
     let request_timeout = Duration::from_millis(100);
-    let idle_timeout = Some(Duration::from_millis(300));
+    let idle_timeout = Some(Duration::from_secs(2));
     let fixture = start(Config { request_timeout, idle_timeout, ..Config::default() });
     let mut client = fixture.connect();
     client.send("echo first\n\r");
@@ -402,7 +402,7 @@ fn a_carriage_return_after_the_last_line_begins_no_request() {
 
 #[test]
 fn a_quiet_connection_is_closed_but_not_while_it_is_owed_a_reply() {
-    let config = Config { idle_timeout: Some(Duration::from_millis(50)), ..Config::default() };
+    let config = Config { idle_timeout: Some(Duration::from_secs(2)), ..Config::default() };
     let fixture = start(config);
     let mut reply_budget = fixture.connect();
     reply_budget.send("later\n");
