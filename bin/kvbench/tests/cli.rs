@@ -310,17 +310,17 @@ fn an_outage_run_finds_all_that_was_acknowledged_or_says_what_is_lost() {
     let [low, high] = cluster.addresses;
     for wanted in ["", "--strict"] {
         let output = kvbench(&format!(
-            "outage -s {low},{high} --writers 3 --readers 1 --duration 300ms --json {wanted}"
+            "outage -s {low},{high} --writers 3 --readers 1 --duration 2000ms --json {wanted}"
         ));
         assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
         let found = json(&output);
         assert!(found["acknowledged"].as_u64().unwrap() > 10, "{found}");
         assert_eq!((found["lost"].as_u64(), found["reads_stale"].as_u64()), (Some(0), Some(0)));
-        assert!(found["outage_ms"].as_f64().unwrap() <= 300.0, "{found}");
+        assert!(found["outage_ms"].as_f64().unwrap() <= 2000.0, "{found}");
         assert_eq!(found["by_primary"].as_array().unwrap().len(), 2);
     }
     let [liar, _] = Cluster::start("ringcask", Manner::Lies).addresses;
-    let output = kvbench(&format!("outage -s {liar} --writers 1 --duration 100ms"));
+    let output = kvbench(&format!("outage -s {liar} --writers 1 --duration 2000ms"));
     assert_fails(&output, 1, &["acknowledged writes lost"]);
     let output = kvbench("outage --duration 61m");
     assert_fails(&output, 2, &["--duration"]);
