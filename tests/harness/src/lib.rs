@@ -8,13 +8,14 @@
 //! | [`copies`] | what servers hold, read from their folders |
 //! | [`crowd`] | clients that know what they must see, while something befalls a cluster: [`Crowd`] |
 //! | [`disk`] | small file systems that can be filled or cut off |
+//! | [`draws`] | random choices that a run can repeat |
 //! | [`group`] | the nodes of a cluster's ECS |
 //! | [`http`] | what a program shows to monitors and browsers |
 //! | [`info`] | figures out of the reply to `info`: [`figure`] |
 //! | [`keeper`] | the promise that no process is left behind, even by a test run that is killed |
 //! | [`line`](mod@line) | a client that sees bytes: [`Line`] |
 //! | [`oracle`] | writers that remember what was acknowledged |
-//! | [`processors`] | a reservation for tests that need them |
+//! | [`processors`] | a reservation for tests that must run alone |
 //! | [`records`] | the records of a folder, compared with those of others; the fault suite compares so too |
 //! | [`resp`] | a client of Redis's protocol: [`Resp`](resp::Resp) |
 //! | [`secrets`] | certificates and users |
@@ -44,6 +45,7 @@ pub mod cluster;
 pub mod copies;
 pub mod crowd;
 pub mod disk;
+pub mod draws;
 mod group;
 pub mod http;
 mod info;

@@ -27,20 +27,25 @@ fn number_from(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
+/// Returns a generator that `RINGCASK_DRAW` decides, or else a random one.
+fn draws() -> fastrand::Rng {
+    number_from("RINGCASK_DRAW").map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed)
+}
+
 fn seed_count() -> u64 {
     number_from("RINGCASK_SEEDS").unwrap_or(SEED_COUNT)
 }
 
 /// Returns a seed that probably no run had: the same ones each time would tell nothing new. `RINGCASK_SEED` repeats one.
 fn new_seed() -> u64 {
-    number_from("RINGCASK_SEED").unwrap_or_else(|| fastrand::u64(1 << 20..1 << 50))
+    number_from("RINGCASK_SEED").unwrap_or_else(|| draws().u64(1 << 20..1 << 50))
 }
 
 /// Returns the seeds to run: one, if one was asked for, and else every other one, beginning with the first or the second.
 fn seeds() -> impl Iterator<Item = u64> {
     let seeds = match number_from("RINGCASK_SEED") {
         Some(seed) => seed..seed + 1,
-        None => fastrand::u64(..2)..seed_count(),
+        None => draws().u64(..2)..seed_count(),
     };
     seeds.step_by(2)
 }
@@ -137,7 +142,7 @@ fn sweep(run: Run, seed: u64, trouble_at: fn(u64) -> Trouble) {
 fn sweep_some(run: Run, seed: u64, trouble_at: fn(u64) -> Trouble, every: usize) {
     let op_count = run(seed, Trouble::None, SWEEP_STEP_COUNT);
     let every = if number_from("RINGCASK_SEED").is_some() { 1 } else { every };
-    for at in (1..=op_count).skip(fastrand::usize(..every)).step_by(every) {
+    for at in (1..=op_count).skip(draws().usize(..every)).step_by(every) {
         run(seed, trouble_at(at), SWEEP_STEP_COUNT);
     }
 }
