@@ -85,7 +85,7 @@ const COMPUTE: &str = "for _ = 1, tonumber(ARGV[1]) do end";
 fn on_every_route(check: impl Fn(&mut Resp)) {
     let no_sync = ["--sync", "never"];
     let standalone = Server::start(&no_sync);
-    let cluster = Setup::of(2).with_ecs(&["--replicas", "2"]).with_servers(&no_sync).start();
+    let cluster = Setup::steady(2).with_ecs(&["--replicas", "2"]).with_servers(&no_sync).start();
     for server in cluster.running().chain([&standalone]) {
         check(&mut Resp::connect(server.address()));
     }
@@ -181,7 +181,7 @@ fn each_script_and_time_of_a_pipeline_or_a_transaction_gets_a_later_microsecond(
 
 #[test]
 fn scripts_that_wait_for_one_key_get_their_times_in_the_order_of_their_commits() {
-    let cluster = Setup::of(3).with_servers(&["--sync", "never"]).start();
+    let cluster = Setup::steady(3).with_servers(&["--sync", "never"]).start();
     let note_times = |server: &Server| {
         let mut client = Resp::connect(server.address());
         for keys in ["1 log", "2 log other", "0"].repeat(20) {

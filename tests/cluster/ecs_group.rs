@@ -58,29 +58,33 @@ fn remove(cluster: &Cluster, name: &str, config: &Config) -> String {
 
 #[test]
 fn clients_and_the_map_notice_nothing_when_any_one_node_is_killed_or_paused() {
-    assert_serves_while(&mut three_and_three().start(), PATIENCE, |cluster, progress| {
-        let map = cluster.ask_leader("map");
-        for choose in [Cluster::leader, Cluster::follower] {
-            let index = choose(cluster);
-            cluster.node_mut(index).kill();
-            eventually("the loss is told", || {
-                let group = group(cluster);
-                group.spare_count == 0 && !group.hints.is_empty()
-            });
-            progress.wait_for(50);
-            cluster.node_mut(index).start_again();
-            cluster.wait_for_group(3, 0);
+    assert_serves_while(
+        &mut Setup::steady(3).with_nodes(3).start(),
+        PATIENCE,
+        |cluster, progress| {
+            let map = cluster.ask_leader("map");
+            for choose in [Cluster::leader, Cluster::follower] {
+                let index = choose(cluster);
+                cluster.node_mut(index).kill();
+                eventually("the loss is told", || {
+                    let group = group(cluster);
+                    group.spare_count == 0 && !group.hints.is_empty()
+                });
+                progress.wait_for(50);
+                cluster.node_mut(index).start_again();
+                cluster.wait_for_group(3, 0);
 
-            let index = choose(cluster);
-            cluster.node(index).pause();
-            eventually("the pause is told", || group(cluster).spare_count == 0);
-            progress.wait_for(50);
-            cluster.node(index).signal(Signal::CONT);
-            assert_eq!(cluster.wait_for_group(3, 0).spare_count, 1);
-        }
-        eventually("the leader hears all servers", || !cluster.status().is_starting);
-        assert_eq!(cluster.ask_leader("map"), map);
-    });
+                let index = choose(cluster);
+                cluster.node(index).pause();
+                eventually("the pause is told", || group(cluster).spare_count == 0);
+                progress.wait_for(50);
+                cluster.node(index).signal(Signal::CONT);
+                assert_eq!(cluster.wait_for_group(3, 0).spare_count, 1);
+            }
+            eventually("the leader hears all servers", || !cluster.status().is_starting);
+            assert_eq!(cluster.ask_leader("map"), map);
+        },
+    );
 }
 
 #[test]

@@ -216,7 +216,7 @@ fn ask_for(server: &Server, keys: &[String], count: usize) {
 
 #[test]
 fn an_arc_that_is_asked_for_much_is_split_and_a_single_hot_key_is_told_and_stays() {
-    let cluster = Setup::of(3).start();
+    let cluster = Setup::steady(3).start();
     let owner = |key: &str| cluster.primary(key);
     let slot_of = |key: &str| hashring::Token::of_key(key.as_bytes()).0 >> 124;
     // Keys of one server, each in a slot of its own.

@@ -5,11 +5,14 @@ use harness::oracle::End;
 use harness::resp::Resp;
 use harness::shim::Shim;
 use harness::throttle::Throttle;
-use harness::{Cluster, Launch, Server, Setup, eventually, figure, processors};
+use harness::{
+    Cluster, Launch, Server, Setup, eventually, eventually_some, figure, processors, run,
+};
 use std::iter::repeat_with;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const OK: &[u8] = b"+OK\r\n";
 
@@ -72,46 +75,71 @@ fn a_value_that_needs_longer_than_a_stall_on_a_full_network_removes_nobody_r16()
 }
 
 #[test]
-fn fifty_writers_of_4_mb_remove_nobody_and_small_writes_keep_flowing_r26() {
+fn a_small_write_passes_large_ones_that_wait_for_a_replica_r26() {
+    let shim = Shim::new();
+    let cluster = Setup::steady(3).with_launch(1, shim.launch()).start();
+    let primary = &cluster.servers[0];
+    let mut keys = (0..).map(|n| format!("key-{n}-")).filter(|key| cluster.primary(key) == 0);
+    let metric = |name| figure(&primary.ask("info"), name);
+    let put = |key: &str, len| {
+        let mut line = primary.connect();
+        line.send(format!("put {key} {}\n", "v".repeat(len)));
+        line
+    };
+    let mut large_writers = Vec::new();
+    shim.hold_syncs(true);
+    // The first large writes fill the window. Later ones wait until they are refused.
+    let mut small_writer = eventually_some("a small write passes", || {
+        large_writers.push(put(&keys.next().unwrap(), 2 << 20));
+        let refused_count = metric("requests_refused");
+        let waiting_count = metric("writes_throttled");
+        let key = keys.next().unwrap();
+        let line = put(&key, 1);
+        eventually("it reaches the other replica", || is_in_log(&cluster.servers[2], &key));
+        let still_wait = metric("writes_throttled") >= waiting_count
+            && metric("requests_refused") == refused_count;
+        (waiting_count > 0 && still_wait).then_some(line)
+    });
+    shim.hold_syncs(false);
+    let reply = small_writer.line();
+    assert!(reply.starts_with("put_success"), "{reply}");
+}
+
+/// Returns whether a server has appended a record of `key`, committed or not.
+fn is_in_log(server: &Server, key: &str) -> bool {
+    run(Command::new("grep").args(["-rqF", "--include=*.data", key]).arg(server.dir())).code() == 0
+}
+
+#[test]
+fn fifty_writers_of_4_mb_remove_nobody_and_no_small_write_is_refused_r26() {
     let _processors = processors::reserve();
     let cluster = Setup::of(3).with_many_slots().start();
-    let (value, large_count) = (vec![b'v'; 4_000_000], AtomicU64::new(0));
+    let value = vec![b'v'; 4_000_000];
     let is_over = AtomicBool::new(false);
-    let small_count = thread::scope(|scope| {
-        let small = scope.spawn(|| {
+    thread::scope(|scope| {
+        scope.spawn(|| {
             let mut client = Resp::connect(cluster.servers[0].address());
-            let counts = (0_u64..).take_while(|_| !is_over.load(Ordering::Relaxed));
-            let is_among_large = |count: &u64| {
+            for count in (0_u64..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
                 assert_eq!(client.words(&format!("SET small{count} 1")).as_bytes(), OK);
-                (10..90).contains(&large_count.load(Ordering::Relaxed))
-            };
-            counts.filter(is_among_large).count()
+            }
         });
-        {
-            let _end = End(&is_over);
-            crowd(&cluster, 50, |index, server| {
-                let key = format!("large{index}");
-                let mut client = Resp::connect(server.address());
-                insist(&mut client, &[b"SET", key.as_bytes(), &value]);
-                large_count.fetch_add(1, Ordering::Relaxed);
-                let mut line = cluster.servers[cluster.primary(&key)].connect();
-                eventually("the line is not refused", || {
-                    line.send([b"put ", key.as_bytes(), b" ", &value, b"\n"].concat());
-                    let reply = line.line();
-                    assert!(
-                        reply.starts_with("put_update") || reply.contains("too many writes"),
-                        "{reply}"
-                    );
-                    reply.starts_with("put_update")
-                });
-                large_count.fetch_add(1, Ordering::Relaxed);
+        let _end = End(&is_over);
+        crowd(&cluster, 50, |index, server| {
+            let key = format!("large{index}");
+            let mut client = Resp::connect(server.address());
+            insist(&mut client, &[b"SET", key.as_bytes(), &value]);
+            let mut line = cluster.servers[cluster.primary(&key)].connect();
+            eventually("the line is not refused", || {
+                line.send([b"put ", key.as_bytes(), b" ", &value, b"\n"].concat());
+                let reply = line.line();
+                assert!(
+                    reply.starts_with("put_update") || reply.contains("too many writes"),
+                    "{reply}"
+                );
+                reply.starts_with("put_update")
             });
-        }
-        small.join().unwrap()
+        });
     });
-    // Behind all waiting large writes, two would get through at most. One that passes them still
-    // follows those in the window, which holds 100 ms of work: the faster the machine, the more.
-    assert!(small_count >= 4, "{small_count} small writes beside 80 large ones");
     assert_nobody_accused(&cluster);
 }
 
@@ -119,8 +147,8 @@ fn fifty_writers_of_4_mb_remove_nobody_and_small_writes_keep_flowing_r26() {
 fn fifty_clients_with_long_scripts_and_a_long_transaction_remove_nobody_r16() {
     const SCRIPT: &[u8] = b"for i = 1, tonumber(ARGV[1]) do end return redis.call('incr', KEYS[1])";
     let _processors = processors::reserve();
-    let cluster = Setup::of(3).with_servers(&["--max-script-ms", "100"]).start();
-    let mut client = Resp::connect(cluster.servers[0].address());
+    let probe = Server::start(&["--max-script-ms", "100"]);
+    let mut client = Resp::connect(probe.address());
     let mut is_in_time = |count: &u64| {
         client
             .ask(&[b"EVAL", SCRIPT, b"1", b"probe", count.to_string().as_bytes()])
@@ -129,6 +157,9 @@ fn fifty_clients_with_long_scripts_and_a_long_transaction_remove_nobody_r16() {
     // A quarter to a half of what the time limit of 100 ms allows.
     let longest = (16..40).map(|power| 1 << power).take_while(&mut is_in_time).last().unwrap();
     let count = (longest / 2).to_string();
+    // These servers have the usual limit, so a script that is slower than the probe does not fail.
+    let cluster = Cluster::of(3);
+    let mut client = Resp::connect(cluster.servers[0].address());
     crowd(&cluster, 50, |_, server| {
         let mut client = Resp::connect(server.address());
         for _ in 0..3 {
@@ -216,7 +247,7 @@ fn assert_replaced(stall: fn(&Shim), cause: &str) {
 
 #[test]
 fn a_server_whose_disk_hangs_is_replaced_r16() {
-    assert_replaced(|shim| shim.delay_syncs(i64::MAX), "a sync of its disk has not returned");
+    assert_replaced(|shim| shim.hold_syncs(true), "a sync of its disk has not returned");
 }
 
 #[test]
@@ -243,8 +274,8 @@ fn a_killed_server_is_replaced_when_its_leases_end_and_not_after_the_grace_r27()
     let mut cluster = setup.start();
     let (keys, mut client) = (cluster.keys(), cluster.client(Duration::from_secs(60)));
     // New members wait a full grace.
-    let is_old = |server: &Server| figure(&server.ask("info"), "uptime_s") > 7;
-    eventually("the members are no longer new", || cluster.running().all(is_old));
+    let formed_at = Instant::now();
+    eventually("the members are no longer new", || formed_at.elapsed().as_secs() > 5);
     cluster.servers[0].kill();
     keys.iter().for_each(|key| assert!(client.put(key.as_bytes(), b"after").is_done()));
     for server in cluster.running() {

@@ -16,7 +16,7 @@ fn key(n: usize) -> String {
 /// Runs `kvclient` with these words at a server that runs.
 fn client(cluster: &Cluster, words: &[&str]) -> Ended {
     let address = cluster.addresses().remove(0);
-    run(Command::new(binary("kvclient")).args(["-s", &address, "--timeout", "3"]).args(words))
+    run(Command::new(binary("kvclient")).args(["-s", &address, "--timeout", "60"]).args(words))
 }
 
 /// Returns the numbers of the keys of which a server outside of `gone` has a copy.
@@ -61,7 +61,8 @@ fn a_cluster_that_lost_three_of_five_disks_serves_what_is_left_and_takes_writes_
         left.iter().all(|n| reader.get(key(*n).as_bytes()).is_ok_and(|value| value.is_some()))
     });
 
-    let exported = client(&cluster, &["export", "-"]);
+    // It waits so long for the lost slots.
+    let exported = client(&cluster, &["--timeout", "3", "export", "-"]);
     assert_eq!(sorted(&exported.stdout), lines(&left), "{}", exported.stderr);
     assert!(exported.code() == 1 && exported.stderr.contains("not exported: slot"), "{exported:?}");
 

@@ -74,7 +74,7 @@ fn everything_acknowledged_is_there_when_all_were_killed_at_once_p2() {
 
 #[test]
 fn a_read_at_any_copy_sees_every_acknowledged_write_r14() {
-    let mut cluster = Cluster::of(3);
+    let mut cluster = Cluster::steady(3);
     let keys = cluster.keys();
     let mut lines: Vec<Line> = cluster.servers.iter().map(Server::connect).collect();
     for round in 0..20 {

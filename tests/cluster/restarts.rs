@@ -56,6 +56,7 @@ fn roll(mut cluster: Cluster, count: usize) {
 
 #[test]
 fn a_server_that_stops_under_its_clients_answers_them_and_has_no_other_removed() {
+    let _processors = harness::processors::reserve();
     let mut cluster = setup_of(3).start();
     let workers = workers_at(&cluster.servers[..1]);
     assert_eq!(cluster.servers[0].terminate().code(), Some(0));
@@ -74,18 +75,21 @@ fn a_standalone_server_answers_all_that_it_executes_before_it_stops() {
 
 #[test]
 fn a_rolling_restart_loses_no_job_and_needs_no_failover_r58() {
+    let _processors = harness::processors::reserve();
     roll(setup_of(3).start(), 1);
 }
 
 #[test]
 #[ignore = "heavy: sixty restarts"]
 fn twenty_rolling_restarts_under_thirty_workers_lose_no_job() {
+    let _processors = harness::processors::reserve();
     roll(setup_of(3).start(), 20);
 }
 
 #[test]
 #[ignore = "heavy: six servers"]
 fn six_servers_on_slow_disks_are_restarted_and_lose_no_job() {
+    let _processors = harness::processors::reserve();
     let shim = Shim::new();
     shim.delay_syncs(10);
     let slow = |setup: Setup, index| setup.with_launch(index, shim.launch().at(free_address()));
@@ -147,6 +151,7 @@ fn a_stopping_server_is_unready_and_the_cluster_is_not_healthy() {
 
 #[test]
 fn servers_that_stop_together_lose_no_job_with_the_ecs_or_without() {
+    let _processors = harness::processors::reserve();
     for has_ecs in [true, false] {
         let mut cluster = setup_of(3).start();
         // The third has no clients, so it is the first that could end.

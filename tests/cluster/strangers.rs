@@ -14,7 +14,7 @@ fn a_server_with_another_secret_is_refused_and_the_others_do_not_notice() {
         path.to_string_lossy().into_owned()
     };
     let (right, wrong) = (file("right", "open sesame\n"), file("wrong", "open barley\n"));
-    let cluster = Setup::of(3)
+    let cluster = Setup::steady(3)
         .with_ecs(&["--secret-file", &right])
         .with_servers(&["--secret-file", &right])
         .start();

@@ -85,7 +85,9 @@ fn health_is_told_by_the_exit_code_and_the_status_without_the_ecs_is_a_result() 
     assert!(status.code() == 1 && status.stderr.contains("the ECS is away"), "{status:?}");
     assert!(status.stdout.contains(&address) && !status.stderr.contains(&address), "{status:?}");
     cluster.ecs.start_again();
-    let after = ask(&["health", "--wait", "30"]);
+    eventually("the ring has shrunk", || cluster.status().ring_server_count() == 2);
+    cluster.wait_until_level();
+    let after = ask(&["health", "--wait", "2"]);
     assert!(after.code() == 1 && after.stderr.contains("should have 3 copies"), "{after:?}");
 }
 

@@ -22,7 +22,7 @@ fn obedient(server: &Server, words: &[&str]) -> Ended {
 
 #[test]
 fn a_backup_that_fails_names_its_cause_and_only_the_folders_that_it_made() {
-    let cluster = Setup::of(2).with_ecs(&["--replicas", "1"]).start();
+    let cluster = Setup::steady(2).with_ecs(&["--replicas", "1"]).start();
     let home = folder();
     let backup = home.path().to_str().unwrap();
     let copies: Vec<_> = cluster
@@ -56,7 +56,7 @@ fn a_backup_that_fails_names_its_cause_and_only_the_folders_that_it_made() {
 
 #[test]
 fn a_read_only_backup_without_its_cluster_json_is_verified_and_restored() {
-    let cluster = Setup::of(4).with_servers(&["--sync", "never"]).start();
+    let cluster = Setup::steady(4).with_servers(&["--sync", "never"]).start();
     load(&mut library(&cluster.servers[0]));
     let home = folder();
     let (path, restored) = (home.path().join("monday"), home.path().join("restored"));
@@ -98,17 +98,20 @@ fn a_restore_that_gets_sigterm_leaves_nothing_and_says_how_to_continue() {
     let backup = path.to_str().unwrap();
     kvclient(&old, &["backup", "--cluster", backup]).succeeded();
     let (before, new) = (names(&path), shim.launch().start());
-    shim.delay_syncs(2000);
+    // The first write makes a data file, and `info` would wait for the sync of the manifest.
+    assert_eq!(new.ask("put first v"), "put_success first");
+    assert_eq!(new.ask("delete first"), "delete_success first");
+    shim.hold_syncs(true);
     let mut restore = Command::new(binary("kvclient"));
     restore.args(["-s", &new.address().to_string(), "restore", "--cluster", backup]);
     let mut running = Group::spawn(restore.stderr(File::create(&said).unwrap()));
-    eventually("it stores", || figure(&new.ask("info"), "puts") > 0);
+    eventually("it stores", || figure(&new.ask("info"), "puts") > 1);
     running.signal(Signal::TERM);
     assert_eq!(
         eventually_some("it ends", || running.ended()).signal(),
         Some(Signal::TERM.as_raw())
     );
-    shim.delay_syncs(0);
+    shim.hold_syncs(false);
     assert_eq!(names(&path), before);
     let said = fs::read_to_string(said).unwrap();
     let part = said.split("--from-part ").nth(1).and_then(|rest| rest.split(' ').next());

@@ -81,8 +81,9 @@ fn balances(backup: &Path) -> Vec<i64> {
 
 #[test]
 fn every_backup_of_a_busy_bank_has_the_same_total_and_no_client_gets_an_error_r49() {
+    let _processors = harness::processors::reserve();
     // With two copies of a slot, no server has all accounts, and some records are pending.
-    let (cluster, home) = (Setup::of(3).with_ecs(&["--replicas", "2"]).start(), folder());
+    let (cluster, home) = (Setup::steady(3).with_ecs(&["--replicas", "2"]).start(), folder());
     let backups: Vec<_> = (0..BACKUP_COUNT).map(|n| home.path().join(n.to_string())).collect();
     let errors = Bank::serve_while(&addresses(&cluster), |bank| {
         for backup in &backups {

@@ -404,7 +404,8 @@ fn without_a_checkout_the_programs_beside_kvclient_are_started() {
 fn programs_that_are_missing_are_named() {
     let cluster = Cluster::new();
     let alone = cluster.dir().join("kvclient");
-    fs::copy(binary("kvclient"), &alone).unwrap();
+    // A child that another test forks would inherit the open file, and then it could not be run.
+    run(Command::new("cp").arg(binary("kvclient")).arg(&alone)).succeeded();
     let data = cluster.dir().join("data");
     let up = |path: &str| {
         let mut up = Command::new(&alone);

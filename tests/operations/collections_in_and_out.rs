@@ -128,7 +128,7 @@ fn a_whole_redis_moves_into_a_cluster_whose_backup_restores_everything() {
     }
     let (_redis, redis, _folder) = start_redis_with("16");
     load(redis);
-    let cluster = Setup::of(3).with_servers(&FLAGS).start();
+    let cluster = Setup::steady(3).with_servers(&FLAGS).start();
     let (old, stored) = (&cluster.servers[0], format!("stored {} records\n", 2 * KEY_COUNT));
     assert_eq!(kvclient(old, &["import", &format!("redis://{redis}")]).succeeded().stdout, stored);
     assert_same(redis, old.address());

@@ -45,7 +45,7 @@ pub(crate) fn assert_loaded(server: &Server) {
 
 #[test]
 fn the_backup_of_a_cluster_restores_to_one_of_another_size_also_without_one_of_its_copies() {
-    let cluster = Setup::of(4).with_servers(&["--sync", "never"]).start();
+    let cluster = Setup::steady(4).with_servers(&["--sync", "never"]).start();
     load(&mut library(&cluster.servers[0]));
     let home = folder();
     let path = home.path().join("monday");

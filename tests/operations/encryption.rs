@@ -11,16 +11,16 @@ use harness::{Cluster, Crowd, Launch, Setup, eventually, has_command, run, run_f
 use std::fs;
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The flags of our clients for TLS with a client certificate, and those of `curl` and `redis-cli`.
 const OURS: &str = "--tls-ca certs/ca.pem --tls-cert certs/client.pem --tls-key certs/client.key";
 const THEIRS: &str = "--cacert certs/ca.pem --cert certs/client.pem --key certs/client.key";
 
 /// Returns a cluster in which everything needs a certificate and a password.
-fn locked(secrets: &Secrets, count: usize) -> Setup {
+fn locked(secrets: &Secrets, setup: Setup) -> Setup {
     let flags = secrets.flags("TLS USERS SECRET --tls-client-certs --metrics-port 0");
-    Setup::of(count).with_all(flags).with_clients(secrets.config())
+    setup.with_all(flags).with_clients(secrets.config())
 }
 
 #[test]
@@ -29,7 +29,7 @@ fn every_port_speaks_tls_with_other_peoples_clients_and_refuses_plain_text() {
         return skip("`curl` and `redis-cli` are needed");
     }
     let secrets = Secrets::new(&[]);
-    let setup = locked(&secrets, 3).with_ecs(&["--page-port", "0"]);
+    let setup = locked(&secrets, Setup::steady(3)).with_ecs(&["--page-port", "0"]);
     let cluster = setup.with_servers(&["--redis-port", "0"]).start();
     let (ecs, server) = (&cluster.ecs, &cluster.servers[0]);
     let said = |line: String| run(&mut secrets.command(&line)).succeeded().stdout;
@@ -81,7 +81,7 @@ fn every_port_speaks_tls_with_other_peoples_clients_and_refuses_plain_text() {
 #[test]
 fn an_encrypted_cluster_outlives_a_crash_a_join_and_the_loss_of_its_ecs() {
     let secrets = Secrets::new(&[]);
-    let mut cluster = locked(&secrets, 3).start();
+    let mut cluster = locked(&secrets, Setup::of(3)).start();
     // These fill the sockets in both directions.
     let large: Vec<_> = (0..3).map(|n| ([b'a' + n], vec![b'a' + n; 5 << 20])).collect();
     assert!(cluster.client(PATIENCE).mput(&large).iter().all(Outcome::is_done));
@@ -114,7 +114,7 @@ fn a_rebuild_that_is_not_let_in_names_the_missing_flags_and_advises_no_loss() {
     let secrets = Secrets::new(&[]);
     let foreign = Secrets::new(&[]);
     fs::write(secrets.path("wrong"), "theirs\n").unwrap();
-    let cluster = locked(&secrets, 1).start();
+    let cluster = locked(&secrets, Setup::of(1)).start();
     let encrypted = &cluster.servers[0];
     let mut with_foreign_certificate = foreign.flags("TLS SECRET");
     with_foreign_certificate[0] = format!("--tls-ca={}", secrets.path("certs/ca.pem"));

@@ -72,7 +72,7 @@ fn listed(help: &Ended, before: &str) -> Vec<String> {
 fn every_command_of_kvclient_works_with_tls_and_users() {
     let secrets = Secrets::new(&[]);
     let flags = secrets.flags("TLS USERS SECRET --tls-client-certs");
-    let cluster = Setup::of(3).with_all(flags).with_clients(secrets.config()).start();
+    let cluster = Setup::steady(3).with_all(flags).with_clients(secrets.config()).start();
     let kvclient = |words: &str| kvclient(&secrets, &cluster, words);
 
     let typed = b"ping\nput p:1 a b --ttl 100s\nput p:2 c\nkeys p:\nttl p:2\nexport p.jsonl --prefix p:1 --with-ttl\ndelete p:1\ndelete p:2\n";

@@ -15,8 +15,8 @@ use tempfile::TempDir;
 
 const METRICS: [&str; 2] = ["--metrics-port", "0"];
 
-fn cluster() -> Cluster {
-    Setup::of(3).with_ecs(&METRICS).with_servers(&METRICS).start()
+fn cluster(setup: Setup) -> Cluster {
+    setup.with_ecs(&METRICS).with_servers(&METRICS).start()
 }
 
 fn metrics(server: &Server) -> String {
@@ -61,7 +61,7 @@ fn metrics_keep_to_the_conventions_of_prometheus() {
     if !has_promtool() {
         return;
     }
-    let cluster = cluster();
+    let cluster = cluster(Setup::steady(3));
     let alone = Server::start(&METRICS);
     for server in [&cluster.ecs, &cluster.servers[0], &alone] {
         let checked = promtool(&["check", "metrics"], &metrics(server)).succeeded();
@@ -71,7 +71,7 @@ fn metrics_keep_to_the_conventions_of_prometheus() {
 
 #[test]
 fn dashboard_and_alerts_use_only_metrics_that_exist() {
-    let cluster = cluster();
+    let cluster = cluster(Setup::steady(3));
     let mut known: BTreeSet<_> =
         names(&metrics(&cluster.ecs)).chain(names(&metrics(&cluster.servers[0]))).collect();
     // Only a process with TLS has it; `alerts.rs` sees its alert.
@@ -175,7 +175,7 @@ fn an_alert_about_the_cluster_outlasts_a_change_of_leader() {
 
 #[test]
 fn a_server_is_ready_while_it_serves_its_slots() {
-    let mut cluster = cluster();
+    let mut cluster = cluster(Setup::of(3));
     let ready = |server: &Server| get(site_of(server, "monitors"), "/readyz");
     assert_eq!(ready(&cluster.servers[0]), (200, "ok\n".to_owned()));
     assert_eq!(ready(&cluster.ecs), (200, "ok\n".to_owned()));
@@ -203,7 +203,7 @@ fn a_server_that_starts_is_healthy_and_not_ready() {
 #[test]
 fn requests_are_counted_and_timed_whoever_sends_them() {
     let alone = Server::start(&[&METRICS[..], &["--redis-port", "0"]].concat());
-    let cluster = cluster();
+    let cluster = cluster(Setup::steady(3));
     for server in [&alone, &cluster.servers[0]] {
         let mut line = server.connect();
         line.send("put a 1\nput b 2\nget a\ndelete b\n");
@@ -253,7 +253,7 @@ fn a_port_that_is_taken_is_named_with_its_flag() {
 
 #[test]
 fn a_web_page_cannot_have_a_browser_give_orders() {
-    let cluster = cluster();
+    let cluster = cluster(Setup::steady(3));
     let victim = cluster.servers[0].address();
     let order = format!("leave {victim}\n");
     for (address, text) in [(cluster.ecs.address(), &*order), (victim, "put planted 1\n")] {

@@ -70,7 +70,7 @@ fn a_script_can_wait_until_no_slot_moves() {
 
 #[test]
 fn the_verdict_counts_copies_against_replicas_and_the_ecs_knows_each_version() {
-    let cluster = Cluster::of(2);
+    let cluster = Cluster::steady(2);
     let status = kvclient(&cluster.servers[0], &["cluster", "status"]).succeeded().stdout;
     assert!(status.contains("all 16 slots are served; 16 have fewer than 3 copies"), "{status}");
     assert_eq!(cluster.status().slots.short_of_copies, 16);

@@ -17,7 +17,7 @@ const SHOP: &str = "shop read=own: write=own: read=ro: write=wo:";
 
 /// Starts two servers and an ECS that have these users.
 fn cluster(secrets: &Secrets) -> Cluster {
-    let setup = Setup::of(2).with_ecs(&["--replicas", "2"]);
+    let setup = Setup::steady(2).with_ecs(&["--replicas", "2"]);
     setup.with_all(secrets.flags("USERS SECRET")).with_clients(config("root")).start()
 }
 
@@ -88,9 +88,9 @@ fn only_who_has_logged_in_may_send_large_requests() {
     let mut line = server.connect();
     line.send(format!("auth root root-word\n{}", put(1 << 20)));
     assert_eq!([line.line(), line.line()], ["auth_success", "put_success k"]);
-    let said = Resp::connect(server.address())
-        .raw(format!("*2\r\n$3\r\nGET\r\n$99999\r\n{}", put(20_000)).as_bytes());
-    assert!(said.starts_with(b"-NOAUTH"));
+    let mut redis = Resp::connect(server.address());
+    redis.send_bytes(format!("*2\r\n$3\r\nGET\r\n$99999\r\n{}", put(20_000)).as_bytes());
+    assert!(redis.reply().starts_with(b"-NOAUTH"));
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn draw(names: &[&'static str], count: usize) -> Vec<&'static str> {
         return Vec::new();
     }
     let drawn = match env::var("RINGCASK_APPLICATIONS").as_deref() {
-        Err(_) => fastrand::choose_multiple(names.iter().copied(), count),
+        Err(_) => harness::draws::generator().choose_multiple(names.iter().copied(), count),
         Ok("all") => names.to_vec(),
         Ok(chosen) => chosen.split(',').flat_map(|one| named(names, one)).collect(),
     };
@@ -101,8 +101,8 @@ fn launch() -> Launch {
     given_binaries().iter().fold(Launch::new(&[]), |launch, folder| launch.of_version(folder))
 }
 
-fn three_servers() -> Setup {
-    given_binaries().iter().fold(Setup::of(3), |setup, folder| setup.of_version(folder))
+fn with_binaries(setup: Setup) -> Setup {
+    given_binaries().iter().fold(setup, |setup, folder| setup.of_version(folder))
 }
 
 /// An application, with a folder for what its programs write.
@@ -194,7 +194,7 @@ fn check_queue(queue: &Application, [one, other]: [SocketAddr; 2]) {
 #[ignore = "heavy: installs applications from their registries"]
 fn real_applications_work_unmodified_on_three_servers() {
     for name in draw(&[&QUEUES[..], &OTHERS].concat(), DRAWN_COUNT) {
-        let cluster = three_servers().start();
+        let cluster = with_binaries(Setup::steady(3)).start();
         let addresses = [0, 1].map(|index| cluster.servers[index].address());
         let application = Application::new(name);
         if QUEUES.contains(&name) {
@@ -287,7 +287,7 @@ impl Workload {
 }
 
 fn kill_another_server(name: &'static str) {
-    let mut cluster = three_servers().with_ecs(&["--rejoin-grace-ms", "3000"]).start();
+    let mut cluster = with_binaries(Setup::of(3)).with_ecs(&["--rejoin-grace-ms", "3000"]).start();
     let addresses = [0, 1].map(|index| cluster.servers[index].address());
     let mut workload = Workload::start(name, addresses, false);
     workload.run_percent(25);
@@ -301,7 +301,7 @@ fn kill_another_server(name: &'static str) {
 
 fn kill_own_server(name: &'static str) {
     let address = free_address();
-    let mut cluster = three_servers().with_launch(0, launch().at(address)).start();
+    let mut cluster = with_binaries(Setup::of(3)).with_launch(0, launch().at(address)).start();
     let mut workload = Workload::start(name, [address; 2], true);
     workload.run_percent(10);
     cluster.servers[0].kill();
@@ -328,7 +328,7 @@ fn queues_lose_no_job_when_a_server_is_killed() {
 #[ignore = "heavy: installs applications from their registries"]
 fn queues_work_with_a_backlog_on_three_servers() {
     for drawn in draw(&BACKLOGS, 1) {
-        let cluster = three_servers().start();
+        let cluster = with_binaries(Setup::steady(3)).start();
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/backlogs/run.sh");
         let mut command = Command::new(script);
         command.arg(drawn.trim_end_matches("/backlog"));

@@ -103,7 +103,7 @@ fn a_time_to_live_in_a_transaction_begins_when_it_is_carried_out() {
 #[test]
 fn every_server_of_a_cluster_takes_every_key() {
     // With four servers and three copies, each server lacks some slots.
-    let cluster = Setup::of(4).with_servers(&["--sync", "never"]).start();
+    let cluster = Setup::steady(4).with_servers(&["--sync", "never"]).start();
     let mut connections: Vec<_> =
         cluster.servers.iter().map(|server| Resp::connect(server.address())).collect();
     for n in 0..KEY_COUNT {
@@ -262,7 +262,7 @@ fn clients_command() -> Command {
 fn what_a_script_may_not_do_harms_nobody_else() {
     let flags = ["--sync", "never", "--max-value-bytes", "100000", "--max-script-ms", "100"];
     let alone = Server::start(&flags);
-    let cluster = Setup::of(3).with_servers(&flags).start();
+    let cluster = Setup::steady(3).with_servers(&flags).start();
     let long_key = "k".repeat(2000);
     for address in [alone.address(), cluster.servers[0].address()] {
         let mut connection = Resp::connect(address);
@@ -384,7 +384,7 @@ fn real_clients_and_what_people_build_on_them_work_unmodified() {
     succeed(run_clients(&plain, &[redis_address(&alone).to_string()]));
     drop(alone);
 
-    let cluster = Setup::of(3).with_servers(&["--redis-port", "0"]).start();
+    let cluster = Setup::steady(3).with_servers(&["--redis-port", "0"]).start();
     succeed(run_clients(&plain, &[redis_address(&cluster.servers[0]).to_string()]));
     let cluster_clients: Vec<_> =
         special.iter().filter(|name| name.contains("cluster")).cloned().collect();
@@ -463,7 +463,7 @@ fn a_server_answers_reads_from_its_own_copies_and_notices_their_damage_r4() {
 #[test]
 fn a_script_runs_once_also_if_its_error_reads_like_a_word_between_servers() {
     const SCRIPT: &str = "redis.call('incr', KEYS[1]) return {err = ARGV[1]}";
-    let cluster = Cluster::of(2);
+    let cluster = Cluster::steady(2);
     for server in &cluster.servers {
         let mut connection = Resp::connect(server.address());
         for text in ["!AGAIN", "!LOST", "!LARGE 300000", "!!AGAIN", "!"] {

@@ -38,7 +38,7 @@ fn elements(connection: &mut Resp, key: &str) -> Vec<String> {
 
 #[test]
 fn a_list_of_thousands_of_pages_is_read_changed_and_moved_at_any_server_and_after_a_restart_r53() {
-    let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::of(3));
+    let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::steady(3));
     for servers in [&mut alone[..], &mut cluster.servers] {
         let mut all: Vec<_> = servers.iter().map(|it| Resp::connect(it.address())).collect();
         let mut expected: Vec<_> = (0..6000).map(|number| element(number, 400)).collect();
@@ -57,6 +57,7 @@ fn a_list_of_thousands_of_pages_is_read_changed_and_moved_at_any_server_and_afte
         servers.iter_mut().for_each(Server::kill);
         servers.iter_mut().for_each(Server::start_again);
         let mut connection = Resp::connect(servers[0].address());
+        harness::eventually("all slots are served", || connection.number("DBSIZE").is_some());
         assert_eq!(connection.number("EXISTS list"), Some(0));
         assert!(elements(&mut connection, "other") == expected[10..20]);
         assert_eq!(connection.words("SELECT 1"), "+OK\r\n");
@@ -66,7 +67,7 @@ fn a_list_of_thousands_of_pages_is_read_changed_and_moved_at_any_server_and_afte
 
 #[test]
 fn a_cluster_returns_a_list_beyond_its_64_mib_for_values() {
-    let cluster = Setup::of(3).with_servers(&SYNC).start();
+    let cluster = Setup::steady(3).with_servers(&SYNC).start();
     cluster.wait_until_settled();
     let mut connection = Resp::connect(cluster.servers[0].address());
     push(&mut connection, "list", 4200, 16 << 10);
@@ -101,7 +102,7 @@ fn a_damaged_page_is_an_error_for_its_key_alone_and_that_can_be_deleted_r52() {
 
 #[test]
 fn keys_with_one_tag_need_no_votes_outside_database_0_r51() {
-    let cluster = Cluster::of(3);
+    let cluster = Cluster::steady(3);
     let mut connection = Resp::connect(cluster.servers[0].address());
     let commits = || {
         cluster
@@ -122,7 +123,7 @@ fn keys_with_one_tag_need_no_votes_outside_database_0_r51() {
 
 #[test]
 fn clients_that_move_elements_between_lists_of_two_slots_take_each_once() {
-    let (alone, cluster) = ([Server::start(&SYNC)], Cluster::of(3));
+    let (alone, cluster) = ([Server::start(&SYNC)], Cluster::steady(3));
     for servers in [&alone[..], &cluster.servers] {
         let mut connection = Resp::connect(servers[0].address());
         push(&mut connection, "waiting", 240, 200);

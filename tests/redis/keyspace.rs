@@ -35,7 +35,7 @@ fn damage(server: &Server, mark: &str) {
 
 #[test]
 fn commands_about_keys_read_no_values() {
-    let (alone, cluster) = ([Server::start(&[])], Cluster::of(3));
+    let (alone, cluster) = ([Server::start(&[])], Cluster::steady(3));
     let value = "v".repeat(100_000);
     for servers in [&alone[..], &cluster.servers] {
         let mut connection = Resp::connect(servers[0].address());
@@ -65,7 +65,7 @@ fn magic(server: &Server) -> Vec<u8> {
 
 #[test]
 fn flushall_of_many_keys_writes_one_record_a_slot_and_a_restart_brings_none_back_r50() {
-    let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::of(3));
+    let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::steady(3));
     for servers in [&mut alone[..], &mut cluster.servers] {
         let mut connection = Resp::connect(servers[0].address());
         set_thousands(&mut connection, 50);
@@ -130,7 +130,7 @@ fn a_page_that_is_damaged_at_the_primary_comes_from_another_copy_r4() {
 
 #[test]
 fn dbsize_counts_no_expired_key_and_info_counts_those_that_will_expire() {
-    let (alone, cluster) = ([Server::start(&[])], Cluster::of(3));
+    let (alone, cluster) = ([Server::start(&[])], Cluster::steady(3));
     for servers in [&alone[..], &cluster.servers] {
         let mut connection = Resp::connect(servers[0].address());
         set_all(&mut connection, "stays", 30, "v");

@@ -15,7 +15,7 @@ const LITTLE_MEMORY: [&str; 2] = ["--buffer-bytes", "1MiB"];
 fn at_each_kind_of_server(check: impl Fn(&str, &Server, &[Server])) {
     let alone = [Server::start(&LITTLE_MEMORY)];
     check("alone", &alone[0], &alone);
-    let cluster = Setup::of(4).with_servers(&LITTLE_MEMORY).start();
+    let cluster = Setup::steady(4).with_servers(&LITTLE_MEMORY).start();
     cluster.wait_until_settled();
     let members = cluster.members("k");
     let other = (0..4).find(|index| !members.contains(index)).unwrap();
@@ -80,7 +80,7 @@ fn a_pipeline_rewrites_large_values_in_order() {
 
 #[test]
 fn a_long_mget_in_a_cluster_ends_when_its_client_is_gone() {
-    let cluster = Setup::of(2).start();
+    let cluster = Setup::steady(2).start();
     let server = &cluster.servers[0];
     store(server, MIB);
     let (mut gone, mut other) = (Resp::connect(server.address()), Resp::connect(server.address()));

@@ -60,7 +60,7 @@ fn mixed_commands_get_the_replies_of_redis_on_a_server_alone_and_in_a_cluster() 
         return skip("the reference is Debian's package redis-server");
     }
     let (_redis, reference, _folder) = start_redis();
-    let (alone, cluster) = (Server::start(&[]), Cluster::of(4));
+    let (alone, cluster) = (Server::start(&[]), Cluster::steady(4));
     let mut all = [reference, alone.address(), cluster.servers[0].address()].map(Resp::connect);
     for connection in &mut all {
         assert_eq!(connection.ask(&["SET", "large", &"v".repeat(300_000)]), b"+OK\r\n");
@@ -83,7 +83,7 @@ fn mixed_commands_get_the_replies_of_redis_on_a_server_alone_and_in_a_cluster() 
 
 #[test]
 fn reads_of_a_rising_counter_never_fall_and_never_fail_at_any_server() {
-    let (cluster, is_over) = (Cluster::of(3), AtomicBool::new(false));
+    let (cluster, is_over) = (Cluster::steady(3), AtomicBool::new(false));
     let mut writer = Resp::connect(cluster.servers[0].address());
     assert_eq!(writer.number("INCR counter"), Some(1));
     thread::scope(|scope| {

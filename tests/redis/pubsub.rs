@@ -29,7 +29,7 @@ fn subscriber(server: &Server, request: &str) -> Resp {
 #[test]
 fn each_publishers_messages_reach_all_servers_in_order_and_are_counted() {
     const COUNT: usize = 600;
-    let cluster = cluster();
+    let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
     let mut all: Vec<_> = cluster.running().map(|it| subscriber(it, "SUBSCRIBE c")).collect();
     thread::scope(|scope| {
         for (name, server) in cluster.running().enumerate() {
@@ -212,7 +212,7 @@ fn messages_and_permissions_cross_a_cluster_with_tls_and_users() {
         return skip("`redis-cli` is needed");
     }
     let secrets = Secrets::new(&["shop read=cart: write=cart:"]);
-    let setup = Setup::of(3).with_all(secrets.flags("TLS USERS SECRET")).with_servers(&NO_SYNC);
+    let setup = Setup::steady(3).with_all(secrets.flags("TLS USERS SECRET")).with_servers(&NO_SYNC);
     let cluster = setup.with_clients(secrets.config()).start();
     let cli = |server: &Server, words: &str| {
         let login = "--tls --cacert certs/ca.pem --user shop --pass shop-word";

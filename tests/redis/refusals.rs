@@ -26,7 +26,7 @@ fn link_to_primary(cluster: &Cluster, key: &str) -> Resp {
 
 #[test]
 fn a_refusal_is_a_code_for_a_server_that_reads_codes_and_a_sentence_for_all_others() {
-    let cluster = Setup::of(2).with_ecs(&["--min-copies", "3"]).start();
+    let cluster = Setup::steady(2).with_ecs(&["--min-copies", "3"]).start();
     let sentence = format!("-{FEW_COPIES}\r\n");
     for server in &cluster.servers {
         let mut client = Resp::connect(server.address());
@@ -45,7 +45,7 @@ fn a_refusal_is_a_code_for_a_server_that_reads_codes_and_a_sentence_for_all_othe
 #[test]
 fn the_error_of_a_script_is_taken_for_neither_a_code_nor_a_refusal() {
     const SCRIPT: &str = "redis.call('incr', KEYS[1]) return redis.error_reply(ARGV[1])";
-    let cluster = Cluster::of(2);
+    let cluster = Cluster::steady(2);
     for server in &cluster.servers {
         let mut client = Resp::connect(server.address());
         let refused_count = || harness::figure(&server.ask("info"), "requests_refused");

@@ -11,6 +11,7 @@
 //! | `~ REQUEST` | only the type and the number of elements are compared |
 //! | `% REQUEST` | arrays are compared as sets |
 //! | `! REQUEST`, `= REPLY` | an intended difference: what our server replies |
+//! | `blocked 2` | waits until two clients are blocked |
 //! | `sleep 30` | waits for 30 ms |
 
 use crate::redis::scripts::SHORT_SCRIPTS;
@@ -40,6 +41,12 @@ impl Side {
     fn begin_case(&mut self) {
         self.connections.clear();
         assert_eq!(Resp::connect(self.address).ask(&["FLUSHALL"]), b"+OK\r\n");
+    }
+
+    fn wait_for_blocked(&self, count: &str) {
+        let mut observer = Resp::connect(self.address);
+        let line = format!("\nblocked_clients:{count}\r");
+        eventually("clients are blocked", || observer.words("INFO clients").contains(&line));
     }
 
     fn connection(&mut self, name: char) -> &mut Resp {
@@ -74,6 +81,21 @@ fn sorted(reply: &Reply<'_>) -> String {
     format!("{items:?}")
 }
 
+/// Sends `bytes` to both sides, and returns all that they say. A side that has said only the
+/// beginning of what the other has said may just be slow.
+fn raw_replies(sides: &mut [Side; 2], bytes: &[u8], place: &str) -> [Vec<u8>; 2] {
+    let mut said = sides.each_mut().map(|side| side.connection('1').raw(bytes));
+    eventually(&format!("both sides say as much: {place}"), || {
+        let shorter = usize::from(said[1].len() < said[0].len());
+        let is_behind = said[0] != said[1] && said[1 - shorter].starts_with(&said[shorter]);
+        if is_behind {
+            said[shorter].extend(sides[shorter].connection('1').raw(b""));
+        }
+        !is_behind
+    });
+    said
+}
+
 /// Runs the requests of a file, and returns the differences.
 fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
     let text = fs::read_to_string(file).expect("the requests can be read");
@@ -87,6 +109,10 @@ fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
             sides.iter_mut().for_each(Side::begin_case);
             continue;
         }
+        if let Some(count) = line.strip_prefix("blocked ") {
+            sides.iter().for_each(|side| side.wait_for_blocked(count));
+            continue;
+        }
         if let Some(millis) = line.strip_prefix("sleep ") {
             let over_at = Instant::now() + Duration::from_millis(millis.parse().expect("a number"));
             eventually("values end", || Instant::now() >= over_at);
@@ -96,7 +122,7 @@ fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
         let place = format!("{}:{}: {line}", file.display(), index + 1);
         if let Some(bytes) = line.strip_prefix("raw ") {
             let bytes = words(bytes).concat();
-            let [theirs, ours] = sides.each_mut().map(|side| side.connection('1').raw(&bytes));
+            let [theirs, ours] = raw_replies(&mut sides, &bytes, &place);
             if theirs != ours {
                 found.push(format!(
                     "{place}\n  {}\n  {}",
@@ -175,7 +201,9 @@ fn every_reply_is_that_of_redis_or_a_listed_difference() {
 fn a_cluster_gives_the_same_replies_as_a_standalone_server() {
     // This Redis has no replicas, and each of these servers has two.
     let waits = ["0 0", "0 100", "1 10"].map(|it| format!("WAIT {it}\n  :0\\r\\n\n  :2\\r\\n"));
-    compare_all(&waits, |compare| compare(&Setup::of(3).with_servers(&FLAGS).start().servers[0]));
+    compare_all(&waits, |compare| {
+        compare(&Setup::steady(3).with_servers(&FLAGS).start().servers[0])
+    });
 }
 
 /// Returns the differences between a server and Redis.
@@ -187,6 +215,7 @@ fn compare_all(expected: &[String], with_server: fn(Compare<'_>) -> Vec<String>)
     if !has_command("redis-server") {
         return skip("the reference is Debian's package redis-server");
     }
+    harness::processors::share();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("redis/replies");
     let files = Mutex::new(fs::read_dir(folder).expect("the requests are there"));
     let compare = |file: fs::DirEntry| {
@@ -211,6 +240,7 @@ fn compare_all(expected: &[String], with_server: fn(Compare<'_>) -> Vec<String>)
 
 #[test]
 fn the_libraries_of_scripts_keep_to_the_limits_of_scripts() {
+    let _processors = harness::processors::reserve();
     let server = Server::start(&SHORT_SCRIPTS);
     let mut connection = Resp::connect(server.address());
     let undone = "so nothing of it was done";

@@ -35,7 +35,7 @@ fn fill(client: &mut Resp, prefix: &str, count: usize) {
 #[test]
 fn the_usual_clean_up_scripts_delete_all_their_keys_and_no_others() {
     let standalone = Server::start(&[]);
-    let cluster = Cluster::of(3);
+    let cluster = Cluster::steady(3);
     for server in [&standalone, &cluster.servers[0]] {
         let client = &mut Resp::connect(server.address());
         for prefix in ["loop:", "steps:", "list:", "kept:"] {

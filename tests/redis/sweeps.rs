@@ -4,9 +4,7 @@ use std::fs;
 
 use harness::disk::{Mount, SMALL_DISK_FLAGS, SMALL_DISK_LEN};
 use harness::resp::Resp;
-use harness::{
-    Cluster, Launch, Server, Setup, eventually, figure, folder, is_root, kvclient, skip,
-};
+use harness::{Cluster, Launch, Server, eventually, figure, folder, is_root, kvclient, skip};
 
 /// Makes a list with a page for each element.
 fn push(connection: &mut Resp, key: &str, count: usize) {
@@ -34,7 +32,7 @@ fn await_pages(servers: &[Server], count: u64) {
 
 #[test]
 fn pages_go_however_their_head_ends_and_those_of_live_collections_stay_r54() {
-    let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::of(3));
+    let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::steady(3));
     for servers in [&mut alone[..], &mut cluster.servers] {
         let mut connection = Resp::connect(servers[0].address());
         assert_eq!(connection.words("SELECT 1"), "+OK\r\n");
@@ -63,7 +61,7 @@ fn pages_go_however_their_head_ends_and_those_of_live_collections_stay_r54() {
 
 #[test]
 fn the_pages_that_a_trim_cuts_off_go_also_after_a_rename_and_a_crash_r64() {
-    let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::of(3));
+    let (mut alone, mut cluster) = ([Server::start(&[])], Cluster::steady(3));
     for servers in [&mut alone[..], &mut cluster.servers] {
         let mut connection = Resp::connect(servers[0].address());
         assert_eq!(connection.words("SELECT 1"), "+OK\r\n");
@@ -115,7 +113,7 @@ fn a_deleted_list_that_has_filled_the_disk_gives_its_space_back_r54() {
 
 #[test]
 fn a_clusters_backup_has_the_pages_and_the_format_for_them() {
-    let (cluster, home) = (Cluster::of(3), folder());
+    let (cluster, home) = (Cluster::steady(3), folder());
     let mut connection = Resp::connect(cluster.servers[0].address());
     push(&mut connection, "list", 30);
     let (count, backup) = (page_count(&cluster.servers), home.path().to_str().unwrap());
@@ -132,8 +130,8 @@ fn a_clusters_backup_has_the_pages_and_the_format_for_them() {
 
 #[test]
 fn a_batch_of_14_000_pages_is_replicated_and_survives_a_restart_r55() {
-    // A debug build on a busy machine needs seconds for it.
-    let mut cluster = Setup::of(3).with_servers(&["--stall-ms", "30000"]).start();
+    let _processors = harness::processors::reserve();
+    let mut cluster = Cluster::steady(3);
     push(&mut Resp::connect(cluster.servers[0].address()), "list", 14_000);
     let count = page_count(&cluster.servers);
     assert!(count > 14_000);

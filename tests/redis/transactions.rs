@@ -37,7 +37,7 @@ fn total(cluster: &Cluster, field: &str) -> u64 {
 #[test]
 fn a_script_uses_keys_that_it_does_not_declare_at_every_server_r46() {
     // With four servers and three copies, each server lacks some slots.
-    let cluster = Setup::of(4).with_servers(&NO_SYNC).start();
+    let cluster = Setup::steady(4).with_servers(&NO_SYNC).start();
     for (round, server) in (1..).zip(&cluster.servers) {
         let mut client = Resp::connect(server.address());
         for (script, declared, reply) in [
@@ -74,7 +74,7 @@ fn a_script_uses_keys_that_it_does_not_declare_at_every_server_r46() {
 
 #[test]
 fn a_pipeline_keeps_its_order_when_only_some_of_its_scripts_need_other_keys_r46() {
-    let cluster = Setup::of(3).with_servers(&NO_SYNC).start();
+    let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
     let script = "if\tARGV[1]%3==0\tthen\tredis.call('incr','other'..ARGV[1])end\treturn(redis.call('incr',KEYS[1]))";
     for (number, server) in cluster.servers.iter().enumerate() {
         let (mut client, key) = (Resp::connect(server.address()), format!("counter{number}"));
@@ -87,7 +87,7 @@ fn a_pipeline_keeps_its_order_when_only_some_of_its_scripts_need_other_keys_r46(
 
 #[test]
 fn lists_and_counts_of_keys_include_a_transaction_as_soon_as_it_is_answered() {
-    let cluster = Cluster::of(3);
+    let cluster = Cluster::steady(3);
     let mut clients: Vec<_> = cluster.running().map(|it| Resp::connect(it.address())).collect();
     for round in 0..60 {
         assert_eq!(ask(&mut clients[round % 3], &command("MSET", "key", 20, Some("1"))), "+OK\r\n");
@@ -105,9 +105,10 @@ fn lists_and_counts_of_keys_include_a_transaction_as_soon_as_it_is_answered() {
 
 #[test]
 fn a_transaction_beyond_a_limit_is_refused_whole_and_long_reads_and_deletes_go_in_parts() {
+    let _processors = harness::processors::reserve();
     const BYTES: &str = "-ERR too many bytes change together: in a cluster at most 15 MiB in one slot; split the request, or use fewer keys with one tag\r\n";
     const FILL: &str = "for n = 1, ARGV[1] do redis.call('incr', 'filled' .. n) end return 1";
-    let cluster = Setup::of(3).with_servers(&NO_SYNC).start();
+    let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
     let mut client = Resp::connect(cluster.servers[0].address());
     assert_eq!(client.words("SELECT 1"), "+OK\r\n");
     // Each change counts 64 bytes more than its name and value.
@@ -133,7 +134,8 @@ fn a_transaction_beyond_a_limit_is_refused_whole_and_long_reads_and_deletes_go_i
 
 #[test]
 fn three_hundred_clients_move_units_between_few_keys_and_every_read_has_the_same_sum_r45() {
-    let cluster = Cluster::of(3);
+    let _processors = harness::processors::reserve();
+    let cluster = Cluster::steady(3);
     let (all, is_over) = (command("MGET", "account", 12, None), AtomicBool::new(false));
     let mut first = Resp::connect(cluster.servers[0].address());
     assert_eq!(ask(&mut first, &command("MSET", "account", 12, Some("0"))), "+OK\r\n");
@@ -177,7 +179,7 @@ fn three_hundred_clients_move_units_between_few_keys_and_every_read_has_the_same
 
 #[test]
 fn keys_that_are_written_all_the_time_starve_neither_scripts_nor_reads_r44() {
-    let (cluster, is_over) = (Cluster::of(3), AtomicBool::new(false));
+    let (cluster, is_over) = (Cluster::steady(3), AtomicBool::new(false));
     let keys = cluster.keys();
     thread::scope(|scope| {
         for (key, server) in keys.iter().cycle().zip(cluster.servers.iter().rev().cycle()).take(6) {
@@ -208,8 +210,10 @@ fn keys_that_are_written_all_the_time_starve_neither_scripts_nor_reads_r44() {
 
 #[test]
 fn a_long_script_holds_up_only_the_writes_to_its_keys_and_its_own_pipeline() {
+    let _processors = harness::processors::reserve();
     let flags = ["--sync", "never", "--max-script-ms", "2000"];
-    let (standalone, cluster) = (Server::start(&flags), Setup::of(3).with_servers(&flags).start());
+    let (standalone, cluster) =
+        (Server::start(&flags), Setup::steady(3).with_servers(&flags).start());
     for server in [&standalone, &cluster.servers[cluster.primary("k")]] {
         let [mut client, mut other] = [(); 2].map(|()| Resp::connect(server.address()));
         assert_eq!(client.words("SET k 1"), "+OK\r\n");
@@ -238,7 +242,8 @@ fn a_long_script_holds_up_only_the_writes_to_its_keys_and_its_own_pipeline() {
                 other.send(&["INCR", "k"]);
                 "-TRYAGAIN"
             };
-            assert!(running.join().unwrap().starts_with("-ERR the script took too long"));
+            let ended = running.join().unwrap();
+            assert!(ended.starts_with("-ERR the script took too long"), "{ended}");
             // The limit counts processor time, so on a busy machine the script outlasts the write's wait.
             let reply = String::from_utf8(other.reply()).unwrap();
             let expected = match Resp::connect(server.address()).words("GET k").as_str() {
@@ -266,6 +271,7 @@ fn a_long_script_holds_up_only_the_writes_to_its_keys_and_its_own_pipeline() {
 
 #[test]
 fn every_reply_survives_the_death_of_another_server_r47() {
+    let _processors = harness::processors::reserve();
     let mut cluster = Cluster::of(3);
     let address = cluster.servers[0].address();
     let (is_over, round_count) = (AtomicBool::new(false), AtomicU64::new(0));

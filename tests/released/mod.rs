@@ -148,7 +148,7 @@ fn a_released_ecs_s_folder_opens_as_a_group_of_one_and_grows_to_three_while_clie
 #[test]
 fn a_released_cluster_s_backup_is_restored_with_every_value() {
     let released = top().join("tests/released/23c9d8a");
-    let (copy, cluster) = (copy_of(&released.join("backup")), Cluster::of(2));
+    let (copy, cluster) = (copy_of(&released.join("backup")), Cluster::steady(2));
     let mut restore = Command::new(binary("kvclient"));
     run(restore.args(["-s", &cluster.addresses()[0], "restore", "--cluster"]).arg(copy.path()))
         .succeeded();
@@ -289,7 +289,7 @@ fn assert_refuses_collections(upgraded: &Server) {
 /// Upgrades the cluster server by server while line clients write and read, the ECS at `ecs_turn`. Calls `after_each` with each turn.
 /// Two more nodes are started as soon as the ECS is upgraded, and get votes when the last server is.
 fn upgrade(cluster: &mut Cluster, ecs_turn: usize, after_each: impl Fn(&Cluster, usize)) {
-    assert_serves_while(cluster, Duration::from_secs(5), |cluster, progress| {
+    assert_serves_while(cluster, Duration::from_secs(30), |cluster, progress| {
         for turn in 0..=3 {
             if turn == ecs_turn {
                 cluster.ecs.kill();

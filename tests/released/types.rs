@@ -102,7 +102,7 @@ fn released_folders_open_with_all_types_databases_and_expiries() {
 fn a_released_backup_and_a_released_export_bring_back_all_types() {
     for release in releases() {
         let backup = copy_of(&release.join("backup"));
-        let cluster = Cluster::of(2);
+        let cluster = Cluster::steady(2);
         super::wait_for_format_level(&cluster);
         let restore = ["restore", "--cluster", backup.path().to_str().unwrap()];
         kvclient(&cluster.servers[0], &restore).succeeded();

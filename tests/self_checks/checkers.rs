@@ -79,7 +79,7 @@ fn each_lie_that_is_planted_into_a_true_history_is_found() {
         plants::ALL.iter().all(|(_, plant)| plant(truth.clone()).is_some())
     };
     let mut histories = (0..HISTORY_COUNT_MAX).map(|_| {
-        let cluster = Cluster::of(3);
+        let cluster = Cluster::steady(3);
         let crowd = Crowd::start(&cluster);
         crowd.work();
         let truth = crowd.stop();
@@ -120,7 +120,7 @@ fn writes_that_all_disks_forgot_are_found() {
 
 #[test]
 fn a_record_of_one_copy_that_is_altered_missing_or_too_much_is_found() {
-    let mut cluster = Cluster::of(3);
+    let mut cluster = Cluster::steady(3);
     let crowd = Crowd::start(&cluster);
     crowd.work();
     crowd.stop();

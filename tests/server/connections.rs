@@ -130,7 +130,7 @@ fn a_pipeline_that_is_written_before_anything_is_read_is_answered() {
 #[test]
 fn a_long_pipeline_is_answered_in_a_cluster_also_by_a_server_without_a_copy() {
     let secrets = Secrets::new(&[]);
-    let setup = Setup::of(2).with_ecs(&["--replicas", "1"]);
+    let setup = Setup::steady(2).with_ecs(&["--replicas", "1"]);
     let cluster = setup.with_all(secrets.flags("TLS SECRET --tls-mode prefer")).start();
     let primary = cluster.primary(&long_key());
     check_long_pipeline(&cluster.servers[primary], Some(&secrets), false);

@@ -18,6 +18,7 @@ fn raise_descriptor_limit() -> Rlimit {
 
 #[test]
 fn two_thousand_connections_are_served_at_once() {
+    let _processors = harness::processors::reserve();
     let limit = raise_descriptor_limit();
     assert!(
         limit.current.is_none_or(|count| count > CROWD_COUNT as u64 + SPARE_COUNT),

@@ -17,9 +17,9 @@ use harness::secrets::Secrets;
 use harness::wait::DEADLINE;
 use harness::{Cluster, Line, Server, Setup, eventually, figure, has_command, run, run_fed, skip};
 
-/// Returns a cluster of three whose servers all take transactions.
-fn cluster() -> Cluster {
-    let cluster = Cluster::of(3);
+/// Returns a cluster whose servers all take transactions.
+fn cluster(setup: Setup) -> Cluster {
+    let cluster = setup.start();
     for server in cluster.running() {
         eventually("it takes transactions", || server.ask("txn delete k") == "txn_success");
     }
@@ -29,7 +29,7 @@ fn cluster() -> Cluster {
 /// Runs a test with a standalone server, and with a server of a cluster.
 fn everywhere(test: impl Fn(SocketAddr)) {
     test(Server::start(&[]).address());
-    test(cluster().servers[0].address());
+    test(cluster(Setup::steady(3)).servers[0].address());
 }
 
 /// Returns a request with a clause for each of `count` keys.
@@ -107,7 +107,7 @@ fn the_example_moves_money_while_others_do() {
 
 #[test]
 fn a_transaction_keeps_its_place_among_the_requests_of_its_connection() {
-    let (alone, cluster) = (Server::start(&[]), cluster());
+    let (alone, cluster) = (Server::start(&[]), cluster(Setup::steady(3)));
     for server in [&alone, &cluster.servers[cluster.primary("k")]] {
         let mut line = server.connect();
         let round = "put k 1\nget k\ntxn if k present put k 2 put other 2\nget k\ndelete k\n\
@@ -145,7 +145,7 @@ fn a_repetition_gets_the_first_reply_at_any_server_and_after_a_crash_r47() {
         });
         assert_eq!(server.ask("txn if a absent if b absent"), "txn_success");
     };
-    let (mut alone, mut cluster) = (Server::start(&[]), cluster());
+    let (mut alone, mut cluster) = (Server::start(&[]), cluster(Setup::of(3)));
     first(&alone);
     alone.kill();
     alone.start_again();
@@ -158,7 +158,7 @@ fn a_repetition_gets_the_first_reply_at_any_server_and_after_a_crash_r47() {
 
 #[test]
 fn the_library_goes_on_at_a_server_that_it_was_not_given() {
-    let mut cluster = cluster();
+    let mut cluster = cluster(Setup::of(3));
     let mut client = Client::at(cluster.servers[0].address().to_string());
     transfer::run(&mut client).unwrap();
     cluster.servers[0].kill();
@@ -168,7 +168,8 @@ fn the_library_goes_on_at_a_server_that_it_was_not_given() {
 
 #[test]
 fn beyond_a_limit_of_a_cluster_nothing_is_done_and_the_connection_goes_on() {
-    let cluster = cluster();
+    let _processors = harness::processors::reserve();
+    let cluster = cluster(Setup::steady(3));
     let other = (cluster.primary("k0") + 1) % 3;
     let mut line = cluster.servers[other].connect();
     let puts = |count, value: &str| many("txn", count, |n| format!("put k{n} {value}"));

@@ -9,7 +9,7 @@ const PIPELINED_COUNT: usize = 10_000;
 
 #[test]
 fn ten_thousand_pipelined_reads_are_answered_by_one_of_a_cluster() {
-    let cluster = Cluster::of(3);
+    let cluster = Cluster::steady(3);
     let key = cluster.keys().swap_remove(0);
     let primary = cluster.primary(&key);
     cluster.wait_for(primary, &format!("put {key} v"), |said| said.starts_with("put_"));
@@ -46,7 +46,7 @@ fn a_client_that_never_reads_is_closed_and_hurts_nobody() {
 
 #[test]
 fn large_requests_share_little_memory_in_a_cluster_and_servers_do_not_wait_for_it() {
-    let cluster = Setup::of(3).with_servers(&["--buffer-bytes", "64KiB"]).start();
+    let cluster = Setup::steady(3).with_servers(&["--buffer-bytes", "64KiB"]).start();
     let key = &cluster.keys()[0];
     let value = "v".repeat(1 << 20);
     let done = [format!("put_success {key}"), format!("put_update {key}")];

@@ -13,14 +13,26 @@ use super::server::{Launch, Server};
 use super::wait::eventually;
 use client::{Client, Config, Coordinator};
 use cluster::coordinator::Status;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use rustix::net::{self, AddressFamily, SocketFlags, SocketType};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// Slots of the ring.
 pub const SLOT_COUNT: u16 = 16;
 /// Ports among which the ECS's is drawn: below those that the system gives to connections.
 const ECS_PORTS: std::ops::Range<u16> = 10_000..32_000;
+
+/// Leases and failure timeouts that no busy machine reaches.
+const STEADY: [&str; 5] = [
+    "--lease-ms=9000",
+    "--read-lease-ms=9000",
+    "--silence-ms=20000",
+    "--grace-ms=20000",
+    "--stall-ms=60000",
+];
 
 /// How a cluster is to be started.
 #[derive(Clone, Debug)]
@@ -43,6 +55,12 @@ impl Setup {
             wrappers: vec![Launch::new(&[]); count],
             config: Config::default(),
         }
+    }
+
+    /// A cluster of `count` servers for a test without a failover. On a busy machine its leases do
+    /// not lapse, and its slots keep their primaries.
+    pub fn steady(count: usize) -> Self {
+        Self::of(count).with_servers(&STEADY)
     }
 
     /// Cuts the ring into so many slots that copying them takes a while.
@@ -114,8 +132,6 @@ impl Setup {
 
     /// Starts the cluster and waits for nothing but its processes and the ECS's voters.
     pub fn start_only(self) -> Cluster {
-        // Before a free port is chosen, which might not stay free.
-        crate::processors::wait_to_begin();
         let mut cluster = Cluster {
             ecs_flags: self.ecs.flags().to_vec(),
             ecs: self.ecs.at(free_address()).start(),
@@ -154,6 +170,11 @@ impl Cluster {
     /// Starts a cluster of `count` servers and waits until it is level.
     pub fn of(count: usize) -> Self {
         Setup::of(count).start()
+    }
+
+    /// Starts a [steady](Setup::steady) cluster of `count` servers and waits until it is level.
+    pub fn steady(count: usize) -> Self {
+        Setup::steady(count).start()
     }
 
     /// Starts one more server, which joins the ring by itself, and returns its index.
@@ -306,11 +327,26 @@ pub fn free_address() -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()))
 }
 
-/// Returns a port that is free, of those that no connection gets by itself.
+/// Returns a port that is free, of those that no connection gets by itself. Ports are given out in
+/// turn, so no other test takes this one or its two neighbours while its server is down.
 pub fn free_port() -> u16 {
-    let mut ports = std::iter::repeat_with(|| fastrand::u16(ECS_PORTS));
-    let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
-    ports.find(is_free).expect("there are twenty thousand")
+    static NEXT: LazyLock<AtomicUsize> =
+        LazyLock::new(|| fastrand::usize(..ECS_PORTS.len()).into());
+    // The port might not stay free during a later wait.
+    crate::processors::share();
+    let indexes = std::iter::repeat_with(|| NEXT.fetch_add(3, Ordering::Relaxed) % ECS_PORTS.len());
+    let mut ports = indexes.filter_map(|index| ECS_PORTS.clone().nth(index));
+    ports.find(|port| is_free(*port)).expect("there are twenty thousand")
+}
+
+/// Binds the port and does not listen. A child that another test forks meanwhile inherits the socket
+/// for a moment, and a listening one would keep the server from its port.
+fn is_free(port: u16) -> bool {
+    let socket =
+        net::socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None)
+            .expect("a socket can be made");
+    net::sockopt::set_socket_reuseaddr(&socket, true).expect("a fresh socket takes options");
+    net::bind(&socket, &SocketAddr::from((Ipv4Addr::LOCALHOST, port))).is_ok()
 }
 
 /// Returns how many slots the ECS lists for a server.

@@ -116,7 +116,7 @@ impl Crowd {
 
     /// Asserts that the cluster still has all that was done, and nothing of what was refused.
     pub fn judge(&mut self, cluster: &Cluster) {
-        let mut client = cluster.client(Duration::from_secs(20));
+        let mut client = cluster.client(crate::wait::DEADLINE);
         for memory in &mut self.memories {
             memory.judge(&mut client);
         }

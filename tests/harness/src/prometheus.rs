@@ -16,6 +16,9 @@ use tempfile::TempDir;
 /// For how many scrapes the expected alerts must be the only ones.
 const STEADY_COUNT: usize = 4;
 
+/// Alerts that a busy machine rightly raises, for minutes. They count only where they are expected.
+const OF_LOAD: [&str; 3] = ["DiskSlow", "EcsElectsOften", "Slow"];
+
 /// A running Prometheus.
 #[derive(Debug)]
 pub struct Prometheus {
@@ -70,7 +73,8 @@ impl Prometheus {
         let expected: BTreeSet<String> = expected.iter().map(|name| (*name).to_owned()).collect();
         let (mut since, mut last) = (self.scrapes(), BTreeSet::new());
         eventually(&format!("the alerts are {expected:?}"), || {
-            let found = self.alerts();
+            let mut found = self.alerts();
+            found.retain(|name| expected.contains(name) || !OF_LOAD.contains(&name.as_str()));
             if found != last {
                 eprintln!("alerts: {found:?}");
             }

@@ -84,7 +84,6 @@ impl Launch {
 
     /// Starts the server and waits until it listens.
     pub fn start(self) -> Server {
-        crate::processors::wait_to_begin();
         let home =
             TempDir::new_in(scratch()).expect("a folder can be made below the target folder");
         let dir = self.dir.clone().unwrap_or_else(|| home.path().join("data"));

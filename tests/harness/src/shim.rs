@@ -40,6 +40,11 @@ impl Shim {
         self.set(0, ms);
     }
 
+    /// Makes syncs wait, or lets them go on.
+    pub fn hold_syncs(&self, are_held: bool) {
+        self.delay_syncs(if are_held { i64::MAX } else { 0 });
+    }
+
     /// Makes writes to files hang, or lets them go on.
     pub fn hang_writes(&self, are_hung: bool) {
         self.set(1, are_hung.into());

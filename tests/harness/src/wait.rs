@@ -7,8 +7,9 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long anything may take that takes milliseconds on an idle machine. Only a failing test waits so long.
-pub const DEADLINE: Duration = Duration::from_secs(60);
+/// How long anything may take, also a script that takes a minute on an idle machine. Only a failing
+/// test waits so long.
+pub const DEADLINE: Duration = Duration::from_secs(180);
 /// The shortest and the longest pause between two checks of a condition. In between it is a tenth of
 /// the time waited: a check often asks several processes, and waiting must leave them the processor.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
