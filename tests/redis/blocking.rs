@@ -66,7 +66,7 @@ fn each_element_is_popped_once_at_a_standalone_server() {
 
 #[test]
 fn each_element_is_popped_once_in_a_cluster() {
-    pop_all(&Setup::of(3).with_servers(&NO_SYNC).start().servers);
+    pop_all(&Setup::steady(3).with_servers(&NO_SYNC).start().servers);
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn the_oldest_client_is_served_first_and_one_that_has_gone_takes_nothing_r57() {
 
 #[test]
 fn a_write_at_any_server_wakes_a_client_before_its_first_poll() {
-    let cluster = Setup::of(3).with_servers(&NO_SYNC).start();
+    let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
     let own = &cluster.servers[0];
     for (server, (wait, write)) in cluster.running().zip([
         ("BLPOP other l 0.9", "RPUSH l element"),

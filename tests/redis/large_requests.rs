@@ -60,7 +60,7 @@ fn thousands_of_keys_and_tens_of_megabytes_work_on_one_three_and_six_servers_r62
     };
     work(&Server::start(&FLAGS));
     for count in [3, 6] {
-        let cluster = Setup::of(count).with_servers(&FLAGS).start();
+        let cluster = Setup::steady(count).with_servers(&FLAGS).start();
         cluster.wait_until_settled();
         work(&cluster.servers[0]);
         eventually("all votes are resolved", || {
@@ -71,7 +71,7 @@ fn thousands_of_keys_and_tens_of_megabytes_work_on_one_three_and_six_servers_r62
 
 #[test]
 fn the_producers_of_a_queue_wait_for_long_searches_and_scripts_and_lose_nothing_r61() {
-    let cluster = Setup::of(3).with_servers(&FLAGS).start();
+    let cluster = Setup::steady(3).with_servers(&FLAGS).start();
     let mut client = Resp::connect(cluster.servers[0].address());
     let mut push = vec!["RPUSH".to_owned(), "q".to_owned()];
     push.extend(vec!["x".repeat(600); 5000]);
@@ -106,7 +106,7 @@ fn the_producers_of_a_queue_wait_for_long_searches_and_scripts_and_lose_nothing_
 
 #[test]
 fn a_script_that_takes_ever_more_keys_ends_at_its_time_limit_and_frees_them_r61() {
-    let cluster = Setup::of(3).with_servers(&["--max-script-ms", "300"]).start();
+    let cluster = Setup::steady(3).with_servers(&["--max-script-ms", "300"]).start();
     let mut client = Resp::connect(cluster.servers[0].address());
     let endless = "while true do redis.call('incr', 'job:' .. redis.call('incr', 'q')) end";
     let reply = eval(&mut client, endless);

@@ -7,7 +7,7 @@ use harness::{Cluster, Server};
 
 #[test]
 fn a_connection_runs_thousands_of_scripts_standalone_and_at_every_server_of_a_cluster() {
-    let (standalone, cluster) = (Server::start(&[]), Cluster::of(3));
+    let (standalone, cluster) = (Server::start(&[]), Cluster::steady(3));
     for server in cluster.servers.iter().chain([&standalone]) {
         let mut client = Resp::connect(server.address());
         for request in [&["EVAL", "return 1", "0"][..], &["EVAL", "return 1", "1", "key"]] {
@@ -128,7 +128,7 @@ fn twelve_clients_that_recurse_through_gsub_abort_no_server() {
     let script = "local n = 0 \
         local function f() n = n + 1 if n < 150 then string.gsub('x', 'x', f) end end f() \
         redis.call('set', KEYS[1], n) return n";
-    let cluster = Cluster::of(3);
+    let cluster = Cluster::steady(3);
     thread::scope(|scope| {
         for (number, server) in cluster.servers.iter().cycle().take(12).enumerate() {
             let mut client = Resp::connect(server.address());
@@ -144,6 +144,7 @@ fn twelve_clients_that_recurse_through_gsub_abort_no_server() {
 
 #[test]
 fn no_script_escapes_its_limits_and_none_that_reaches_them_changes_anything() {
+    let _processors = harness::processors::reserve();
     let server = Server::start(&SHORT_SCRIPTS);
     let mut client = Resp::connect(server.address());
     let slow_to_compile = format!("local a return {}a", "a or ".repeat(100_000));
@@ -166,6 +167,7 @@ fn no_script_escapes_its_limits_and_none_that_reaches_them_changes_anything() {
 
 #[test]
 fn the_scripts_of_a_transaction_share_their_limits_and_only_the_late_ones_are_undone() {
+    let _processors = harness::processors::reserve();
     const COUNT: usize = 20_000;
     let server = Server::start(&SHORT_SCRIPTS);
     let mut client = Resp::connect(server.address());
@@ -223,7 +225,7 @@ fn loaded_scripts_are_never_evicted_and_one_too_many_is_refused() {
 #[test]
 fn a_transaction_or_script_reads_a_large_value_from_disk_a_few_times_however_often_it_uses_it() {
     const LEN: usize = 1 << 20;
-    let (standalone, cluster) = (Server::start(&[]), Cluster::of(3));
+    let (standalone, cluster) = (Server::start(&[]), Cluster::steady(3));
     for server in [&standalone, &cluster.servers[cluster.primary("k")]] {
         let mut client = Resp::connect(server.address());
         let looks =
