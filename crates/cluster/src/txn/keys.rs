@@ -9,6 +9,9 @@ use super::limits::KEY_HEAD_LEN;
 use super::steps::Found;
 use crate::types::{Bytes, SlotId};
 
+/// So many keys are freed together: about a millisecond of the allocator.
+const FREED_COUNT: usize = 4096;
+
 /// Where the state of a key comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
@@ -63,6 +66,17 @@ pub(super) struct Keys {
     /// Whether guesses come from the primary's own copy. Those of other copies may give an absent
     /// key another version, because each removes tombstones in its own time.
     pub(super) has_exact_versions: bool,
+}
+
+/// glibc joins all small blocks that were freed when a large one is next needed, under a lock that
+/// other threads share. After a million names that takes over 100 ms. So they go in pieces, and
+/// each piece needs such a large block.
+impl Drop for Keys {
+    fn drop(&mut self) {
+        while let Some(kept_count) = self.all.len().checked_sub(FREED_COUNT) {
+            drop(std::hint::black_box(self.all.split_off(kept_count)));
+        }
+    }
 }
 
 impl Found {
