@@ -4,9 +4,13 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
+use bitcask::reserved::PREFIX;
+use bitcask::{Config, Lsn, Op, Store, Write};
+use cluster::txn::{Edit, FIRST_VOTE, Limits, Name, Wire as _};
+use cluster::{Bytes, SlotId};
 use harness::oracle::End;
 use harness::resp::Resp;
-use harness::{Server, Setup, eventually, figure, processors};
+use harness::{Launch, Server, Setup, eventually, figure, folder, kvclient, processors};
 
 /// An unoptimized program needs many times as long for a script.
 const FLAGS: [&str; 4] = ["--sync", "never", "--max-script-ms", "30000"];
@@ -112,4 +116,65 @@ fn a_script_that_takes_ever_more_keys_ends_at_its_time_limit_and_frees_them_r61(
     let reply = eval(&mut client, endless);
     assert!(reply.starts_with("-ERR the script took too long"), "{reply}");
     assert_numbers(&mut client, &[("INCR q", 1), ("INCR job:1", 1), ("DBSIZE", 2)]);
+}
+
+fn slot_of(key: &str) -> SlotId {
+    sim::client::slot_of(key.as_bytes(), bitcask::SLOT_COUNT)
+}
+
+fn engine_slot_of(key: &str) -> bitcask::SlotId {
+    bitcask::SlotId::new(slot_of(key).index()).unwrap()
+}
+
+#[test]
+fn a_standalone_server_votes_on_more_keys_than_one_step_commits_r69() {
+    for vote_count in [0, 1] {
+        let mut server = Server::start(&FLAGS);
+        let count = Limits::default().commit_count + vote_count;
+        let keys: Vec<_> = (0..count).map(|number| format!("key{number}")).collect();
+        let request = format!("MSET {} 1", keys.join(" 1 "));
+        assert_eq!(Resp::connect(server.address()).words(&request), "+OK\r\n");
+        server.kill();
+        // A vote takes the first lsn of its slot.
+        let (store, _) = Store::open(server.dir(), Config::default()).unwrap();
+        let entries = keys.iter().map(|key| store.entry(engine_slot_of(key), key.as_bytes()));
+        let first = entries.map(|entry| entry.unwrap().lsn.counter()).min();
+        assert_eq!(first, Some(1 + vote_count as u64));
+    }
+}
+
+#[test]
+fn a_standalone_backup_with_open_votes_gives_those_that_are_committed_r69() {
+    let home = folder();
+    let copy = home.path().join("copy");
+    let server = Server::start(&FLAGS);
+    Resp::connect(server.address()).words("MSET committed 1 aborted 1");
+    kvclient(&server, &["backup", copy.to_str().unwrap()]).succeeded();
+
+    let (store, _) = Store::open(&copy, Config::default()).unwrap();
+    let put_beside = |neighbor: &str, key: &[u8], value: Vec<u8>| {
+        let slot = engine_slot_of(neighbor);
+        let lsn = Lsn(store.highest_lsn().0 + 1);
+        let write =
+            Write { slot, lsn, key, op: Op::Put(&value), expires_at_ms: None, request: None };
+        store.commit(store.append(&[write]).unwrap()).unwrap();
+    };
+    for (number, key) in [(1, "committed"), (2, "aborted")] {
+        let edit =
+            Edit { key: key.as_bytes().into(), value: Some([b'2'].into()), expires_at_ms: None };
+        let vote = ((Name { number, run: 1 }, slot_of("home")), (Vec::<Bytes>::new(), vec![edit]));
+        put_beside(key, &FIRST_VOTE, vote.to_bytes());
+    }
+    let commit = (Name { number: 1, run: 1 }, vec![slot_of("committed")]);
+    put_beside("home", &[&PREFIX[..], b"c\0"].concat(), commit.to_bytes());
+    drop(store);
+
+    let restored = Server::start(&FLAGS);
+    kvclient(&restored, &["restore", "--cluster", home.path().to_str().unwrap()]).succeeded();
+    let data = home.path().join("data");
+    kvclient(&restored, &["restore", copy.to_str().unwrap(), data.to_str().unwrap()]).succeeded();
+    for server in [restored, Launch::new(&FLAGS).on(&data).start()] {
+        let expected = [("INCRBY committed 0", 2), ("INCRBY aborted 0", 1), ("DBSIZE", 2)];
+        assert_numbers(&mut Resp::connect(server.address()), &expected);
+    }
 }

@@ -8,7 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bitcask::{Config, Lsn, ReadOnlyDisk, SlotId, Store};
+use bitcask::{Config, Lsn, Op, ReadOnlyDisk, SlotId, Store, Write};
+use cluster::txn::{Edit, committed_edits};
 use redis::{CallContext, Current, Failure, Outcome, Records, Request, Version, Written};
 use resp::{Reply, read_reply};
 
@@ -40,6 +41,32 @@ pub(crate) fn publish_pending(store: &Store, slot: SlotId) {
     }
 }
 
+/// Gives a slot the state that a server would serve: with its pending records, and with the changes
+/// of open votes that are committed (R69). These stay in memory.
+pub(crate) fn settle(store: &Store, slot: SlotId) -> io::Result<()> {
+    publish_pending(store, slot);
+    let read = |slot: cluster::SlotId, key: &[u8]| {
+        let Some(slot) = SlotId::new(slot.index()).filter(|slot| store.has_slot(*slot)) else {
+            return Ok(None);
+        };
+        publish_pending(store, slot);
+        store.record(slot, key).map(|record| record?.value)
+    };
+    let Some(id) = cluster::SlotId::new(slot.index()) else { return Ok(()) };
+    let edits = committed_edits(id, read).map_err(io::Error::other)?;
+    if edits.is_empty() {
+        return Ok(());
+    }
+    let lsn = Lsn(store.highest_lsn().0.saturating_add(1));
+    let mut writes = Vec::with_capacity(edits.len());
+    for Edit { key, value, expires_at_ms } in &edits {
+        let op = value.as_deref().map_or(Op::Delete, Op::Put);
+        writes.push(Write { slot, lsn, key, op, expires_at_ms: *expires_at_ms, request: None });
+    }
+    store.publish(store.append(&writes).map_err(io::Error::other)?);
+    Ok(())
+}
+
 /// Reads each collection in `folder` whose name `is_wanted`. Returns why some cannot be read.
 pub(crate) fn broken_collections(
     folder: &Path,
@@ -47,7 +74,7 @@ pub(crate) fn broken_collections(
 ) -> io::Result<Vec<String>> {
     let (store, mut broken) = (open(folder)?, Vec::new());
     for slot in SlotId::all().filter(|slot| store.has_slot(*slot)) {
-        publish_pending(&store, slot);
+        settle(&store, slot)?;
         for record in store.records(slot, Lsn::default()).map_err(io::Error::other)? {
             let record = record.map_err(io::Error::other)?;
             let is_head = record.value.is_some_and(|value| names::is_head(&value));

@@ -285,6 +285,8 @@ pub const STANDALONE_MUTANTS: &[(&str, &str)] = &[
     ("an unreadable reply taken for none", "R24"),
     ("a batch committed record by record", "R25"),
     ("a long script overtaken by writes that wait", "R30"),
+    ("a permit kept over a standalone server's vote", "R69"),
+    ("a vote settled by its first part", "R69"),
 ];
 
 /// A defect that is active in this thread until this value is dropped.

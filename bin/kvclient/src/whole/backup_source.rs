@@ -12,7 +12,7 @@ use cluster::txn::FIRST_VOTE;
 use crate::data::entry::{End, Entry, Found, Place};
 use crate::data::piece::{Part, Piece};
 use crate::data::source::Source;
-use crate::stored::{Collection, open, publish_pending};
+use crate::stored::{Collection, open, publish_pending, settle};
 
 use super::backup_manifest::{Slots, slot_of};
 
@@ -96,7 +96,7 @@ impl Current {
             if part < from_part {
                 continue;
             }
-            publish_pending(&self.store, slot);
+            settle(&self.store, slot)?;
             let records = self.store.records(slot, Lsn::default()).map_err(io::Error::other)?;
             self.records = Some((slot, records));
             return Ok(Some(part));

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use names::token_of;
+use smallvec::SmallVec;
 
 use super::event::Action;
 use super::keys::Use;
@@ -14,6 +15,7 @@ use super::run::Results;
 use super::settlement::Settlement;
 use super::staging::{self, Batch};
 use super::steps::{CHANGES_LEN_MAX, Commit, Edit, Name, Step};
+use super::vote_parts;
 use crate::event::{Refusal, Reply};
 use crate::router::Outcome;
 use crate::types::{Bytes, SlotId};
@@ -30,6 +32,8 @@ pub(super) struct Share {
     edits: Vec<Edit>,
     /// Its keys there, and the bytes of its changes.
     weight: Weight,
+    /// The same for each part of its vote.
+    part_weights: SmallVec<[Weight; 1]>,
 }
 
 fn len_of(edits: &[Edit]) -> usize {
@@ -39,7 +43,7 @@ fn len_of(edits: &[Edit]) -> usize {
 impl Transaction {
     /// Takes the run that counts: all its guesses were right.
     pub(super) fn conclude(&mut self, results: Results, cx: &mut Context<'_>) {
-        let Results { reply, edits, purpose, heads, refusal, .. } = results;
+        let Results { reply, edits, purpose, heads, refusal, fits_votes, .. } = results;
         if let Some(refusal) = refusal {
             return self.refuse(refusal, cx);
         }
@@ -74,10 +78,24 @@ impl Transaction {
             }
             share.weight.len = len_of(&share.edits);
         }
+        self.attempt.has_votes =
+            self.setting != Setting::Standalone || fits_votes && self.is_large_commit();
         match self.check_shares() {
             Ok(()) => self.begin_round(Phase::Staging, cx),
             Err(refusal) => self.refuse(refusal, cx),
         }
+    }
+
+    /// Returns whether what is not staged is too much for one step of a standalone server (R69).
+    fn is_large_commit(&self) -> bool {
+        let shares = self.attempt.shares.values();
+        let key_count = shares.clone().map(|share| share.weight.count).sum();
+        let lens = shares.flat_map(|share| &share.edits).map(Edit::byte_len);
+        self.limits.is_large_commit(key_count, lens)
+    }
+
+    fn has_votes_in_parts(&self) -> bool {
+        self.setting == Setting::Standalone && self.attempt.has_votes
     }
 
     fn changes_an_expired_value(&self, edits: &[(SlotId, Edit)]) -> bool {
@@ -165,13 +183,25 @@ impl Transaction {
             (share.weight.len / HOME_LEN_UNIT, map.slot(**slot).primary_id() == self.plan.own)
         };
         let changed = self.attempt.shares.iter().filter(|(_, share)| !share.edits.is_empty());
-        changed.max_by_key(merit).map(|(slot, _)| *slot)
+        let (&best, _) = changed.max_by_key(merit)?;
+        if !self.has_votes_in_parts() {
+            return Some(best);
+        }
+        // The home's changes are one step, so it is the slot with the fewest, and usually has none.
+        let len_in = |slot: &SlotId| self.attempt.shares.get(slot).map(|share| share.weight.len);
+        map.slots().map(|(slot, _)| slot).min_by_key(len_in)
     }
 
     /// Has all slots but the home vote.
     pub(super) fn ask_for_votes(&mut self, cx: &mut Context<'_>) {
         let name = self.name();
         let Some(home) = self.choose_home(cx) else { return self.confirm_reads(cx) };
+        let has_parts = self.has_votes_in_parts();
+        if has_parts {
+            self.become_long(cx);
+            // A commit needs a lock in its home, if only one without keys.
+            self.round.push_read(home, Piece::default(), 1);
+        }
         let mut others = Vec::new();
         let mut edits = Vec::new();
         for (&slot, share) in &mut self.attempt.shares {
@@ -182,11 +212,23 @@ impl Transaction {
                 others.push(slot);
             }
             let own = std::mem::take(&mut share.edits);
-            if slot == home || self.setting == Setting::Standalone {
+            if slot == home || !self.attempt.has_votes {
                 edits.extend(own.into_iter().map(|edit| (slot, edit)));
-            } else {
-                let vote = Step::Vote(name, home, own).with(self.attempt.purpose);
-                self.round.push_step(slot, vote, share.weight);
+                continue;
+            }
+            let mut cast = |part, weight| {
+                let vote = Step::Vote(name, home, part).with(self.attempt.purpose);
+                self.round.push_step(slot, vote, weight);
+                share.part_weights.push(weight);
+            };
+            if !has_parts {
+                cast(own, share.weight);
+                continue;
+            }
+            for part in vote_parts::split(own, &self.limits) {
+                let weight =
+                    Weight { count: share.weight.count.max(part.len()), len: len_of(&part) };
+                cast(part, weight);
             }
         }
         let kept = |until_ms| (self.attempt.reply[..].into(), until_ms);
@@ -230,14 +272,16 @@ impl Transaction {
     /// Goes on after the commit. A long attempt resolves its votes itself, wave by wave: all at
     /// once they would flood the replicas, because a resolution waits for no credit.
     pub(super) fn resolve_votes(&mut self, cx: &mut Context<'_>) {
-        let Some((home, Commit { name, .. })) = self.attempt.commit else {
+        let Some((_, Commit { name, .. })) = self.attempt.commit else {
             unreachable!("it was sent")
         };
-        if !self.is_long || self.setting != Setting::Cluster {
+        if !self.is_long || !self.attempt.has_votes || self.setting == Setting::OldCluster {
             return self.end_committed(cx);
         }
-        for (slot, share) in self.attempt.shares.iter().filter(|(slot, _)| **slot != home) {
-            self.round.push_step(*slot, Step::Resolve(name, true), share.weight);
+        for (slot, share) in &self.attempt.shares {
+            for weight in &share.part_weights {
+                self.round.push_step(*slot, Step::Resolve(name, true), *weight);
+            }
         }
         self.begin_round(Phase::Resolving, cx);
     }
@@ -248,7 +292,7 @@ impl Transaction {
         let Some((home, Commit { name, others, .. })) = self.attempt.commit.take() else {
             unreachable!("it was sent")
         };
-        let has_votes = !others.is_empty() && self.setting != Setting::Standalone;
+        let has_votes = !others.is_empty() && self.attempt.has_votes;
         self.attempt.slots.remove(&home);
         let mut slots = others;
         slots.retain(|slot| self.attempt.slots.remove(slot));

@@ -30,7 +30,8 @@ pub struct Plan {
     pub claimed_len: usize,
     /// This server, whose slots make the better homes.
     pub own: Option<ServerId>,
-    /// Whether this server has all slots. It then needs no votes, and has no limits of keys and bytes.
+    /// Whether this server has all slots. It then has no limits of keys and bytes, and only a large
+    /// transaction needs votes (R69).
     pub is_standalone: bool,
 }
 

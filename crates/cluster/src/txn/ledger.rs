@@ -3,7 +3,7 @@
 //!
 //! | key, after the prefix | value |
 //! |---|---|
-//! | `v`, a place | an open [`Vote`], or nothing if the place is free |
+//! | `v`, a place | an open [`Vote`] or a part of one (R69), or nothing if the place is free |
 //! | `c`, a place | an attempt that is committed, and the other slots that took part |
 //! | `r`, a client, its number modulo 128 | the number, and the reply to that request. It expires |
 //!

@@ -24,6 +24,10 @@ pub struct Limits {
     pub wave_count: usize,
     /// Most bytes of those steps, unless it is only one.
     pub wave_len: usize,
+    /// Most keys or records that a standalone server commits in one step: some 40 ms of its lock.
+    pub commit_count: usize,
+    /// Most bytes of those records, without the largest.
+    pub commit_len: usize,
     /// Reads after which a run is long: about 20 ms of them.
     pub long_read_count: usize,
     /// Most bytes of keys and values in a cluster.
@@ -39,6 +43,8 @@ impl Default for Limits {
             piece_len: 1 << 20,
             wave_count: 2048,
             wave_len: 1 << 20,
+            commit_count: 16_384,
+            commit_len: 8 << 20,
             long_read_count: 4096,
             used_len: USED_LEN_MAX,
             has_read_limit: false,
@@ -67,6 +73,25 @@ impl Setting {
 }
 
 impl Limits {
+    /// Returns whether a standalone server would hold its lock for long if it ended so many locks
+    /// and wrote records of these lengths in one step (R69).
+    pub(crate) fn is_large_commit(
+        &self,
+        key_count: usize,
+        lens: impl Iterator<Item = usize>,
+    ) -> bool {
+        let mut count = 0;
+        let mut total_len = 0;
+        let mut largest_len = 0;
+        for len in lens {
+            count += 1;
+            total_len += len;
+            largest_len = largest_len.max(len);
+        }
+        // No step is smaller than one record.
+        key_count.max(count) > self.commit_count || total_len - largest_len > self.commit_len
+    }
+
     /// Checks the bytes of a transaction's keys, and of their values.
     pub(super) fn check(
         &self,
@@ -82,5 +107,22 @@ impl Limits {
             return Err(Refusal::TooMuchUsed);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_step_commits_up_to_its_limits_and_not_one_past_r69() {
+        let limits = Limits::default();
+        for more in [0, 1] {
+            let count = limits.commit_count + more;
+            let beside_largest = vec![limits.commit_len + more, 100 << 20];
+            for (key_count, lens) in [(count, vec![1]), (1, vec![1; count]), (2, beside_largest)] {
+                assert_eq!(limits.is_large_commit(key_count, lens.into_iter()), more == 1);
+            }
+        }
     }
 }

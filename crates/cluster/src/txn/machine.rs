@@ -87,6 +87,8 @@ pub(super) struct Attempt {
     pub(super) reply: Vec<u8>,
     pub(super) shares: BTreeMap<SlotId, Share>,
     pub(super) purpose: Purpose,
+    /// Whether the slots vote. Otherwise the commit has the changes of all.
+    pub(super) has_votes: bool,
     pub(super) commit: Option<(SlotId, Commit)>,
 }
 
@@ -378,6 +380,9 @@ impl Transaction {
             (Answer::Large(len), Phase::Reading) => {
                 self.take_large(slot, sent, usize::try_from(len).unwrap_or(usize::MAX));
             }
+            // It has the lock of its home, or a vote has more parts (R69).
+            (Answer::Found(..), Phase::Voting) if self.plan.is_standalone => {}
+            (Answer::Undecided, Phase::Resolving) => {}
             // The slot has nothing of the attempt any more.
             (Answer::Yes, Phase::Checking) | (_, Phase::Resolving) => {
                 self.attempt.slots.remove(&slot);

@@ -24,10 +24,11 @@
 //! | `reading`, `committing` | the two halves of an attempt |
 //! | `run`, `page_cache` | runs the update, which waits for what it lacks |
 //! | `keys`, `hot_keys` | what an attempt knows of its keys, and which it locks early |
-//! | `round`, `staging`, `limits` | cut large work into pieces |
+//! | `round`, `staging`, `vote_parts`, `limits` | cut large work into pieces |
 //! | `steps` | what a coordinator asks of a primary, and the answers |
 //! | `settlement` | resolves the votes after the client is answered |
 //! | `ledger` | the records of votes, commits and replies |
+//! | `stored_votes` | what open votes mean for a tool that reads a folder |
 //! | `codec` | the bytes of steps and records |
 //!
 //! The primaries' side is in `server/txn/`, and the end in [`Settlement`].
@@ -51,6 +52,8 @@ mod run;
 pub(crate) mod settlement;
 mod staging;
 pub(crate) mod steps;
+mod stored_votes;
+pub(crate) mod vote_parts;
 
 pub use codec::Wire;
 pub use event::{Action, Event, Names, Need, Plan, StepId, Supply, View};
@@ -64,3 +67,4 @@ pub use steps::{
     Answer, CHANGES_LEN_MAX, Commit, Edit, Found, KEY_COUNT_MAX, Lock, Name, READ_LEN_MAX, Read,
     Step,
 };
+pub use stored_votes::committed_edits;

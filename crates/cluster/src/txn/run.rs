@@ -19,6 +19,7 @@ use super::keys::{Keys, Origin, Use};
 use super::limits::{Limits, Setting};
 use super::page_cache::PageCache;
 use super::steps::{Answer, Edit, Found, Read};
+use super::vote_parts;
 use crate::event::Refusal;
 use crate::rules::pages::stands_for_itself;
 use crate::storage_types::Entry;
@@ -44,6 +45,11 @@ pub trait RunHost {
     /// Reports [`Event::Needs`](super::Event::Needs), and steps the transaction until its
     /// [`Action::Resume`](super::Action::Resume).
     fn wait(&mut self, need: Need) -> Option<Supply>;
+
+    /// Returns how many bytes this server's disk takes before it is full.
+    fn free_len(&self) -> u64 {
+        0
+    }
 }
 
 /// A run that has not begun. It has the attempt's keys until it ends.
@@ -78,6 +84,8 @@ pub(super) struct Results {
     pub(super) unmet: Option<Need>,
     /// Whether it was stopped by the short time limit.
     pub(super) wants_time: bool,
+    /// Whether it is a large one of a standalone server, whose changes fit into votes (R69).
+    pub(super) fits_votes: bool,
 }
 
 struct Run<'a> {
@@ -142,12 +150,21 @@ impl Runner {
             reserved_len: 0,
         };
         run.results.reply = compute.run(run.slot_of(&first), &first, &mut run);
+        run.results.fits_votes = run.fits_votes();
         run.results.keys = run.runner.keys;
         Ran(run.results)
     }
 }
 
 impl Run<'_> {
+    fn fits_votes(&self) -> bool {
+        let lens = self.results.edits.iter().map(|(_, edit)| edit.byte_len());
+        self.runner.setting == Setting::Standalone
+            // This spares small requests a system call.
+            && self.runner.limits.is_large_commit(self.used_count, lens.clone())
+            && vote_parts::fit(lens, self.host.free_len())
+    }
+
     /// Does `work` unless the run has failed, and remembers its failure.
     fn unless_failed<T>(
         &mut self,

@@ -64,6 +64,7 @@ impl Settlement {
                 };
                 Some(Self::Resolve { name, slots: vec![slot], is_committed, home: None })
             }
+            (again @ Self::Resolve { .. }, _) if replies.iter().any(has_open_parts) => Some(again),
             (Self::Resolve { name, home: Some(home), .. }, _) => {
                 // A slot that asks after this is told that the attempt has failed (R43).
                 let are_resolved = replies.iter().all(|reply| reply.answer().is_some());
@@ -73,4 +74,10 @@ impl Settlement {
             _ => None,
         }
     }
+}
+
+/// Returns whether the reply to a `Resolve` says that its vote has more parts (R69).
+fn has_open_parts(reply: &Reply) -> bool {
+    matches!(reply.answer(), Some(Answer::Undecided))
+        && !mutant!("a vote settled by its first part")
 }

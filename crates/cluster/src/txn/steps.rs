@@ -96,7 +96,8 @@ pub struct Commit {
     pub request: Option<(u64, u64)>,
     /// The other slots that take part.
     pub others: Vec<SlotId>,
-    /// The changes of the home slot. On a standalone server, those of all slots, in their order.
+    /// The changes of the home slot. If the others have not voted, as is usual on a standalone
+    /// server, those of all slots in their order.
     pub edits: Vec<(SlotId, Edit)>,
     /// The reply, if a client may repeat the request, and until when it is kept (R47).
     pub reply: Option<(Bytes, u64)>,
@@ -112,11 +113,13 @@ pub enum Step {
     /// Makes an attempt's locks, and its request that waits for some, last for another lifetime. The answer
     /// says that all which it has read in the slot is committed.
     Renew(Name),
-    /// Makes an attempt's locks and these changes durable, until the home slot has decided.
+    /// Makes an attempt's locks and these changes durable, until the home slot has decided. On a
+    /// standalone server each further one adds a part to the vote (R69).
     Vote(Name, SlotId, Vec<Edit>),
     /// Commits an attempt, if it still has its locks in this slot, its home.
     Commit(Commit),
     /// Ends an attempt's locks, and applies its vote if it is committed. *Yes* says that it had locks.
+    /// Of a vote in parts it ends the next one.
     Resolve(Name, bool),
     /// Asks the home slot whether an attempt is committed.
     Decide(Name),
@@ -141,7 +144,7 @@ pub enum Answer {
     Yes,
     /// The attempt has lost its locks, and will never commit.
     No,
-    /// The attempt may still commit.
+    /// The attempt may still commit. After a `Resolve`: more parts of its vote are open.
     Undecided,
     /// The request was executed before, with this reply if that is known.
     Repeated(Option<Bytes>),

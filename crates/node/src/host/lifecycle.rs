@@ -13,6 +13,9 @@ use crate::node::Node;
 /// Pause between two checks whether a standalone server serves.
 const BEGIN_CHECK_EVERY: Duration = Duration::from_millis(1);
 
+/// Pause between two counts of its open votes. A count looks at all slots that have one.
+const VOTES_CHECK_EVERY: Duration = Duration::from_millis(20);
+
 /// How long a standalone server may take to start serving.
 const BEGIN_MAX: Duration = Duration::from_secs(5);
 
@@ -40,6 +43,22 @@ impl Node {
         let until = clock::now() + BEGIN_MAX;
         while !self.inspect(is_ready) && clock::now() < until {
             clock::sleep(BEGIN_CHECK_EVERY);
+        }
+        self.await_stored_votes();
+    }
+
+    /// Waits while the votes that the last run has left open are being resolved (R69). Clients
+    /// would be refused their keys, and could count half of them.
+    fn await_stored_votes(&self) {
+        let mut open_count = self.transaction_counts().open_count;
+        let mut progress_at = clock::now();
+        while open_count > 0 && clock::since(progress_at) < BEGIN_MAX {
+            clock::sleep(VOTES_CHECK_EVERY);
+            let left_count = self.transaction_counts().open_count;
+            if left_count < open_count {
+                progress_at = clock::now();
+            }
+            open_count = left_count;
         }
     }
 

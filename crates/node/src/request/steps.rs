@@ -116,6 +116,9 @@ impl Node {
         }
         // This server comes last, because this thread may sync for it.
         if let Some(share) = own {
+            if share.steps.iter().any(|(_, step)| is_bulk_write(step)) {
+                self.let_syncs_catch_up();
+            }
             self.fetch_for(&share.steps);
             self.submit(operations(&share.steps, ids.len()), &batch);
             ids.extend(share.ids);
@@ -215,6 +218,15 @@ impl Node {
         if steps.iter().any(|(_, step)| is_urgent(step)) {
             self.resume_writes();
         }
+    }
+}
+
+/// Returns whether a step is one of the many by which a large transaction writes.
+fn is_bulk_write(step: &Step) -> bool {
+    match step {
+        Step::Drain(step) => is_bulk_write(step),
+        Step::Stage(..) | Step::Vote(..) | Step::Resolve(_, true) => true,
+        _ => false,
     }
 }
 

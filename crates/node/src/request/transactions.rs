@@ -163,6 +163,10 @@ impl<R: Routable> RunHost for Coordinator<'_, R> {
         try_permit()
     }
 
+    fn free_len(&self) -> u64 {
+        self.node.store.room().unwrap_or(0)
+    }
+
     fn wait(&mut self, need: Need) -> Option<Supply> {
         match outside_the_run::<R, _>(|| self.drive(Event::Needs(need))) {
             Turn::Resume(supply) => supply,

@@ -28,6 +28,9 @@ const LONG_SYNC: Duration = Duration::from_millis(20);
 /// Pause before a sync is repeated that failed because the disk was full.
 const SPACE_WAIT: Duration = Duration::from_millis(100);
 
+/// How long a large transaction waits for a sync between two waves. It renews no locks meanwhile.
+const CATCH_UP_MAX: Duration = Duration::from_millis(100);
+
 /// Who syncs, if no sync is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SyncBy {
@@ -189,6 +192,17 @@ impl Node {
         self.when_synced(Some(position), move |is_synced| _ = sender.send(is_synced));
         simulation::wait(Signal::SyncEnded, Duration::MAX, || !synced.is_empty());
         synced.recv() == Ok(true)
+    }
+
+    /// Waits a moment until what is written is synced. A standalone server answers steps before
+    /// their sync, so a large transaction would otherwise make everybody's syncs ever longer (R69).
+    pub(crate) fn let_syncs_catch_up(&self) {
+        let Some(unsynced) = &self.disk.unsynced_replies else { return };
+        let position = self.inspect(Core::next_sync_position);
+        let (sender, ended) = crossbeam_channel::bounded(1);
+        unsynced.send_after_sync(position, Box::new(move |_| _ = sender.send(())));
+        let limit = simulation::wait(Signal::SyncEnded, CATCH_UP_MAX, || !ended.is_empty());
+        ended.recv_timeout(limit).unwrap_or_default();
     }
 
     /// Waits until all writes that a reader may have seen are synced, or the disk fails.

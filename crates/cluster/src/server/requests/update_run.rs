@@ -14,6 +14,7 @@ use crate::server::server_machine::Server;
 use crate::server::txn::{Awaited, Intent};
 use crate::storage::Storage;
 use crate::storage_types::Entry;
+use crate::txn::Limits;
 use crate::txn::steps::{CHANGES_LEN_MAX, Edit, READ_LEN_MAX};
 use crate::types::{Bytes, Lsn, Record, SlotId};
 use crate::update::{Compute, Current, NewState, Purpose, Records};
@@ -95,6 +96,11 @@ impl Ran {
             let Write { key, value, .. } = change.as_write(own_key);
             ChangeSize { slot: change.slot, key, value_len: value.map(<[u8]>::len) }
         })
+    }
+
+    /// Returns whether a standalone server must write its changes in several steps (R69).
+    fn is_large_commit(&self, own_key: &[u8]) -> bool {
+        Limits::default().is_large_commit(0, self.sizes(own_key).map(ChangeSize::record_len))
     }
 
     /// Returns the bytes of its changes, as [`CHANGES_LEN_MAX`] counts them.
@@ -289,6 +295,9 @@ impl Server {
         let is_limited = run.ran.changes.len() > 1 && !self.config.is_standalone;
         if is_limited && run.ran.changes_len(key) > CHANGES_LEN_MAX {
             run.refusal.get_or_insert(Refusal::TooManyBytes);
+        }
+        if self.config.is_standalone && run.ran.changes.len() > 1 && run.ran.is_large_commit(key) {
+            run.leave();
         }
         match run.refusal {
             // A transaction reads in pieces, and stages new collections.

@@ -10,6 +10,8 @@
 //! A transaction with changes in a whole copy was committed before that copy was sealed, so all its
 //! votes had reached all members before their last step. In every whole copy they are therefore
 //! older than the mark, and resolved.
+//!
+//! A standalone server needs no pause: its one copy has the outcome of each of its votes (R69).
 
 use crate::server::replication::Newest;
 use crate::server::server_machine::Server;
@@ -25,7 +27,9 @@ impl Server {
     /// Grants no locks and takes no votes before `until`. An attempt that wants to vote begins
     /// again.
     pub fn pause_votes(&mut self, until: Time) {
-        self.transactions.votes_paused_until = until;
+        if !self.config.is_standalone {
+            self.transactions.votes_paused_until = until;
+        }
     }
 
     /// Returns whether a slot that it leads has a vote whose end is not at all members.
@@ -33,7 +37,7 @@ impl Server {
     pub fn awaits_resolutions(&self, storage: &dyn Storage) -> bool {
         let led = self.replicas.iter().filter(|replica| replica.primary().is_some());
         let mut first_votes = led.filter_map(|replica| replica.newest(&FIRST_VOTE, storage));
-        first_votes.any(|vote| vote.is_live || vote.is_pending)
+        !self.config.is_standalone && first_votes.any(|vote| vote.is_live || vote.is_pending)
     }
 
     /// Marks the slots that it may read, and that have no open vote, pending or published.
@@ -61,6 +65,8 @@ impl Server {
         let vote = replica.newest(&FIRST_VOTE, storage).map(Newest::entry);
         let has_no_vote = vote.is_none_or(|vote| !vote.is_live)
             && Entry::version(vote, || storage.horizon(slot)) <= last;
-        has_no_vote && !self.has_stopped() && self.may_read(slot, now).is_ok()
+        (has_no_vote || self.config.is_standalone)
+            && !self.has_stopped()
+            && self.may_read(slot, now).is_ok()
     }
 }

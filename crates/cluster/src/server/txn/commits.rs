@@ -2,7 +2,7 @@
 //! ask (R41, R43).
 
 use super::ledger_records::{place_record, place_tombstone};
-use super::lock_table::Committed;
+use super::lock_table::{Committed, Holder};
 use super::overdue::{TELL_EVERY, time_to_tell};
 use super::steps::{Done, reply_with_record, reply_without_record};
 use crate::event::{Outcome, Refusal, Reply};
@@ -11,14 +11,12 @@ use crate::server::replication::Proposal;
 use crate::server::requests::ChangeSize;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
-use crate::storage_types::Refused;
 use crate::txn::codec::Wire as _;
 use crate::txn::ledger;
 use crate::txn::ledger::commit_key;
 use crate::txn::steps::{Answer, Commit, Edit, Name};
 use crate::types::SlotId;
 use crate::update::Purpose;
-use crate::write::Write;
 
 impl Server {
     /// Commits an attempt, unless it has lost its locks or its request was executed before.
@@ -49,14 +47,26 @@ impl Server {
         {
             commit.edits.push((slot, ledger::reply_record(request.into(), reply, *until_ms)));
         }
-        let done = if self.config.is_standalone {
-            self.commit_all_slots(&commit, cx)?
+        let written = if self.has_votes_for(&commit) {
+            self.commit_home(slot, commit, cx)
         } else {
-            self.commit_home(slot, commit, cx)?
+            self.commit_all_slots(commit, cx)
+        };
+        let done = match written {
+            // Some of it may be in the log, and count after a restart (R11).
+            Err(Refusal::Failed) if self.config.is_standalone => Done::Now(Reply::Unknown),
+            written => written?,
         };
         self.release_locks(slot, name);
         self.transactions.counts.commit_count += 1;
         Ok(done)
+    }
+
+    /// Returns whether the other slots of a commit have voted. On a standalone server all have or
+    /// none, and a vote is dropped only when its attempt can no longer commit.
+    fn has_votes_for(&self, commit: &Commit) -> bool {
+        let vote_in = |slot| self.transactions.tables.get(slot)?.vote_of(commit.name);
+        !self.config.is_standalone || commit.others.first().and_then(vote_in).is_some()
     }
 
     /// Checks that the disks take a commit's changes, its record and its reply (R65).
@@ -67,7 +77,7 @@ impl Server {
         purpose: Purpose,
         storage: &mut dyn Storage,
     ) -> Result<(), Refusal> {
-        let has_record = !commit.others.is_empty() && !self.config.is_standalone;
+        let has_record = !commit.others.is_empty() && self.has_votes_for(commit);
         if !has_record && commit.edits.iter().all(|(_, edit)| edit.value.is_none()) {
             return Ok(());
         }
@@ -101,8 +111,8 @@ impl Server {
         }
         let holds =
             |slot: &SlotId| self.still_holds(*slot, commit.name, edits_in(commit, *slot), storage);
-        // On a standalone server the other slots have not voted, so their locks are checked here.
-        let unvoted = if self.config.is_standalone { &commit.others[..] } else { &[] };
+        // If the other slots have not voted, their locks are checked here.
+        let unvoted = if self.has_votes_for(commit) { &[] } else { &commit.others[..] };
         if holds(&home) && unvoted.iter().all(holds) { Ok(None) } else { Ok(Some(Answer::No)) }
     }
 
@@ -126,7 +136,7 @@ impl Server {
         }
         let Some(first) = proposals.first_mut() else { return Ok(Done::Told(Answer::Yes)) };
         first.request = request.map(|request| Outcome::Replaced.request(request));
-        let lsn = self.propose_batch(slot, proposals, cx)?;
+        let lsn = self.write_step(slot, proposals, cx)?;
         if let Some(place) = place {
             let due_at = cx.now + time_to_tell(&others);
             let table = self.transactions.tables.entry(slot).or_default();
@@ -143,40 +153,16 @@ impl Server {
 
     /// Writes the changes of a standalone server as one atomic batch, and ends the locks in the
     /// other slots. It needs no votes.
-    fn commit_all_slots(&mut self, commit: &Commit, cx: &mut Context<'_>) -> Result<Done, Refusal> {
-        let done =
-            self.write_standalone(commit.edits.iter().map(|(slot, edit)| (*slot, edit)), cx)?;
-        for slot in &commit.others {
-            self.release_locks(*slot, commit.name);
+    fn commit_all_slots(&mut self, commit: Commit, cx: &mut Context<'_>) -> Result<Done, Refusal> {
+        let Commit { name, others, edits, .. } = commit;
+        let all: Vec<_> = edits.into_iter().map(|(slot, edit)| (slot, edit.into())).collect();
+        let written = self.write_standalone(all.iter().map(|(slot, it)| (*slot, it)), cx);
+        if matches!(written, Ok(()) | Err(Refusal::Failed)) {
+            for slot in others {
+                self.release_locks(slot, name);
+            }
         }
-        Ok(done)
-    }
-
-    /// Writes an atomic batch of a standalone server, which also commits it.
-    pub(super) fn write_standalone<'e>(
-        &mut self,
-        edits: impl ExactSizeIterator<Item = (SlotId, &'e Edit)>,
-        cx: &mut Context<'_>,
-    ) -> Result<Done, Refusal> {
-        let mut writes = Vec::with_capacity(edits.len());
-        for (slot, edit) in edits {
-            let write = Write {
-                key: &edit.key,
-                value: edit.value.as_deref(),
-                expires_at_ms: edit.expires_at_ms,
-                condition: None,
-                request: None,
-            };
-            writes.push((slot, write));
-        }
-        let reply = match self.commit_alone(cx.now, &writes, cx.storage) {
-            None => return Err(Refusal::Stopped),
-            Some(Err(Refused::Full)) => return Err(Refusal::Full),
-            // Some of it may be in the log, and count after a restart (R11).
-            Some(Err(Refused::Failed)) => Reply::Unknown,
-            Some(Ok(())) => reply_with_record(),
-        };
-        Ok(Done::Now(reply))
+        written.map(|()| Done::Now(reply_with_record()))
     }
 
     /// Says whether an attempt is committed. Once its locks are gone here, it can never commit
@@ -191,7 +177,9 @@ impl Server {
         if mutant!("a no that leaves the locks standing") {
             return Done::Told(Answer::No);
         }
-        if table.holders().get(&name).is_some_and(|holder| !holder.has_expired(cx.now)) {
+        // A standalone server's coordinator cannot be gone. It may be late because of a slow sync.
+        let may_commit = |holder: &Holder| self.config.is_standalone || !holder.has_expired(cx.now);
+        if table.holders().get(&name).is_some_and(may_commit) {
             return Done::Now(reply_without_record(Answer::Undecided));
         }
         self.revoke_locks(slot, name);
@@ -213,7 +201,7 @@ impl Server {
             return;
         }
         let tombstones = table.commits.free_tail().map(commit_key).map(place_tombstone).collect();
-        if self.propose_batch(slot, tombstones, cx).is_ok() {
+        if self.write_step(slot, tombstones, cx).is_ok() {
             self.transactions.tables.entry(slot).or_default().commits.drop_free_tail();
         }
     }

@@ -5,7 +5,7 @@
 //!
 //! * A key has one holder. Pages are exempt, because the lock of their head stands for them (R52).
 //! * The index of owners has the holders' keys, and no others.
-//! * Each open vote has one place, and each place in use names an open vote.
+//! * Each part of an open vote has one place, and each place in use names an open vote.
 //! * A lock with a vote ends only when the vote is resolved (R44).
 //!
 //! Steps are checked before they change the table, so no peer can break these. Stored votes can
@@ -20,13 +20,14 @@ use crate::event::OpId;
 use crate::rules::pages;
 use crate::txn::ledger::Vote;
 use crate::txn::steps::{LOCK_LIFETIME, LONG_AGE, Lock, Name};
+use crate::txn::vote_parts;
 use crate::types::{Bytes, Lsn, SlotId, Time};
 
 /// A table with more keys is not walked to check its invariants, or each lock would cost them all.
 const CHECKED_COUNT_MAX: usize = 256;
 
 /// An attempt that has locks.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Holder {
     pub(super) age: u64,
     pub(super) lifetime: Duration,
@@ -51,6 +52,9 @@ pub(super) enum Seen {
 #[derive(Debug)]
 pub(super) struct OpenVote {
     pub(super) vote: Vote,
+    pub(super) place: usize,
+    /// The parts that are resolved after that one, with their places (R69).
+    later: VecDeque<(usize, Vote)>,
     pub(super) since: Time,
     /// When the coordinator of a long attempt was last heard (R61).
     pub(super) prolonged_at: Option<Time>,
@@ -101,7 +105,7 @@ pub(super) struct LockTable {
     /// The holder of each locked key.
     owners: BTreeMap<Bytes, Name>,
     votes: Places<Name>,
-    /// Whether two stored votes had the same attempt or the same key.
+    /// Whether two stored votes had the same key.
     has_contradiction: bool,
     /// The oldest first.
     pub(super) candidates: BTreeMap<Rank, Candidate>,
@@ -118,6 +122,19 @@ impl Rank {
 }
 
 impl OpenVote {
+    pub(super) fn new(vote: Vote, place: usize, since: Time, due_at: Time) -> Self {
+        Self { vote, place, later: VecDeque::new(), since, prolonged_at: None, due_at }
+    }
+
+    pub(super) fn part_count(&self) -> usize {
+        1 + self.later.len()
+    }
+
+    /// Returns whether any of its parts changes a key.
+    pub(super) fn writes(&self, key: &[u8]) -> bool {
+        self.vote.writes(key) || self.later.iter().any(|(_, part)| part.writes(key))
+    }
+
     /// Returns the last sign that its attempt makes progress.
     pub(super) fn heard_at(&self) -> Time {
         self.prolonged_at.unwrap_or(self.since)
@@ -149,10 +166,12 @@ impl LockTable {
     /// about.
     pub(super) fn with_stored_votes(votes: Vec<Option<Vote>>, now: Time) -> Self {
         let mut table = Self { votes: Places::all_free(votes.len()), ..Self::default() };
-        for (place, vote) in votes.into_iter().enumerate() {
-            let Some(vote) = vote else { continue };
+        let placed = votes.into_iter().enumerate().filter_map(|(place, vote)| Some((place, vote?)));
+        let mut placed: Vec<_> = placed.collect();
+        placed.sort_by_cached_key(|(_, vote)| vote_parts::rank(&vote.edits));
+        for (place, vote) in placed {
             table.has_contradiction |= !table.admits(&vote);
-            table.open(place, OpenVote { vote, since: now, prolonged_at: None, due_at: now });
+            table.add_part(OpenVote::new(vote, place, now, now));
         }
         table
     }
@@ -241,40 +260,67 @@ impl LockTable {
     ///
     /// # Panics
     /// If the attempt has voted, another holds one of the keys, or the place is not free.
-    pub(super) fn open(&mut self, place: usize, open: OpenVote) {
+    pub(super) fn open(&mut self, open: OpenVote) {
+        let name = open.vote.name;
+        assert!(self.is_exempt() || self.vote_of(name).is_none(), "an attempt votes once");
+        // A whole vote names all the keys that stay locked.
+        self.holders.remove(&name);
+        self.add_part(open);
+    }
+
+    /// Adds a part to an attempt's vote, or begins the vote with it. All its locks then stand.
+    ///
+    /// # Panics
+    /// If another attempt holds one of the keys, or the place is not free.
+    pub(super) fn add_part(&mut self, open: OpenVote) {
         let is_exempt = self.is_exempt();
         let name = open.vote.name;
-        assert!(is_exempt || self.vote_of(name).is_none(), "an attempt votes once");
         for key in open.vote.keys() {
             let before = self.owners.insert(key.clone(), name);
             let is_shared =
                 before.is_some_and(|owner| owner != name) && pages::stands_for_itself(key);
             assert!(is_exempt || !is_shared, "a key has one holder");
         }
-        self.votes.fill(place, name);
-        // Once it has voted, its age, its lifetime and what it has read no longer matter.
-        let keys = open.vote.keys().map(|key| (key.clone(), Seen::NoValue)).collect();
-        let holder =
-            Holder { age: 0, lifetime: Duration::ZERO, until: open.since, keys, open: Some(open) };
-        self.holders.insert(name, holder);
+        self.votes.fill(open.place, name);
+        // Once it has voted, its age and its lifetime no longer matter.
+        let holder = self.holders.entry(name).or_default();
+        for key in open.vote.keys() {
+            holder.keys.entry(key.clone()).or_default();
+        }
+        match &mut holder.open {
+            Some(first) => first.later.push_back((open.place, open.vote)),
+            None => holder.open = Some(open),
+        }
         self.check_invariants();
     }
 
-    /// Ends the vote in a place and its locks, because the record with this lsn resolves it.
+    /// Ends the vote or the part in a place and its locks, because the record with this lsn
+    /// resolves it. The last part ends all locks of its attempt.
     ///
     /// # Panics
-    /// If the place has no open vote.
+    /// If the place has no open vote, or a part that is not the next.
     pub(super) fn close(&mut self, place: usize, lsn: Lsn) {
-        let holder = self.votes.free(place).and_then(|name| self.remove_holder(name));
-        let Some(Holder { open: Some(open), .. }) = holder else {
+        let holder = self.votes.free(place).and_then(|name| self.holders.get_mut(&name));
+        let Some(Holder { open: Some(open), keys, .. }) = holder else {
             unreachable!("only an open vote is resolved")
         };
+        assert!(open.place == place, "parts are resolved in order");
         self.votes.drop_free_tail();
         self.resolving.push_back(Resolving {
             lsn,
             open_since: open.since,
             heard_at: open.heard_at(),
         });
+        if let Some((place, next)) = open.later.pop_front() {
+            open.place = place;
+            for key in std::mem::replace(&mut open.vote, next).keys() {
+                keys.remove(key);
+                self.owners.remove(key);
+            }
+        } else {
+            let name = open.vote.name;
+            self.remove_holder(name);
+        }
         self.check_invariants();
     }
 
@@ -320,7 +366,7 @@ impl LockTable {
     /// Returns whether a stored vote fits to those that were loaded before it.
     fn admits(&self, vote: &Vote) -> bool {
         let is_taken = |key: &Bytes| pages::stands_for_itself(key) && self.owners.contains_key(key);
-        !self.holders.contains_key(&vote.name) && !vote.keys().any(is_taken)
+        !vote.keys().any(is_taken)
     }
 
     /// Returns whether the invariants need not hold. Two planted defects break them, and tests must
@@ -353,14 +399,15 @@ impl LockTable {
 
     fn do_places_agree(&self) -> bool {
         self.votes.iter().all(|name| self.vote_of(*name).is_some())
-            && self.votes.iter().count() == self.open_votes().count()
+            && self.votes.iter().count()
+                == self.open_votes().map(OpenVote::part_count).sum::<usize>()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::txn::Read;
+    use crate::txn::{Edit, Read};
 
     fn name(number: u64) -> Name {
         Name { run: 1, number }
@@ -383,15 +430,22 @@ mod tests {
 
     fn open(table: &mut LockTable, number: u64, key: &str) {
         let place = table.votes.first_free().unwrap();
-        table.open(
-            place,
-            OpenVote {
-                vote: vote(number, key),
-                since: Time(0),
-                prolonged_at: None,
-                due_at: Time(0),
-            },
-        );
+        table.open(OpenVote::new(vote(number, key), place, Time(0), Time(0)));
+    }
+
+    #[test]
+    fn stored_parts_are_resolved_from_the_pages_to_the_head_whatever_their_places_r69() {
+        let id = names::PagesId::new(b"k", 7);
+        let parts = [b"k".to_vec(), id.page(1), id.anchor()].map(|key| {
+            let edit = Edit { key: key.into(), value: None, expires_at_ms: None };
+            Some(Vote { read: Vec::new(), edits: vec![edit], ..vote(1, "") })
+        });
+        let mut table = LockTable::with_stored_votes(parts.into(), Time(0));
+        for place in [1, 2, 0] {
+            assert!(table.owner(b"k").is_some() && table.vote_of(name(1)).unwrap().writes(b"k"));
+            table.close(place, Lsn(1));
+        }
+        assert!(table.holders.is_empty() && table.votes.is_empty());
     }
 
     #[test]

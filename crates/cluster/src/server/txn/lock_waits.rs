@@ -75,8 +75,8 @@ impl Server {
         let (name, holder) = table.owner(key)?;
         let is_write = intent == Intent::Write;
         let must_wait = match &holder.open {
-            Some(open) if open.vote.writes(key) && !is_write => !mutant!("a read passes a vote"),
-            Some(open) if open.vote.writes(key) => !mutant!("a write passes a vote"),
+            Some(open) if open.writes(key) && !is_write => !mutant!("a read passes a vote"),
+            Some(open) if open.writes(key) => !mutant!("a write passes a vote"),
             Some(_) => is_write && !mutant!("a write passes what a vote has read"),
             None => is_write && !mutant!("a write passes a lock"),
         };

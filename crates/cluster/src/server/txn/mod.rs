@@ -3,6 +3,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `steps` | executes a coordinator's step, and decides when it is answered |
+//! | `step_writes` | appends its records |
 //! | `key_reads` | reads the keys of an attempt |
 //! | `lock_grants` | grants and ends locks, by wound-wait |
 //! | `lock_waits` | which reads and writes wait for a lock or a vote |
@@ -31,6 +32,7 @@ mod overdue;
 mod places;
 mod staged_pages;
 mod state;
+mod step_writes;
 mod steps;
 mod vote_resolution;
 mod votes;

@@ -34,10 +34,7 @@ impl Server {
         // It is not tried again: each try of a result that is too large would use the share up (R65).
         let sizes = pages.iter().map(|page| ChangeSize::of(slot, page));
         self.claim_space(slot, sizes, 0, purpose, cx.storage).or(Err(Refusal::Full))?;
-        if self.config.is_standalone {
-            return self.write_standalone(pages.iter().map(|page| (slot, page)), cx);
-        }
         let proposals = pages.into_iter().map(Proposal::from).collect();
-        self.propose_batch(slot, proposals, cx).map(Done::Written)
+        self.write_step(slot, proposals, cx).map(Done::Written)
     }
 }

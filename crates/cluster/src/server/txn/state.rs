@@ -38,7 +38,7 @@ pub struct TransactionCounts {
     pub vote_count: u64,
     /// Attempts whose locks stand now, with or without a vote.
     pub holder_count: usize,
-    /// Votes that are open now.
+    /// Votes that are open now. Each part of one counts.
     pub open_count: usize,
     /// Those that stay open: the slot of each, the home slot that it waits for, and for how long.
     pub stuck: Vec<(SlotId, SlotId, Duration)>,
@@ -64,7 +64,7 @@ impl Server {
         for (slot, table) in &self.transactions.tables {
             counts.holder_count +=
                 table.holders().values().filter(|holder| !holder.has_expired(now)).count();
-            counts.open_count += table.open_votes().count();
+            counts.open_count += table.votes().iter().count();
             for open in table.open_votes() {
                 let age = now.since(open.since);
                 if now.since(open.heard_at()) >= self.stuck_after() {

@@ -58,6 +58,9 @@ impl Server {
         match self.execute_step(slot, op, step, Purpose::Any, cx)? {
             Done::Now(reply) => Ok(Begun::Answered(reply)),
             Done::Told(answer) => self.tell(slot, op, answer, retry, cx.now),
+            Done::Written(_) if self.config.is_standalone => {
+                Ok(Begun::Answered(reply_with_record()))
+            }
             Done::Written(_) if mutant!("a step answered before its record is committed") => {
                 Ok(Begun::Answered(reply_with_record()))
             }

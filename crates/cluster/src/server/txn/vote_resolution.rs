@@ -20,7 +20,8 @@ pub(super) enum Decision {
 }
 
 impl Server {
-    /// Ends all that an attempt has in a slot. The answer is yes if it had locks or a vote.
+    /// Ends all that an attempt has in a slot. The answer is yes if it had locks or a vote. Of
+    /// a vote in parts it ends only the next (R69).
     pub(super) fn resolve(
         &mut self,
         slot: SlotId,
@@ -36,18 +37,17 @@ impl Server {
             let had_locks = self.release_locks(slot, name) || mutant!("lost locks called intact");
             return Ok(Done::Told(if had_locks { Answer::Yes } else { Answer::No }));
         };
-        let Some(place) = table.votes().position(|voter| *voter == name) else {
-            unreachable!("an open vote has a place")
-        };
+        let place = open.place;
+        let is_last_part = open.part_count() == 1;
         let edits = match decision {
             Decision::Committed => &open.vote.edits[..],
             Decision::Aborted => &[],
         };
         let proposals = resolving_batch(edits, place, table.votes());
-        let lsn = self.propose_batch(slot, proposals, cx)?;
+        let lsn = self.write_step(slot, proposals, cx)?;
         self.transactions.tables.entry(slot).or_default().close(place, lsn);
         self.wake_lock_waiters(slot);
-        Ok(Done::Written(lsn))
+        Ok(if is_last_part { Done::Written(lsn) } else { Done::Told(Answer::Undecided) })
     }
 }
 

@@ -2,7 +2,7 @@
 //! (R40). `vote_resolution` ends it.
 
 use super::ledger_records::place_record;
-use super::lock_table::{OpenVote, Seen};
+use super::lock_table::{Holder, OpenVote, Seen};
 use super::overdue::ASK_EVERY;
 use super::steps::{Done, reply_without_record};
 use crate::event::Refusal;
@@ -19,7 +19,7 @@ use crate::update::Purpose;
 
 impl Server {
     /// Appends a vote, if the attempt still has its locks. They then stand until the vote is
-    /// resolved.
+    /// resolved. On a standalone server it is a part, which others may follow (R69).
     pub(super) fn vote(
         &mut self,
         slot: SlotId,
@@ -31,30 +31,39 @@ impl Server {
     ) -> Result<Done, Refusal> {
         self.may_write(slot)?;
         let is_paused = cx.now < self.transactions.votes_paused_until;
-        if is_paused || !self.still_holds(slot, name, edits.iter(), cx.storage) {
+        let is_part = self.config.is_standalone;
+        let table = self.transactions.tables.get(&slot);
+        let holder = table.and_then(|table| table.holders().get(&name));
+        let holder = holder.filter(|holder| is_part || holder.open.is_none());
+        if is_paused || !self.may_change(slot, holder, edits.iter(), cx.storage) {
             return Ok(Done::Now(reply_without_record(Answer::No)));
         }
-        let table = self.transactions.tables.get(&slot);
         let place = table.map_or(Ok(0), |table| table.votes().first_free())?;
         edits.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         let mut vote = Vote { name, home, read: Vec::new(), edits };
-        let mut is_long = false;
-        // The keys that were only read must stay locked after a failover too.
-        if let Some(holder) = table.and_then(|table| table.unvoted(name)) {
+        let is_long = holder.is_some_and(Holder::is_long) && self.map.level() >= Level::BACKLOGS;
+        // The keys that were only read must stay locked after a failover too. No attempt commits
+        // after the restart of a standalone server.
+        if let Some(holder) = holder
+            && !is_part
+        {
             vote.read = holder.keys.keys().filter(|key| !vote.writes(key)).cloned().collect();
-            is_long = holder.is_long() && self.map.level() >= Level::BACKLOGS;
         }
         // The changes are written twice: in the vote, and when it is resolved.
         let record = vote.to_bytes();
         let sizes = vote.edits.iter().map(|edit| ChangeSize::of(slot, edit));
         self.claim_space(slot, sizes, Edit::HEAD_LEN + record.len(), purpose, cx.storage)?;
-        let lsn = self.propose(slot, place_record(vote_key(place), record), cx)?;
-        let mut open =
-            OpenVote { vote, since: cx.now, prolonged_at: None, due_at: cx.now + ASK_EVERY };
+        let lsn = self.write_step(slot, vec![place_record(vote_key(place), record)], cx)?;
+        let mut open = OpenVote::new(vote, place, cx.now, cx.now + ASK_EVERY);
         if is_long {
             open.prolong(cx.now);
         }
-        self.transactions.tables.entry(slot).or_default().open(place, open);
+        let table = self.transactions.tables.entry(slot).or_default();
+        if is_part {
+            table.add_part(open);
+        } else {
+            table.open(open);
+        }
         self.transactions.counts.vote_count += 1;
         Ok(Done::Written(lsn))
     }
@@ -70,6 +79,16 @@ impl Server {
         storage: &dyn Storage,
     ) -> bool {
         let holder = self.transactions.tables.get(&slot).and_then(|table| table.unvoted(name));
+        self.may_change(slot, holder, edits, storage)
+    }
+
+    fn may_change<'e>(
+        &self,
+        slot: SlotId,
+        holder: Option<&Holder>,
+        edits: impl Iterator<Item = &'e Edit>,
+        storage: &dyn Storage,
+    ) -> bool {
         let (Some(holder), Some(replica)) = (holder, self.replica(slot)) else {
             return mutant!("an attempt goes on without its locks");
         };
