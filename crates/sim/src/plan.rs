@@ -12,6 +12,7 @@ use crate::faults::strain::Strain;
 use crate::faults::zones::ZonePlan;
 use crate::hosts::group::GroupPlan;
 use crate::queue::{MS, Nanos, SECOND};
+use crate::workloads::transactions::drills::Drill;
 
 /// When appended records are told durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -160,6 +161,10 @@ pub struct Plan {
     pub has_transactions: bool,
     /// Whether those are Redis's commands for lists.
     pub has_lists: bool,
+    /// Whether full disks of the model have a reserve, with which those can drain them (R65).
+    pub has_reserves: bool,
+    /// The commands for lists, if they are not drawn.
+    pub drill: Option<Drill>,
     /// What slows the cluster down or sets its servers apart.
     pub strain: Strain,
     /// Whether the story is told in full.
@@ -244,6 +249,8 @@ impl Plan {
             has_clearings: false,
             has_transactions: false,
             has_lists: false,
+            has_reserves: false,
+            drill: None,
             strain,
             is_traced: false,
             look_every: 64,
@@ -259,6 +266,7 @@ impl Plan {
                 has_pipelines: seed.is_multiple_of(3),
                 has_transactions: matches!(seed % 5, 1 | 2 | 4),
                 has_lists: seed % 5 == 1,
+                has_reserves: seed % 10 == 1,
                 ..Self::new(seed).with_zones()
             },
         }

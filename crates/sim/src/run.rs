@@ -163,7 +163,8 @@ impl World {
         self.check_end();
         self.check_pipelines();
         self.check_transactions();
-        if self.violation.is_none() && self.plan.has_transactions && self.plan.has_lists {
+        let has_drawn_lists = self.plan.has_lists && self.plan.drill.is_none();
+        if self.violation.is_none() && self.plan.has_transactions && has_drawn_lists {
             crate::workloads::queues::run(self.plan.seed)
                 .err()
                 .into_iter()

@@ -24,6 +24,8 @@ use cluster::{
 };
 use fastrand::Rng;
 
+use super::reserve::Reserve;
+
 /// How a server's process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crash {
@@ -54,6 +56,12 @@ pub trait Disk: Storage + std::fmt::Debug {
     fn is_damaged(&self, slot: SlotId) -> bool;
     /// Sets whether puts are refused.
     fn set_full(&mut self, full: bool);
+    /// Makes it take some puts even then, if it can (R65).
+    fn keep_reserve(&mut self) {}
+    /// Returns whether it was given more than that reserve takes.
+    fn has_overflowed(&self) -> bool {
+        false
+    }
     /// A sync fails: the disk takes nothing any more.
     fn fail(&mut self);
     /// Returns whether a write or sync failed.
@@ -170,6 +178,7 @@ pub struct SimStorage {
     /// Told durable under the policy.
     told: u64,
     full: bool,
+    reserve: Option<Reserve>,
     failed: bool,
     now_ms: u64,
     step: Step,
@@ -193,6 +202,7 @@ impl SimStorage {
             synced: 0,
             told: 0,
             full: false,
+            reserve: None,
             failed: false,
             now_ms: 0,
             step: Step::default(),
@@ -250,6 +260,17 @@ impl SimStorage {
 impl Disk for SimStorage {
     fn set_clock(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
+        if let Some(reserve) = &mut self.reserve {
+            reserve.merge_if_due(now_ms);
+        }
+    }
+
+    fn keep_reserve(&mut self) {
+        self.reserve = Some(Reserve::default());
+    }
+
+    fn has_overflowed(&self) -> bool {
+        self.reserve.as_ref().is_some_and(|reserve| reserve.has_overflowed)
     }
 
     fn damage(&mut self, slot: SlotId) -> Option<Bytes> {
@@ -584,34 +605,29 @@ impl Storage for SimStorage {
     }
 
     fn append(&mut self, slot: SlotId, record: &Record) -> Result<Position, Refused> {
-        assert!(record.lsn.counter() > 0, "slot {} a record without a number", slot.index());
-        let name = name(record);
-        if self.failed {
-            return Err(Refused::Failed);
-        }
-        if self.full && record.value.is_some() {
-            return Err(Refused::Full);
-        }
-        let is_here = self.at(slot).held.contains_key(&name);
-        assert!(!is_here, "slot {} appends {} twice", slot.index(), record.lsn);
-        self.appended += 1;
-        let position = self.appended;
-        let s = self.at_mut(slot);
-        s.pending.insert(name.clone());
-        s.held.insert(name, Held { position, record: record.clone() });
-        self.step.appends.push((slot, record.clone()));
-        Ok(Position(position))
+        self.append_group(slot, std::slice::from_ref(record))
     }
 
     /// They have one position, so a crash takes all of them or none.
     fn append_group(&mut self, slot: SlotId, records: &[Record]) -> Result<Position, Refused> {
-        if self.full && !self.failed && records.iter().any(|record| record.value.is_some()) {
+        if self.failed {
+            return Err(Refused::Failed);
+        }
+        let needs_reserve = self.full && records.iter().any(|record| record.value.is_some());
+        if needs_reserve && !self.reserve.as_mut().is_some_and(|reserve| reserve.take(records)) {
             return Err(Refused::Full);
         }
-        let before = self.appended;
+        let position = self.appended + 1;
         for record in records {
-            self.appended = before;
-            self.append(slot, record)?;
+            assert!(record.lsn.counter() > 0, "slot {} a record without a number", slot.index());
+            let name = name(record);
+            let is_here = self.at(slot).held.contains_key(&name);
+            assert!(!is_here, "slot {} appends {} twice", slot.index(), record.lsn);
+            self.appended = position;
+            let s = self.at_mut(slot);
+            s.pending.insert(name.clone());
+            s.held.insert(name, Held { position, record: record.clone() });
+            self.step.appends.push((slot, record.clone()));
         }
         Ok(Position(self.appended))
     }
@@ -630,6 +646,10 @@ impl Storage for SimStorage {
 
     fn appended(&self) -> Position {
         Position(self.appended)
+    }
+
+    fn drain_len(&self) -> Option<u64> {
+        self.reserve.as_ref().map(Reserve::drain_len)
     }
 
     fn is_full(&self) -> bool {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `node`, `gather`, `reads` | a server's process and its threads |
 //! | `disk`, `engine`, `watch` | its storage: a model, or the shipped engine; a check of what permits cover |
+//! | `reserve` | what the model still takes when it is full |
 //! | `network`, `links`, `heartbeats`, `gossip` | its connections with other servers |
 //! | `asks`, `connection` | its connections with clients |
 //! | `ecs`, `group/` | a bare coordinator, or the nodes of a replicated ECS |
@@ -26,4 +27,5 @@ pub mod links;
 pub mod network;
 pub mod node;
 pub mod reads;
+mod reserve;
 pub mod watch;

@@ -46,12 +46,15 @@ impl Clients {
     fn send_pipelines(&self, world: &World, node: &Arc<Node>, index: usize) {
         let scheduler = &world.scheduler;
         let mut pipeline = Pipeline::new(node, index as u64);
-        while !self.is_finishing.load(Ordering::Relaxed) {
+        while !self.is_finishing.load(Ordering::Relaxed)
+            && world.state().transactions.has_requests_for(index)
+        {
             let until_burst = BURST_EVERY - scheduler.now() % BURST_EVERY;
             scheduler.pause(until_burst + world.rng().u64(..3 * MS));
             let mut jobs =
                 world.state().transactions.draw_jobs(index, scheduler.now(), &world.plan);
             for job in &jobs {
+                check_permit(world, node, job);
                 world.tell(|| {
                     format!("c{index} sends request {}: {:?}", job.number(), job.request())
                 });
@@ -76,6 +79,16 @@ impl Clients {
         }
         Ok(())
     }
+}
+
+/// Checks that nobody can read past an open vote. Replies would show that only in the short time
+/// between two of its resolutions.
+fn check_permit(world: &World, node: &Node, job: &Job) {
+    let state = world.state();
+    // After a fault the ledger may have a vote whose append has failed.
+    let has_vote = !state.faults.has_begun && state.ledger.has_open_vote(job.command().slot);
+    drop(state);
+    assert!(!has_vote || job.read(node).is_none(), "R42: a slot with an open vote has a permit");
 }
 
 /// The replies to one pipeline.

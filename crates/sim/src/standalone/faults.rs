@@ -68,7 +68,7 @@ impl World {
         self.scheduler.pause(rng.u64(..PHASE_MAX) >> rng.u8(..4));
     }
 
-    fn used_len(&self) -> u64 {
+    pub(super) fn used_len(&self) -> u64 {
         let folder = self.disk.folder(FOLDER);
         let files = folder.names().into_iter().filter_map(|name| folder.contents(&name));
         files.map(|bytes| bytes.len() as u64).sum()
@@ -96,16 +96,23 @@ impl World {
         // After a failed sync the page cache is worth nothing.
         let has_failed = store.poison_cause().is_some();
         let loses_power = self.plan.policy == Policy::Always && (has_failed || rng.u8(..3) > 0);
-        let dies_at = self.disk.op_count() + rng.u64(1..20);
+        let mode = if loses_power { CrashMode::Any } else { CrashMode::Kept };
+        self.crash_after(rng.u64(1..20), rng.u64(..PHASE_MAX), mode);
+    }
+
+    /// Crashes in the last of so many operations of the disk, or after `time_max` without it.
+    pub(super) fn crash_after(&self, op_count: u64, time_max: Nanos, mode: CrashMode) {
+        let dies_at = self.disk.op_count() + op_count;
         self.disk.heal();
         self.disk.crash_at(dies_at);
         self.state().faults = Faults { has_begun: true, present: None, dies_at: Some(dies_at) };
-        let deadline = self.scheduler.now() + rng.u64(..PHASE_MAX);
+        let deadline = self.scheduler.now() + time_max;
         while !self.has_died() && self.scheduler.now() < deadline {
             self.scheduler.pause(2 * MS);
         }
+        let loses_power = mode != CrashMode::Kept;
         self.tell(|| if loses_power { "the power is cut" } else { "the server is killed" }.into());
-        self.disk.crash(if loses_power { CrashMode::Any } else { CrashMode::Kept });
+        self.disk.crash(mode);
         self.disk.heal();
         self.state().faults = Faults::default();
     }

@@ -13,6 +13,7 @@
 //! Whether a batch was allowed to be lost shows at the end, when the replies are checked.
 
 use bitcask::{Error, Op, Store, Write};
+use cluster::txn::FIRST_VOTE;
 use cluster::{Bytes, Lsn, Record, SlotId};
 use node::engine_slot;
 
@@ -65,12 +66,25 @@ impl Ledger {
         &self.survivors
     }
 
+    /// Returns the atomic batches that the present process has written.
+    #[cfg(test)]
+    pub fn written(&self) -> &[Batch] {
+        &self.written
+    }
+
     /// Returns the lsn of a key's newest record; 0 if it has none.
     pub fn newest(&self, slot: SlotId, key: &[u8]) -> Lsn {
         match self.written.iter().flatten().rfind(|(_, record)| *record.key == *key) {
             Some((_, record)) => record.lsn,
             None => self.survivors[usize::from(slot.index())].newest(key).unwrap_or_default(),
         }
+    }
+
+    /// Returns whether the present process has written a vote in the slot, and not yet its end.
+    pub fn has_open_vote(&self, slot: SlotId) -> bool {
+        let mut records = self.written.iter().flatten();
+        let last = records.rfind(|(of, record)| *of == slot && *record.key == FIRST_VOTE);
+        last.is_some_and(|(_, record)| record.value.is_some())
     }
 
     pub fn stage(&mut self, batch: Batch) {

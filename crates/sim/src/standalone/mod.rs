@@ -30,7 +30,7 @@ mod tests;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bitcask::SimWorld;
+use bitcask::{CrashMode, SimWorld};
 use fastrand::Rng;
 
 use crate::plan::{Plan, Policy, Under};
@@ -79,20 +79,7 @@ impl Plan {
 
 /// Lives through a plan.
 pub(crate) fn run(plan: &Plan) -> Report {
-    let mut rng = plan.rng(60);
-    let world = Arc::new(World {
-        plan: plan.clone(),
-        disk: SimWorld::new(rng.u64(..)),
-        scheduler: Arc::default(),
-        state: Mutex::new(State {
-            rng,
-            transactions: Transactions::new(plan),
-            ledger: Ledger::new(plan.slots),
-            faults: Faults::default(),
-            trace: Trace::new(plan.is_traced),
-            report: Report { seed: plan.seed, ..Report::default() },
-        }),
-    });
+    let world = World::new(plan);
     let outcome = world.live();
     let now = world.scheduler.now();
     let state = world.state();
@@ -105,10 +92,38 @@ pub(crate) fn run(plan: &Plan) -> Report {
 }
 
 impl World {
+    fn new(plan: &Plan) -> Arc<Self> {
+        let mut rng = plan.rng(60);
+        Arc::new(Self {
+            plan: plan.clone(),
+            disk: SimWorld::new(rng.u64(..)),
+            scheduler: Arc::default(),
+            state: Mutex::new(State {
+                rng,
+                transactions: Transactions::new(plan),
+                ledger: Ledger::new(plan.slots),
+                faults: Faults::default(),
+                trace: Trace::new(plan.is_traced),
+                report: Report { seed: plan.seed, ..Report::default() },
+            }),
+        })
+    }
+
     fn live(self: &Arc<Self>) -> Result<(), String> {
         for _ in 0..INCARNATION_COUNT {
             Process::run(self, Process::serve)?;
         }
+        self.conclude()
+    }
+
+    /// Lets a last process resolve the open votes, and checks what is then stored.
+    fn conclude(self: &Arc<Self>) -> Result<(), String> {
+        Process::run(self, |process| {
+            process.start()?;
+            process.world.disk.crash(CrashMode::Kept);
+            process.world.disk.heal();
+            Ok(())
+        })?;
         Process::run(self, |process| {
             process.open_store()?;
             process.world.check_history()

@@ -7,8 +7,9 @@ use bitcask::{Clock, Recovery, Store, SyncPolicy};
 use cluster::{
     COLLECTION_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS, TRANSACTION_MUTANTS, Time,
 };
+use fastrand::Rng;
 use node::simulation::{self, Delay, Environment, Signal};
-use node::{Start, wall_clock};
+use node::{Node, Start, Threads, wall_clock};
 
 use super::{World, clients};
 use crate::hosts::engine;
@@ -29,9 +30,20 @@ pub(super) struct Process {
     defect: Option<&'static str>,
 }
 
+/// A server that runs.
+pub(super) struct Started {
+    store: Store,
+    pub node: Arc<Node>,
+    rng: Rng,
+    _threads: Threads,
+}
+
 impl Process {
     /// Runs a process until `main` returns, or a thread finds a violation.
-    pub fn run(world: &Arc<World>, main: fn(&Self) -> Result<(), String>) -> Result<(), String> {
+    pub fn run(
+        world: &Arc<World>,
+        main: impl FnOnce(&Self) -> Result<(), String> + Send + 'static,
+    ) -> Result<(), String> {
         let lists = [STANDALONE_MUTANTS, MUTANTS, TRANSACTION_MUTANTS, COLLECTION_MUTANTS];
         let mut names = lists.into_iter().flatten().map(|(name, _)| *name);
         let defect = names.find(|name| cluster::is_planted(name));
@@ -61,8 +73,8 @@ impl Process {
         Ok((store, recovery))
     }
 
-    /// Serves clients until it crashes.
-    pub fn serve(&self) -> Result<(), String> {
+    /// Starts the server.
+    pub fn start(&self) -> Result<Started, String> {
         let (store, recovery) = self.open_store()?;
         let mut rng = self.world.rng();
         let start = Start {
@@ -81,9 +93,18 @@ impl Process {
             run_id: rng.u64(1..),
         };
         let (ends, _) = crossbeam_channel::unbounded();
-        let (node, _threads) = start.run(None, &recovery, ends).map_err(|it| it.to_string())?;
+        let (node, threads) = start.run(None, &recovery, ends).map_err(|it| it.to_string())?;
         node.begin_standalone();
+        let open_count = node.transaction_counts().open_count;
+        if open_count > 0 {
+            return Err(format!("R69: the server begins to serve with {open_count} open votes"));
+        }
+        Ok(Started { store, node, rng, _threads: threads })
+    }
 
+    /// Serves clients until it crashes.
+    pub fn serve(&self) -> Result<(), String> {
+        let Started { store, node, mut rng, _threads } = self.start()?;
         // The sweeper's first round comes after two seconds, and tombstones may go after fifteen.
         let idle_for = match rng.u8(..64) {
             0 => 20 * SECOND,

@@ -1,12 +1,23 @@
 //! A standalone server keeps its promises, unless a defect is planted.
 
-use cluster::{Planted, STANDALONE_MUTANTS};
+use std::sync::Arc;
 
+use bitcask::CrashMode;
+use cluster::txn::{Edit, FIRST_VOTE};
+use cluster::{Planted, Record, STANDALONE_MUTANTS};
+
+use super::process::RESERVE_LEN;
+use super::{Process, World, clients};
 use crate::plan::Plan;
+use crate::queue::MS;
 use crate::run;
+use crate::workloads::transactions::drills::{Drill, PIECE_LEN};
 
 /// Defects that few seeds find, each with one from `simulate --standalone mutants`.
-const RARE: &[(&str, u64)] = &[("an unreadable reply taken for none", 826)];
+const RARE: &[(&str, u64)] = &[("an unreadable reply taken for none", 832)];
+
+/// The defect that needs a crash between a commit and its resolutions.
+const FOUND_BY_DRILL: &str = "a vote settled by its first part";
 
 /// Asserts that a defect fails a seed which passes without it.
 fn assert_found(name: &'static str) {
@@ -39,7 +50,84 @@ fn a_seed_gives_the_threads_the_same_turns_each_time() {
 
 #[test]
 fn every_planted_defect_of_a_standalone_server_is_found() {
-    for (name, _) in STANDALONE_MUTANTS {
+    for (name, _) in STANDALONE_MUTANTS.iter().filter(|(name, _)| *name != FOUND_BY_DRILL) {
         assert_found(name);
     }
+}
+
+/// Runs a drill of large changes up to a crash in the last of so many operations of the disk.
+/// `free_len` is what the disk has left after the first command.
+fn drill(op_count: u64, mode: CrashMode, free_len: Option<u64>) -> Arc<World> {
+    let world = World::new(&Plan { drill: Some(Drill::of_large_changes()), ..Plan::standalone(3) });
+    let serve = move |process: &Process| {
+        let started = process.start()?;
+        let world = &process.world;
+        clients::start(process, &started.node);
+        if let Some(len) = free_len {
+            while world.state().report.routed == 0 {
+                world.scheduler.pause(MS);
+            }
+            world.disk.set_capacity(Some(world.used_len() + len));
+        }
+        world.crash_after(op_count, 300 * MS, mode);
+        world.disk.set_capacity(None);
+        Ok(())
+    };
+    Process::run(&world, serve).unwrap();
+    world
+}
+
+/// Crashes the drill in each operation of the disk. Returns how many there are.
+fn crash_everywhere(mode: CrashMode) -> Result<u64, String> {
+    for op_count in 1..200 {
+        let world = drill(op_count, mode, None);
+        world.conclude().map_err(|what| format!("in operation {op_count}: {what}"))?;
+        if world.state().report.routed == 3 {
+            return Ok(op_count);
+        }
+    }
+    panic!("the drill does not end");
+}
+
+#[test]
+fn a_kill_at_any_write_of_a_large_change_leaves_all_of_it_or_nothing_r69() {
+    assert!(crash_everywhere(CrashMode::Kept).unwrap() > 30);
+    let _planted = Planted::new(FOUND_BY_DRILL);
+    assert!(crash_everywhere(CrashMode::Kept).is_err());
+}
+
+#[test]
+fn a_power_cut_at_any_write_of_a_large_change_leaves_all_of_it_or_nothing_r69() {
+    assert!(crash_everywhere(CrashMode::Any).unwrap() > 30);
+}
+
+/// Returns the most bytes that one step has written. Of votes and commits only the values count.
+fn largest_step_len(world: &World) -> usize {
+    let len_of = |Record { key, value, .. }: Record| {
+        if names::is_page(&key) || names::key_in(&key).is_some() {
+            Edit { key, value, expires_at_ms: None }.byte_len()
+        } else {
+            value.map_or(0, |value| value.len())
+        }
+    };
+    let state = world.state();
+    let batches = state.ledger.written().iter();
+    batches.map(|batch| batch.iter().map(|(_, it)| len_of(it.clone())).sum()).max().unwrap()
+}
+
+#[test]
+fn no_step_of_a_large_change_writes_more_than_a_piece_r69() {
+    let world = drill(1_000, CrashMode::Kept, None);
+    assert_eq!(world.state().report.routed, 3);
+    let len = largest_step_len(&world);
+    assert!(len <= PIECE_LEN, "{len} bytes");
+}
+
+#[test]
+fn a_large_change_is_one_step_if_the_disk_has_no_space_for_its_votes_r69() {
+    let world = drill(1_000, CrashMode::Kept, Some(RESERVE_LEN + 1_000));
+    assert!(largest_step_len(&world) > PIECE_LEN);
+    let state = world.state();
+    assert!(state.report.routed >= 2);
+    assert!(state.ledger.written().iter().flatten().all(|(_, it)| *it.key != FIRST_VOTE));
 }

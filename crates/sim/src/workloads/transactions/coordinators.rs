@@ -10,7 +10,7 @@ use cluster::txn::{
 use cluster::{Ask, Bytes, Refusal, Reply, ServerId, SlotId};
 use node::optimistic_reads::{OfStorage, answer_by_permit};
 
-use super::runs::{Due, Running, Told, limits_of};
+use super::runs::{Due, Running, Told};
 use super::{Happening, Waiter};
 use crate::hosts::asks::Owner;
 use crate::hosts::disk::Crash;
@@ -65,7 +65,7 @@ impl World {
             Some(SMALL_LEN_MAX).filter(|_| self.plan.has_lists && !tried.may_be_large);
         let kind = CallKind::of(all.workload.command(&all.requests[request]).shape, &[]);
         let plan = Plan { small_len_max, claimed_len: tried.claimed_len, ..plan };
-        let mut transaction = Transaction::with_limits(plan, limits_of(request));
+        let mut transaction = Transaction::with_limits(plan, all.limits_of(request));
         transaction.lock_early(all.hot_keys.get(kind));
         let connection = all.connections[index].as_ref().unwrap();
         let (node, tried) = (connection.node, (connection.router.ids().0, tried.id));
@@ -236,6 +236,9 @@ impl World {
             }
             _ => false,
         };
+        if writes {
+            self.count_step_of_drill(self.attempts[attempt].node);
+        }
         if !writes || !self.is_time_for_faults() || !self.has_mishap(1) {
             return;
         }

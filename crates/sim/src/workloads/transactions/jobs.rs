@@ -25,6 +25,7 @@ pub(crate) struct Job {
     pipeline: Range<usize>,
     command: Command,
     program: Program,
+    limits: txn::Limits,
     /// The value, if it is a put.
     value: Option<Vec<u8>>,
 }
@@ -52,7 +53,12 @@ impl Transactions {
             if plan.seed % 4 == 1 && request.is_script() {
                 program.request.1.is_slow = self.rng.u8(..3) == 0;
             }
-            jobs.push(Job { id, pipeline: pipeline.clone(), command, program, value });
+            let mut limits = self.limits_of(number);
+            // In half of the seeds many transactions count as large, and are voted on (R69).
+            if plan.seed % 2 == 1 && number % 3 < 2 {
+                limits.commit_count = 1;
+            }
+            jobs.push(Job { id, pipeline: pipeline.clone(), command, program, limits, value });
         }
         jobs
     }
@@ -154,7 +160,7 @@ impl Routable for Job {
     }
 
     fn limits(&self) -> txn::Limits {
-        super::runs::limits_of(self.number())
+        self.limits
     }
 
     fn run_apart<T>(&self, limit: Option<Duration>, _: u64, run: impl FnOnce() -> T) -> T {

@@ -217,6 +217,10 @@ impl redis::Records for Watched<'_> {
         self.records.reserve(len).map_err(failure)
     }
 
+    fn mark_as_drain(&mut self) {
+        self.records.mark_as_drain();
+    }
+
     fn leave(&mut self) -> bool {
         self.records.leave()
     }

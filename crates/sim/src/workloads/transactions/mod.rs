@@ -9,6 +9,7 @@
 //! | `jobs` | the requests as a front end gives them to a standalone server |
 //! | `checks` | what must hold at the end |
 //! | `lists`, `list_checks` | the shipped commands for lists as the requests; what must hold of them |
+//! | `drills` | given commands in place of drawn ones, with a given fault |
 //! | `sweeps` | the host of the sweep |
 //!
 //! Connections send their pipelines at about the same moments, so that few requests meet often. Beside
@@ -21,6 +22,7 @@
 
 mod checks;
 mod coordinators;
+pub mod drills;
 mod jobs;
 mod list_checks;
 mod lists;
@@ -134,6 +136,8 @@ pub struct Transactions {
     /// The server and the slot with a damaged vote or commit record, and whether that was its last copy.
     damaged_ledger: Option<(usize, SlotId)>,
     has_lost_ledger: bool,
+    /// What is left of the plan's drill.
+    drill: Option<drills::Drill>,
     rng: Rng,
 }
 
@@ -169,10 +173,11 @@ impl Transactions {
             hot_keys: HotKeys::default(),
             waiters: BTreeMap::new(),
             counter: 0,
-            mishap_rate: [0, 10, 40][rng.usize(..3)],
+            mishap_rate: if plan.drill.is_some() { 0 } else { [0, 10, 40][rng.usize(..3)] },
             whole_at: None,
             damaged_ledger: None,
             has_lost_ledger: false,
+            drill: plan.drill.clone(),
             rng,
         }
     }
@@ -206,6 +211,10 @@ impl Transactions {
 
     /// Draws the next request of a pipeline that begins at `first`, and returns its number.
     fn draw(&mut self, (index, first): (usize, usize), now: Nanos, plan: &Plan) -> usize {
+        if let Some(request) = self.next_of_drill() {
+            self.requests.push(request);
+            return self.requests.len() - 1;
+        }
         // In a cluster the engine goes by the real clock.
         let has_expiry = plan.storage == Under::Model || plan.is_standalone;
         if let Some(request) = self.repeats.pop_if(|_| self.rng.u8(..4) == 0) {
@@ -244,7 +253,7 @@ impl Transactions {
     /// Draws a pipeline, and returns its places in `sent`.
     fn draw_pipeline(&mut self, index: usize, now: Nanos, plan: &Plan) -> Range<usize> {
         let first = self.sent.len();
-        let count = [1, 1, 1, 2, 3, 5][self.rng.usize(..6)];
+        let count = if self.drill.is_some() { 1 } else { [1, 1, 1, 2, 3, 5][self.rng.usize(..6)] };
         for id in first..first + count {
             let request = self.draw((index, first), now, plan);
             let is_ordered =
@@ -280,6 +289,9 @@ impl World {
         if self.plan.has_transactions && self.plan.has_lists {
             // The ids of pages come from the thread's generator.
             fastrand::seed(self.plan.seed);
+            if self.plan.has_reserves {
+                self.servers.iter_mut().for_each(|host| host.disk.keep_reserve());
+            }
             (0..self.servers.len()).for_each(|node| self.begin_sweeps(node));
         }
     }
@@ -340,7 +352,7 @@ impl World {
             self.step_connection(index, vec![Event::Tick]);
         } else if self.healed_at == 0 && self.transactions.connections[index].is_none() {
             self.await_burst(index);
-        } else if self.healed_at == 0 {
+        } else if self.healed_at == 0 && self.transactions.has_requests_for(index) {
             let events = self.transactions.submit_pipeline(index, self.now, &self.plan);
             self.step_connection(index, events);
         }
@@ -471,6 +483,7 @@ impl World {
         all.sent[id].newest = self.truth[usize::from(slot.index())].newest(key).unwrap_or_default();
         tell!(self, "request {number} is answered: {}", crate::words::reply(&reply));
         self.check_kept_reply(id, &reply);
+        self.note_reply_of_drill();
         self.transactions.sent[id].reply = Some((self.now, reply));
     }
 }

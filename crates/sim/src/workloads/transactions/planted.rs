@@ -2,7 +2,7 @@
 
 use cluster::{COLLECTION_MUTANTS, Planted, TRANSACTION_MUTANTS};
 
-use crate::plan::{Plan, Under};
+use crate::plan::{Kind, Plan, Under};
 use crate::queue::SECOND;
 use crate::run;
 
@@ -101,6 +101,16 @@ fn lists_keep_each_element_once_and_leave_no_garbage_whatever_fails_r52() {
         }
     }
     assert!(count > 500, "{count} transactions");
+}
+
+#[test]
+fn lists_that_drain_full_disks_keep_each_element_once_whatever_else_fails_r65() {
+    for seed in 1..=6 {
+        let mut plan = Plan { has_reserves: true, ..Plan::with_lists(seed) };
+        plan.kinds.push((Kind::FullDisk, plan.kinds.iter().map(|(_, weight)| weight).sum()));
+        let report = run::run_told(&plan);
+        assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
+    }
 }
 
 #[test]
