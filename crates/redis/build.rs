@@ -1,4 +1,4 @@
-//! Builds Lua 5.1 from the unchanged sources of `lua-src`, with `seeded_hash.h` before each file.
+//! Builds Lua 5.1 from the unchanged sources of `lua-src`, with headers that change its hashes.
 
 use std::error::Error;
 use std::process::Command;
@@ -16,12 +16,15 @@ fn main() -> Result<(), Box<dyn Error>> {
         println!("cargo::rustc-link-lib=static:+whole-archive=lua5.1");
         return Ok(());
     }
-    println!("cargo::rerun-if-changed=seeded_hash.h");
     // `lua-src` takes flags only from the environment, which safe code can set only for a child.
-    // Flags are split at spaces, so the header is named without its folder.
+    // Flags are split at spaces, so the headers are named without their folder.
     let folder = env::var("OUT_DIR")?;
-    fs::copy("seeded_hash.h", format!("{folder}/seeded_hash.h"))?;
-    let flags = format!("{} -include seeded_hash.h", env::var("CFLAGS").unwrap_or_default());
+    for header in ["seeded_hash.h", "string_hash.h"] {
+        println!("cargo::rerun-if-changed={header}");
+        fs::copy(header, format!("{folder}/{header}"))?;
+    }
+    let given = env::var("CFLAGS").unwrap_or_default();
+    let flags = format!("{given} -include seeded_hash.h -I. -DLUA_USER_H=<string_hash.h>");
     let mut child = Command::new(env::current_exe()?);
     let status = child.arg(COMPILE).current_dir(folder).env("CFLAGS", flags).status()?;
     if status.success() { Ok(()) } else { Err("Lua could not be built".into()) }

@@ -246,3 +246,25 @@ fn a_transaction_or_script_reads_a_large_value_from_disk_a_few_times_however_oft
         }
     }
 }
+
+#[test]
+fn each_byte_of_a_string_counts_in_its_hash() {
+    // Keys with one hash are visited in an order that follows from their insertion alone.
+    let first_ignored_byte = "
+        local function order(before, first_byte, after)
+            local keys, numbers = {}, {}
+            for number = 1, 32 do keys[before .. string.char(first_byte + number) .. after] = number end
+            for _, number in pairs(keys) do numbers[#numbers + 1] = number end
+            return table.concat(numbers, ' ')
+        end
+        for at = 1, tonumber(ARGV[1]) do
+            local before, after = ('x'):rep(at - 1), ('x'):rep(ARGV[1] - at)
+            if order(before, 0, after) == order(before, 101, after) then return at end
+        end
+        return 0";
+    let server = Server::start(&["--sync", "never"]);
+    let mut client = Resp::connect(server.address());
+    for len in ["32", "128", "129", "136", "501"] {
+        assert_eq!(client.ask(&["EVAL", first_ignored_byte, "0", len]), b":0\r\n", "{len} bytes");
+    }
+}
