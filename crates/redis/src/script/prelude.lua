@@ -265,15 +265,23 @@ end
 base._G = real
 
 for name in pairs(real) do real[name] = nil end
-base.setmetatable(real, {
+base.setmetatable(base, {
     __index = function(_, name)
-        local value = base[name]
-        if value == nil and name ~= "KEYS" and name ~= "ARGV" then
+        if name ~= "KEYS" and name ~= "ARGV" then
             error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
         end
-        return value
     end,
-    __newindex = locked,
-    __metatable = false,
 })
-return base, shared, compile, pcall
+base.setmetatable(real, {__index = base, __newindex = locked, __metatable = false})
+
+-- The host makes `redis.call` anew for each script, which is expensive. So `redis.pcall` uses the same function.
+local redis, protected = host.redis, host.protected
+function redis.pcall(...)
+    return redis.call(protected, ...)
+end
+
+-- Sets what differs from script to script. For the host, each assignment would be a protected call.
+local function prepare(call, keys, arguments)
+    redis.call, base.KEYS, base.ARGV = call, keys, arguments
+end
+return base, shared, compile, prepare, pcall

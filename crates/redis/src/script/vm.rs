@@ -3,8 +3,11 @@
 use std::cell::RefCell;
 
 use lru::LruCache;
-use mlua::{Function, Lua, LuaOptions, LuaString, RegistryKey, StdLib, Table, Value};
-use resp::Writer;
+use mlua::{
+    Function, LightUserData, Lua, LuaOptions, LuaString, MultiValue, RegistryKey, StdLib, Table,
+    Value,
+};
+use resp::{Arg, Writer};
 
 use super::arguments::{self, Arguments, function};
 use super::errors::{self, Caught, NO_MEMORY};
@@ -23,6 +26,9 @@ const SOURCES_LEN_MAX: usize = 1 << 20;
 /// The heap that a state may keep between scripts: this much, and so much for each byte of source.
 const IDLE_LEN_MAX: usize = 1 << 20;
 const IDLE_LEN_PER_BYTE: usize = 4;
+
+/// The first argument with which `redis.pcall` calls `redis.call`. No script can get this value.
+const PROTECTED: LightUserData = LightUserData(std::ptr::dangling_mut());
 
 /// Why a script ended.
 #[derive(Debug)]
@@ -59,9 +65,9 @@ pub(super) struct Vm {
     base: Table,
     /// The globals and the libraries as scripts see them.
     shared: Vec<Table>,
-    /// The table behind `redis`.
-    redis: Table,
     compile: Function,
+    /// Sets `redis.call`, `KEYS` and `ARGV`.
+    prepare: Function,
     pcall: Function,
     /// What the script has chosen for `cjson`.
     json_settings: Shared,
@@ -111,19 +117,20 @@ impl Vm {
         string_library::install(&lua, &lua.globals().get("string")?, &lua.globals().get("math")?)?;
         let (json_settings, protocol) = (Shared::default(), ScriptProtocol::default());
         let (host, redis) = (host_functions(&lua)?, redis_library::library(&lua, &protocol)?);
-        host.set("redis", &redis)?;
+        host.set("redis", redis)?;
+        host.set("protected", PROTECTED)?;
         host.set("cjson", json::library(&lua, &json_settings)?)?;
         host.set("cmsgpack", msgpack::library(&lua)?)?;
         host.set("bit", bit::library(&lua)?)?;
         host.set("struct", structs::library(&lua)?)?;
         let prelude = errors::load_own(&lua, include_str!("prelude.lua"));
-        let (base, shared, compile, pcall) = prelude.call(host)?;
+        let (base, shared, compile, prepare, pcall) = prelude.call(host)?;
         let (functions, sources_len) = (LruCache::unbounded(), 0);
         Ok(Self {
             base,
             shared,
-            redis,
             compile,
+            prepare,
             pcall,
             json_settings,
             protocol,
@@ -171,19 +178,22 @@ impl Vm {
         out: &mut Vec<u8>,
     ) -> Result<(), Stop> {
         let (function, sha) = self.compiled(script.source, script.sha)?;
-        self.set_arguments(script)?;
+        let keys = self.table_of(script.keys)?;
+        let arguments = self.table_of(script.args)?;
+        limits::start(&self.lua)?;
         random::seed_script(None);
         let keyspace = RefCell::new(keyspace);
         let (is_done, value): (bool, Value) = self.lua.scope(|scope| {
-            for (name, is_raised) in [("call", true), ("pcall", false)] {
-                let (keyspace, protocol) = (&keyspace, &self.protocol);
-                let call = scope.create_function(move |lua, args| {
-                    let args = Arguments::new(lua, args)?;
-                    let keyspace = &mut **keyspace.borrow_mut();
-                    redis_library::call(lua, &args, (script, protocol.get()), keyspace, is_raised)
-                })?;
-                self.redis.raw_set(name, call)?;
-            }
+            let call = scope.create_function(|lua, mut args: MultiValue| {
+                let is_raised = args.front().and_then(Value::as_light_userdata) != Some(PROTECTED);
+                if !is_raised {
+                    args.pop_front();
+                }
+                let args = Arguments::new(lua, args)?;
+                let keyspace = &mut **keyspace.borrow_mut();
+                redis_library::call(lua, &args, (script, self.protocol.get()), keyspace, is_raised)
+            })?;
+            self.prepare.call::<()>((call, keys, arguments))?;
             self.pcall.call(function)
         })?;
         if !is_done {
@@ -193,16 +203,13 @@ impl Vm {
         Ok(values::write(&self.lua, &value, self.protocol.get(), &mut writer, 0)?)
     }
 
-    fn set_arguments(&self, script: &Script<'_>) -> mlua::Result<()> {
-        for (name, texts) in [("KEYS", script.keys), ("ARGV", script.args)] {
-            let table = self.lua.create_table()?;
-            for (index, text) in texts.iter().enumerate() {
-                limits::check(&self.lua)?;
-                table.raw_set(index + 1, self.lua.create_string(text)?)?;
-            }
-            self.base.raw_set(name, table)?;
+    fn table_of(&self, texts: &[Arg<'_>]) -> mlua::Result<Table> {
+        let table = self.lua.create_table()?;
+        for (index, text) in texts.iter().enumerate() {
+            limits::check(&self.lua)?;
+            table.raw_set(index + 1, self.lua.create_string(text)?)?;
         }
-        limits::start(&self.lua)
+        Ok(table)
     }
 
     /// Returns the error reply of a script that failed. `written_len` bytes of replies precede it.
