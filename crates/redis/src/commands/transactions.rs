@@ -10,6 +10,7 @@ use crate::command::Run::{Keys, Session};
 use crate::command::{Command, KeyUse, command};
 use crate::connection::permissions;
 use crate::connection::session::Context;
+use crate::execution::keyspace::CHANGES_LEN_MAX;
 use crate::execution::request::Request;
 use crate::flag::Flag::{AllowBusy, Fast, Loading, NoScript, ReadOnly, SkipSlowlog, Stale};
 use crate::flag::{Flag, Group, Origin};
@@ -40,9 +41,15 @@ pub(crate) static VERSION: Command = command(
 )
 .with(Flag::AtPrimary);
 
-/// Most commands of a transaction, and most bytes of their arguments.
-const CALL_COUNT_MAX: usize = 100_000;
-const CALLS_LEN_MAX: usize = 128 << 20;
+/// Most memory of a transaction's commands: as much as its changes may have.
+const CALLS_LEN_MAX: usize = CHANGES_LEN_MAX;
+
+/// About the memory of a queued command, and of each of its words, besides their bytes.
+const CALL_HEAD_LEN: usize = 128;
+const ARG_HEAD_LEN: usize = 32;
+
+/// Most bytes of the scripts that a transaction names by their hashes.
+const SOURCES_LEN_MAX: usize = 128 << 20;
 
 /// What a connection has collected since `MULTI`, and what it watches.
 #[derive(Debug, Default)]
@@ -84,17 +91,16 @@ impl Queue {
 
     /// Adds a command, or returns why it cannot be part of the transaction.
     pub(crate) fn push(&mut self, call: &Call<'_>) -> Result<(), String> {
-        let (calls, len) = (self.calls.get_or_insert_default(), self.calls_len + call.byte_len());
+        let calls = self.calls.get_or_insert_default();
+        let len = self.calls_len + CALL_HEAD_LEN + ARG_HEAD_LEN * call.args.len() + call.byte_len();
         // A survey needs a transaction, which a cluster of a lower format level may not have.
         let has_survey = call.command.surveyed.is_some() && call.cx.has_collections;
         if call.command.is(Flag::NoMulti) || call.command.is(Flag::AllKeys) && !has_survey {
             return Err(format!("ERR {} is not supported in a transaction", call.command.name));
         }
-        if calls.len() >= CALL_COUNT_MAX {
-            return Err(format!("ERR a transaction has at most {CALL_COUNT_MAX} commands"));
-        }
         if len > CALLS_LEN_MAX {
-            return Err(format!("ERR a transaction has at most {CALLS_LEN_MAX} bytes"));
+            let mebibytes = CALLS_LEN_MAX >> 20;
+            return Err(format!("ERR a transaction has at most {mebibytes} MiB; split it"));
         }
         if call.command.is(Flag::Selects) {
             match call.database(1) {
@@ -174,10 +180,33 @@ fn exec(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         out.null_array();
         return Ok(());
     };
-    let mut execution = Execution::new(watched, CALLS_LEN_MAX);
+    let mut execution = Execution::new(watched, SOURCES_LEN_MAX);
     for queued in calls {
         let present = CallContext { database: queued.cx.database, ..call.cx };
         execution.add(Call { cx: present, ..queued }, cx);
     }
     execution.begin(Call::of(call.command, [], call.cx), cx, out)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn set(value: &[u8]) -> Call<'_> {
+        let cx = CallContext::new(protocol::Limits { key_len_max: 1, value_len_max: value.len() });
+        Call::parse([b"set", &b"k"[..], value].map(Into::into).into(), cx).unwrap()
+    }
+
+    #[test]
+    fn a_transaction_is_limited_by_the_memory_of_its_commands_and_not_by_their_number() {
+        let mut queue = Queue::default();
+        queue.push(&set(b"v")).unwrap();
+        let call_len = queue.calls_len;
+        assert!(call_len > size_of::<Call<'_>>());
+        assert!((0..100_000).all(|_| queue.push(&set(b"v")).is_ok()));
+        queue.calls_len = CALLS_LEN_MAX - call_len;
+        let refusal = "ERR a transaction has at most 512 MiB; split it";
+        assert_eq!(queue.push(&set(b"vv")), Err(refusal.into()));
+        assert_eq!(queue.push(&set(b"v")), Ok(()));
+    }
 }

@@ -36,6 +36,9 @@ pub(crate) const KEY_COUNT_MAX: usize = 1024;
 /// A request with more arguments for collections would hold up its server for tens of milliseconds.
 const SHORT_ARG_COUNT_MAX: usize = 4096;
 
+/// A transaction with more commands would hold it up for longer than a script may.
+const SHORT_STEP_COUNT_MAX: usize = 100_000;
+
 /// A command, a transaction or a script.
 #[derive(Clone, Debug)]
 pub struct Request<'a> {
@@ -443,6 +446,9 @@ impl<'a> Request<'a> {
         if on_collections.map(|call| call.args.len()).sum::<usize>() > SHORT_ARG_COUNT_MAX
             && records.leave()
         {
+            return Ok(());
+        }
+        if self.steps().count() > SHORT_STEP_COUNT_MAX && records.leave() {
             return Ok(());
         }
         let lists_much =
