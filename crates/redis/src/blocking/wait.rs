@@ -7,18 +7,18 @@
 //!                          └─ hint or poll ─ sleep ─ time-out ─▶ leave the queues, reply null
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use resp::{Arg, Writer};
+use resp::Writer;
 
-use crate::blocking::waiters::{End, Step, Waiters, Wanted};
-use crate::call::{Call, Failure, NOT_EXECUTED, Outcome};
+use crate::blocking::tries::{Tried, is_transient};
+use crate::blocking::waiters::{End, Leaving, Step, Waiters};
+use crate::call::{Call, Outcome};
 use crate::command::Wait;
 use crate::connection::permissions;
 use crate::connection::session::Session;
-use crate::flag::Group;
 use crate::server::{Server, Shared};
 
 /// The blocked clients of a server.
@@ -110,6 +110,7 @@ struct Place<'b> {
     blocked: &'b Blocked,
     client: i64,
     alarm: Arc<Alarm>,
+    leaving: Leaving,
 }
 
 impl<'b> Place<'b> {
@@ -124,7 +125,7 @@ impl<'b> Place<'b> {
         let mut state = blocked.lock();
         state.waiters.add(client, (call.wanted(), names), times);
         state.alarms.insert(client, Arc::clone(&alarm));
-        Self { blocked, client, alarm }
+        Self { blocked, client, alarm, leaving: Leaving::Unserved }
     }
 
     /// Replaces the arguments that stand for the present state, and waits for their slots if it
@@ -165,52 +166,9 @@ impl Drop for Place<'_> {
     fn drop(&mut self) {
         self.blocked.wake(|state| {
             state.alarms.remove(&self.client);
-            state.waiters.remove(self.client)
+            state.waiters.remove(self.client, self.leaving)
         });
     }
-}
-
-impl Call<'_> {
-    fn wanted(&self) -> Wanted {
-        match self.command.origin.group {
-            Group::List => Wanted::List,
-            Group::Stream => Wanted::Stream,
-            _ => Wanted::SortedSet,
-        }
-    }
-
-    /// Returns whether it moves an element from its first key to its second.
-    fn is_move(&self) -> bool {
-        self.command.keys == (1, 2, 1)
-    }
-
-    fn awaited_keys(&self) -> impl Iterator<Item = &[u8]> {
-        self.named_keys().take(if self.is_move() { 1 } else { usize::MAX })
-    }
-
-    /// Returns a pop from the first key that has something as a pop from one of these keys. They
-    /// follow its name, or their number.
-    fn for_key<'c>(&'c self, key: &'c [u8]) -> Call<'c> {
-        let (start, end, words) = match self.command.more_keys.map(|more_keys| more_keys(self)) {
-            Some(keys) => (keys.start - 1, keys.end, &[b"1", key][..]),
-            None => (1, self.args.len() - 1, &[key][..]),
-        };
-        let (before, after) = ((0..start).map(|at| self.arg(at)), self.args_from(end));
-        let args = before.chain(words.iter().copied()).chain(after.iter().map(|arg| &**arg));
-        Call {
-            command: self.command,
-            args: args.map(Arg::from).collect(),
-            cx: self.cx,
-            script: None,
-        }
-    }
-}
-
-/// What has come of trying.
-enum Tried {
-    Reply(Vec<u8>),
-    Nothing,
-    Gone,
 }
 
 impl Session {
@@ -226,16 +184,17 @@ impl Session {
         self.cx.now_ms = server.wait(&mut || {});
         let mut call = Call { cx: self.cx, ..call.clone() };
         let shared = Arc::clone(&self.shared);
-        let early = mutant!("a first try before its client queues")
-            .then(|| self.try_keys(&call, None, server));
+        let early =
+            mutant!("a first try before its client queues").then(|| self.try_first(&call, server));
         let now = server.now();
         let ends_at = if let Wait::For(limit) = wait { now.checked_add(limit) } else { None };
         // It joins before its first try, so that no hint falls between the two.
-        let place = Place::take(&shared.blocked, self.registration.info.id, &call, (now, ends_at));
+        let mut place =
+            Place::take(&shared.blocked, self.registration.info.id, &call, (now, ends_at));
         if let Some(end) = place.pin(&mut call, server)? {
             return self.end_wait(end, out);
         }
-        let mut tried = early.unwrap_or_else(|| self.try_keys(&call, None, server));
+        let mut tried = early.unwrap_or_else(|| self.try_first(&call, server));
         let end = loop {
             match tried {
                 _ if mutant!("a time-out that abandons a try")
@@ -243,7 +202,8 @@ impl Session {
                 {
                     break End::TimedOut;
                 }
-                Tried::Reply(mut reply) => {
+                Tried::Reply(mut reply, leaving) => {
+                    place.leaving = leaving;
                     out.append(&mut reply);
                     return Ok(());
                 }
@@ -261,7 +221,7 @@ impl Session {
                 Step::Try(indexes) => {
                     self.login.refresh();
                     permissions::check(&self.login, &call)?;
-                    self.try_keys(&call, Some(&indexes), server)
+                    self.try_again(&call, &indexes, server)
                 }
             };
         };
@@ -277,55 +237,4 @@ impl Session {
         }
         Ok(())
     }
-
-    /// Tries the keys at these positions, or all in the first try. A pop goes key by key, because
-    /// keys of several slots would need a transaction.
-    fn try_keys(
-        &self,
-        call: &Call<'_>,
-        due: Option<&BTreeSet<usize>>,
-        server: &mut dyn Server,
-    ) -> Tried {
-        let is_pop = call.wanted() != Wanted::Stream && !call.is_move();
-        let keys: Vec<_> = call.awaited_keys().collect();
-        if !is_pop || due.is_none() && (keys.len() == 1 || !server.facts().is_cluster) {
-            return self.try_once(call.clone(), server);
-        }
-        let is_due = |(index, _): &(usize, &[u8])| due.is_none_or(|due| due.contains(index));
-        let Failure(wrong_type) = Failure::WRONG_TYPE;
-        for (_, key) in keys.into_iter().enumerate().filter(is_due) {
-            match self.try_once(call.for_key(key), server) {
-                Tried::Nothing => {}
-                // As in Redis, a key that gets another type does not end a wait.
-                Tried::Reply(reply) if due.is_some() && is_error(&reply, &wrong_type) => {}
-                tried => return tried,
-            }
-        }
-        Tried::Nothing
-    }
-
-    fn try_once(&self, call: Call<'_>, server: &mut dyn Server) -> Tried {
-        if server.has_client_ended() && !mutant!("a pop for a client that has gone") {
-            return Tried::Gone;
-        }
-        let reply = server.execute(vec![self.request_of(call, None)]).concat();
-        match &reply[..] {
-            b"*-1\r\n" | b"$-1\r\n" | b"_\r\n" => Tried::Nothing,
-            [b'-', error @ ..] if is_transient(error) => {
-                // Nothing was done, and the client is willing to wait. Its other keys may be served.
-                server.wait(&mut || {});
-                Tried::Nothing
-            }
-            _ => Tried::Reply(reply),
-        }
-    }
-}
-
-/// Returns whether an error says that nothing was done, and that a later try may succeed.
-fn is_transient(error: &[u8]) -> bool {
-    error.starts_with(b"TRYAGAIN ") || error.starts_with(NOT_EXECUTED.as_bytes())
-}
-
-fn is_error(reply: &[u8], beginning: &str) -> bool {
-    reply.strip_prefix(b"-").is_some_and(|text| text.starts_with(beginning.as_bytes()))
 }

@@ -1,16 +1,22 @@
 //! Decides which blocked client is woken, and when it tries which keys (R57). It has no I/O.
 //!
-//! The clients that wait for one type at one name form a queue, the oldest first.
+//! The clients that want the same of one name form a queue, the oldest first. A client has a *turn*
+//! from a hint or a poll until a later try shows that the name has nothing.
 //!
 //! | event | who must try the name |
 //! |---|---|
 //! | a client begins to wait | that client |
-//! | a hint comes | the first of each queue; for a stream, all |
+//! | a hint comes | the first of each queue; all plain readers of a stream |
 //! | a client has not polled for [`POLL_EVERY`] | that client, if a hint would be for it, and each tenth time in any case |
-//! | a client leaves with a hint or a poll that no empty try has followed | the next |
+//! | a client leaves with a turn | the first of the others |
+//! | its pop has left n elements | the first n, so that their pops share a commit |
+//! | it is the n-th in a row to be served, and nobody knows what is left | the first n, which doubles them with each commit |
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use foldhash::HashMap;
 
 /// How long a lost hint delays a client at most, and how long one that has gone is counted.
 const POLL_EVERY: Duration = Duration::from_secs(1);
@@ -19,12 +25,27 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 const POLL_ALL_EVERY: u64 = 10;
 
 /// What a client waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Wanted {
     List,
     SortedSet,
     /// Reading takes nothing away from the others.
     Stream,
+    /// The entries of a stream that this consumer group has not been given.
+    Group(Arc<[u8]>),
+}
+
+/// How a client leaves its queues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Leaving {
+    Unserved,
+    /// It has a reply, and does not know what is left.
+    Served,
+    /// It has popped from the name at `index`, which then had `rest_count` elements.
+    Popped {
+        index: usize,
+        rest_count: usize,
+    },
 }
 
 /// Why a wait ends without a result.
@@ -53,9 +74,10 @@ struct Waiter {
     /// It rises in the order in which clients begin to wait.
     ticket: u64,
     names: Vec<Vec<u8>>,
-    /// The positions of the names that it must try, and of those that it is trying.
+    /// The positions of the names that it must try.
     due: BTreeSet<usize>,
-    trying: BTreeSet<usize>,
+    /// Those that it is trying, each with its queue's `served_count` when the try began.
+    trying: BTreeMap<usize, usize>,
     poll_at: Instant,
     poll_count: u64,
     ends_at: Option<Instant>,
@@ -63,14 +85,107 @@ struct Waiter {
     is_blocked: bool,
 }
 
-/// The clients in a queue by their tickets, each with the name's position among its own.
-type Queue = BTreeMap<u64, (i64, usize)>;
+/// A client in a queue.
+#[derive(Clone, Copy, Debug)]
+struct Entry {
+    ticket: u64,
+    client: i64,
+    /// The position of the queue's name among the client's.
+    index: usize,
+}
+
+#[derive(Debug)]
+struct Queue {
+    wanted: Wanted,
+    /// In the order of their tickets.
+    entries: VecDeque<Entry>,
+    /// How many clients were served in their turn: ever, and since a try has last found nothing.
+    served_count: usize,
+    streak_count: usize,
+}
+
+impl Queue {
+    /// Notes that a client has left. Returns how many of the others must try.
+    fn note_leaving(&mut self, waiter: &Waiter, index: usize, leaving: Leaving) -> usize {
+        let due_count = usize::from(waiter.due.contains(&index));
+        let Some(served_before) = waiter.trying.get(&index) else { return due_count };
+        let count = match leaving {
+            Leaving::Unserved => return 1,
+            Leaving::Popped { index: popped, .. } if popped != index => return 1,
+            Leaving::Popped { rest_count: 0, .. } if mutant!("a hint dropped by the last pop") => 0,
+            // A hint during the try may be for a later push.
+            Leaving::Popped { rest_count: 0, .. } => due_count,
+            // Those that were served during its try may have popped after it.
+            Leaving::Popped { rest_count, .. } => {
+                rest_count.saturating_sub(self.served_count - served_before).max(1)
+            }
+            Leaving::Served => self.streak_count + 1,
+        };
+        self.served_count += 1;
+        self.streak_count += 1;
+        count
+    }
+
+    /// Gives the first `count` clients a turn. Returns those to wake.
+    fn give_turns(&self, count: usize, clients: &mut BTreeMap<i64, Waiter>) -> Vec<i64> {
+        let mut woken = Vec::new();
+        for (position, entry) in self.entries.iter().take(count).enumerate() {
+            let Some(waiter) = clients.get_mut(&entry.client) else { continue };
+            // A try that is under way may have come too early. Where clients take from each other,
+            // it is enough that the first tries again.
+            let may_skip = position > 0 && self.wanted != Wanted::Stream;
+            if may_skip && waiter.trying.contains_key(&entry.index) {
+                continue;
+            }
+            if waiter.due.insert(entry.index) {
+                woken.push(entry.client);
+            }
+        }
+        woken
+    }
+}
+
+/// The queues of each name. None is empty.
+#[derive(Debug, Default)]
+struct Queues(HashMap<Vec<u8>, Vec<Queue>>);
+
+impl Queues {
+    fn get(&mut self, name: &[u8], wanted: &Wanted) -> Option<&mut Queue> {
+        self.0.get_mut(name)?.iter_mut().find(|queue| queue.wanted == *wanted)
+    }
+
+    fn join(&mut self, name: &[u8], wanted: &Wanted, entry: Entry) {
+        if let Some(queue) = self.get(name, wanted) {
+            // A client may name a key twice.
+            if queue.entries.back().is_none_or(|last| last.ticket != entry.ticket) {
+                queue.entries.push_back(entry);
+            }
+            return;
+        }
+        let entries = [entry].into();
+        let queue = Queue { wanted: wanted.clone(), entries, served_count: 0, streak_count: 0 };
+        self.0.entry(name.to_vec()).or_insert_with(|| Vec::with_capacity(1)).push(queue);
+    }
+
+    fn leave(&mut self, name: &[u8], ticket: u64) {
+        let Some(queues) = self.0.get_mut(name) else { return };
+        queues.retain_mut(|queue| {
+            if let Ok(position) = queue.entries.binary_search_by_key(&ticket, |it| it.ticket) {
+                queue.entries.remove(position);
+            }
+            !queue.entries.is_empty()
+        });
+        if queues.is_empty() {
+            self.0.remove(name);
+        }
+    }
+}
 
 /// The clients that wait at one server, by the numbers of their connections.
 #[derive(Debug, Default)]
 pub(crate) struct Waiters {
     clients: BTreeMap<i64, Waiter>,
-    queues: BTreeMap<Vec<u8>, BTreeMap<Wanted, Queue>>,
+    queues: Queues,
     last_ticket: u64,
 }
 
@@ -85,8 +200,7 @@ impl Waiters {
         self.last_ticket += 1;
         let (ticket, poll_at) = (self.last_ticket, now + POLL_EVERY);
         for (index, name) in names.iter().enumerate() {
-            let queue = self.queues.entry(name.clone()).or_default().entry(wanted).or_default();
-            queue.entry(ticket).or_insert((client, index));
+            self.queues.join(name, &wanted, Entry { ticket, client, index });
         }
         let (due, trying, poll_count, end, is_blocked) = Default::default();
         let waiter = Waiter {
@@ -106,18 +220,25 @@ impl Waiters {
 
     /// Takes the hint that a name may have something. Returns the clients to wake.
     pub(crate) fn hint(&mut self, name: &[u8]) -> Vec<i64> {
-        let queues = self.queues.get(name).into_iter().flatten();
-        let firsts = queues.flat_map(|(wanted, queue)| {
-            let is_for_all = *wanted == Wanted::Stream && !mutant!("one reader of a stream woken");
-            queue.values().take(if is_for_all { usize::MAX } else { 1 })
-        });
-        firsts.filter_map(|place| make_due(&mut self.clients, *place)).collect()
+        let mut woken = Vec::new();
+        for queue in self.queues.0.get(name).into_iter().flatten() {
+            let is_for_all =
+                queue.wanted == Wanted::Stream && !mutant!("one reader of a stream woken");
+            let count = if is_for_all { usize::MAX } else { 1 };
+            woken.extend(queue.give_turns(count, &mut self.clients));
+        }
+        woken
     }
 
     /// Returns what a client does after a try that has found nothing, or after a sleep.
     pub(crate) fn step(&mut self, now: Instant, client: i64) -> Step {
         let Some(waiter) = self.clients.get_mut(&client) else { return Step::End(End::Closed) };
-        waiter.trying.clear();
+        for name in std::mem::take(&mut waiter.trying).keys().filter_map(|at| waiter.names.get(*at))
+        {
+            if let Some(queue) = self.queues.get(name, &waiter.wanted) {
+                queue.streak_count = 0;
+            }
+        }
         let is_over = waiter.ends_at.is_some_and(|at| at <= now);
         if let Some(end) = waiter.end.or(is_over.then_some(End::TimedOut)) {
             return Step::End(end);
@@ -126,9 +247,9 @@ impl Waiters {
             (waiter.poll_at, waiter.poll_count) = (now + POLL_EVERY, waiter.poll_count + 1);
             let tries_all =
                 waiter.wanted == Wanted::Stream || waiter.poll_count.is_multiple_of(POLL_ALL_EVERY);
-            let is_first = |name: &Vec<u8>| {
-                let queue = self.queues.get(name).and_then(|queues| queues.get(&waiter.wanted));
-                queue.and_then(|queue| queue.keys().next()) == Some(&waiter.ticket)
+            let mut is_first = |name: &Vec<u8>| {
+                let queue = self.queues.get(name, &waiter.wanted);
+                queue.and_then(|queue| queue.entries.front()).is_some_and(|it| it.client == client)
             };
             let all = waiter.names.iter().enumerate();
             let polled = all.filter(|(_, name)| tries_all || is_first(name));
@@ -139,8 +260,12 @@ impl Waiters {
             waiter.is_blocked = true;
             return Step::Sleep(waiter.poll_at.min(waiter.ends_at.unwrap_or(waiter.poll_at)) - now);
         }
-        waiter.trying = std::mem::take(&mut waiter.due);
-        Step::Try(waiter.trying.clone())
+        for index in &waiter.due {
+            let queue =
+                waiter.names.get(*index).and_then(|name| self.queues.get(name, &waiter.wanted));
+            waiter.trying.insert(*index, queue.map_or(0, |queue| queue.served_count));
+        }
+        Step::Try(std::mem::take(&mut waiter.due))
     }
 
     /// Has a client's next step end its wait. Returns whether it waits.
@@ -149,22 +274,26 @@ impl Waiters {
     }
 
     /// Removes a client. Returns the clients to wake.
-    pub(crate) fn remove(&mut self, client: i64) -> Vec<i64> {
+    pub(crate) fn remove(&mut self, client: i64, leaving: Leaving) -> Vec<i64> {
         let Some(waiter) = self.clients.remove(&client) else { return Vec::new() };
+        for name in &waiter.names {
+            self.queues.leave(name, waiter.ticket);
+        }
+        let passes_turns = match waiter.wanted {
+            Wanted::List | Wanted::SortedSet => !mutant!("a turn that is not passed on"),
+            Wanted::Group(_) => !mutant!("a consumer that keeps its turn"),
+            Wanted::Stream => false,
+        };
+        if !passes_turns {
+            return Vec::new();
+        }
+        let turns: BTreeSet<_> = waiter.due.iter().chain(waiter.trying.keys()).copied().collect();
         let mut woken = Vec::new();
-        for (index, name) in waiter.names.iter().enumerate() {
-            let Some(queues) = self.queues.get_mut(name) else { continue };
-            let queue = queues.entry(waiter.wanted).or_default();
-            queue.remove(&waiter.ticket);
-            let has_turn = waiter.due.contains(&index) || waiter.trying.contains(&index);
-            let has_turn = has_turn && !mutant!("a turn that is not passed on");
-            let next =
-                queue.values().next().filter(|_| has_turn && waiter.wanted != Wanted::Stream);
-            woken.extend(next.and_then(|place| make_due(&mut self.clients, *place)));
-            queues.retain(|_, queue| !queue.is_empty());
-            if queues.is_empty() {
-                self.queues.remove(name);
-            }
+        for index in turns {
+            let Some(name) = waiter.names.get(index) else { continue };
+            let Some(queue) = self.queues.get(name, &waiter.wanted) else { continue };
+            let count = queue.note_leaving(&waiter, index, leaving);
+            woken.extend(queue.give_turns(count, &mut self.clients));
         }
         woken
     }
@@ -179,14 +308,9 @@ impl Waiters {
     }
 }
 
-/// Has a client try a name. Returns the client, unless it has been woken already.
-fn make_due(clients: &mut BTreeMap<i64, Waiter>, (client, index): (i64, usize)) -> Option<i64> {
-    clients.get_mut(&client)?.due.insert(index).then_some(client)
-}
-
 #[cfg(test)]
 mod tests {
-    use super::Wanted::{List, SortedSet, Stream};
+    use super::Wanted::{Group, List, SortedSet, Stream};
     use super::*;
 
     const ASLEEP: Step = Step::Sleep(POLL_EVERY);
@@ -196,7 +320,7 @@ mod tests {
         let (mut waiters, now) = (Waiters::default(), Instant::now());
         for (client, (wanted, names)) in (1..).zip(all) {
             let names = names.bytes().map(|name| vec![name]).collect();
-            waiters.add(client, (*wanted, names), (now, None));
+            waiters.add(client, (wanted.clone(), names), (now, None));
         }
         (waiters, now)
     }
@@ -225,10 +349,41 @@ mod tests {
             let (mut waiters, now) = waiting(&[(List, "aba"), (List, "a"), (List, "b")]);
             waiters.hint(b"a");
             (0..step_count).for_each(|_| _ = waiters.step(now, 1));
-            assert_eq!(waiters.remove(1), woken);
-            assert_eq!([waiters.remove(3), waiters.remove(2)], [[]; 2]);
-            assert!(waiters.queues.is_empty() && waiters.clients.is_empty());
+            assert_eq!(waiters.remove(1, Leaving::Unserved), woken);
+            assert_eq!(
+                [waiters.remove(3, Leaving::Unserved), waiters.remove(2, Leaving::Unserved)],
+                [[]; 2]
+            );
+            assert!(waiters.queues.0.is_empty() && waiters.clients.is_empty());
         }
+    }
+
+    #[test]
+    fn a_hint_wakes_one_consumer_of_each_group_and_their_number_grows_while_they_are_served() {
+        let consumers = b"gggggh".map(|group| (Group([group].into()), "s"));
+        let (mut waiters, now) = waiting(&consumers);
+        assert_eq!(waiters.hint(b"s"), [1, 6]);
+        for (client, woken) in [(1, vec![2]), (2, vec![3, 4])] {
+            waiters.step(now, client);
+            assert_eq!(waiters.remove(client, Leaving::Served), woken);
+        }
+        assert_eq!([3, 4, 4].map(|client| waiters.step(now, client))[2], ASLEEP);
+        assert_eq!(waiters.remove(3, Leaving::Served), [4]);
+    }
+
+    #[test]
+    fn a_pop_wakes_a_client_for_each_element_that_is_left_in_whatever_order_clients_leave() {
+        let popped = |rest_count| Leaving::Popped { index: 0, rest_count };
+        let (mut waiters, now) = waiting(&vec![(List, "a"); 9]);
+        waiters.hint(b"a");
+        waiters.step(now, 1);
+        assert_eq!(waiters.remove(1, popped(3)), [2, 3, 4]);
+        for client in 2..=4 {
+            waiters.step(now, client);
+        }
+        assert!(waiters.remove(4, popped(0)).is_empty());
+        assert_eq!(waiters.remove(3, popped(1)), [2]);
+        assert_eq!(waiters.remove(2, popped(2)), [5]);
     }
 
     #[test]
@@ -246,7 +401,7 @@ mod tests {
         let (mut waiters, now) = waiting(&[(List, "a"), (List, "ab"), (List, "a")]);
         let steps = [1, 2, 3].map(|client| waiters.step(now + POLL_EVERY, client));
         assert_eq!(steps, [Step::Try([0].into()), Step::Try([1].into()), ASLEEP]);
-        assert_eq!(waiters.remove(1), [2]);
+        assert_eq!(waiters.remove(1, Leaving::Unserved), [2]);
     }
 
     #[test]

@@ -16,7 +16,7 @@ mod exec;
 mod expiry;
 mod hashes;
 mod introspection;
-mod keys;
+pub(crate) mod keys;
 mod lcs;
 mod lists;
 mod members;

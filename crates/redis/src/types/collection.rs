@@ -162,9 +162,23 @@ impl<'k> Database<'k> {
         let empty = kinds.first().map(|kind| (Head::new(*kind), None));
         let found = self.head(&name)?.or(empty).filter(|(head, _)| kinds.contains(&head.kind));
         let (head, expires_at_ms) = found.ok_or(Failure::WRONG_TYPE)?;
+        Ok(self.opened(name, head, expires_at_ms))
+    }
+
+    /// Opens a key's collection if it has one. A key without a value costs only the look.
+    pub(crate) fn open_present(&self, key: &[u8], kind: Kind) -> Outcome<Option<Collection<'_>>> {
+        let name = self.cx.name(key);
+        let Some((head, expires_at_ms)) = self.head(&name)? else { return Ok(None) };
+        if head.kind != kind {
+            return Err(Failure::WRONG_TYPE);
+        }
+        Ok(Some(self.opened(name.into_owned(), head, expires_at_ms)))
+    }
+
+    fn opened(&self, name: Vec<u8>, head: Head, expires_at_ms: Option<u64>) -> Collection<'_> {
         let collection = self.collection(name, head, expires_at_ms);
         let opened = Some(Opened { count: collection.len(), meta: collection.meta.clone() });
-        Ok(Collection { opened, ..collection })
+        Collection { opened, ..collection }
     }
 
     /// Returns an empty collection that replaces a key's value and expiry when it is saved.

@@ -109,8 +109,7 @@ fn pop_first<'k>(
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     for key in keys {
-        let mut list = db.open(key, Kind::List)?;
-        if list.exists() {
+        if let Some(mut list) = db.open_present(key, Kind::List)? {
             out.array(2);
             out.bulk(key);
             count.inspect(|count| out.array(list.len().min(*count)));

@@ -111,6 +111,13 @@ pub(super) fn wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
     Options::parse(call).map(|options| options.wait)
 }
 
+impl Call<'_> {
+    /// Returns the group of an `XREADGROUP`; `None` for an `XREAD`.
+    pub(crate) fn consumer_group(&self) -> Option<&[u8]> {
+        Some(self.arg(Options::parse(self).ok()?.group?))
+    }
+}
+
 /// Replaces each `$` by the id of its stream's last entry.
 pub(super) fn pin(call: &mut Call<'_>, arrived_at_ms: u64, server: &mut dyn Server) -> Outcome<()> {
     let keys = Options::parse(call)?.keys;

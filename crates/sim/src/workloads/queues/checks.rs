@@ -35,6 +35,7 @@ struct Received {
 /// What a blocked client waits for.
 #[derive(Debug)]
 pub struct Wish {
+    /// Lists, the stream, or the stream and a consumer group.
     pub keys: Vec<&'static str>,
     /// For a reader of the stream: how many entries that had when the reader first slept.
     pub entry_count: Option<usize>,
@@ -54,6 +55,8 @@ pub struct Log {
     pub subscriptions: Vec<(Nanos, Inbox)>,
     /// By the numbers of the clients.
     pub wishes: BTreeMap<usize, Wish>,
+    /// How often blocking commands have waited for the store.
+    pub round_count: usize,
     violation: Option<String>,
 }
 
@@ -117,6 +120,7 @@ impl Log {
     }
 
     pub fn note_try(&mut self, client: usize) {
+        self.round_count += 1;
         self.wishes.entry(client).and_modify(|wish| wish.is_asleep = false);
     }
 }
@@ -147,6 +151,10 @@ impl State {
         for (client, wish) in &mut wishes {
             let has_something = match wish.keys[..] {
                 [STREAM] => wish.entry_count.is_some_and(|count| count < self.store.entry_count()),
+                [STREAM, group] => {
+                    let given_count = self.store.given_counts.get(group.as_bytes()).copied();
+                    given_count.unwrap_or(0) < self.store.entry_count()
+                }
                 _ => wish.keys.iter().any(|key| self.store.records.contains_key(key.as_bytes())),
             };
             wish.since = has_something.then(|| wish.since.unwrap_or(now));

@@ -7,7 +7,7 @@ use redis::pieces::{Part, write_commands};
 
 use super::checks::texts_in;
 use super::connection::Connection;
-use super::store::{LISTS, STREAM};
+use super::store::{GROUPS, LISTS, STREAM};
 use super::{QUIET_AT, UPGRADED_AT};
 use crate::queue::{MS, Nanos, SECOND};
 
@@ -19,10 +19,11 @@ const MEMBER_COUNT: usize = 120;
 
 /// Draws how many clients there are of each kind.
 pub fn draw(rng: &mut Rng) -> Vec<Client> {
-    let kinds: [(Client, _); 8] = [
+    let kinds: [(Client, _); 9] = [
         (produce, 1..=2),
         (work, 1..=6),
         (read_stream, 0..=4),
+        (consume, 0..=4),
         (publish, 0..=2),
         (subscribe, 1..=3),
         (scan, 0..=1),
@@ -58,7 +59,11 @@ impl Connection<'_> {
 
     /// Sends a command that waits for these keys. Returns its reply, and how many entries the stream had
     /// when it first slept.
-    fn block(&mut self, keys: &[&'static str], words: &[&str]) -> (Vec<String>, Option<usize>) {
+    pub(super) fn block(
+        &mut self,
+        keys: &[&'static str],
+        words: &[&str],
+    ) -> (Vec<String>, Option<usize>) {
         self.host.state().log.note_wish(self.host.number, keys.to_vec());
         let reply = self.ask(words);
         let wish = self.host.state().log.wishes.remove(&self.host.number).unwrap();
@@ -70,13 +75,21 @@ impl Connection<'_> {
 fn produce(client: &mut Connection<'_>) {
     for round in 0.. {
         if client.draw(3) == 0 {
-            client.ask(&["XADD", STREAM, "0-*", "field", "value"]);
+            // These entries have one hint together.
+            client.ask(&["MULTI"]);
+            for _ in 0..=client.draw(4) >> client.draw(3) {
+                client.ask(&["XADD", STREAM, "0-*", "field", "value"]);
+            }
+            client.ask(&["EXEC"]);
         } else {
             let job = |index| format!("job {}.{round}.{index}", client.host.number);
             let jobs: Vec<_> = (0..=client.draw(12) >> client.draw(4)).map(job).collect();
             let head = ["LPUSH", LISTS[client.draw(2) as usize]].map(String::from);
-            if !is_error(&client.ask(&[&head[..], &jobs].concat())) {
-                client.host.state().log.pushed.extend(jobs);
+            // One by one, a push races with the pop of the job before it.
+            for jobs in jobs.chunks([1, jobs.len()][client.draw(2) as usize]) {
+                if !is_error(&client.ask(&[&head[..], jobs].concat())) {
+                    client.host.state().log.pushed.extend_from_slice(jobs);
+                }
             }
         }
         if !client.rest(SECOND) {
@@ -87,7 +100,8 @@ fn produce(client: &mut Connection<'_>) {
 
 /// Pops jobs. Now and then it closes its connection while it waits.
 fn work(client: &mut Connection<'_>) {
-    let keys = [&LISTS[..], &LISTS[..1], &LISTS[1..]][client.draw(3) as usize];
+    let many = ["empty", LISTS[0], "unused", LISTS[1], LISTS[0]];
+    let keys = [&LISTS[..], &LISTS[..1], &LISTS[1..], &many][client.draw(4) as usize];
     let time_out = ["0", "0", "0.003", "0.2"][client.draw(4) as usize];
     let time_max = [MS, 100 * MS, SECOND][client.draw(3) as usize];
     loop {
@@ -113,6 +127,24 @@ fn read_stream(client: &mut Connection<'_>) {
         if first.zip(count).is_some_and(|(first, count)| first > count + 1) {
             client.fail(format!("R57: a reader of a stream misses the entries before {first:?}"));
         }
+    }
+}
+
+/// Waits for one entry of the stream, as a consumer of a group.
+pub(super) fn take_entry(client: &mut Connection<'_>, group: &'static str, time_out_ms: &str) {
+    let words =
+        format!("XREADGROUP GROUP {group} c COUNT 1 NOACK BLOCK {time_out_ms} STREAMS {STREAM} >");
+    client.block(&[STREAM, group], &words.split(' ').collect::<Vec<_>>());
+}
+
+/// Takes the entries of the stream in turns with the others of its group.
+fn consume(client: &mut Connection<'_>) {
+    client.host.pause(UPGRADED_AT);
+    let group = GROUPS[usize::from(client.draw(4) == 0)];
+    client.insist(&["XGROUP", "CREATE", STREAM, group, "0", "MKSTREAM"]);
+    while client.rest(SECOND) {
+        let time_out_ms = ["0", "0", "3", "200"][client.draw(4) as usize];
+        take_entry(client, group, time_out_ms);
     }
 }
 

@@ -13,7 +13,7 @@ use redis::{
 
 use super::checks::Inbox;
 use super::links::{ANSWER_WAIT_MAX, Peers, id_of};
-use super::{Happening, SERVER_COUNT, State, UPGRADED_AT, World};
+use super::{Happening, State, UPGRADED_AT, World};
 use crate::queue::{MS, Nanos};
 
 /// A connection to one server.
@@ -39,7 +39,7 @@ pub struct Host<'t> {
 impl<'t> Connection<'t> {
     /// Connects a client to any server.
     pub(super) fn open(world: &Arc<World>, number: usize, turns: &'t Yielder<(), ()>) -> Self {
-        let server = world.state().rng.usize(..SERVER_COUNT);
+        let server = world.state().rng.usize(..world.used_server_count);
         let peers = Peers { world: Arc::clone(world), server, awaited: Arc::default() };
         let (shared, address) = (&world.servers[server], ([127, 0, 0, 1], 1).into());
         let endpoints = Endpoints { remote: address, local: address, close: Arc::new(|| ()) };
@@ -171,7 +171,7 @@ impl Server for Host<'_> {
         Facts {
             id: id_of(self.peers.server).0,
             run_id: 1,
-            is_cluster: true,
+            is_cluster: self.peers.world.used_server_count > 1,
             port: 1,
             uptime_s: 0,
             connection_count_max: usize::MAX,

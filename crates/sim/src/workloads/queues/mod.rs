@@ -12,6 +12,7 @@
 //! | `store` | the records |
 //! | `clients` | what clients do, and what they demand of their replies |
 //! | `checks` | what must hold of all of them together |
+//! | `costs` | tests that count the tries of many idle clients |
 //!
 //! In half of the seeds, requests and broadcasts have *mishaps*: they are late, refused or lost.
 //!
@@ -22,6 +23,8 @@
 mod checks;
 mod clients;
 mod connection;
+#[cfg(test)]
+mod costs;
 mod links;
 mod store;
 #[cfg(test)]
@@ -86,6 +89,8 @@ struct State {
 #[derive(Debug)]
 struct World {
     servers: [Arc<Shared>; SERVER_COUNT],
+    /// How many of them have clients. A single one counts as standalone.
+    used_server_count: usize,
     /// Stands for time zero.
     origin: Instant,
     state: Mutex<State>,
@@ -140,6 +145,17 @@ pub fn run(seed: u64) -> Result<(usize, usize), String> {
     fastrand::seed(seed);
     let mut rng = Rng::with_seed(seed);
     let (mishap_rate, all) = ([0, 0, 20, 150][rng.usize(..4)], clients::draw(&mut rng));
+    // At a single server, no other server's worker makes up for a lost wake-up.
+    let used_server_count = [1, SERVER_COUNT, SERVER_COUNT][rng.usize(..3)];
+    run_clients(rng, mishap_rate, used_server_count, all)
+}
+
+fn run_clients(
+    rng: Rng,
+    mishap_rate: u32,
+    used_server_count: usize,
+    all: Vec<clients::Client>,
+) -> Result<(usize, usize), String> {
     let (happenings, store, audiences, last_arrivals, log) = Default::default();
     let (now, counter) = (0, 0);
     let mut state =
@@ -147,10 +163,14 @@ pub fn run(seed: u64) -> Result<(usize, usize), String> {
     state.plan(0, Happening::Probe);
     let end = QUIET_AT + 2 * state.patience() + SECOND;
     let (servers, origin) = (Default::default(), Instant::now());
-    let world = Arc::new(World { servers, origin, state: state.into() });
+    let world = Arc::new(World { servers, used_server_count, origin, state: state.into() });
     let start = |(number, client): (usize, clients::Client)| {
         let world = Arc::clone(&world);
-        Coroutine::new(move |turns, ()| client(&mut Connection::open(&world, number, turns)))
+        Coroutine::new(move |turns, ()| {
+            client(&mut Connection::open(&world, number, turns));
+            // Its last step may have woken others.
+            world.state().counter += 1;
+        })
     };
     let mut running: Vec<Coroutine<(), (), ()>> = all.into_iter().enumerate().map(start).collect();
     while world.happen() < end || world.state().log.has_open_try() {

@@ -6,6 +6,7 @@ use redis::{Current, Outcome, Records, Request, Version, Written};
 
 pub const LISTS: [&str; 2] = ["high", "low"];
 pub const STREAM: &str = "events";
+pub const GROUPS: [&str; 2] = ["mail", "audit"];
 
 #[derive(Clone, Debug, Default)]
 pub struct Store {
@@ -14,6 +15,8 @@ pub struct Store {
     pub page_count: usize,
     /// The length of the stream, unless a write may have changed it.
     entry_count: Option<usize>,
+    /// How many entries each consumer group was given. Consumers take one at a time.
+    pub given_counts: BTreeMap<Vec<u8>, usize>,
 }
 
 impl Store {
@@ -22,7 +25,11 @@ impl Store {
         let mut reply = Vec::new();
         self.page_count = 0;
         self.entry_count.take_if(|_| request.is_write() && request.key() == STREAM.as_bytes());
-        request.run(self, &mut reply).around(reply)
+        let notices = request.run(self, &mut reply);
+        if *request.call().args[0] == *b"XREADGROUP" && reply.starts_with(b"*1") {
+            *self.given_counts.entry(request.call().args[2].to_vec()).or_default() += 1;
+        }
+        notices.around(reply)
     }
 
     pub fn entry_count(&mut self) -> usize {

@@ -1,0 +1,204 @@
+//! Makes ordinary requests of a blocking command.
+//!
+//! A pop goes key by key, because keys of several slots would need a transaction. Among many keys it
+//! first finds those that exist, with one round of reads that any copy answers. A pop after a wait
+//! also counts what it leaves, so that as many clients can be woken together.
+
+use std::collections::BTreeSet;
+
+use resp::{Arg, parse_integer};
+
+use crate::blocking::waiters::{Leaving, Wanted};
+use crate::call::{Call, NOT_EXECUTED, WRONG_TYPE};
+use crate::commands::keys::EXISTS;
+use crate::commands::transactions::EXEC;
+use crate::connection::session::Session;
+use crate::execution::request::{Request, Step, Transaction};
+use crate::flag::Group;
+use crate::server::Server;
+use crate::table;
+
+/// So many keys are tried without asking which exist. That question costs about as much as a try,
+/// and waits for the slots of all keys.
+const UNPROBED_COUNT_MAX: usize = 3;
+
+impl Call<'_> {
+    pub(super) fn wanted(&self) -> Wanted {
+        match self.command.origin.group {
+            Group::List => Wanted::List,
+            Group::Stream => match self.consumer_group() {
+                Some(_) if mutant!("one queue for all consumer groups") => Wanted::Group([].into()),
+                Some(name) => Wanted::Group(name.into()),
+                None => Wanted::Stream,
+            },
+            _ => Wanted::SortedSet,
+        }
+    }
+
+    /// Returns whether it moves an element from its first key to its second.
+    fn is_move(&self) -> bool {
+        self.command.keys == (1, 2, 1)
+    }
+
+    pub(super) fn awaited_keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.named_keys().take(if self.is_move() { 1 } else { usize::MAX })
+    }
+
+    /// Returns a pop from the first key that has something as a pop from one of these keys. They
+    /// follow its name, or their number.
+    fn for_key<'c>(&'c self, key: &'c [u8]) -> Call<'c> {
+        let (start, end, words) = match self.command.more_keys.map(|more_keys| more_keys(self)) {
+            Some(keys) => (keys.start - 1, keys.end, &[b"1", key][..]),
+            None => (1, self.args.len() - 1, &[key][..]),
+        };
+        let (before, after) = ((0..start).map(|at| self.arg(at)), self.args_from(end));
+        let args = before.chain(words.iter().copied()).chain(after.iter().map(|arg| &**arg));
+        Call {
+            command: self.command,
+            args: args.map(Arg::from).collect(),
+            cx: self.cx,
+            script: None,
+        }
+    }
+}
+
+/// What has come of trying.
+pub(super) enum Tried {
+    Reply(Vec<u8>, Leaving),
+    Nothing,
+    Gone,
+}
+
+impl Tried {
+    fn of(reply: Vec<u8>, leaving: Leaving) -> Self {
+        match &reply[..] {
+            b"*-1\r\n" | b"$-1\r\n" | b"_\r\n" => Self::Nothing,
+            _ => Self::Reply(reply, leaving),
+        }
+    }
+}
+
+/// A key that a client waits for, with its position among these.
+#[derive(Clone, Copy)]
+struct Awaited<'k> {
+    index: usize,
+    key: &'k [u8],
+}
+
+fn awaited<'c>(call: &'c Call<'_>) -> impl Iterator<Item = Awaited<'c>> {
+    call.awaited_keys().enumerate().map(|(index, key)| Awaited { index, key })
+}
+
+impl Session {
+    /// Tries all keys of a command that has just come.
+    pub(super) fn try_first(&self, call: &Call<'_>, server: &mut dyn Server) -> Tried {
+        let is_pop = call.command.origin.group != Group::Stream;
+        if !is_pop || call.awaited_keys().nth(1).is_none() || !server.facts().is_cluster {
+            return try_once(self.request_of(call.clone(), None), server);
+        }
+        for Awaited { key, .. } in without_absent(awaited(call).collect(), call, server) {
+            match try_once(self.request_of(call.for_key(key), None), server) {
+                Tried::Nothing => {}
+                tried => return tried,
+            }
+        }
+        Tried::Nothing
+    }
+
+    /// Tries the keys at the positions that are `due`.
+    pub(super) fn try_again(
+        &self,
+        call: &Call<'_>,
+        due: &BTreeSet<usize>,
+        server: &mut dyn Server,
+    ) -> Tried {
+        if call.command.origin.group == Group::Stream {
+            return try_once(self.request_of(call.clone(), None), server);
+        }
+        if call.is_move() {
+            return self.pop_and_count(call.clone(), Awaited { index: 0, key: call.key() }, server);
+        }
+        let keys = awaited(call).filter(|it| due.contains(&it.index)).collect();
+        for from in without_absent(keys, call, server) {
+            match self.pop_and_count(call.for_key(from.key), from, server) {
+                Tried::Nothing => {}
+                // As in Redis, a key that gets another type does not end a wait.
+                Tried::Reply(reply, _) if is_error(&reply, WRONG_TYPE) => {}
+                tried => return tried,
+            }
+        }
+        Tried::Nothing
+    }
+
+    /// Pops from one key and counts its other elements, in one `MULTI`.
+    fn pop_and_count(&self, pop: Call<'_>, from: Awaited<'_>, server: &mut dyn Server) -> Tried {
+        let name = if pop.command.origin.group == Group::List { "llen" } else { "zcard" };
+        let Some(command) = table::find(name.as_bytes()) else { unreachable!("{name} has a row") };
+        let cx = pop.cx;
+        let steps = vec![Step::Call(pop), Step::Call(Call::of(command, [from.key], cx))];
+        let both = Box::new(Transaction { watched: Vec::new(), steps });
+        let tried = try_once(self.request_of(Call::of(&EXEC, [], cx), Some(both)), server);
+        let Tried::Reply(mut reply, _) = tried else { return tried };
+        let leaving = match take_count(&mut reply) {
+            Some(rest_count) => Leaving::Popped { index: from.index, rest_count },
+            None => Leaving::Unserved,
+        };
+        Tried::of(reply, leaving)
+    }
+}
+
+/// Reduces the replies to a pop and a count to the first. An error for both stays as it is.
+fn take_count(replies: &mut Vec<u8>) -> Option<usize> {
+    const HEAD: &[u8] = b"*2\r\n";
+    let both = replies.strip_prefix(HEAD)?.strip_suffix(b"\r\n")?;
+    // The second is a number or an error, and so one line.
+    let (first, second) = both.split_at(memchr::memrchr(b'\n', both)? + 1);
+    let count = second.strip_prefix(b":").and_then(parse_integer);
+    replies.truncate(HEAD.len() + first.len());
+    replies.drain(..HEAD.len());
+    count?.try_into().ok()
+}
+
+/// Drops the keys that have no value, if there are many. One that gets a value later has a hint.
+fn without_absent<'k>(
+    keys: Vec<Awaited<'k>>,
+    call: &Call<'_>,
+    server: &mut dyn Server,
+) -> Vec<Awaited<'k>> {
+    if keys.len() <= UNPROBED_COUNT_MAX {
+        return keys;
+    }
+    let questions = keys.iter().map(|it| Request::of(Call::of(&EXISTS, [it.key], call.cx)));
+    let replies = server.execute(questions.collect());
+    if replies.iter().any(|reply| reply.starts_with(b"-")) {
+        // The pops get their full time.
+        server.wait(&mut || {});
+    }
+    keys.into_iter()
+        .zip(replies)
+        .filter(|(_, reply)| reply != b":0\r\n")
+        .map(|(it, _)| it)
+        .collect()
+}
+
+fn try_once(request: Request<'_>, server: &mut dyn Server) -> Tried {
+    if server.has_client_ended() && !mutant!("a pop for a client that has gone") {
+        return Tried::Gone;
+    }
+    let reply = server.execute(vec![request]).pop().unwrap_or_default();
+    if reply.strip_prefix(b"-").is_some_and(is_transient) {
+        // Nothing was done, and the client is willing to wait. Its other keys may be served.
+        server.wait(&mut || {});
+        return Tried::Nothing;
+    }
+    Tried::of(reply, Leaving::Served)
+}
+
+/// Returns whether an error says that nothing was done, and that a later try may succeed.
+pub(super) fn is_transient(error: &[u8]) -> bool {
+    error.starts_with(b"TRYAGAIN ") || error.starts_with(NOT_EXECUTED.as_bytes())
+}
+
+fn is_error(reply: &[u8], beginning: &str) -> bool {
+    reply.strip_prefix(b"-").is_some_and(|text| text.starts_with(beginning.as_bytes()))
+}
