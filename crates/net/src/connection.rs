@@ -27,7 +27,7 @@ use tls::Socket;
 use crate::config::Config;
 use crate::counters::{Counters, count};
 use crate::ending::{Ending, linger, wait_until_sent};
-use crate::input::Input;
+use crate::input::{Input, START_LEN};
 use crate::input_budget::{Grant, InputBudget, InputClaim};
 use crate::outbox::Outbox;
 use crate::read_ahead::ReadAhead;
@@ -175,6 +175,11 @@ impl Loop<'_> {
         loop {
             match self.read() {
                 Ok(Read::Bytes) => {
+                    if std::mem::take(&mut self.replies.wanted_read_len) > 0
+                        && self.replies.ahead.is_empty()
+                    {
+                        self.input.top_up(&self.connection.socket);
+                    }
                     if let Some(end) = self.answer(session) {
                         return end;
                     }
@@ -232,6 +237,10 @@ impl Loop<'_> {
             self.claim.exempt();
         } else if len > 0 && self.input.is_large() && self.claim.end_turn() {
             self.give_back();
+        }
+        let extra_len = self.replies.wanted_read_len.saturating_sub(START_LEN);
+        if extra_len > self.input.extra_len() && self.claim.grow_if_plentiful(extra_len) {
+            self.input.widen(extra_len);
         }
         self.is_large = self.input.is_large() || self.replies.is_large() || session.is_large();
         let waiting_since = (len == 0 && !self.replies.is_idle()).then(Instant::now);

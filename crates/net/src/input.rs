@@ -6,7 +6,8 @@
 //! ```
 //!
 //! The buffer starts at [`START_LEN`] and doubles only if a legal line does not fit. So it grows with received bytes,
-//! never with an announced length. Each byte is searched for an LF once. Lines may still end in a carriage return.
+//! never with an announced length. A session may also widen it for a pipeline that is arriving.
+//! Each byte is searched for an LF once. Lines may still end in a carriage return.
 
 use rustix::net::RecvFlags;
 use tls::Socket;
@@ -60,6 +61,18 @@ impl Input {
         let count = socket.recv_append(&mut self.bytes, flags)?;
         self.find_lines(searched);
         Ok(count)
+    }
+
+    /// Fills the buffer with what has arrived, since a read through TLS brings about one record. The
+    /// next read finds an error or the end of the stream again.
+    pub(crate) fn top_up(&mut self, socket: &Socket) {
+        while self.bytes.len() < self.bytes.capacity() {
+            match self.read(socket, RecvFlags::DONTWAIT) {
+                Ok(1..) => {}
+                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
+                Ok(0) | Err(_) => return,
+            }
+        }
     }
 
     /// Takes bytes that were read ahead, as many as one read would.
@@ -144,6 +157,11 @@ impl Input {
     /// Returns whether the buffer is larger than its initial size.
     pub(crate) fn is_large(&self) -> bool {
         self.bytes.capacity() > START_LEN
+    }
+
+    /// Makes the buffer exceed its initial size by `extra_len`.
+    pub(crate) fn widen(&mut self, extra_len: usize) {
+        self.bytes.reserve_exact((START_LEN + extra_len).saturating_sub(self.bytes.len()));
     }
 
     /// Frees the memory that the remaining bytes do not need.

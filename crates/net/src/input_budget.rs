@@ -190,6 +190,20 @@ impl InputClaim {
         }
     }
 
+    /// Raises the claim to `len` bytes if three quarters of the limit stay free for those that need
+    /// memory. Returns whether it has.
+    pub(crate) fn grow_if_plentiful(&mut self, len: usize) -> bool {
+        let Some(input_budget) = &self.input_budget else { return true };
+        let more = len.saturating_sub(self.len);
+        let mut state = input_budget.lock();
+        if state.held_len.saturating_add(more) > input_budget.len_max / 4 {
+            return false;
+        }
+        input_budget.take(&mut state, more);
+        self.len += more;
+        true
+    }
+
     /// Ends the turn of a line that was answered. Returns whether its memory should be freed too.
     pub(crate) fn end_turn(&mut self) -> bool {
         let Some(input_budget) = &self.input_budget else { return false };

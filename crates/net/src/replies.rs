@@ -54,6 +54,8 @@ pub struct Replies {
     pub(crate) is_unframed: bool,
     /// Bytes at the end of the last input that begin a request.
     pub(crate) rest_len: usize,
+    /// Bytes that the session would like from the next read.
+    pub(crate) wanted_read_len: usize,
 }
 
 impl Replies {
@@ -82,6 +84,7 @@ impl Replies {
             is_stranger: false,
             is_unframed: false,
             rest_len: 0,
+            wanted_read_len: 0,
         }
     }
 
@@ -94,6 +97,12 @@ impl Replies {
     /// Keeps the last `len` bytes of the input. The session gets them again, with more behind them. Call it while handling input.
     pub fn keep_rest(&mut self, len: usize) {
         self.rest_len = len;
+    }
+
+    /// Lets the next reads take up to `len` bytes, if input memory is plentiful.
+    #[doc(hidden)]
+    pub fn widen_reads(&mut self, len: usize) {
+        self.wanted_read_len = len;
     }
 
     /// Returns a sender with which any thread can write lines to this connection. From now on only lines are sent, no
@@ -161,6 +170,13 @@ impl Replies {
     #[must_use]
     pub fn has_more_input(&self) -> bool {
         !self.ahead.is_empty() || self.outbox.has_input()
+    }
+
+    /// Returns a function with which any thread can ask [`has_peer_ended`](Self::has_peer_ended).
+    #[doc(hidden)]
+    pub fn end_watch(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+        let outbox = Arc::downgrade(&self.outbox);
+        move || outbox.upgrade().is_none_or(|outbox| outbox.has_peer_ended())
     }
 
     /// Returns a function with which any thread can close the connection.
