@@ -140,8 +140,10 @@ fn a_script_does_not_bring_back_a_value_that_expires_while_it_runs_r40() {
         ] {
             let script = format!("EVAL {} {declared} {step_count}", source.replace(' ', "\t"));
             for _ in 0..2 {
-                client.send_together(&["SET a 1 PX 4".to_owned(), script.clone()]);
-                assert_eq!([client.gist(), client.gist()], ["+OK", ":0"], "{script}");
+                // In one pipeline they could share a commit, and nobody would see the value expire.
+                assert_eq!(client.last_of("SET a 1 PX 4"), "+OK");
+                client.send_together(std::slice::from_ref(&script));
+                assert_eq!(client.gist(), ":0", "{script}");
             }
         }
     });

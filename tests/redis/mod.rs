@@ -5,6 +5,7 @@ mod blocking;
 mod clients;
 mod collections;
 mod full_disks;
+mod groups;
 mod keyspace;
 mod large_requests;
 mod memory;

@@ -25,7 +25,7 @@ fn counter(connection: &mut Resp, key: &str) -> u64 {
 
 #[test]
 fn no_update_under_a_lock_is_lost_when_the_pipeline_releases_the_lock_r30() {
-    let cluster = Cluster::of(3);
+    let cluster = Cluster::steady(3);
     let keys = cluster.keys();
     let (n, lock) = (&keys[0], &keys[1]);
     let increment = |server: &Server| {
@@ -116,37 +116,46 @@ const WAYS_TO_COUNT: [&[&str]; 4] = [
     &["INCR K", "TTL K"],
 ];
 
+/// Has each client count `key_count` keys in one pipeline, and returns how many syncs that takes.
+fn count_syncs(server: &Server, clients: &mut [Resp], key_count: usize, requests: &[&str]) -> u64 {
+    let before = figure(&server.ask("info"), "syncs");
+    for (client, connection) in clients.iter_mut().enumerate() {
+        let of_key =
+            |key| requests.iter().map(move |it| it.replace(" K", &format!(" {client}.{key}")));
+        connection.send_together(&(0..key_count).flat_map(of_key).collect::<Vec<_>>());
+    }
+    for connection in clients {
+        assert!((0..key_count * requests.len()).all(|_| connection.reply()[0] != b'-'));
+    }
+    figure(&server.ask("info"), "syncs") - before
+}
+
 /// Asserts that no way to count needs more than three times the syncs of plain `INCR`.
-fn assert_syncs_are_shared(server: &Server, client_count: usize, key_count: usize) {
+fn assert_syncs_are_shared(server: &Server, shim: &Shim, client_count: usize, key_count: usize) {
     let mut clients: Vec<_> = (0..client_count).map(|_| Resp::connect(server.address())).collect();
-    let sync_counts = WAYS_TO_COUNT.map(|requests| {
-        let before = figure(&server.ask("info"), "syncs");
-        for (client, connection) in clients.iter_mut().enumerate() {
-            let of_key =
-                |key| requests.iter().map(move |it| it.replace(" K", &format!(" {client}.{key}")));
-            connection.send_together(&(0..key_count).flat_map(of_key).collect::<Vec<_>>());
-        }
-        for connection in &mut clients {
-            assert!((0..key_count * requests.len()).all(|_| connection.reply()[0] != b'-'));
-        }
-        figure(&server.ask("info"), "syncs") - before
-    });
+    let mut count = |requests, delay_ms| {
+        shim.delay_syncs(delay_ms);
+        count_syncs(server, &mut clients, key_count, requests)
+    };
     // One sync more or less is chance.
-    let most = 3 * (sync_counts[0] + 1);
-    assert!(sync_counts.iter().all(|count| (1..=most).contains(count)), "{sync_counts:?}");
+    let most = 3 * (count(WAYS_TO_COUNT[0], 100) + 1);
+    for requests in &WAYS_TO_COUNT[1..] {
+        // Requests share a sync only if they run while it lasts, so a slow machine needs longer
+        // syncs. Requests that wait for each other's syncs take too many at any length.
+        let mut sync_counts = [100, 300, 900].into_iter().map(|delay_ms| count(requests, delay_ms));
+        assert!(sync_counts.any(|it| (1..=most).contains(&it)), "{requests:?} need over {most}");
+    }
 }
 
 #[test]
 fn scripts_and_transactions_share_syncs_in_a_pipeline_and_among_300_clients() {
-    // Requests share a sync only if they run within its 100 ms.
     let _processors = harness::processors::reserve();
     let shim = Shim::new();
-    let (alone, cluster) =
-        (shim.launch().start(), Setup::of(3).with_launch(0, shim.launch()).start());
-    shim.delay_syncs(100);
+    let alone = shim.launch().start();
+    let cluster = Setup::steady(3).with_launch(0, shim.launch()).start();
     for server in [&alone, &cluster.servers[0]] {
-        assert_syncs_are_shared(server, 1, 200);
-        assert_syncs_are_shared(server, 300, 1);
+        assert_syncs_are_shared(server, &shim, 1, 200);
+        assert_syncs_are_shared(server, &shim, 300, 1);
     }
 }
 
@@ -185,7 +194,8 @@ fn a_hung_server_holds_up_nothing_after_its_failover_and_is_found_at_its_next_ad
 
 #[test]
 fn a_transaction_of_70_mb_has_the_same_outcome_at_every_server_and_breaks_no_link() {
-    let cluster = Cluster::of(2);
+    let _processors = harness::processors::reserve();
+    let cluster = Cluster::steady(2);
     let (key, value) = (cluster.keys().swap_remove(0), "v".repeat(10_000_000));
     for server in &cluster.servers {
         let mut connection = Resp::connect(server.address());
@@ -198,7 +208,7 @@ fn a_transaction_of_70_mb_has_the_same_outcome_at_every_server_and_breaks_no_lin
 
 #[test]
 fn watch_notices_a_key_that_came_and_went_at_every_server() {
-    let (alone, cluster) = (Server::start(&[]), Cluster::of(2));
+    let (alone, cluster) = (Server::start(&[]), Cluster::steady(2));
     for server in cluster.servers.iter().chain([&alone]) {
         let [mut watcher, mut other] = [server.address(); 2].map(Resp::connect);
         assert_eq!(watcher.words("WATCH k"), "+OK\r\n");

@@ -146,6 +146,7 @@ pub const TRANSACTION_MUTANTS: &[(&str, &str)] = &[
     ("a lock taken from a vote", "R44"),
     ("a lock taken from an older attempt", "R44"),
     ("locks granted before waiting writes", "R44"),
+    ("locks granted before scripts that wait for a turn", "R44"),
     ("locks granted to a coordinator that is gone", "R44"),
     ("a snapshot of one round", "R45"),
     ("an old tombstone taken for the last", "R45"),
@@ -292,6 +293,26 @@ pub const STANDALONE_MUTANTS: &[(&str, &str)] = &[
     ("a vote settled by its first part", "R69"),
 ];
 
+/// Every defect of group commit that can be planted, with the rule that it breaks.
+#[doc(hidden)]
+pub const GROUP_COMMIT_MUTANTS: &[(&str, &str)] = &[
+    ("a member that leaves without the later ones of its connection", "R67"),
+    ("a member that leaves is not undone", "R67"),
+    ("a member that leaves undoes the others", "R67"),
+    ("a member that misses the changes before it", "R67"),
+    ("a watch that misses an earlier member", "R67"),
+    ("a member whose blocked client has gone", "R67"),
+    ("time that falls from member to member", "R67"),
+    ("members that leave after the commit is sent", "R67"),
+    ("a reading member answered without the commit", "R67"),
+    ("a slot that refuses the members of others", "R67"),
+    ("an outcome unknown only to writers", "R67"),
+    ("the reply of another member", "R67"),
+    ("TRYAGAIN after a group has written", "R67"),
+    ("a request with an id of its own in a group", "R67"),
+    ("a lost write offered to a group", "R68"),
+];
+
 /// A defect that is active in this thread until this value is dropped.
 #[derive(Debug)]
 pub struct Planted {
@@ -311,6 +332,7 @@ impl Planted {
             COLLECTION_MUTANTS,
             GOSSIP_MUTANTS,
             GROUP_MUTANTS,
+            GROUP_COMMIT_MUTANTS,
             ELASTIC_MUTANTS,
             STANDALONE_MUTANTS,
         ];

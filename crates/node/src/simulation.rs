@@ -21,6 +21,8 @@ thread_local! {
 pub enum Signal {
     /// A batch has all its outcomes.
     BatchComplete,
+    /// A group's leader has its turn, or a connection has its replies.
+    GroupChanged,
     /// Batches wait in the inbox.
     InboxFilled,
     /// The helper thread must sync.
@@ -62,6 +64,8 @@ pub trait Environment {
     fn note_staged(&self, batch: &[Write<'_>]);
     /// Notes how that append has ended.
     fn note_append(&self, error: Option<&Error>);
+    /// Notes the replies of the members that a group's run has kept.
+    fn note_group_run(&self, replies: &mut dyn Iterator<Item = &[u8]>);
 }
 
 /// Makes this thread a simulated one.

@@ -165,6 +165,8 @@ pub struct Plan {
     pub has_reserves: bool,
     /// The commands for lists, if they are not drawn.
     pub drill: Option<Drill>,
+    /// Whether those requests may form groups, and come from more connections at fewer servers.
+    pub has_crowds: bool,
     /// What slows the cluster down or sets its servers apart.
     pub strain: Strain,
     /// Whether the story is told in full.
@@ -194,15 +196,7 @@ impl Plan {
             1 => Policy::Never,
             _ => Policy::Always,
         };
-        let mut kinds = Vec::new();
-        for (kind, weight) in KINDS {
-            if rng.u8(0..4) > 0 {
-                kinds.push((kind, weight * rng.u32(1..=4)));
-            }
-        }
-        if kinds.is_empty() {
-            kinds.push((Kind::Kill, 1));
-        }
+        let kinds = kinds(&mut rng);
         let slots = [4, 8, 8, 16][rng.usize(0..4)];
         let kind = rng.u8(0..32);
         let is_slow = (2..6).contains(&kind);
@@ -251,6 +245,7 @@ impl Plan {
             has_lists: false,
             has_reserves: false,
             drill: None,
+            has_crowds: false,
             strain,
             is_traced: false,
             look_every: 64,
@@ -405,6 +400,20 @@ impl Plan {
 fn stream(seed: u64, stream: u64) -> Rng {
     let mut rng = Rng::with_seed(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ (stream << 32));
     Rng::with_seed(rng.u64(..))
+}
+
+/// Draws the kinds of faults, with their weights.
+fn kinds(rng: &mut Rng) -> Vec<(Kind, u32)> {
+    let mut kinds = Vec::new();
+    for (kind, weight) in KINDS {
+        if rng.u8(0..4) > 0 {
+            kinds.push((kind, weight * rng.u32(1..=4)));
+        }
+    }
+    if kinds.is_empty() {
+        kinds.push((Kind::Kill, 1));
+    }
+    kinds
 }
 
 /// Default times; small limits now and then, so that they are met.

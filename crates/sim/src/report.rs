@@ -53,6 +53,8 @@ pub struct Report {
     pub routed: u64,
     /// Requests that coordinators of transactions have executed.
     pub transactions: u64,
+    /// Requests that were executed in a group of two or more.
+    pub members: u64,
     /// Attempts refused.
     pub refused: u64,
     /// Attempts that ended unknown or with a lost connection.
@@ -78,6 +80,7 @@ impl Report {
         self.permitted += other.permitted;
         self.routed += other.routed;
         self.transactions += other.transactions;
+        self.members += other.members;
         self.refused += other.refused;
         self.unknown += other.unknown;
         self.excused += other.excused;

@@ -163,8 +163,8 @@ impl World {
         self.check_end();
         self.check_pipelines();
         self.check_transactions();
-        let has_drawn_lists = self.plan.has_lists && self.plan.drill.is_none();
-        if self.violation.is_none() && self.plan.has_transactions && has_drawn_lists {
+        let has_queues = self.plan.has_lists && self.plan.drill.is_none() && !self.plan.has_crowds;
+        if self.violation.is_none() && self.plan.has_transactions && has_queues {
             crate::workloads::queues::run(self.plan.seed)
                 .err()
                 .into_iter()

@@ -2,6 +2,7 @@
 //! as they are.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use cluster::Reply;
 use net::Replies;
@@ -10,6 +11,7 @@ use redis::{Exchange, Request};
 
 use super::connection::Connection;
 use super::job::Job;
+use super::member::EndWatch;
 use super::replies::final_reply;
 use super::window::Window;
 
@@ -37,6 +39,9 @@ impl Window<'_, '_> {
             let mut jobs: Vec<_> = batch.map(|request| Job::new(node, request)).collect();
             if jobs.is_empty() {
                 return;
+            }
+            for job in jobs.iter_mut().filter(|job| job.request.may_block()) {
+                job.blocked_client = Some(EndWatch(Arc::new(collector.replies.end_watch())));
             }
             pipeline.run(&mut jobs, &mut collector);
         }

@@ -3,18 +3,19 @@
 //! `link_requests.rs` and `link_replies.rs` have their form. A [`Broadcast`] arrives on such a link
 //! too.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{ForwardingCapabilities, Reply, Version, router};
+use cluster::{ForwardingCapabilities, Version};
 use net::{Next, Replies};
 use node::wall_clock::now_ms;
-use node::{Attempt, Batch, Broadcast, Node, Routable as _};
+use node::{Attempt, Batch, Broadcast, Node};
 use redis::{CallContext, Failure, Request};
 use resp::{Arg, Limits, RequestReader};
 
+use super::in_flight::{Expected, InFlight};
 use super::job::Job;
-use super::link_replies::LinkReply;
 use super::link_requests::Tag;
 use super::questions::{Answer, answer_question};
 use super::replies::error;
@@ -27,6 +28,21 @@ const REQUEST_LEN_MAX: usize = 1 << 30;
 /// How long a write may wait for copies that make no progress until the other server is told that the
 /// outcome is unknown: longer than a failover takes. Other clients' requests wait behind it.
 const OUTCOME_MAX: Duration = Duration::from_secs(2);
+
+/// The first pause before a waiting link looks for more requests, a fraction of a sync, and the
+/// longest before it checks its time limit.
+const INPUT_CHECK_MIN: Duration = Duration::from_micros(500);
+const CHECK_MAX: Duration = Duration::from_millis(250);
+
+/// Most reads whose requests are in flight together. That bounds the memory of their replies.
+const IN_FLIGHT_COUNT_MAX: usize = 8;
+
+/// How long a link waits for outcomes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Until {
+    AllAnswered,
+    MoreInput,
+}
 
 /// A request that has arrived.
 struct Arrival<'a> {
@@ -46,13 +62,33 @@ enum Incoming<'a> {
     NotReady,
 }
 
+impl<'a> Arrival<'a> {
+    fn job(&self) -> Option<(&Job<'a>, Attempt)> {
+        if let Incoming::Job(job, attempt) = &self.incoming { Some((job, *attempt)) } else { None }
+    }
+}
+
+impl Incoming<'_> {
+    fn into_expected(self) -> Expected {
+        match self {
+            Self::Job(job, _) => Expected::Outcome {
+                access: job.command.access,
+                repeated_reply: job.request.repeated_reply(),
+            },
+            Self::Answered(reply) => Expected::Answered(reply),
+            Self::NotReady => Expected::NotReady,
+        }
+    }
+}
+
 /// A link of another server.
 #[derive(Debug)]
 pub(crate) struct ForwardedSession {
     common: Arc<ServerContext>,
     node: Arc<Node>,
     reader: RequestReader,
-    batch: Arc<Batch>,
+    in_flight: VecDeque<InFlight>,
+    spare_batch: Option<Arc<Batch>>,
     /// Whether a request of the round that is arriving was postponed or refused.
     is_cut: bool,
 }
@@ -78,7 +114,8 @@ impl ForwardedSession {
             common: Arc::clone(common),
             node: Arc::clone(node),
             reader,
-            batch: Arc::default(),
+            in_flight: VecDeque::new(),
+            spare_batch: None,
             is_cut: false,
         }
     }
@@ -133,55 +170,39 @@ impl ForwardedSession {
         }
     }
 
-    /// Executes the jobs together, and returns their outcomes in order.
-    fn execute(&mut self, arrivals: &[Arrival<'_>]) -> Vec<router::Outcome> {
-        let mut tries = Vec::new();
-        for arrival in arrivals {
-            if let Incoming::Job(job, attempt) = &arrival.incoming {
-                tries.push((tries.len(), job, *attempt));
-            }
-        }
+    /// Gives the jobs to the node together.
+    fn execute(&mut self, arrivals: Vec<Arrival<'_>>) {
+        let jobs = arrivals.iter().filter_map(Arrival::job);
+        let tries: Vec<_> =
+            jobs.enumerate().map(|(at, (job, attempt))| (at, job, attempt)).collect();
+        let mut batch = self.spare_batch.take().unwrap_or_default();
         // In a cluster, request ids keep the order of each connection, so any number will do.
         let connection_number = 0;
-        Batch::renew(&mut self.batch, tries.len(), connection_number);
-        self.node.try_here(tries.iter().copied(), &self.batch, &mut self.is_cut);
-        self.node.wait_patiently(&self.batch, OUTCOME_MAX);
-        // An outcome that has not come in time stays unknown.
-        let mut outcomes = vec![router::Outcome::Replied(Reply::Unknown); tries.len()];
-        self.batch.take(|index, outcome| {
-            if let Some(place) = outcomes.get_mut(index)
-                && let Some((_, job, _)) = tries.get(index)
-            {
-                *place = job.understand(outcome);
-            }
-        });
-        outcomes
+        Batch::renew(&mut batch, tries.len(), connection_number);
+        self.node.try_here(tries.iter().copied(), &batch, &mut self.is_cut);
+        let requests =
+            arrivals.into_iter().map(|it| (it.incoming.into_expected(), it.capabilities));
+        let since = self.node.now();
+        self.in_flight.push_back(InFlight { requests: requests.collect(), batch, since });
     }
 
-    /// Sends the replies in the order of the requests. `outcomes` are those of the jobs.
-    fn reply(
-        &mut self,
-        arrivals: Vec<Arrival<'_>>,
-        outcomes: &[router::Outcome],
-        replies: &mut Replies,
-    ) {
-        let mut outcomes = outcomes.iter();
-        for Arrival { incoming, capabilities } in arrivals {
-            let reply = match &incoming {
-                Incoming::Job(job, _) => {
-                    let Some(outcome) = outcomes.next() else { unreachable!("each job has one") };
-                    LinkReply::of(&job.request, outcome)
+    /// Waits for the requests in flight and answers them, the oldest first.
+    fn answer(&mut self, until: Until, replies: &mut Replies) {
+        let mut pause = if until == Until::MoreInput { INPUT_CHECK_MIN } else { CHECK_MAX };
+        while let Some(oldest) = self.in_flight.front() {
+            if !oldest.batch.wait(pause) && !self.node.has_timed_out(oldest.since, OUTCOME_MAX) {
+                if until == Until::MoreInput && replies.has_more_input() {
+                    return;
                 }
-                Incoming::Answered(reply) => LinkReply::ForClient(reply),
-                Incoming::NotReady => LinkReply::Again,
-            };
-            if reply == LinkReply::Again {
-                // The rest of the round may arrive later, and must not overtake this request (R30).
-                self.is_cut = true;
+                pause = (pause + pause / 2).min(CHECK_MAX);
+                continue;
             }
-            let rest = reply.write_head(capabilities, replies.buffer());
-            replies.push_value(rest, b"");
-            replies.end_reply();
+            // The rest of a round may arrive later, and must not overtake a refused request (R30).
+            self.is_cut |= oldest.reply(replies);
+            self.spare_batch = self.in_flight.pop_front().map(|answered| answered.batch);
+            if self.in_flight.front().is_some_and(|next| !next.batch.wait(Duration::ZERO)) {
+                replies.flush_all();
+            }
         }
     }
 }
@@ -206,8 +227,19 @@ impl net::Session for ForwardedSession {
                 }
             }
         };
-        let outcomes = self.execute(&arrivals);
-        self.reply(arrivals, &outcomes, replies);
+        let jobs = || arrivals.iter().filter_map(Arrival::job);
+        if jobs().next().is_some_and(|(_, attempt)| !attempt.is_first) {
+            // Only the outcomes of its round's beginning tell whether it would overtake (R30).
+            self.answer(Until::AllAnswered, replies);
+        }
+        // Scripts and collections may wait for the locks of groups (R66). Plain writes wait only
+        // for a sync, which those behind them could not share anyway.
+        let may_wait_for_locks = jobs().any(|(job, _)| job.may_run_long());
+        let may_read_on = (may_wait_for_locks || !self.in_flight.is_empty())
+            && self.in_flight.len() + 1 < IN_FLIGHT_COUNT_MAX
+            && next == Next::Continue;
+        self.execute(arrivals);
+        self.answer(if may_read_on { Until::MoreInput } else { Until::AllAnswered }, replies);
         replies.keep_rest(input.len());
         next
     }

@@ -4,15 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bitcask::Found;
+use cluster::group_commit::Member;
 use cluster::router::{self, Access};
-use cluster::txn::{Limits, Plan};
+use cluster::txn::{KEY_COUNT_MAX, Limits, Plan};
 use cluster::{Compute, Records, SlotId, Update};
 use names::token_of;
+use net::LARGE_REPLY_LEN;
 use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, Task, wall_clock};
 use redis::{Current, Notices, Request, RunTime};
 
 use super::link_replies::read_outcome;
 use super::link_requests::write_request;
+use super::member::{EndWatch, GroupedJob};
 use super::run_time;
 use super::stored::Stored;
 
@@ -36,6 +39,8 @@ pub(super) struct Job<'a> {
     pub(super) text_end: usize,
     /// Whether the client wants no reply.
     pub(super) is_silent: bool,
+    /// Its client, if it is the try of a blocking command.
+    pub(super) blocked_client: Option<EndWatch>,
 }
 
 impl<'a> Job<'a> {
@@ -71,6 +76,22 @@ impl<'a> Job<'a> {
             fixed_time: None,
             text_end: 0,
             is_silent: false,
+            blocked_client: None,
+        }
+    }
+
+    /// Returns a copy that has its own arguments, and has not been tried.
+    fn to_owned(&self) -> Job<'static> {
+        let Self { command, meets_full_disk, text_end, is_silent, .. } = *self;
+        Job {
+            request: self.request.to_owned(),
+            command,
+            is_retry: false,
+            meets_full_disk,
+            fixed_time: None,
+            text_end,
+            is_silent,
+            blocked_client: self.blocked_client.clone(),
         }
     }
 
@@ -170,7 +191,7 @@ impl Routable for Job<'_> {
     fn plan(&self) -> Plan {
         Plan {
             keys: self.request.valid_keys().map(Into::into).collect(),
-            is_blind: self.request.is_blind(),
+            is_blind: self.request.is_blind() || self.request.as_put().is_some(),
             is_write: self.request.is_write(),
             ..Plan::default()
         }
@@ -179,6 +200,17 @@ impl Routable for Job<'_> {
     /// A long `MGET` goes key by key instead, which needs little memory.
     fn limits(&self) -> Limits {
         Limits { has_read_limit: self.may_split(), ..Limits::default() }
+    }
+
+    fn may_join(&self) -> bool {
+        let request = &self.request;
+        request.may_share_commit()
+            && request.byte_len() < LARGE_REPLY_LEN
+            && (request.is_simple() || request.keys().nth(KEY_COUNT_MAX).is_none())
+    }
+
+    fn to_member(&self) -> Box<dyn Member> {
+        Box::new(GroupedJob::new(self.to_owned()))
     }
 
     fn suspend_run<T>(wait: impl FnOnce() -> T) -> T {
@@ -192,16 +224,7 @@ impl Routable for Job<'_> {
 
 impl Program for Job<'_> {
     fn to_update(&self, is_retry: bool) -> Update {
-        let Self { command, meets_full_disk, text_end, is_silent, .. } = *self;
-        Update(Arc::new(Job {
-            request: self.request.to_owned(),
-            command,
-            is_retry,
-            meets_full_disk,
-            fixed_time: None,
-            text_end,
-            is_silent,
-        }))
+        Update(Arc::new(Job { is_retry, ..self.to_owned() }))
     }
 }
 

@@ -20,7 +20,7 @@ use cluster::router::{self, Access};
 use cluster::txn::Wire as _;
 use cluster::{ForwardingCapabilities, Refusal, Reply};
 use node::Outcome;
-use redis::{RESULT_GONE, Request};
+use redis::RESULT_GONE;
 use resp::push_decimal;
 
 use super::legacy_refusals;
@@ -56,7 +56,7 @@ pub(super) enum LinkReply<'r> {
 
 impl<'r> LinkReply<'r> {
     /// Returns the reply to a request with this outcome.
-    pub(super) fn of(request: &Request<'_>, outcome: &'r router::Outcome) -> Self {
+    pub(super) fn of(repeated_reply: Option<&'static [u8]>, outcome: &'r router::Outcome) -> Self {
         let reply = match outcome {
             router::Outcome::Large(len) => return Self::Large(*len),
             router::Outcome::Replied(reply) => reply,
@@ -64,7 +64,7 @@ impl<'r> LinkReply<'r> {
         match reply {
             Reply::Updated { reply, .. } => Self::ForClient(reply),
             Reply::Stored(_) | Reply::Replaced(_) | Reply::Deleted => {
-                request.repeated_reply().map_or(Self::ResultGone, Self::ForClient)
+                repeated_reply.map_or(Self::ResultGone, Self::ForClient)
             }
             Reply::Unknown => Self::Lost,
             Reply::Refused(Refusal::NeedsLocks) => Self::NeedsLocks,

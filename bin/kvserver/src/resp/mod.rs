@@ -6,10 +6,10 @@
 //! | `window` | collects its requests, and executes them together |
 //! | `output`, `replies` | send the node's replies in order, and in Redis's form |
 //! | `key_by_key`, `collector` | execute a command in parts, and collect their replies |
-//! | `job` | a request as the node sees it |
+//! | `job`, `member` | a request as the node sees it, and as a group does |
 //! | `run_time`, `stored` | the time of its run, and the records at that time |
 //! | `server`, `questions` | what commands such as `SCAN` need from this server, and from the others |
-//! | `forwarded` | executes the requests that other servers forward |
+//! | `forwarded`, `in_flight` | execute the requests that other servers forward |
 //! | `link_requests`, `link_replies`, `legacy_refusals` | their form, and that of their replies |
 //! | `messages` | how messages and hints reach subscribers and other servers |
 //! | `scheduling` | the priority of clients' threads |
@@ -23,11 +23,13 @@
 mod collector;
 mod connection;
 mod forwarded;
+mod in_flight;
 mod job;
 mod key_by_key;
 mod legacy_refusals;
 mod link_replies;
 mod link_requests;
+mod member;
 mod messages;
 mod output;
 mod questions;

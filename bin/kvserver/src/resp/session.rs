@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Instant;
 
 use cluster::router::Router;
-use net::{Next, Peer, Refusal, Replies};
+use net::{LARGE_REPLY_LEN, Next, Peer, Refusal, Replies};
 use node::Node;
 use node::wall_clock::now_ms;
 use redis::{Accepted, Endpoints, NO_LOGIN, TOO_MANY_CLIENTS};
@@ -177,6 +177,9 @@ impl net::Session for RespSession {
         let has_more_commands = !rest.is_empty() || (may_go_on && replies.has_more_input());
         if !has_more_commands {
             connection.pipeline.end();
+        } else if connection.pipeline.is_grouped() {
+            // Each read costs a commit, so it should bring as much as a window takes.
+            replies.widen_reads(LARGE_REPLY_LEN);
         }
         replies.keep_rest(rest.len());
         if session.is_subscribed() {

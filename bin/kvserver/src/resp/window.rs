@@ -4,6 +4,7 @@
 //! Reads at its beginning are answered by permits, straight into the connection's buffer. All from the
 //! first other request on goes through the node's [`Pipeline`](node::Pipeline).
 
+use cluster::group_commit::MEMBER_COUNT_MAX;
 use cluster::txn::KEY_COUNT_MAX;
 use net::{LARGE_REPLY_LEN, Replies};
 use node::request_counts::Kind;
@@ -162,7 +163,9 @@ impl<'a, 'c> Window<'a, 'c> {
             return;
         }
         self.jobs.push(job);
-        if self.jobs.len() >= BATCH_COUNT_MAX || self.jobs_len >= LARGE_REPLY_LEN {
+        let is_grouped = self.connection.pipeline.is_grouped();
+        let count_max = if is_grouped { MEMBER_COUNT_MAX } else { BATCH_COUNT_MAX };
+        if self.jobs.len() >= count_max || self.jobs_len >= LARGE_REPLY_LEN {
             self.flush();
         }
     }

@@ -72,6 +72,10 @@ pub struct Args {
     #[arg(long = "lists", global = true, conflicts_with_all = ["has_transactions", "has_clearings"])]
     pub has_lists: bool,
 
+    /// Have crowds, whose requests form groups; by itself, in short seeds with dense faults
+    #[arg(long = "crowds", global = true, conflicts_with = "has_clearings")]
+    pub has_crowds: bool,
+
     /// Run a standalone server in place of a cluster, on the engine itself
     #[arg(long = "standalone", global = true, conflicts_with_all = [
         "storage", "is_elastic", "has_group", "has_restarts", "has_pairs", "has_clearings", "has_transactions",

@@ -105,6 +105,8 @@ fn clusters_keep_their_promises_with_new_seeds() {
         "--fresh 100 --file ../sim/past.txt --storage bitcask",
         "--fresh 200 --elastic",
         "--fresh 100 --pairs",
+        "--fresh 300 --crowds",
+        "--fresh 30 --crowds --standalone",
         "--fresh 500 --ecs",
         "--fresh 50 --transactions --ecs",
         "--fresh 50 --standalone",

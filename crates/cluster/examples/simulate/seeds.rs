@@ -5,7 +5,8 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use cluster::{
-    COLLECTION_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    COLLECTION_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS,
+    TRANSACTION_MUTANTS,
 };
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -63,7 +64,11 @@ pub fn timed<T>(work: impl FnOnce() -> T) -> (T, Duration) {
 pub fn plan(seed: u64, args: &Args) -> Plan {
     if args.is_standalone {
         let plan = Plan::standalone(seed);
-        return Plan { has_lists: plan.has_lists || args.has_lists, ..plan };
+        return Plan {
+            has_lists: plan.has_lists || args.has_lists,
+            has_crowds: args.has_crowds,
+            ..plan
+        };
     }
     if args.has_clearings {
         return Plan::with_clearings(seed);
@@ -80,6 +85,7 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
         (_, true) => Plan::with_group(seed),
         _ if args.has_restarts => Plan::restarted(seed),
         _ if args.has_transactions || args.has_lists => Plan::new(seed),
+        _ if args.has_crowds => return Plan { storage, ..Plan::with_crowds(seed) },
         _ if seed % 20 == 10 && !is_planting => Plan::restarted(seed),
         _ => Plan::any(seed),
     };
@@ -90,13 +96,20 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
     let zones = if is_planting && !needs_zones { None } else { plan.zones };
     let plan =
         Plan { has_transactions, zones, has_lists: args.has_lists || plan.has_lists, ..plan };
+    let plan = Plan { has_crowds: args.has_crowds, ..plan };
     Plan { storage, has_pairs: args.has_pairs && !plan.strain.is_load_alone, ..plan }
 }
 
 /// Returns the name as the crate knows it.
 fn known_mutant(name: &str) -> Result<&'static str, String> {
-    let known =
-        [MUTANTS, GROUP_MUTANTS, TRANSACTION_MUTANTS, COLLECTION_MUTANTS, STANDALONE_MUTANTS];
+    let known = [
+        MUTANTS,
+        GROUP_MUTANTS,
+        TRANSACTION_MUTANTS,
+        COLLECTION_MUTANTS,
+        STANDALONE_MUTANTS,
+        GROUP_COMMIT_MUTANTS,
+    ];
     let known = known.into_iter().flatten().map(|(known, _)| *known);
     known.clone().find(|known| *known == name).ok_or_else(|| {
         let names: Vec<_> = known.collect();
@@ -166,12 +179,13 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let clearings = if args.has_clearings { " --clearings" } else { "" };
     let transactions = if args.has_transactions { " --transactions" } else { "" };
     let lists = if args.has_lists { " --lists" } else { "" };
+    let crowds = if args.has_crowds { " --crowds" } else { "" };
     let restarts = if args.has_restarts { " --restarts" } else { "" };
     let ecs = if args.has_group { " --ecs" } else { "" };
     let standalone = if args.is_standalone { " --standalone" } else { "" };
     let elastic = if args.is_elastic { " --elastic" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
     ));
 }
 
@@ -221,6 +235,7 @@ impl Sum {
             ("… outcome unknown", format!("{:.2} %", share(all.info, begun))),
             ("commands of pipelines", all.routed.to_string()),
             ("transactions", all.transactions.to_string()),
+            ("requests that shared a group", all.members.to_string()),
             ("reads by permits", all.permitted.to_string()),
             ("changes of members a run", format!("{:.1}", all.changes as f64 / runs)),
             (

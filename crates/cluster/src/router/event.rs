@@ -2,6 +2,7 @@
 
 use hashring::Token;
 
+use super::offers::{Grouped, Offer};
 use crate::event::Reply;
 use crate::map::Map;
 use crate::types::{ServerId, SlotId, Time};
@@ -118,6 +119,12 @@ pub enum Outcome {
 pub enum Event {
     /// The client has sent another command. It begins at the next [`Tick`](Self::Tick).
     Submit(Command),
+    /// The same for a command that may run in a group.
+    #[doc(hidden)]
+    SubmitJoinable(Command),
+    /// The outcome of [`Action::Offer`].
+    #[doc(hidden)]
+    Grouped(Grouped),
     /// Commands were submitted, or the time of [`Action::WakeAt`] has come.
     Tick,
     /// A try has ended. It is ignored if the router has given up waiting for it.
@@ -133,6 +140,9 @@ pub enum Event {
 pub enum Action {
     /// Try a command, and report [`Event::Tried`].
     Try(Try),
+    /// Offer commands to a group, and report [`Event::Grouped`]. Groups have their own time limits.
+    #[doc(hidden)]
+    Offer(Offer),
     /// Claim this many bytes of memory for the next reply, and report [`Event::Claimed`].
     Claim(usize),
     /// Answer the next command.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::event::{Access, Action, Command, Event, Outcome, Place, Settings, Try, TryId, View};
 use super::key_order;
+use super::offers::{self, Grouped, Rest};
 use super::routed::{NextRound, Routed, State};
 use super::runs::Runs;
 use crate::event::{Refusal, Reply};
@@ -75,6 +76,10 @@ enum Phase {
     },
     /// The host claims memory for a large reply.
     Claiming,
+    /// The next commands, so many, are offered to a group.
+    Offering {
+        count: usize,
+    },
 }
 
 impl Router {
@@ -139,7 +144,18 @@ impl Router {
     /// Handles one event and appends the actions that follow from it.
     pub fn step(&mut self, now: Time, event: Event, view: View<'_>, actions: &mut Vec<Action>) {
         match (event, self.phase) {
-            (Event::Submit(command), _) => self.submit(command),
+            (Event::Submit(command), _) => {
+                let routed = self.route(command);
+                self.commands.push(routed);
+            }
+            (Event::SubmitJoinable(command), _) => {
+                let mut routed = self.route(command);
+                routed.may_join = true;
+                self.commands.push(routed);
+            }
+            (Event::Grouped(grouped), Phase::Offering { count }) => {
+                self.end_offer(now, count, grouped, view, actions);
+            }
             (Event::PipelineEnded, Phase::Idle) => {
                 self.has_written = false;
                 self.is_late = false;
@@ -164,9 +180,13 @@ impl Router {
         }
     }
 
-    fn submit(&mut self, command: Command) {
-        let run = self.runs.add(&command, self.settings);
-        self.commands.push(Routed::new(command, run));
+    /// Returns the next command in its run.
+    fn route(&mut self, command: Command) -> Routed {
+        // A round has no more writes than a slot keeps replies (R47).
+        if (self.commands.len() as u64).is_multiple_of(REPLY_COUNT) {
+            self.runs.end();
+        }
+        Routed::new(command, self.runs.add(&command, self.settings))
     }
 
     fn restart_timeout(&mut self, now: Time) {
@@ -263,21 +283,52 @@ impl Router {
         let has_run_ended = self.settle_failures(stalled_for);
         if has_run_ended || has_transaction_ended {
             self.restart_timeout(now);
-        } else {
-            let pause = self.begin_pause(now);
-            // A try may take long and then fail, such as one at a server whose disk hangs.
-            let failing_since = *self.failing_since.get_or_insert(now);
-            let is_over =
-                Self::has_timed_out(now, self.waiting_since, view.well_at, Self::RETRY_MAX);
-            self.is_late |= is_over || now.since(failing_since) >= Self::RETRY_MAX;
-            if !has_progress && !self.is_late {
-                let until = now + pause;
-                self.phase = Phase::Paused { until };
-                actions.push(Action::WakeAt(until));
-                return;
-            }
+            return self.begin_round(now, view, actions);
         }
-        self.begin_round(now, view, actions);
+        let next_round = if has_progress { NextRound::AtOnce } else { NextRound::AfterPause };
+        self.retry(now, next_round, view, actions);
+    }
+
+    /// Goes on after tries have failed, and checks the pipeline's time limit.
+    fn retry(&mut self, now: Time, when: NextRound, view: View<'_>, actions: &mut Vec<Action>) {
+        let pause = self.begin_pause(now);
+        // A try may take long and then fail, such as one at a server whose disk hangs.
+        let failing_since = *self.failing_since.get_or_insert(now);
+        let is_over = Self::has_timed_out(now, self.waiting_since, view.well_at, Self::RETRY_MAX);
+        self.is_late |= is_over || now.since(failing_since) >= Self::RETRY_MAX;
+        if when == NextRound::AtOnce || self.is_late {
+            return self.begin_round(now, view, actions);
+        }
+        let until = now + pause;
+        self.phase = Phase::Paused { until };
+        actions.push(Action::WakeAt(until));
+    }
+
+    /// Takes what has become of the `count` commands that were offered to a group.
+    fn end_offer(
+        &mut self,
+        now: Time,
+        count: usize,
+        grouped: Grouped,
+        view: View<'_>,
+        actions: &mut Vec<Action>,
+    ) {
+        if grouped.rest == Rest::Alone {
+            return self.begin_tries(now, view, actions);
+        }
+        if !grouped.replies.is_empty() {
+            self.restart_timeout(now);
+        }
+        let indexes = self.answered_count..self.answered_count + count;
+        let offered = self.commands.get_mut(indexes).unwrap_or_default();
+        let is_refused = offers::apply(offered, grouped);
+        self.has_written |= offered.iter().any(Routed::may_have_written)
+            && !mutant!("TRYAGAIN after a group has written");
+        if is_refused {
+            self.retry(now, NextRound::AfterPause, view, actions);
+        } else {
+            self.begin_round(now, view, actions);
+        }
     }
 
     /// Gives up the failed commands that cannot be tried again, and repeats reads that came too
@@ -337,6 +388,18 @@ impl Router {
             actions.push(Action::Claim(len));
             return;
         }
+        let chosen = offers::choose(&self.commands, self.answered_count, view.map, self.settings);
+        let Some(mut offer) = chosen else { return self.begin_tries(now, view, actions) };
+        if !self.settings.is_standalone {
+            // It is numbered like a round of one write.
+            self.last_request.number = (self.last_request.number + 1) | (REPLY_COUNT - 1);
+            offer.request = Some(self.last_request.into());
+        }
+        self.phase = Phase::Offering { count: offer.indexes.len() };
+        actions.push(Action::Offer(offer));
+    }
+
+    fn begin_tries(&mut self, now: Time, view: View<'_>, actions: &mut Vec<Action>) {
         self.round += 1;
         let left_count = self.send_tries(view, actions);
         self.phase = Phase::Trying { since: now, left_count, has_progress: false };

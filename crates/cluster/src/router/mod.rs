@@ -13,6 +13,7 @@
 //! | `event` | commands, events and actions |
 //! | `runs` | decides which commands may overlap (R30) |
 //! | `machine` | rounds, retries, request ids and time limits (R24, R31) |
+//! | `offers` | which commands are offered to a group (R68) |
 //! | `routed` | one command: where its try goes, and what the outcome means |
 //! | `key_order` | which failed commands may be tried again (R30) |
 //!
@@ -23,8 +24,11 @@
 mod event;
 mod key_order;
 mod machine;
+mod offers;
 mod routed;
 mod runs;
 
 pub use event::{Access, Action, Command, Event, Outcome, Place, Settings, Try, TryId, View};
 pub use machine::{Memory, Router};
+#[doc(hidden)]
+pub use offers::{Grouped, Offer, Rest};

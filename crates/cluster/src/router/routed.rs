@@ -17,6 +17,8 @@ pub(super) struct Routed {
     /// Whether this server's replica could not answer it.
     has_missed: bool,
     pub(super) claimed_len: Option<usize>,
+    /// Whether it may be offered to a group.
+    pub(super) may_join: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -47,6 +49,7 @@ impl Routed {
             is_lost: false,
             has_missed: false,
             claimed_len: None,
+            may_join: false,
         }
     }
 
@@ -125,6 +128,7 @@ impl Routed {
                     return NextRound::AfterPause;
                 }
                 self.state = State::Large(len);
+                self.may_join = false;
             }
             Outcome::Replied(Reply::Refused(Refusal::NeedsLocks)) if !was_coordinated => {
                 self.command.is_spanning = true;

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::gathering::Gathered;
 use super::run::Ran;
 use crate::event::Reply;
 use crate::map::Map;
@@ -116,6 +117,9 @@ pub enum Event {
     Claimed,
     /// That memory is not free.
     NotClaimed,
+    /// The answer to [`Action::Gather`].
+    #[doc(hidden)]
+    Gathered(Gathered),
 }
 
 /// An action for the host to execute.
@@ -136,6 +140,9 @@ pub enum Action {
     Resume(Option<Supply>),
     /// Raise the request's claim to this many bytes without waiting, and report whether that worked.
     Claim(usize),
+    /// Close the group, and report [`Event::Gathered`].
+    #[doc(hidden)]
+    Gather,
     /// Settle an attempt in the background.
     Settle(Settlement),
     /// Send [`Event::Tick`] at this time, in place of any earlier wish.

@@ -43,7 +43,9 @@ pub struct Transaction {
     pub(super) setting: Setting,
     pub(super) phase: Phase,
     begun_at: Time,
-    attempt_count: u32,
+    pub(super) attempt_count: u32,
+    pub(super) is_group: bool,
+    pub(super) failed_slots: Vec<SlotId>,
     /// The age of the first attempt.
     first_age: u64,
     pub(super) needs_locks: bool,
@@ -74,6 +76,8 @@ pub(super) struct Attempt {
     pub(super) keys: Keys,
     /// How many of them, the first ones, the request names.
     declared_count: usize,
+    /// Whether it has been told the keys of its group's members.
+    pub(super) has_members: bool,
     pub(super) run_count: u32,
     /// The time of day of the last run, and whether that was taken for it.
     pub(super) run_ms: u64,
@@ -99,6 +103,8 @@ pub(super) enum Phase {
     Reading,
     /// It needs more memory before it reads on.
     Claiming,
+    /// It waits for the keys of its group's members.
+    Gathering,
     Running,
     /// It waits until what a run without changes has read is committed.
     Confirming,
@@ -160,6 +166,8 @@ impl Transaction {
             phase: Phase::New,
             begun_at: Time(0),
             attempt_count: 0,
+            is_group: false,
+            failed_slots: Vec::new(),
             first_age: 0,
             is_long: false,
             claimed_len,
@@ -213,6 +221,7 @@ impl Transaction {
             }
             (Event::Claimed, Phase::Claiming) => self.begin_round(Phase::Reading, cx),
             (Event::NotClaimed, Phase::Claiming) => self.end_without_memory(cx),
+            (Event::Gathered(members), Phase::Gathering) => self.take_members(&members, cx),
             (Event::Needs(need), Phase::Running) => self.take_need(need, cx),
             (Event::Ran(Ran(results)), Phase::Running) => self.take_run(results, cx),
             _ => {}
@@ -310,6 +319,8 @@ impl Transaction {
         }
         let primaries = wave.iter().map(|(slot, _)| map.slot(*slot).primary_id());
         let Some(primaries) = primaries.collect::<Option<Vec<_>>>() else {
+            let slots = wave.iter().map(|(slot, _)| *slot);
+            self.failed_slots = slots.filter(|slot| map.slot(*slot).primary.is_none()).collect();
             return self.fail(Reply::Refused(Refusal::Stopped), cx);
         };
         if !self.round.queue.is_empty() {
@@ -354,6 +365,7 @@ impl Transaction {
         if is_replaced
             || Router::has_timed_out(cx.now, self.round.sent_at, well_at, Router::RETRY_MAX)
         {
+            self.failed_slots = self.round.open.keys().copied().collect();
             return self.fail(Reply::Unknown, cx);
         }
         self.wait(cx);
@@ -362,7 +374,10 @@ impl Transaction {
     /// Takes the reply to a step of the present wave.
     fn take(&mut self, slot: SlotId, reply: Reply, cx: &mut Context<'_>) {
         let Some(sent) = self.round.open.remove(&slot) else { return };
-        let Reply::Answered { answer, .. } = reply else { return self.fail(reply, cx) };
+        let Reply::Answered { answer, .. } = reply else {
+            self.failed_slots = vec![slot];
+            return self.fail(reply, cx);
+        };
         let key_count = sent.piece.keys.len();
         match (*answer, self.phase) {
             (Answer::Found(found, age), Phase::Reading) if found.len() == key_count => {
@@ -433,7 +448,7 @@ impl Transaction {
             Phase::Voting => self.send_commit(cx),
             Phase::Committing { .. } => self.resolve_votes(cx),
             Phase::Resolving => self.end_committed(cx),
-            Phase::New | Phase::Claiming | Phase::Running | Phase::Ended => {}
+            Phase::New | Phase::Claiming | Phase::Gathering | Phase::Running | Phase::Ended => {}
         }
     }
 

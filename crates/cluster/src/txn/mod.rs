@@ -22,6 +22,7 @@
 //! | `event` | requests, events and actions |
 //! | `machine` | the coordinator: attempts, phases and time limits |
 //! | `reading`, `committing` | the two halves of an attempt |
+//! | `gathering` | the beginning of a group's attempt |
 //! | `run`, `page_cache` | runs the update, which waits for what it lacks |
 //! | `keys`, `hot_keys` | what an attempt knows of its keys, and which it locks early |
 //! | `round`, `staging`, `vote_parts`, `limits` | cut large work into pieces |
@@ -40,6 +41,7 @@
 pub(crate) mod codec;
 mod committing;
 mod event;
+mod gathering;
 mod hot_keys;
 mod keys;
 pub(crate) mod ledger;
@@ -57,6 +59,7 @@ pub(crate) mod vote_parts;
 
 pub use codec::Wire;
 pub use event::{Action, Event, Names, Need, Plan, StepId, Supply, View};
+pub use gathering::Gathered;
 pub use hot_keys::{CallKind, HotKeys};
 pub use ledger::FIRST_VOTE;
 pub use limits::Limits;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::event::{Action, Need, Supply};
+use super::gathering;
 use super::keys::{Key, Keys, Origin, Use};
 use super::limits::Setting;
 use super::machine::{Context, Interruption, Phase, Transaction};
@@ -146,6 +147,10 @@ impl Transaction {
         if len <= self.claimed_len {
             return true;
         }
+        if self.is_group && len > gathering::MEMORY_LEN_MAX {
+            self.refuse(Refusal::TooLarge, cx);
+            return false;
+        }
         self.claimed_len = len.saturating_mul(CLAIM_FACTOR);
         self.phase = Phase::Claiming;
         cx.actions.push(Action::Claim(self.claimed_len));
@@ -182,6 +187,9 @@ impl Transaction {
             let found = std::mem::take(&mut self.attempt.supplied);
             cx.actions.push(Action::Resume(Some(Supply { found, claimed_len: self.claimed_len })));
             return;
+        }
+        if self.is_group && !self.attempt.has_members {
+            return self.ask_for_members(cx);
         }
         match self.attempt.results.take() {
             Some(results) if !self.attempt.keys.has_wrong_guess => self.conclude(*results, cx),

@@ -42,6 +42,11 @@ pub trait RunHost {
     /// Reads this server's own copy at one moment, if it has a permit.
     fn read_by_permit(&mut self, slot: SlotId, read: &Read) -> Option<Answer>;
 
+    /// Reads this server's own copy by [`Server::read_busy_copy`](crate::Server::read_busy_copy).
+    fn read_busy_copy(&mut self, _slot: SlotId, _read: &Read) -> Option<Answer> {
+        None
+    }
+
     /// Reports [`Event::Needs`](super::Event::Needs), and steps the transaction until its
     /// [`Action::Resume`](super::Action::Resume).
     fn wait(&mut self, need: Need) -> Option<Supply>;
@@ -97,6 +102,8 @@ struct Run<'a> {
     /// The pages that the update will probably read next.
     ahead_id: Option<PagesId>,
     ahead: Vec<u64>,
+    /// The reads of pages, in the order in which they are tried. The last that worked is first.
+    page_checks: [Check; 2],
     used_count: usize,
     /// Its work since the coordinator last heard that it is long.
     read_count: usize,
@@ -130,13 +137,29 @@ impl RunHost for NoHost {
 enum Check {
     None,
     Permit,
+    Busy,
 }
 
 impl Runner {
     /// Runs the update.
-    pub fn run(mut self, compute: &dyn Compute, ring: &Ring, host: &mut dyn RunHost) -> Ran {
-        self.keys.begin_run();
+    pub fn run(self, compute: &dyn Compute, ring: &Ring, host: &mut dyn RunHost) -> Ran {
         let first = self.first_key.clone();
+        let mut reply = Vec::new();
+        let mut ran = self.run_with(ring, host, &mut |records| {
+            reply = compute.run(records.slot_of(&first), &first, records);
+        });
+        ran.0.reply = reply;
+        ran
+    }
+
+    /// Runs `work`, which keeps its replies itself.
+    pub fn run_with(
+        mut self,
+        ring: &Ring,
+        host: &mut dyn RunHost,
+        work: &mut dyn FnMut(&mut dyn Records),
+    ) -> Ran {
+        self.keys.begin_run();
         let mut run = Run {
             runner: self,
             ring,
@@ -145,11 +168,12 @@ impl Runner {
             pages: PageCache::default(),
             ahead_id: None,
             ahead: Vec::new(),
+            page_checks: [Check::Permit, Check::Busy],
             used_count: 0,
             read_count: 0,
             reserved_len: 0,
         };
-        run.results.reply = compute.run(run.slot_of(&first), &first, &mut run);
+        work(&mut run);
         run.results.fits_votes = run.fits_votes();
         run.results.keys = run.runner.keys;
         Ran(run.results)
@@ -243,6 +267,7 @@ impl Run<'_> {
             let answer = match check {
                 Check::None => self.host.read_unchecked(slot, &read),
                 Check::Permit => self.host.read_by_permit(slot, &read),
+                Check::Busy => self.host.read_busy_copy(slot, &read),
             };
             match answer {
                 Some(Answer::Found(found, _)) => return Ok(found),
@@ -306,12 +331,17 @@ impl Run<'_> {
         };
         let name = Bytes::from(name);
         let head = self.runner.keys.at(index).clone();
-        let own = self.read_own(slot, vec![head.name, name.clone()], Use::Value, Check::Permit)?;
-        if let Ok([own_head, page]) = <[Found; 2]>::try_from(own)
-            && (own_head.is_same(&head.found) || mutant!("a page from a copy with another head"))
-        {
-            self.pages.add([(name, page.clone())]);
-            return Ok(page);
+        for check in self.page_checks {
+            let keys = vec![head.name.clone(), name.clone()];
+            let own = self.read_own(slot, keys, Use::Value, check)?;
+            if let Ok([own_head, page]) = <[Found; 2]>::try_from(own)
+                && (own_head.is_same(&head.found)
+                    || mutant!("a page from a copy with another head"))
+            {
+                self.pages.add([(name, page.clone())]);
+                return Ok(page);
+            }
+            self.page_checks.reverse();
         }
         self.fetch(index, self.with_pages_ahead(&name))?;
         self.pages.get(&name).ok_or(Refusal::Stopped)

@@ -19,6 +19,7 @@ mod credit;
 mod damage;
 mod deferred;
 mod full_disks;
+mod group_commit;
 mod groups;
 mod heard;
 mod large_slots;

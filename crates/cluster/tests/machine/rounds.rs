@@ -171,6 +171,7 @@ impl Rounds {
                 }
                 Action::Resume(supply) => self.supplies.push(supply),
                 Action::WakeAt(_) => {}
+                Action::Gather => unreachable!("it is no group"),
                 Action::End(Outcome::Replied(reply)) => {
                     self.steps.retain(|_, (of, _)| *of != client);
                     return Some(reply);

@@ -328,6 +328,26 @@ fn a_waiting_write_goes_between_two_holders_r44() {
 }
 
 #[test]
+fn all_waiting_scripts_go_between_two_holders_and_later_ones_do_not_r44() {
+    assert_caught(&["locks granted before scripts that wait for a turn"], || {
+        let mut host = alone();
+        let script =
+            || Ask::Update { update: Update(Arc::new(Script(false, false))), request: None };
+        take(&mut host, [lock(1, "k"), lock(2, "k")]);
+        let holder = host.last_op();
+        let early = [(); 5].map(|()| host.send(slot(0), b"k", script()));
+        ask(&mut host, Step::Resolve(name(1), false));
+        host.now = host.now + ms(1);
+        let late = host.send(slot(0), b"k", script());
+        for _ in 0..6 {
+            host.step(Event::Turn);
+        }
+        let is_answered = |op| host.reply(op).is_some();
+        early.into_iter().all(is_answered) && is_answered(holder) && !is_answered(late)
+    });
+}
+
+#[test]
 fn a_request_for_locks_waits_only_while_its_coordinator_renews_it_r44() {
     assert_caught(&["locks granted to a coordinator that is gone"], || {
         let mut host = alone();

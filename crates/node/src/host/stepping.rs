@@ -66,6 +66,16 @@ impl Node {
         self.inspect(|core| inspect(&core.machine, &core.storage))
     }
 
+    /// Like [`inspect_stored`](Self::inspect_stored), for reads of values, which use the storage's buffer.
+    pub(crate) fn read_stored<T>(&self, read: impl FnOnce(&Server, &mut NodeStorage) -> T) -> T {
+        let found = {
+            let core = &mut *self.lock();
+            read(&core.machine, &mut core.storage)
+        };
+        self.host.inbox.wake_helper();
+        found
+    }
+
     /// Reports a finished sync, and lets in the writes that have waited for it.
     pub(crate) fn report_durable(self: &Arc<Self>, position: u64) {
         self.run_bulk_work(|core| {

@@ -107,11 +107,22 @@ impl Node {
     }
 
     /// Waits for a batch until the cluster has made no progress for `limit`.
+    #[deprecated(note = "wait for the batch, and ask `has_timed_out`")]
     pub fn wait_patiently(&self, batch: &Batch, limit: Duration) {
         let since = clock::now();
-        while !batch.wait(limit / 8)
-            && !router::Router::has_timed_out(clock::now(), since, self.well_at(), limit)
-        {}
+        while !batch.wait(limit / 8) && !self.has_timed_out(since, limit) {}
+    }
+
+    /// Returns the time by which waits are measured.
+    #[doc(hidden)]
+    pub fn now(&self) -> Time {
+        clock::now()
+    }
+
+    /// Returns whether the cluster has made no progress for `limit`, in a wait that began at `since`.
+    #[doc(hidden)]
+    pub fn has_timed_out(&self, since: Time, limit: Duration) -> bool {
+        router::Router::has_timed_out(clock::now(), since, self.well_at(), limit)
     }
 
     /// Returns whether the disk of this server is full, or that of one which shares slots with it.

@@ -14,6 +14,7 @@
 //! | `local`, `ordered_reads` | execute tries here |
 //! | `operations`, `batch` | what the state machine is asked, and the outcomes |
 //! | `transactions`, `steps` | coordinate a request over several slots, and send its steps |
+//! | `groups`, `mailbox` | run the requests of several connections as one transaction |
 //! | `lock_keeper` | renews the locks of coordinators that are busy |
 //! | `multi_key` | executes `txn` and `snapshot` of the line protocol as such requests |
 //! | `permitted_reads`, `optimistic_reads`, `key_pages` | read and list keys without the lock |
@@ -26,9 +27,11 @@
 pub(crate) mod batch;
 mod client_ids;
 mod forward;
+mod groups;
 pub(crate) mod key_pages;
 pub(crate) mod local;
 mod lock_keeper;
+mod mailbox;
 pub(crate) mod multi_key;
 pub(crate) mod operations;
 #[doc(hidden)]
@@ -41,13 +44,15 @@ pub(crate) mod routable;
 pub(crate) mod steps;
 pub(crate) mod transactions;
 
-use std::sync::Mutex;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cluster::router;
 use cluster::txn::{HotKeys, Names};
 
 use crate::request::client_ids::FreeIds;
+use crate::request::groups::Groups;
 use crate::request::lock_keeper::LockKeeper;
 
 /// What the requests of all connections share.
@@ -59,6 +64,9 @@ pub(crate) struct Requests {
     names: Names,
     hot_keys: Mutex<HotKeys>,
     lock_keeper: LockKeeper,
+    groups: Arc<Groups>,
+    /// The runs of transactions that were not their first.
+    repeated_run_count: AtomicU64,
     /// How long a script may run outside the state machine's lock.
     long_run_max: Duration,
 }
@@ -71,6 +79,8 @@ impl Requests {
             names: Names::new(run_id),
             hot_keys: Mutex::default(),
             lock_keeper: LockKeeper::default(),
+            groups: Arc::default(),
+            repeated_run_count: AtomicU64::new(0),
             long_run_max,
         }
     }

@@ -3,12 +3,14 @@
 
 use std::sync::Arc;
 
-use cluster::router::{Action, Event, Memory, Place, Router, Try, View};
+use cluster::group_commit::GroupId;
+use cluster::router::{Action, Event, Memory, Offer, Place, Router, Try, View};
 use cluster::{Map, ServerId, Time};
 
 use crate::host::BorrowedMap;
 use crate::node::Node;
 use crate::request::batch::{Batch, ReplyTo};
+use crate::request::groups::KeysInUse;
 use crate::request::pool::Pool;
 use crate::request::routable::{Attempt, Client, Routable};
 use crate::{clock, wall_clock};
@@ -29,6 +31,12 @@ pub struct Pipeline {
     batch: Arc<Batch>,
     /// Whether the client's pipeline has had an effect that the router does not know of.
     has_effect: bool,
+    /// The keys of its last requests that went without a group.
+    keys: Option<KeysInUse>,
+    /// Their entry, while it waits for the sync of a standalone server.
+    syncing: Option<GroupId>,
+    /// Whether its last requests were a group by themselves.
+    is_grouped: bool,
 }
 
 /// What a pipeline borrows while it runs.
@@ -45,6 +53,8 @@ struct Spare {
 struct Needs {
     /// Memory for a reply of this length.
     claim_len: Option<usize>,
+    /// The outcome of an offer to a group.
+    offer: Option<Offer>,
     /// The outcomes of its tries, or a tick at this time.
     wake_at: Option<Time>,
 }
@@ -62,6 +72,9 @@ impl Pipeline {
             tries: Vec::new(),
             batch: Arc::default(),
             has_effect: false,
+            keys: None,
+            syncing: None,
+            is_grouped: false,
         }
     }
 
@@ -69,6 +82,14 @@ impl Pipeline {
     #[must_use]
     pub fn is_late(&self) -> bool {
         self.router.is_late()
+    }
+
+    /// Returns whether its last requests ran as one group (R68). If more of that pipeline follows, a
+    /// cluster takes it in parts of up to [`cluster::group_commit::MEMBER_COUNT_MAX`] requests.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_grouped(&self) -> bool {
+        self.is_grouped && !self.node.requests.routing.is_standalone
     }
 
     /// Says that the client has had all replies and sent nothing more.
@@ -96,7 +117,14 @@ impl Pipeline {
     pub fn run<R: Routable>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         let mut spare = SPARE.take();
         self.swap_memory(&mut spare);
+        self.is_grouped = false;
         self.run_rounds(requests, client);
+        if let Some(keys) = self.keys.take()
+            && let Some(position) = self.batch.unsynced()
+        {
+            self.syncing = Some(keys.id);
+            self.node.when_synced(Some(position), move |_| drop(keys));
+        }
         self.tries.clear();
         if !self.router.is_idle() {
             // The client is gone. Its requests are dropped, but their numbers stay used.
@@ -108,7 +136,14 @@ impl Pipeline {
 
     /// Steps the router until all requests are answered, or the client is gone.
     fn run_rounds<R: Routable>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
-        let submits = requests.iter().map(|request| Event::Submit(request.command()));
+        let forms_groups = self.node.forms_groups();
+        let submits = requests.iter().map(|request| {
+            if forms_groups && request.may_join() {
+                Event::SubmitJoinable(request.command())
+            } else {
+                Event::Submit(request.command())
+            }
+        });
         let mut map = self.step(clock::now(), submits.chain([Event::Tick]));
         let mut answered_count = 0;
         let mut has_waited = false;
@@ -126,7 +161,9 @@ impl Pipeline {
                 }
                 self.begin_tries(requests, &map, client);
             }
-            if let Some(len) = needs.claim_len {
+            if let Some(offer) = needs.offer {
+                map = self.offer(&offer, requests, client);
+            } else if let Some(len) = needs.claim_len {
                 if !client.claim(len) {
                     return;
                 }
@@ -140,6 +177,32 @@ impl Pipeline {
         }
     }
 
+    /// Offers requests to a group, waits for the outcome, and tells the router.
+    fn offer<R: Routable>(
+        &mut self,
+        offer: &Offer,
+        requests: &[R],
+        client: &mut impl Client<R>,
+    ) -> BorrowedMap {
+        // A connection does not wait for itself.
+        self.keys = None;
+        if let Some(id) = self.syncing.take() {
+            self.node.requests.groups.end(id);
+        }
+        // The router no longer waits for these.
+        self.tries.clear();
+        let offered = requests.get(offer.indexes.clone()).unwrap_or_default();
+        let (letter, keys) = self.node.offer(offer, offered, client);
+        self.keys = keys;
+        self.is_grouped |= offer.is_group;
+        if let Some(position) = letter.unsynced
+            && !self.node.is_synced(position)
+        {
+            client.hold(position);
+        }
+        self.step(clock::now(), [Event::Grouped(letter.grouped)])
+    }
+
     /// Gives the router's replies to the client, and appends its new tries to `self.tries`.
     fn take_actions<R>(
         &mut self,
@@ -151,6 +214,7 @@ impl Pipeline {
         for action in self.actions.drain(..) {
             match action {
                 Action::Try(new) => self.tries.push(new),
+                Action::Offer(offer) => needs.offer = Some(offer),
                 Action::Claim(len) => needs.claim_len = Some(len),
                 Action::WakeAt(at) => needs.wake_at = Some(at),
                 Action::Reply { reply, may_repeat } => {

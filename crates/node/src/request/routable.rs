@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cluster::group_commit::{self, Member};
 use cluster::txn::{Limits, Plan};
 use cluster::{Reply, Write, router};
 
@@ -64,6 +65,24 @@ pub trait Routable {
     #[doc(hidden)]
     fn limits(&self) -> Limits {
         Limits::default()
+    }
+
+    /// Returns whether it may run in a group. It then needs a [`plan`](Self::plan).
+    #[doc(hidden)]
+    fn may_join(&self) -> bool {
+        false
+    }
+
+    /// Returns a copy that another connection's thread can run.
+    #[doc(hidden)]
+    fn to_member(&self) -> Box<dyn Member> {
+        unreachable!("it may not join a group")
+    }
+
+    /// Returns the thresholds of a group that it leads.
+    #[doc(hidden)]
+    fn group_limits(&self) -> group_commit::Limits {
+        group_commit::Limits::default()
     }
 
     /// Calls `wait` in the middle of a run. Meanwhile this thread may run other requests.

@@ -5,12 +5,13 @@
 //! transaction further, from within the run.
 
 use std::marker::PhantomData;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cluster::txn::{
-    Action, Answer, CallKind, Event, HotKeys, KEY_COUNT_MAX, Need, Plan, Read, RunHost, Supply,
-    Transaction, View,
+    Action, Answer, CallKind, Event, HotKeys, KEY_COUNT_MAX, Need, Plan, Read, RunHost, Runner,
+    Supply, Transaction, View,
 };
 use cluster::{Reply, SlotId, Time, TransactionCounts, router};
 use names::token_of;
@@ -29,9 +30,10 @@ use crate::{clock, wall_clock};
 const VOTE_CHECK_EVERY: Duration = Duration::from_micros(200);
 
 /// A transaction under way, for a request of type `R`.
-struct Coordinator<'a, R> {
+pub(super) struct Coordinator<'a, R> {
     node: &'a Arc<Node>,
-    transaction: Transaction,
+    pub(super) transaction: Transaction,
+    has_run: bool,
     kept_locks: KeptLocks,
     raise_claim: &'a mut dyn FnMut(usize) -> bool,
     /// What the transaction has not been told yet.
@@ -40,18 +42,47 @@ struct Coordinator<'a, R> {
     round: Round,
     wake_at: Time,
     /// The position that must be synced before the client learns of the outcome.
-    unsynced: Option<u64>,
+    pub(super) unsynced: Option<u64>,
     request: PhantomData<R>,
 }
 
 /// Why the transaction is stepped no further for now.
-enum Turn {
+pub(super) enum Turn {
+    Gather,
     Run { now_us: u64, is_long: bool },
     Resume(Option<Supply>),
     End(router::Outcome),
 }
 
-impl<R: Routable> Coordinator<'_, R> {
+impl<'a, R: Routable> Coordinator<'a, R> {
+    pub(super) fn new(
+        node: &'a Arc<Node>,
+        transaction: Transaction,
+        raise_claim: &'a mut dyn FnMut(usize) -> bool,
+    ) -> Self {
+        Self {
+            node,
+            transaction,
+            has_run: false,
+            kept_locks: node.requests.lock_keeper.add(clock::now()),
+            raise_claim,
+            events: Vec::new(),
+            actions: Vec::new(),
+            round: Round::default(),
+            wake_at: Time(0),
+            unsynced: None,
+            request: PhantomData,
+        }
+    }
+
+    pub(super) fn begin_run(&mut self) -> Runner {
+        if self.has_run {
+            self.node.requests.repeated_run_count.fetch_add(1, Ordering::Relaxed);
+        }
+        self.has_run = true;
+        self.transaction.begin_run()
+    }
+
     /// Steps the transaction and runs the request, until there is an outcome.
     fn execute(&mut self, request: &mut R, attempt: Attempt) -> router::Outcome {
         // All runs of the request draw the same random numbers.
@@ -62,6 +93,7 @@ impl<R: Routable> Coordinator<'_, R> {
                 Turn::Run { now_us, is_long } => (now_us, is_long),
                 Turn::End(outcome) => return outcome,
                 Turn::Resume(_) => unreachable!("no run waits"),
+                Turn::Gather => unreachable!("it is no group"),
             };
             if self.transaction.has_new_time() {
                 request.fix_time(now_us);
@@ -71,14 +103,14 @@ impl<R: Routable> Coordinator<'_, R> {
             };
             let limit = if is_long { Some(self.node.requests.long_run_max) } else { None };
             let map = self.node.map();
-            let runner = self.transaction.begin_run();
+            let runner = self.begin_run();
             let run = || runner.run(program, map.ring(), self);
             event = Event::Ran(request.run_apart(limit, seed, run));
         }
     }
 
     /// Gives the transaction an event, and steps it until it is the request's turn.
-    fn drive(&mut self, event: Event) -> Turn {
+    pub(super) fn drive(&mut self, event: Event) -> Turn {
         self.events.push(event);
         loop {
             if let Some(turn) = self.step() {
@@ -120,6 +152,7 @@ impl<R: Routable> Coordinator<'_, R> {
                     self.events.push(if is_claimed { Event::Claimed } else { Event::NotClaimed });
                 }
                 Action::Run { is_long, .. } => turn = Some(Turn::Run { now_us, is_long }),
+                Action::Gather => turn = Some(Turn::Gather),
                 Action::Resume(supply) => turn = Some(Turn::Resume(supply)),
                 Action::End(outcome) => return Some(Turn::End(outcome)),
             }
@@ -167,10 +200,18 @@ impl<R: Routable> RunHost for Coordinator<'_, R> {
         self.node.store.room().unwrap_or(0)
     }
 
+    fn read_busy_copy(&mut self, slot: SlotId, read: &Read) -> Option<Answer> {
+        if !self.node.borrow_map().slot(slot).is_member(self.node.id) {
+            return None;
+        }
+        self.node
+            .read_stored(|server, storage| server.read_busy_copy(clock::now(), slot, read, storage))
+    }
+
     fn wait(&mut self, need: Need) -> Option<Supply> {
         match outside_the_run::<R, _>(|| self.drive(Event::Needs(need))) {
             Turn::Resume(supply) => supply,
-            Turn::Run { .. } | Turn::End(_) => unreachable!("a run ends first"),
+            Turn::Gather | Turn::Run { .. } | Turn::End(_) => unreachable!("a run ends first"),
         }
     }
 }
@@ -213,18 +254,7 @@ impl Node {
         };
         let mut transaction = Transaction::with_limits(plan, request.limits());
         transaction.lock_early(self.hot_keys().get(kind));
-        let mut coordinator = Coordinator {
-            node: self,
-            transaction,
-            kept_locks: self.requests.lock_keeper.add(clock::now()),
-            raise_claim,
-            events: Vec::new(),
-            actions: Vec::new(),
-            round: Round::default(),
-            wake_at: Time(0),
-            unsynced: None,
-            request: PhantomData,
-        };
+        let mut coordinator = Coordinator::new(self, transaction, raise_claim);
         let outcome = coordinator.execute(request, attempt);
         let Coordinator { transaction, unsynced, .. } = coordinator;
         if let router::Outcome::Replied(Reply::Updated { .. }) = outcome {
@@ -238,7 +268,7 @@ impl Node {
         }
     }
 
-    fn hot_keys(&self) -> MutexGuard<'_, HotKeys> {
+    pub(super) fn hot_keys(&self) -> MutexGuard<'_, HotKeys> {
         self.requests.hot_keys.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -189,7 +189,8 @@ fn try_once(request: Request<'_>, server: &mut dyn Server) -> Tried {
     if reply.strip_prefix(b"-").is_some_and(is_transient) {
         // Nothing was done, and the client is willing to wait. Its other keys may be served.
         server.wait(&mut || {});
-        return Tried::Nothing;
+        // A group refuses the try of a client that has gone (R67), which must pass its turn on.
+        return if server.has_client_ended() { Tried::Gone } else { Tried::Nothing };
     }
     Tried::of(reply, Leaving::Served)
 }

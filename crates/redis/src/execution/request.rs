@@ -188,6 +188,22 @@ impl<'a> Request<'a> {
         })
     }
 
+    /// Returns whether it may run on the uncommitted changes of other requests. One that shows a
+    /// version, lists keys or clears a slot would miss them.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn may_share_commit(&self) -> bool {
+        self.survey.is_none() && !self.call.command.is_any(&[Flag::AtPrimary, Flag::Clears])
+    }
+
+    /// Returns whether it has a command for which a client may block.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_block(&self) -> bool {
+        self.calls().any(|call| call.command.blocks.is_some())
+    }
+
     /// Returns its keys in order, each once.
     pub(crate) fn distinct_keys(&self) -> Vec<&[u8]> {
         let mut keys: Vec<_> = self.keys().collect();

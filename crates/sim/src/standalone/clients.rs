@@ -116,7 +116,8 @@ impl Output<'_> {
         let mut state = world.state();
         if matches!(reply, Reply::Refused(_) | Reply::Unknown) {
             // A request with an id of its own may come after a later one of its client.
-            let may_fail = state.faults.has_begun || job.request().own_id.is_some();
+            let may_fail =
+                state.faults.has_begun || job.request().own_id.is_some() || job.is_abandoned();
             assert!(may_fail, "without a fault, request {} got {reply:?}", job.number());
         } else {
             state.report.routed += 1;

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use bitcask::{Clock, Recovery, Store, SyncPolicy};
 use cluster::{
-    COLLECTION_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS, TRANSACTION_MUTANTS, Time,
+    COLLECTION_MUTANTS, GROUP_COMMIT_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS,
+    TRANSACTION_MUTANTS, Time,
 };
 use fastrand::Rng;
 use node::simulation::{self, Delay, Environment, Signal};
@@ -44,7 +45,13 @@ impl Process {
         world: &Arc<World>,
         main: impl FnOnce(&Self) -> Result<(), String> + Send + 'static,
     ) -> Result<(), String> {
-        let lists = [STANDALONE_MUTANTS, MUTANTS, TRANSACTION_MUTANTS, COLLECTION_MUTANTS];
+        let lists = [
+            STANDALONE_MUTANTS,
+            MUTANTS,
+            TRANSACTION_MUTANTS,
+            COLLECTION_MUTANTS,
+            GROUP_COMMIT_MUTANTS,
+        ];
         let mut names = lists.into_iter().flatten().map(|(name, _)| *name);
         let defect = names.find(|name| cluster::is_planted(name));
         let process = Self { world: Arc::clone(world), defect };
@@ -190,6 +197,13 @@ impl Environment for Process {
             self.world.tell(|| format!("slot {} gets {}", slot.index(), words::record(record)));
         }
         self.world.state().ledger.stage(batch);
+    }
+
+    fn note_group_run(&self, replies: &mut dyn Iterator<Item = &[u8]>) {
+        let mut state = self.world.state();
+        if let count @ 2.. = state.transactions.note_group_run(replies) {
+            state.report.members += count as u64;
+        }
     }
 
     fn note_append(&self, error: Option<&bitcask::Error>) {

@@ -278,6 +278,7 @@ impl World {
                 Routed::Reply { id, reply, may_repeat } => {
                     self.note_answer((index, id), reply, may_repeat)
                 }
+                Routed::Offer(_) => unreachable!("no command may join a group"),
                 Routed::WakeIn(time) => self.wake_pipeline(index, self.now + time + MS / 10),
             }
         }

@@ -18,14 +18,14 @@ use std::time::Duration;
 
 use super::credit_queue::Waiting;
 use super::operation::Operation;
-use super::state::Blocked;
+use super::state::{Blocked, Requests};
 use crate::event::{Action, Ask, OpId, Refusal, Reply};
 use crate::rules::flow_control;
 use crate::server::replication::{Credit, Follower, is_small};
 use crate::server::server_machine::{Context, Server};
-use crate::server::txn::KeyState;
+use crate::server::txn::{Awaited, KeyState};
 use crate::storage::Storage;
-use crate::types::{ServerId, SlotId};
+use crate::types::{Bytes, ServerId, SlotId, Time};
 
 /// How long a write may wait. It is longer than a stalled follower remains a member.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(5);
@@ -48,6 +48,23 @@ pub(super) enum QueueAt {
 /// Returns whether an operation has just been told to run as a transaction, or after a merge.
 fn was_sent_back(op: OpId, cx: &Context<'_>) -> bool {
     matches!(cx.actions.last(), Some(Action::Reply(to, Reply::Refused(Refusal::NeedsLocks | Refusal::Occupied))) if *to == op)
+}
+
+impl Requests {
+    /// Returns the keys in a slot of the scripts that have waited since `since` or longer, if a turn
+    /// is on its way.
+    pub(crate) fn keys_awaiting_turn(
+        &self,
+        slot: SlotId,
+        since: Time,
+    ) -> impl Iterator<Item = &Bytes> {
+        let count = if self.wants_turn { PASSED_COUNT_MAX } else { 0 };
+        let first = (0..count).map_while(|index| self.credit_queue.get(index));
+        let scripts = first.filter(move |waiting| waiting.is_script && waiting.since <= since);
+        let places =
+            scripts.map(|it| it.awaited.as_ref().map_or((it.slot, &it.asked.key), Awaited::place));
+        places.filter(move |(of, _)| *of == slot).map(|(_, key)| key)
+    }
 }
 
 impl Server {

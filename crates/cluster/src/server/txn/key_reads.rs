@@ -11,7 +11,7 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::storage_types::Entry;
 use crate::txn::steps::{Answer, Found, Read, Step};
-use crate::types::{Bytes, SlotId};
+use crate::types::{Bytes, SlotId, Time};
 use crate::update::Current;
 
 /// How much is wanted of a key.
@@ -37,6 +37,25 @@ impl Server {
         let asked = Operation { op, key: key.clone(), ask: Ask::Step(Box::new(Step::Look(read))) };
         self.requests.block(asked, Awaited::new(slot, key, Intent::Read));
         Ok(Done::Later)
+    }
+
+    /// Reads a head and its pages for a run at this server, where pending records or votes make a
+    /// permit useless. The run takes them only if the head has the version that it has locked. A
+    /// member that has that batch has all before it (R53).
+    #[doc(hidden)]
+    pub fn read_busy_copy(
+        &self,
+        now: Time,
+        slot: SlotId,
+        read: &Read,
+        storage: &mut dyn Storage,
+    ) -> Option<Answer> {
+        let replica = self.replica(slot)?;
+        if replica.pending.is_empty() && !replica.has_votes() {
+            return None;
+        }
+        self.may_read(slot, now).ok()?;
+        self.read_keys(slot, read, storage).ok()
     }
 
     /// Returns the newest state of keys, pending records included.

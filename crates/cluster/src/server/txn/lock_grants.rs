@@ -29,21 +29,45 @@ impl Server {
         if cx.now < self.transactions.votes_paused_until {
             return;
         }
+        let mut due_again = Vec::new();
         while let Some(slot) = self.transactions.grants_due.pop_first() {
+            let mut reserved = self.keys_left_to_scripts(slot, cx.now);
+            if !reserved.is_empty() {
+                due_again.push(slot);
+            }
             let Some(table) = self.transactions.tables.get_mut(&slot) else { continue };
             let mut candidates = std::mem::take(&mut table.candidates);
-            // A younger attempt must not take what an older one waits for.
-            let mut reserved = BTreeSet::new();
             candidates.retain(|_, candidate| {
                 if let Some(reply) = self.try_candidate(slot, candidate, &reserved, cx) {
                     cx.reply(candidate.op, reply);
                     return false;
                 }
+                // A younger attempt must not take what an older one waits for.
                 reserved.extend(candidate.lock.read.keys.iter().cloned());
                 true
             });
             self.transactions.tables.entry(slot).or_default().candidates = candidates;
         }
+        self.transactions.grants_due.extend(due_again);
+    }
+
+    /// Returns the free keys for which scripts or commands of collections wait. They go between two
+    /// holders like other writes, but each needs a step of its own (R26). Those that arrive
+    /// meanwhile do not count, or they could starve the next holder in turn.
+    fn keys_left_to_scripts(&mut self, slot: SlotId, now: Time) -> BTreeSet<Bytes> {
+        let Some(table) = self.transactions.tables.get_mut(&slot) else { return BTreeSet::new() };
+        let since = table.yielding_since.take().unwrap_or(now);
+        if table.candidates.is_empty()
+            || mutant!("locks granted before scripts that wait for a turn")
+        {
+            return BTreeSet::new();
+        }
+        let waiting = self.requests.keys_awaiting_turn(slot, since);
+        let keys: BTreeSet<_> = waiting.filter(|key| table.owner(key).is_none()).cloned().collect();
+        if !keys.is_empty() {
+            table.yielding_since = Some(since);
+        }
+        keys
     }
 
     /// Grants or refuses a request for locks, and returns its reply. `None`: it goes on waiting.

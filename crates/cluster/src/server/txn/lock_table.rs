@@ -109,6 +109,8 @@ pub(super) struct LockTable {
     has_contradiction: bool,
     /// The oldest first.
     pub(super) candidates: BTreeMap<Rank, Candidate>,
+    /// Since when they have let waiting scripts go first.
+    pub(super) yielding_since: Option<Time>,
     pub(super) commits: Places<Committed>,
     /// When the records of free places for commits are deleted.
     pub(super) tidy_at: Time,

@@ -63,6 +63,10 @@ impl Awaited {
     pub(crate) fn new(slot: SlotId, key: Bytes, intent: Intent) -> Self {
         Self { slot, key, intent, change: None }
     }
+
+    pub(crate) fn place(&self) -> (SlotId, &Bytes) {
+        (self.slot, &self.key)
+    }
 }
 
 impl Server {

@@ -37,10 +37,10 @@ const TRIED_FOR_MIN: Nanos = 2_400 * MS;
 
 /// A state of a key, from its first record on. Repairs may write it again (R20).
 #[derive(Clone, Copy, Debug, Default)]
-struct Version {
+pub(super) struct Version {
     lsn: Lsn,
     /// The run that has written it. `None`: it has no value.
-    run: Option<usize>,
+    pub run: Option<usize>,
     expires_at_ms: Option<u64>,
 }
 
@@ -54,13 +54,13 @@ pub(crate) struct Evidence<'a> {
 }
 
 /// The evidence, sorted by key and by request.
-struct Facts<'a> {
-    evidence: &'a Evidence<'a>,
-    runs: &'a [Run],
+pub(super) struct Facts<'a> {
+    pub evidence: &'a Evidence<'a>,
+    pub runs: &'a [Run],
     /// The versions of each key.
-    versions: Vec<Vec<Version>>,
+    pub versions: Vec<Vec<Version>>,
     /// The sendings of each request.
-    sent: Vec<Vec<&'a Sent>>,
+    pub sent: Vec<Vec<&'a Sent>>,
 }
 
 fn versions_of<'r>(records: impl Iterator<Item = &'r Record>) -> Vec<Version> {
@@ -82,12 +82,12 @@ impl Version {
 
 impl Sent {
     /// Returns when its client learned that it was executed.
-    fn done_at(&self) -> Option<Nanos> {
+    pub(super) fn done_at(&self) -> Option<Nanos> {
         let (at, reply) = self.reply.as_ref()?;
         (!matches!(reply, Reply::Refused(_) | Reply::Unknown)).then_some(*at)
     }
 
-    fn is_refused(&self) -> bool {
+    pub(super) fn is_refused(&self) -> bool {
         self.may_repeat || matches!(self.reply, Some((_, Reply::Refused(_))))
     }
 }
@@ -110,7 +110,9 @@ impl Facts<'_> {
             _ => None,
         });
         let mut effective = BTreeMap::new();
-        for run in written.chain(replied) {
+        // If one member of a group counts, all do.
+        let with_group = |run: usize| self.runs[run].group.iter().copied().chain([run]);
+        for run in written.chain(replied).flat_map(with_group) {
             let request = self.runs[run].request;
             if let Some(other) = effective.insert(request, run).filter(|other| *other != run) {
                 let request = self.describe(request);
@@ -121,7 +123,7 @@ impl Facts<'_> {
     }
 
     /// Returns the number of the version that a run has seen by `at`.
-    fn number_of(&self, seen: &Seen, at: Nanos) -> Option<usize> {
+    pub(super) fn number_of(&self, seen: &Seen, at: Nanos) -> Option<usize> {
         let versions = &self.versions[seen.key];
         let number = versions.partition_point(|version| version.lsn <= seen.lsn) - 1;
         let is_right = match (seen.is_live, versions[number]) {
@@ -186,6 +188,16 @@ impl Facts<'_> {
     /// Returns what a request has done. It is empty if it has done nothing.
     fn transaction(&self, request: usize, run: Option<usize>) -> Result<Transaction, String> {
         let sent = &self.sent[request];
+        for sent in sent {
+            if let Some((_, Reply::Updated { reply, .. })) = &sent.reply
+                && self.runs[run_in(reply)].request != request
+            {
+                return Err("R67: a client has the reply of another request".into());
+            }
+        }
+        if let Some(run) = run.filter(|run| !self.runs[*run].group.is_empty()) {
+            return self.member_transaction(run);
+        }
         let ret = sent.iter().filter_map(|sent| sent.done_at()).min();
         let mut it = Transaction { call: sent[0].call, ret, ..Transaction::default() };
         let kind = self.evidence.transactions.requests[request].kind;
@@ -213,11 +225,20 @@ impl Facts<'_> {
         at @ (key, number): serial::Version,
         effective: &BTreeMap<usize, usize>,
     ) -> Result<Transaction, String> {
+        if let Some(run) = self.versions[key][number].run {
+            return Err(format!("R67: key {key} has the value of run {run}, which was replaced"));
+        }
         if self.versions[key][number - 1].expires_at_ms.is_some() {
             // A repair writes an expired value again as a tombstone, also under a lock (R20).
             return Ok(Transaction::default());
         }
         let may_be_it = |run: &&Run| {
+            if !run.group.is_empty() {
+                let counting = effective.get(&run.request);
+                return counting.is_none_or(|other| run.group.contains(other))
+                    && !self.sent[run.request][0].is_refused()
+                    && self.may_be_deleter(run, at, counting.is_some());
+            }
             run.puts.is_empty()
                 && self.tombstone_of(run) == Some(at)
                 && !effective.contains_key(&run.request)

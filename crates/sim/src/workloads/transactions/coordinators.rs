@@ -10,6 +10,7 @@ use cluster::txn::{
 use cluster::{Ask, Bytes, Refusal, Reply, ServerId, SlotId};
 use node::optimistic_reads::{OfStorage, answer_by_permit};
 
+use super::groups::Leading;
 use super::runs::{Due, Running, Told};
 use super::{Happening, Waiter};
 use crate::hosts::asks::Owner;
@@ -26,16 +27,29 @@ const SMALL_LEN_MAX: usize = 1024;
 #[derive(Debug)]
 pub struct Coordinator {
     pub(super) transaction: Transaction,
-    pub(super) request: usize,
+    pub(super) work: Work,
     pub(super) running: Running,
-    kind: CallKind,
-    /// The client id of its router, and the try that it is.
-    tried: (u64, TryId),
+    /// The client id of its router.
+    pub(super) client: u64,
     wake_at: Nanos,
     /// What happens at `wake_at` in place of a tick.
     due: Option<Due>,
     /// The keys that its steps read.
     reads: BTreeMap<StepId, Vec<Bytes>>,
+}
+
+/// What a coordinator executes.
+#[derive(Debug)]
+pub enum Work {
+    Request { request: usize, kind: CallKind, tried: TryId },
+    Group(Leading),
+}
+
+impl Coordinator {
+    pub(super) fn new(client: u64, transaction: Transaction, work: Work) -> Self {
+        let running = Running::default();
+        Self { transaction, work, running, client, wake_at: 0, due: None, reads: BTreeMap::new() }
+    }
 }
 
 /// A round of a settlement under way.
@@ -68,26 +82,26 @@ impl World {
         let mut transaction = Transaction::with_limits(plan, all.limits_of(request));
         transaction.lock_early(all.hot_keys.get(kind));
         let connection = all.connections[index].as_ref().unwrap();
-        let (node, tried) = (connection.node, (connection.router.ids().0, tried.id));
-        let (number, wake_at) = (all.next_number(), self.now);
-        let coordinator = Coordinator {
-            transaction,
-            request,
-            tried,
-            wake_at,
-            running: Running::default(),
-            kind,
-            due: None,
-            reads: BTreeMap::new(),
-        };
+        let node = connection.node;
+        let client = connection.router.ids().0;
+        let work = Work::Request { request, kind, tried: tried.id };
+        self.add_coordinator(node, Coordinator::new(client, transaction, work), 0);
+    }
+
+    /// Lets a coordinator begin after some time.
+    pub(super) fn add_coordinator(&mut self, node: usize, coordinator: Coordinator, wait: Nanos) {
+        let number = self.transactions.next_number();
         self.coordinators.insert(number, coordinator);
-        self.queue.push(wake_at, What::Transactions(node, Happening::Tick(number)));
+        self.wake_coordinator((number, node), self.now + wait);
     }
 
     pub(super) fn tick_coordinator(&mut self, number: usize) {
         let coordinator = self.coordinators.get_mut(&number);
         if let Some(coordinator) = coordinator.filter(|it| it.wake_at <= self.now) {
             coordinator.wake_at = Nanos::MAX;
+            if let Work::Group(leading) = &mut coordinator.work {
+                leading.is_waiting = false;
+            }
             match coordinator.due.take().unwrap_or(Due::Step(Event::Tick)) {
                 Due::Step(event) => self.coordinate(number, event),
                 Due::Resume(told) => {
@@ -110,7 +124,7 @@ impl World {
     /// Returns the connection and the server of a coordinator, unless it has ended or died.
     fn place_of(&self, number: usize) -> Option<(usize, usize)> {
         let all = &self.transactions;
-        let index = all.index_of(self.coordinators.get(&number)?.tried.0)?;
+        let index = all.index_of(self.coordinators.get(&number)?.client)?;
         let connection = all.connections[index].as_ref()?;
         self.is_alive(connection.node, connection.boot).then_some((index, connection.node))
     }
@@ -126,13 +140,19 @@ impl World {
         };
         let coordinator = self.coordinators.get_mut(&number).unwrap();
         coordinator.transaction.step(host.local(self.now), event, view, &mut actions);
-        let vanishes = self.has_mishap(1) && self.transactions.rng.u8(..4) == 0;
+        // A leader ends only with its server.
+        let is_leader = matches!(coordinator.work, Work::Group(_));
+        let vanishes = !is_leader && self.has_mishap(1) && self.transactions.rng.u8(..4) == 0;
         if vanishes {
             actions.truncate(self.transactions.rng.usize(..=actions.len()));
         }
+        // Its router may go on to lead a group, which others then depend on.
+        let goes_on = self.plan.has_crowds && matches!(actions.last(), Some(Action::End(_)));
+        let vanishes = vanishes && !goes_on;
         actions.into_iter().for_each(|action| self.act_for((number, node), action));
         if vanishes {
             tell!(self, "coordinator {number} vanishes");
+            self.free_lone_keys(index);
             self.transactions.connections[index] = None;
             self.await_burst(index);
         }
@@ -175,6 +195,7 @@ impl World {
                 let event = if is_free { Event::Claimed } else { Event::NotClaimed };
                 self.defer(number, node, Due::Step(event), 0);
             }
+            Action::Gather => self.gather(number, node),
             Action::Settle(settlement) => self.settle(node, settlement),
             Action::WakeAt(at) => {
                 let time = at.since(self.servers[node].local(self.now)).as_nanos() as Nanos;
@@ -182,17 +203,17 @@ impl World {
             }
             Action::End(outcome) => {
                 let ended = self.coordinators.remove(&number).unwrap();
-                let (client, id) = ended.tried;
+                let Work::Request { kind, tried, .. } = ended.work else {
+                    return self.end_group(node, ended, &outcome);
+                };
                 let is_done = matches!(outcome, Outcome::Replied(Reply::Updated { .. }));
                 if is_done {
-                    self.transactions
-                        .hot_keys
-                        .note(ended.kind, ended.transaction.undeclared_keys());
+                    self.transactions.hot_keys.note(kind, ended.transaction.undeclared_keys());
                 } else {
-                    self.transactions.hot_keys.forget(ended.kind);
+                    self.transactions.hot_keys.forget(kind);
                 }
                 self.tally.transactions += u64::from(is_done);
-                self.end_try(client, id, outcome);
+                self.end_try(ended.client, tried, outcome);
             }
         }
     }
@@ -220,15 +241,21 @@ impl World {
         (slot, step): (SlotId, Step),
         waiter: Option<Waiter>,
     ) {
+        let is_unnumbered = matches!(&step, Step::Commit(commit) if commit.request.is_none());
         let (attempt, ask) = (self.attempts.len(), Ask::Step(Box::new(step)));
         self.transactions.waiters.extend(waiter.map(|it| (attempt, (it, Reply::Unknown))));
         self.ask(Owner::Transactions(from), 0, self.node_of(to), slot, Bytes::from([]), ask);
-        self.risk_mishap(attempt, 1);
+        self.risk_mishap(attempt, if is_unnumbered { 50 } else { 1 });
     }
 
     /// Now and then cuts a primary off or ends it just when a step or a command for lists arrives that
     /// writes. Drawn faults seldom meet the millisecond in which its record is pending.
     pub fn strike_at_step(&mut self, attempt: usize) {
+        if matches!(&self.attempts[attempt].ask, Ask::Step(step) if matches!(**step, Step::Lock(_)))
+        {
+            // A fault may hold a request up until after the healing. Its lock's time begins now.
+            self.transactions.whole_at = None;
+        }
         let writes = match &self.attempts[attempt].ask {
             Ask::Step(step) => step.is_write() || matches!(**step, Step::Resolve(_, true)),
             Ask::Update { request: Some(_), .. } => {

@@ -4,12 +4,14 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::group_commit::{self, Member};
 use cluster::router::{self, Command};
 use cluster::{Compute, Lsn, Records, Reply, SlotId, Update, txn};
 use node::simulation::{self, Delay};
 use node::{Attempt, KeyRead, Node, Outcome, Routable, Task, wall_clock};
 
 use super::Transactions;
+use super::members::{self, Joined};
 use super::workload::{Kind, Program, Request, Run};
 use crate::plan::Plan;
 use crate::queue::Nanos;
@@ -28,6 +30,7 @@ pub(crate) struct Job {
     limits: txn::Limits,
     /// The value, if it is a put.
     value: Option<Vec<u8>>,
+    may_join: bool,
 }
 
 impl Transactions {
@@ -53,12 +56,21 @@ impl Transactions {
             if plan.seed % 4 == 1 && request.is_script() {
                 program.request.1.is_slow = self.rng.u8(..3) == 0;
             }
+            let may_join = plan.has_crowds && request.may_join();
             let mut limits = self.limits_of(number);
             // In half of the seeds many transactions count as large, and are voted on (R69).
             if plan.seed % 2 == 1 && number % 3 < 2 {
                 limits.commit_count = 1;
             }
-            jobs.push(Job { id, pipeline: pipeline.clone(), command, program, limits, value });
+            jobs.push(Job {
+                id,
+                pipeline: pipeline.clone(),
+                command,
+                program,
+                limits,
+                value,
+                may_join,
+            });
         }
         jobs
     }
@@ -67,6 +79,11 @@ impl Transactions {
     pub(crate) fn end_job(&mut self, job: &Job, now: Nanos, reply: Reply, newest: Lsn) {
         self.sent[job.id].newest = newest;
         self.sent[job.id].reply = Some((now, reply));
+    }
+
+    /// Notes the run of a group, and returns how many members it has.
+    pub(crate) fn note_group_run(&self, replies: &mut dyn Iterator<Item = &[u8]>) -> usize {
+        self.workload.log_group(replies).len()
     }
 
     /// Notes that a client may send the job's whole pipeline again (R31).
@@ -81,6 +98,11 @@ impl Job {
     /// Returns the number of its request.
     pub fn number(&self) -> usize {
         self.program.request.0
+    }
+
+    /// Returns whether a group refuses it, because its client counts as gone.
+    pub fn is_abandoned(&self) -> bool {
+        self.may_join && members::is_abandoned(self.number())
     }
 
     pub fn request(&self) -> &Request {
@@ -161,6 +183,18 @@ impl Routable for Job {
 
     fn limits(&self) -> txn::Limits {
         self.limits
+    }
+
+    fn may_join(&self) -> bool {
+        self.may_join
+    }
+
+    fn to_member(&self) -> Box<dyn Member> {
+        Joined::boxed(self.program.clone())
+    }
+
+    fn group_limits(&self) -> group_commit::Limits {
+        members::limits_of(self.number(), self.request().list.is_some())
     }
 
     fn run_apart<T>(&self, limit: Option<Duration>, _: u64, run: impl FnOnce() -> T) -> T {

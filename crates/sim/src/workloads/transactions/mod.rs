@@ -10,6 +10,7 @@
 //! | `checks` | what must hold at the end |
 //! | `lists`, `list_checks` | the shipped commands for lists as the requests; what must hold of them |
 //! | `drills` | given commands in place of drawn ones, with a given fault |
+//! | `members`, `groups`, `group_checks` | the requests in groups; their host; what must hold of them |
 //! | `sweeps` | the host of the sweep |
 //!
 //! Connections send their pipelines at about the same moments, so that few requests meet often. Beside
@@ -23,9 +24,12 @@
 mod checks;
 mod coordinators;
 pub mod drills;
+mod group_checks;
+mod groups;
 mod jobs;
 mod list_checks;
 mod lists;
+mod members;
 #[cfg(test)]
 mod planted;
 mod runs;
@@ -36,6 +40,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use cluster::group_commit::{GroupId, Registry};
 use cluster::router::{Access, Event, Outcome, Place, Try, TryId};
 use cluster::txn::{HotKeys, Names, StepId};
 use cluster::{Ask, Lsn, Reply, ServerId, SlotId, Update};
@@ -57,6 +62,9 @@ pub use workload::is_of_transactions;
 use workload::{Kind, Program, Request, Run, Workload};
 
 const CONNECTION_COUNT: usize = 4;
+
+/// A crowd has so many connections, to two servers.
+const CROWD_COUNT: usize = 7;
 
 /// Time between two moments at which connections send pipelines.
 const BURST_EVERY: Nanos = 250 * MS;
@@ -116,13 +124,16 @@ pub struct Transactions {
     sent: Vec<Sent>,
     /// Requests with ids of their own that are to be sent once more.
     repeats: Vec<usize>,
-    connections: [Option<Connection>; CONNECTION_COUNT],
-    wake_at: [Nanos; CONNECTION_COUNT],
+    connections: [Option<Connection>; CROWD_COUNT],
+    wake_at: [Nanos; CROWD_COUNT],
     settlements: BTreeMap<usize, Settling>,
     looks: BTreeMap<usize, Look>,
     sweeps: BTreeMap<usize, Sweeping>,
     /// The names of each life of a server.
     names: BTreeMap<u64, Names>,
+    /// Its groups, and by client id the requests that go without one.
+    registries: BTreeMap<u64, Registry<u64>>,
+    lone_keys: BTreeMap<u64, GroupId>,
     /// All servers share them, so that predictions are frequent, and often wrong.
     hot_keys: HotKeys,
     /// The attempts under way, with their replies once these have arrived.
@@ -165,11 +176,13 @@ impl Transactions {
             sent: Vec::new(),
             repeats: Vec::new(),
             connections: Default::default(),
-            wake_at: [0; CONNECTION_COUNT],
+            wake_at: [0; CROWD_COUNT],
             settlements: BTreeMap::new(),
             looks: BTreeMap::new(),
             sweeps: BTreeMap::new(),
             names: BTreeMap::new(),
+            registries: BTreeMap::new(),
+            lone_keys: BTreeMap::new(),
             hot_keys: HotKeys::default(),
             waiters: BTreeMap::new(),
             counter: 0,
@@ -276,7 +289,17 @@ impl Transactions {
         let ids = self.draw_pipeline(index, now, plan);
         let requests = self.sent[ids.clone()].iter().map(|sent| &self.requests[sent.request]);
         let commands: Vec<_> = requests.map(|request| self.workload.command(request)).collect();
-        self.connections[index].as_mut().unwrap().submit(ids.start, commands)
+        let mut events = self.connections[index].as_mut().unwrap().submit(ids.start, commands);
+        let submits = events.iter_mut().filter(|event| matches!(event, Event::Submit(_)));
+        for (event, sent) in submits.zip(&self.sent[ids]) {
+            if let Event::Submit(command) = *event
+                && plan.has_crowds
+                && self.requests[sent.request].may_join()
+            {
+                *event = Event::SubmitJoinable(command);
+            }
+        }
+        events
     }
 }
 
@@ -284,7 +307,8 @@ impl World {
     /// Plans the first pipelines.
     pub fn begin_transactions(&mut self) {
         if self.plan.has_transactions {
-            (0..CONNECTION_COUNT).for_each(|index| self.wake_connection(index, SECOND));
+            let count = if self.plan.has_crowds { CROWD_COUNT } else { CONNECTION_COUNT };
+            (0..count).for_each(|index| self.wake_connection(index, SECOND));
         }
         if self.plan.has_transactions && self.plan.has_lists {
             // The ids of pages come from the thread's generator.
@@ -330,6 +354,11 @@ impl World {
         self.queue.push(at, What::Transactions(node, Happening::Wake(index)));
     }
 
+    /// Lets a connection notice its server's end while it is in a group, where its router has no timer.
+    fn watch_connection(&mut self, index: usize) {
+        self.wake_connection(index, self.now + BURST_EVERY);
+    }
+
     fn await_burst(&mut self, index: usize) {
         let rng = &mut self.transactions.rng;
         let offset = rng.u64(..[MS, 4 * MS, 20 * MS][rng.clone().usize(..3)]);
@@ -349,6 +378,9 @@ impl World {
         let is_busy = connection.as_ref().is_some_and(|it| !it.router.is_idle());
         self.transactions.connections[index] = connection.or_else(|| self.open_connection());
         if is_busy {
+            if self.plan.has_crowds {
+                self.watch_connection(index);
+            }
             self.step_connection(index, vec![Event::Tick]);
         } else if self.healed_at == 0 && self.transactions.connections[index].is_none() {
             self.await_burst(index);
@@ -360,7 +392,8 @@ impl World {
 
     /// Connects to any server, if that runs and knows transactions.
     fn open_connection(&mut self) -> Option<Connection> {
-        let node = self.transactions.rng.usize(..self.servers.len());
+        let count = if self.plan.has_crowds { 2 } else { usize::MAX };
+        let node = self.transactions.rng.usize(..self.servers.len().min(count));
         let host = &self.servers[node];
         if !host.takes_requests() || !host.machine.as_ref()?.map().has_transactions() {
             return None;
@@ -394,11 +427,13 @@ impl World {
                 Routed::Reply { id, reply, may_repeat } => {
                     self.note_reply((index, id), reply, may_repeat)
                 }
+                Routed::Offer(offer) => self.take_offer(index, &offer),
                 Routed::WakeIn(time) => self.wake_connection(index, self.true_time(time)),
             }
         }
         links.into_values().for_each(|(first, _)| self.risk_mishap(first, 3));
         if is_idle {
+            self.free_lone_keys(index);
             self.await_burst(index);
         }
     }

@@ -1,6 +1,6 @@
 //! Transactions and lists keep their promises in whole clusters, unless a defect is planted.
 
-use cluster::{COLLECTION_MUTANTS, Planted, TRANSACTION_MUTANTS};
+use cluster::{COLLECTION_MUTANTS, GROUP_COMMIT_MUTANTS, Planted, TRANSACTION_MUTANTS};
 
 use crate::plan::{Kind, Plan, Under};
 use crate::queue::SECOND;
@@ -44,7 +44,7 @@ const FOUND_BY_LISTS: &[(&str, &str, u64)] = &[
     ("pages left in another slot", "R51", 1),
     ("a page changed without its head", "R52", 1),
     ("pending pages overlooked", "R52", 1),
-    ("a page newer than its head refused", "R52", 15),
+    ("a page newer than its head refused", "R52", 202),
     ("a group appended record by record", "R52", 25),
     ("a group sent record by record", "R52", 30),
     ("pages read without a second look", "R53", 3),
@@ -157,5 +157,29 @@ fn every_planted_defect_of_transactions_is_found() {
             continue;
         };
         assert_found(name, *first, Plan::with_transactions);
+    }
+}
+
+#[test]
+fn each_member_of_a_group_is_strictly_serializable_and_happens_once_whatever_fails_r67() {
+    let of_clusters = (1..=40).map(Plan::with_crowds);
+    let standalone = (1..=5).map(|seed| Plan { has_crowds: true, ..Plan::standalone(seed) });
+    let mut count = 0;
+    for plan in of_clusters.chain(standalone) {
+        let report = run::run_told(&plan);
+        assert!(report.violation.is_none(), "seed {}: {:?}", plan.seed, report.violation);
+        count += report.members;
+    }
+    assert!(count > 400, "{count} members");
+}
+
+#[test]
+fn every_planted_defect_of_group_commit_is_found_r67() {
+    for (name, _) in GROUP_COMMIT_MUTANTS {
+        let fails = |seed: &u64| run::run(&Plan::with_crowds(*seed)).violation.is_some();
+        let planted = Planted::new(name);
+        let seed = (1..1_000).find(fails);
+        drop(planted);
+        assert!(seed.is_some_and(|seed| !fails(&seed)), "{name:?}: seed {seed:?}");
     }
 }

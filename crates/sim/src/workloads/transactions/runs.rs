@@ -1,13 +1,16 @@
 //! A coordinator's runs. Each is a coroutine, so the world goes on while it reads or waits (R53).
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fmt;
+use std::rc::Rc;
 
 use cluster::txn::{Answer, Event, Limits, Need, Ran, Read, RunHost, Supply};
-use cluster::{Bytes, Reply, SlotId};
+use cluster::{Bytes, Reply, SlotId, Time};
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 use node::optimistic_reads::{OfStorage, answer_unchecked};
 
+use super::coordinators::{Coordinator, Work};
 use crate::queue::{MS, Nanos};
 use crate::world::World;
 
@@ -18,6 +21,7 @@ const LONG_RUN_MAX: Nanos = 200 * MS;
 enum Asked {
     Unchecked(SlotId, Read),
     ByPermit(SlotId, Read),
+    BusyCopy(SlotId, Read),
     Wait(Need),
 }
 
@@ -33,9 +37,9 @@ pub struct Told {
 pub struct Running {
     coroutine: Option<Coroutine<Told, Asked, Ran>>,
     is_long: bool,
-    /// The keys that it has guessed, and its number in the log once it has ended.
+    /// The keys that it has guessed, and its numbers in the log once it has ended.
     guessed: BTreeSet<Bytes>,
-    number: Option<usize>,
+    numbers: Vec<usize>,
 }
 
 /// What happens when a coordinator is woken next.
@@ -62,6 +66,10 @@ impl RunHost for Host<'_> {
         self.0.suspend(Asked::ByPermit(slot, read.clone())).answer
     }
 
+    fn read_busy_copy(&mut self, slot: SlotId, read: &Read) -> Option<Answer> {
+        self.0.suspend(Asked::BusyCopy(slot, read.clone())).answer
+    }
+
     fn wait(&mut self, need: Need) -> Option<Supply> {
         self.0.suspend(Asked::Wait(need)).supply
     }
@@ -85,17 +93,36 @@ pub fn limits_of(request: usize) -> Limits {
 
 impl World {
     pub(super) fn begin_run(&mut self, number: usize, node: usize, now_ms: u64, is_long: bool) {
-        let all = &mut self.transactions;
-        let mut program = all.program(self.coordinators[&number].request, self.now, false);
-        if self.plan.has_lists {
-            program.now_ms = now_ms;
-            program.is_apart = true;
-        }
         let coordinator = self.coordinators.get_mut(&number).unwrap();
         let map = self.servers[node].machine.as_ref().unwrap().shared_map();
         let runner = coordinator.transaction.begin_run();
-        let coroutine =
-            Coroutine::new(move |yielder, _| runner.run(&program, map.ring(), &mut Host(yielder)));
+        let coroutine = match &coordinator.work {
+            Work::Request { request, .. } => {
+                let mut program = self.transactions.program(*request, self.now, false);
+                if self.plan.has_lists {
+                    program.now_ms = now_ms;
+                    program.is_apart = true;
+                }
+                Coroutine::new(move |yielder, _| {
+                    runner.run(&program, map.ring(), &mut Host(yielder))
+                })
+            }
+            Work::Group(leading) => {
+                let group = Rc::clone(&leading.group);
+                if coordinator.transaction.has_new_time() {
+                    group.borrow_mut().fix_time(now_ms * 1000);
+                }
+                // In some groups each member seems to take long.
+                let member_time = if number.is_multiple_of(8) { 100 * MS } else { 0 };
+                let time = Cell::new(0);
+                let clock = move || Time(time.replace(time.get() + member_time));
+                Coroutine::new(move |yielder, _| {
+                    runner.run_with(map.ring(), &mut Host(yielder), &mut |records| {
+                        group.borrow_mut().run(records, &clock);
+                    })
+                })
+            }
+        };
         coordinator.running = Running { coroutine: Some(coroutine), is_long, ..Running::default() };
         self.defer(number, node, Due::Resume(Told::default()), 0);
     }
@@ -103,7 +130,7 @@ impl World {
     /// Lets a run go on until it asks for something, or ends.
     pub(super) fn resume_run(&mut self, number: usize, node: usize, told: Told) {
         let all = &mut self.transactions;
-        let running = &mut self.coordinators.get_mut(&number).unwrap().running;
+        let Coordinator { running, work, .. } = self.coordinators.get_mut(&number).unwrap();
         let logged_count = || all.workload.runs.lock().unwrap().len();
         let next_number = logged_count();
         let answer = match running.coroutine.as_mut().unwrap().resume(told) {
@@ -116,12 +143,21 @@ impl World {
             CoroutineResult::Yield(Asked::ByPermit(slot, read)) => {
                 self.answer_by_permit(node, slot, &read)
             }
+            CoroutineResult::Yield(Asked::BusyCopy(slot, read)) => {
+                let host = &mut self.servers[node];
+                let now = host.local(self.now);
+                host.disk.set_clock(self.now / MS);
+                host.machine.as_ref().unwrap().read_busy_copy(now, slot, &read, &mut *host.disk)
+            }
             CoroutineResult::Yield(Asked::Wait(need)) => {
                 return self.defer(number, node, Due::Step(Event::Needs(need)), 0);
             }
             CoroutineResult::Return(ran) => {
                 running.coroutine = None;
-                running.number = (logged_count() > next_number).then_some(next_number);
+                running.numbers = match work {
+                    Work::Request { .. } => (next_number..logged_count()).collect(),
+                    Work::Group(it) => all.workload.log_group(&mut it.group.borrow().replies()),
+                };
                 let takes = all.rng.u64(..if running.is_long { LONG_RUN_MAX } else { MS / 10 });
                 return self.defer(number, node, Due::Step(Event::Ran(ran)), takes);
             }
@@ -137,15 +173,19 @@ impl World {
         let all = &mut self.transactions;
         let running = &mut self.coordinators.get_mut(&number).unwrap().running;
         let Some(Answer::Found(found, _)) = reply.answer() else { return };
-        let Some(run) = running.number else { return };
+        if running.numbers.is_empty() {
+            return;
+        }
         let mut runs = all.workload.runs.lock().unwrap();
         for (key, found) in keys.iter().zip(found) {
             if !running.guessed.remove(key) {
                 continue;
             }
-            for seen in &mut runs[run].reads {
-                if all.workload.keys[seen.key].1 == *key && !seen.is_live {
-                    seen.lsn = found.version;
+            for run in &running.numbers {
+                for seen in runs[*run].reads.iter_mut().filter(|seen| seen.is_stored()) {
+                    if all.workload.keys[seen.key].1 == *key && !seen.is_live {
+                        seen.lsn = found.version;
+                    }
                 }
             }
         }

@@ -3,6 +3,7 @@
 //! Each run of a request is logged with what it has read and written. Its number in that log is both
 //! its reply and the value that it writes. So the committed records say which runs took effect.
 
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 
 use cluster::router::{Access, Command};
@@ -83,6 +84,13 @@ pub struct Seen {
     pub value: Option<usize>,
 }
 
+impl Seen {
+    /// Returns `false` if it is the change of an earlier member of the run's group.
+    pub fn is_stored(&self) -> bool {
+        self.lsn != Lsn(u64::MAX)
+    }
+}
+
 /// One run of a request.
 #[derive(Clone, Debug, Default)]
 pub struct Run {
@@ -95,14 +103,20 @@ pub struct Run {
     pub reply: Vec<u8>,
     pub page_count: usize,
     pub is_apart: bool,
+    /// The runs of all members in their order, if it has stayed in a group, and the time it shows.
+    pub group: Vec<usize>,
+    pub shown_time: usize,
 }
 
 /// The keys with their slots, and all runs so far.
+#[derive(Default)]
 pub struct Workload {
     pub keys: Vec<(SlotId, Bytes)>,
     pub runs: Mutex<Vec<Run>>,
     /// The numbers of the requests that make a list long.
     pub long_pushes: Vec<usize>,
+    /// What the next member of a group shows as its time.
+    pub shown_time: AtomicUsize,
 }
 
 /// Each try would tell the whole log.
@@ -144,14 +158,14 @@ impl Workload {
             all.filter(move |(slot, _)| slot.index() == index).take(2)
         };
         let keys = rng.choose_multiple(0..slot_count, count).into_iter().flat_map(keys_of);
-        Self { keys: keys.collect(), runs: Mutex::default(), long_pushes: Vec::new() }
+        Self { keys: keys.collect(), ..Self::default() }
     }
 
     /// Draws the keys of lists. In one workload in six, two requests make a list long.
     pub fn of_lists(slot_count: u16, rng: &mut Rng) -> Self {
         let count = if rng.u8(..6) == 0 { 2 } else { 0 };
         let long_pushes = (0..count).map(|_| rng.usize(..150)).collect();
-        Self { keys: lists::draw_keys(slot_count, rng), runs: Mutex::default(), long_pushes }
+        Self { keys: lists::draw_keys(slot_count, rng), long_pushes, ..Self::default() }
     }
 
     /// Logs a run, and returns its number as a value.

@@ -1,0 +1,108 @@
+//! The requests that a connection brings into a group.
+
+use std::fmt;
+
+use crate::router::Rest;
+use crate::txn::{CallKind, HotKeys, Plan};
+use crate::types::{Bytes, SlotId};
+use crate::update::Records;
+
+/// A request that another connection's thread can run. It brings its own user, database and limits.
+pub trait Member: fmt::Debug + Send {
+    /// Returns about how many bytes it has.
+    fn byte_len(&self) -> usize;
+
+    /// Returns whether it is the try of a blocked client that has gone (R57).
+    fn is_abandoned(&self) -> bool;
+
+    /// Fixes the time of its runs, in microseconds since 1970. What it shows of the time is later
+    /// than what the members before it show.
+    fn fix_time(&mut self, now_us: u64);
+
+    /// Runs it, and returns its reply. It has no other effect, and may run again.
+    fn run(&self, records: &mut dyn Records) -> Vec<u8>;
+}
+
+/// The keys that a request will probably use.
+#[derive(Clone, Debug)]
+pub struct Footprint {
+    pub(super) kind: CallKind,
+    /// Sorted, and each once.
+    pub(super) declared: Vec<Bytes>,
+    /// Those that the last calls of its kind have read without naming them (R60).
+    predicted: Vec<Bytes>,
+    /// Whether it needs no values.
+    pub(super) is_blind: bool,
+}
+
+impl Footprint {
+    /// Returns that of a request of this kind.
+    #[must_use]
+    pub fn new(kind: CallKind, plan: Plan, hot_keys: &HotKeys) -> Self {
+        let mut declared = plan.keys;
+        declared.sort_unstable();
+        declared.dedup();
+        Self { kind, declared, predicted: hot_keys.get(kind), is_blind: plan.is_blind }
+    }
+
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.declared.iter().chain(&self.predicted)
+    }
+}
+
+/// A member in its party.
+#[derive(Debug)]
+pub(super) struct Seat {
+    pub(super) member: Box<dyn Member>,
+    pub(super) footprint: Footprint,
+    pub(super) last_run: MemberRun,
+}
+
+/// What a run of a member has brought, besides its changes.
+#[derive(Debug, Default)]
+pub(super) struct MemberRun {
+    pub(super) reply: Vec<u8>,
+    pub(super) has_written: bool,
+    /// The slots of the undeclared keys that it has used, and those of the keys that it has read.
+    pub(super) undeclared_slots: Vec<SlotId>,
+    pub(super) undeclared_reads: Vec<Bytes>,
+}
+
+/// The members of one connection, in its order. The host reaches the connection by a `C`.
+#[derive(Debug)]
+pub struct Party<C> {
+    pub(super) connection: C,
+    pub(super) seats: Vec<Seat>,
+    /// What becomes of the members that have left.
+    pub(super) rest: Rest,
+}
+
+impl<C> Party<C> {
+    /// Returns a party without members.
+    pub fn new(connection: C) -> Self {
+        Self { connection, seats: Vec::new(), rest: Rest::Again }
+    }
+
+    /// Adds the connection's next request.
+    pub fn push(&mut self, member: Box<dyn Member>, footprint: Footprint) {
+        self.seats.push(Seat { member, footprint, last_run: MemberRun::default() });
+    }
+
+    /// Returns the keys of its members. They may repeat.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.seats.iter().flat_map(|seat| seat.footprint.keys())
+    }
+
+    /// Takes out the member at `index` and all later ones, which must not overtake it (R30).
+    pub(super) fn leave_from(&mut self, index: usize, rest: Rest) {
+        if index >= self.seats.len() {
+            return;
+        }
+        if mutant!("a member that leaves without the later ones of its connection") {
+            self.seats.remove(index);
+        } else {
+            self.seats.truncate(index);
+        }
+        self.rest = rest;
+    }
+}

@@ -1,0 +1,34 @@
+//! Group commit: requests that would wait for the same keys run as one [transaction](crate::txn).
+//!
+//! ```text
+//! a router offers requests ─▶ does anything at this server use their keys?
+//!    no ────────────────────────▶ they go alone, and their keys count as used meanwhile
+//!    a group that takes members ─▶ they join it, and their connection waits
+//!    anything else ─────────────▶ they begin the next group, and their connection leads it
+//!
+//! the leader: wait for the predecessor ─▶ lock the hot key ─▶ close the group ─▶ lock all keys
+//!             ─▶ run the members in order ─▶ one commit ─▶ the replies
+//! ```
+//!
+//! A *member* is a request, and a *party* the members of one connection.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `member` | members, parties, and what a party is told |
+//! | `registry` | decides who joins whom, and which key a group locks first (R66) |
+//! | `group` | runs the members, and decides who leaves (R67) |
+//! | `overlay` | the changes of the earlier members, as the next one sees them |
+//!
+//! **Owns** a server's groups, and the members' changes until they are given to the transaction.
+//!
+//! **May call** `txn/` and `router/` for their events; `rules/` to tell keys from pages.
+
+mod group;
+mod member;
+mod overlay;
+mod registry;
+
+pub use group::{Group, Progress};
+pub use member::{Footprint, Member, Party};
+pub use overlay::Limits;
+pub use registry::{GroupId, Lead, MEMBER_COUNT_MAX, Registry};

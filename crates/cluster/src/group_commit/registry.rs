@@ -1,0 +1,237 @@
+//! Finds the requests of a server that would wait for the same keys (R66).
+//!
+//! Nothing here is needed for safety: locks keep groups apart like any transactions. A wrong choice
+//! only costs time.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::member::{Footprint, Party};
+use crate::router::Offer;
+use crate::types::{Bytes, Time};
+
+/// Most members of a group, and most bytes of them. So it usually fits into one wave (R62).
+pub const MEMBER_COUNT_MAX: usize = 512;
+const MEMBERS_LEN_MAX: usize = 1 << 20;
+
+/// Most hot keys that are remembered. The busy ones are back after one group.
+const HOT_COUNT_MAX: usize = 1024;
+
+/// How long a key counts as one that groups lock together with others: many turns of a slow disk.
+const SPANNED_FOR: Duration = Duration::from_secs(1);
+
+/// Names a group, or the requests of a connection that go alone.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct GroupId(u64);
+
+/// Makes a connection the leader of a new group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lead {
+    /// The group.
+    pub id: GroupId,
+    /// The key that it locks first.
+    pub hot_key: Option<Bytes>,
+    /// Whether the leader waits until [`Registry::end`] wakes it, for [`Self::WAIT_MAX`] at most.
+    pub must_wait: bool,
+}
+
+impl Lead {
+    /// A predecessor that takes longer may be stuck at another key. The group then asks for its
+    /// lock, and still takes members until it has that.
+    pub const WAIT_MAX: Duration = Duration::from_millis(100);
+}
+
+#[derive(Debug)]
+struct Entry<C> {
+    /// The keys of its members, each once for every party that has it.
+    keys: Vec<Bytes>,
+    hot_key: Option<Bytes>,
+    /// The leader's is the first. There are none when it is closed.
+    parties: Vec<Party<C>>,
+    is_shared: bool,
+    member_count: usize,
+    members_len: usize,
+    successors: Vec<GroupId>,
+}
+
+/// What is under way at a server. The host reaches a connection by a `C`.
+#[derive(Debug)]
+pub struct Registry<C> {
+    last_id: GroupId,
+    entries: BTreeMap<GroupId, Entry<C>>,
+    /// The entry that a key was last added to.
+    newest: BTreeMap<Bytes, GroupId>,
+    /// The keys for which connections have met. Their requests begin a group even if they find
+    /// nothing under way, or the first client of each crowd would have a commit to itself.
+    hot: BTreeSet<Bytes>,
+    /// When each key was last shared in a group that had other keys too.
+    spanned_at: BTreeMap<Bytes, Time>,
+}
+
+impl<C> Default for Registry<C> {
+    fn default() -> Self {
+        Self {
+            last_id: GroupId::default(),
+            entries: BTreeMap::new(),
+            newest: BTreeMap::new(),
+            hot: BTreeSet::new(),
+            spanned_at: BTreeMap::new(),
+        }
+    }
+}
+
+impl<C> Registry<C> {
+    /// Lets offered requests go without a group, if that is quicker. [`end`](Self::end) must follow.
+    pub fn try_alone(
+        &mut self,
+        now: Time,
+        offer: &Offer,
+        footprints: &[Footprint],
+    ) -> Option<GroupId> {
+        if offer.is_group {
+            return None;
+        }
+        let keys = || footprints.iter().flat_map(Footprint::keys);
+        if offer.is_for_primary
+            && let Some(first) = keys().next()
+            && keys().all(|key| key == first)
+            && self.spanned_at.get(first).is_some_and(|at| now.since(*at) < SPANNED_FOR)
+        {
+            // At its primary a write goes between any two holders of the lock (R44). In a group it
+            // would wait for the votes and commits of all other servers. No group waits for it.
+            return Some(self.add_entry(None));
+        }
+        if keys().any(|key| self.newest.contains_key(key) || self.hot.contains(key)) {
+            return None;
+        }
+        let id = self.add_entry(None);
+        self.add_keys(id, keys().cloned());
+        Some(id)
+    }
+
+    /// Adds a party to a group with which it shares a key, or returns the new one that it must lead.
+    pub fn join(&mut self, party: Party<C>) -> Option<Lead> {
+        let keys: BTreeSet<_> = party.keys().cloned().collect();
+        let len: usize = party.seats.iter().map(|seat| seat.member.byte_len()).sum();
+        let has_room = |entry: &Entry<C>| {
+            !entry.parties.is_empty()
+                && entry.member_count + party.seats.len() <= MEMBER_COUNT_MAX
+                && entry.members_len + len <= MEMBERS_LEN_MAX
+        };
+        let mut related = keys.iter().filter_map(|key| self.newest.get(key).copied());
+        let (id, lead) = match related.find(|id| self.entries.get(id).is_some_and(has_room)) {
+            Some(id) => (id, None),
+            None => {
+                let lead = self.begin_group(&keys);
+                (lead.id, Some(lead))
+            }
+        };
+        self.add_keys(id, keys);
+        let entry = self.entry(id);
+        entry.is_shared = lead.is_none();
+        entry.member_count += party.seats.len();
+        entry.members_len += len;
+        entry.parties.push(party);
+        lead
+    }
+
+    fn begin_group(&mut self, keys: &BTreeSet<Bytes>) -> Lead {
+        let predecessor = keys.iter().filter_map(|key| self.newest.get(key).copied()).max();
+        let known = keys.iter().find(|key| self.hot.contains(*key));
+        let hot_key = known.or_else(|| keys.iter().find(|key| self.newest.contains_key(*key)));
+        let id = self.add_entry(hot_key.cloned());
+        if let Some(predecessor) = predecessor {
+            self.entry(predecessor).successors.push(id);
+        }
+        Lead { id, hot_key: hot_key.cloned(), must_wait: predecessor.is_some() }
+    }
+
+    /// Makes a group take no more members, and returns its parties. A second call returns none.
+    pub fn close(&mut self, now: Time, id: GroupId) -> Vec<Party<C>> {
+        let Some(entry) = self.entries.get_mut(&id) else { return Vec::new() };
+        if entry.parties.len() > 1 {
+            let old = entry.hot_key.take();
+            entry.keys.sort_unstable();
+            entry.hot_key = most_shared(&entry.keys, old.as_ref());
+            if let Some(old) = old {
+                self.hot.remove(&old);
+            }
+            if self.hot.len() >= HOT_COUNT_MAX {
+                self.hot.clear();
+            }
+            self.hot.extend(entry.hot_key.clone());
+            if self.spanned_at.len() >= HOT_COUNT_MAX {
+                self.spanned_at.clear();
+            }
+            if entry.keys.first() != entry.keys.last() {
+                let shared = entry.keys.chunk_by(|a, b| a == b).filter_map(|uses| uses.get(1));
+                self.spanned_at.extend(shared.map(|key| (key.clone(), now)));
+            }
+        }
+        std::mem::take(&mut entry.parties)
+    }
+
+    /// Frees the keys of a group or of lone requests, and gives `wake` the leaders that wait for
+    /// that. A second call does nothing.
+    pub fn end(&mut self, id: GroupId, mut wake: impl FnMut(&C)) {
+        let Some(entry) = self.entries.remove(&id) else { return };
+        for key in &entry.keys {
+            if self.newest.get(key) == Some(&id) {
+                self.newest.remove(key);
+            }
+        }
+        if let Some(key) = &entry.hot_key
+            && !entry.is_shared
+            && entry.successors.is_empty()
+        {
+            self.hot.remove(key);
+        }
+        for successor in &entry.successors {
+            if let Some(leader) = self.entries.get(successor).and_then(|it| it.parties.first()) {
+                wake(&leader.connection);
+            }
+        }
+    }
+
+    /// Returns how many requests are in groups that still take members.
+    #[must_use]
+    pub fn waiting_count(&self) -> usize {
+        let open = self.entries.values().filter(|entry| !entry.parties.is_empty());
+        open.map(|entry| entry.member_count).sum()
+    }
+
+    fn add_entry(&mut self, hot_key: Option<Bytes>) -> GroupId {
+        self.last_id.0 += 1;
+        let entry = Entry {
+            keys: Vec::new(),
+            hot_key,
+            parties: Vec::new(),
+            is_shared: false,
+            member_count: 0,
+            members_len: 0,
+            successors: Vec::new(),
+        };
+        self.entries.insert(self.last_id, entry);
+        self.last_id
+    }
+
+    fn add_keys(&mut self, id: GroupId, keys: impl IntoIterator<Item = Bytes>) {
+        for key in keys {
+            self.newest.insert(key.clone(), id);
+            self.entry(id).keys.push(key);
+        }
+    }
+
+    fn entry(&mut self, id: GroupId) -> &mut Entry<C> {
+        let Some(entry) = self.entries.get_mut(&id) else { unreachable!("its keys end with it") };
+        entry
+    }
+}
+
+/// Returns the key that most parties have: `present` if that is one, and otherwise the lowest. So
+/// all servers of a queue come to the lowest key that all its requests use, and take turns at it.
+fn most_shared(sorted: &[Bytes], present: Option<&Bytes>) -> Option<Bytes> {
+    let uses = sorted.chunk_by(|a, b| a == b);
+    uses.min_by_key(|uses| (Reverse(uses.len()), uses.first() != present))?.first().cloned()
+}

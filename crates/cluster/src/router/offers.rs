@@ -1,0 +1,129 @@
+//! Decides which of a connection's commands are offered to a [group](crate::group_commit) (R68).
+
+use std::ops::Range;
+
+use super::event::Settings;
+use super::routed::{Routed, State};
+use crate::event::{Refusal, Reply};
+use crate::map::Map;
+use crate::map::level::Level;
+
+/// The syncs that a transaction waits for: its votes, and its commit.
+const TRANSACTION_SYNC_COUNT: usize = 2;
+
+/// Runs with so many commands for each sync stay as they are. Locks and votes would cost more than
+/// their syncs do.
+const COMMANDS_PER_SYNC_MAX: usize = 64;
+
+/// Commands that may run in a group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Offer {
+    /// Their positions, as in [`TryId`](super::TryId).
+    pub indexes: Range<usize>,
+    /// Whether they save syncs as a group, even if nobody joins them.
+    pub is_group: bool,
+    /// Whether a primary of the cluster would execute the first without a transaction.
+    pub is_for_primary: bool,
+    /// The id of the group's commit, if this connection leads it (R24).
+    pub request: Option<(u64, u64)>,
+}
+
+/// What has become of an [`Offer`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Grouped {
+    /// The replies to its first commands.
+    pub replies: Vec<Reply>,
+    /// What happens to the others. Nothing of them was done.
+    pub rest: Rest,
+}
+
+/// What happens to offered commands that no group has executed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rest {
+    /// Their next round is quicker without a group.
+    Alone,
+    /// They are offered again at once.
+    Again,
+    /// They are not offered again.
+    Apart,
+    /// The first was refused, and may succeed later.
+    Refused(Refusal),
+    /// The first is not tried again, because its client has gone.
+    Abandoned,
+}
+
+/// Returns the offer of the commands from `first` on, without its id.
+pub(super) fn choose(all: &[Routed], first: usize, map: &Map, settings: Settings) -> Option<Offer> {
+    let waiting = all.get(first..)?;
+    let count = waiting.iter().take_while(|routed| routed.may_join && routed.is_open()).count();
+    let candidates = waiting.get(..count)?;
+    let sync_count: usize = candidates.chunk_by(|a, b| a.run == b.run).map(sync_count_of).sum();
+    let is_group =
+        sync_count > TRANSACTION_SYNC_COUNT && count < sync_count * COMMANDS_PER_SYNC_MAX;
+    let count = if is_group { count } else { crowd_run(waiting, map, settings)?.len() };
+    // Only its own primary can tell whether a lost write was done, and only until the connection
+    // commits a higher number there (R24).
+    let has_lost =
+        waiting.iter().any(|routed| routed.is_lost) && !mutant!("a lost write offered to a group");
+    if has_lost || count > candidates.len() || map.level() < Level::BACKLOGS {
+        return None;
+    }
+    let is_for_primary = !settings.is_standalone && !waiting.first()?.command.is_spanning;
+    Some(Offer { indexes: first..first + count, is_group, is_for_primary, request: None })
+}
+
+/// Returns how many syncs a run waits for, one after the other.
+fn sync_count_of(run: &[Routed]) -> usize {
+    let writes = || run.iter().filter(|routed| routed.is_write());
+    let transaction_count = writes().filter(|routed| routed.command.is_spanning).count();
+    let has_others = writes().any(|routed| !routed.command.is_spanning);
+    transaction_count * TRANSACTION_SYNC_COUNT + usize::from(has_others)
+}
+
+/// Returns the first run, if it gains by sharing a commit with other connections.
+fn crowd_run<'r>(waiting: &'r [Routed], map: &Map, settings: Settings) -> Option<&'r [Routed]> {
+    let first = waiting.first()?;
+    if !gains_in_a_crowd(first) {
+        return None;
+    }
+    if first.command.is_spanning {
+        return waiting.get(..1);
+    }
+    let slot = first.command.slot;
+    let run = waiting.chunk_by(|a, b| a.run == b.run).next()?;
+    // Commands of several slots would need votes. Without a copy here, each page would need a
+    // round trip. Both cost more than the primary's own work.
+    let has_one_slot = run.iter().all(|routed| routed.command.slot == slot);
+    let has_copy = settings.is_standalone || map.slot(slot).is_member(settings.own);
+    if has_one_slot && has_copy { Some(run) } else { None }
+}
+
+/// Writes of one string share their syncs anyway, and have no pages to share.
+fn gains_in_a_crowd(routed: &Routed) -> bool {
+    routed.is_write() && routed.command.is_script
+}
+
+/// Gives the offered commands their outcomes. Returns whether the first was refused for now.
+pub(super) fn apply(offered: &mut [Routed], Grouped { replies, rest }: Grouped) -> bool {
+    let (executed, left) = offered.split_at_mut(replies.len());
+    for (routed, reply) in executed.iter_mut().zip(replies) {
+        routed.state = State::Ended(reply);
+    }
+    let Some(next) = left.first_mut() else { return false };
+    match rest {
+        Rest::Alone | Rest::Again => {}
+        Rest::Abandoned => next.give_up(),
+        Rest::Refused(refusal) if next.is_write() => {
+            next.state = State::Open(refusal);
+            return executed.is_empty();
+        }
+        // Alone, a read needs no lock, and a replica may answer it.
+        Rest::Refused(_) => next.may_join = false,
+        Rest::Apart => {
+            for routed in left {
+                routed.may_join = false;
+            }
+        }
+    }
+    false
+}

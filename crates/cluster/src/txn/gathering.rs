@@ -1,0 +1,86 @@
+//! The transaction of a [group](crate::group_commit). Each attempt locks the hot key first, and
+//! learns its other keys when it has that lock (R66).
+
+use names::token_of;
+
+use super::event::{Action, Plan};
+use super::keys::Use;
+use super::limits::Limits;
+use super::machine::{Context, Phase, Transaction};
+use super::steps::CHANGES_LEN_MAX;
+use crate::event::Refusal;
+use crate::types::{Bytes, SlotId};
+
+/// A group that needs more attempts is broken up. Among many short-lived keys, one may always
+/// expire between its lock and its vote (R40).
+const ATTEMPT_COUNT_MAX: u32 = 8;
+
+/// A group that needs more memory is broken up, because some of its keys have large values.
+pub(super) const MEMORY_LEN_MAX: usize = 16 << 20;
+
+/// A group's waves, and its reads before it is long, are this many times those of one request. Long
+/// work would send other servers' groups away instead of letting them queue (R61).
+const SIZE_FACTOR: usize = 4;
+
+/// The keys of a group's members. They may repeat.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Gathered {
+    pub(crate) keys: Vec<Bytes>,
+    /// Those whose values are not needed.
+    pub(crate) blind_keys: Vec<Bytes>,
+    pub(crate) connection_count: usize,
+}
+
+impl Transaction {
+    /// Returns the transaction of a group. The plan has its hot key, or no key.
+    pub(crate) fn of_group(plan: Plan) -> Self {
+        let usual = Limits::default();
+        let limits = Limits {
+            // Nothing is staged: members that large have left.
+            piece_len: CHANGES_LEN_MAX,
+            wave_count: SIZE_FACTOR * usual.wave_count,
+            wave_len: SIZE_FACTOR * usual.wave_len,
+            long_read_count: SIZE_FACTOR * usual.long_read_count,
+            ..usual
+        };
+        let mut transaction = Self::with_limits(plan, limits);
+        transaction.is_group = true;
+        transaction
+    }
+
+    /// Returns the slots whose refusal or silence has ended it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn failed_slots(&self) -> &[SlotId] {
+        &self.failed_slots
+    }
+
+    pub(super) fn ask_for_members(&mut self, cx: &mut Context<'_>) {
+        if self.attempt_count > ATTEMPT_COUNT_MAX {
+            return self.refuse(Refusal::NeedsLocks, cx);
+        }
+        self.phase = Phase::Gathering;
+        cx.actions.push(Action::Gather);
+    }
+
+    pub(super) fn take_members(&mut self, gathered: &Gathered, cx: &mut Context<'_>) {
+        self.attempt.has_members = true;
+        let keys = &mut self.attempt.keys;
+        for (names, used) in [(&gathered.keys, Use::Value), (&gathered.blind_keys, Use::Write)] {
+            for name in names {
+                // Most keys repeat, and a token takes longer than a look-up.
+                let known = keys.get(name).map(|key| key.slot);
+                let slot = known.unwrap_or_else(|| cx.view.map.ring().slot_of(token_of(name)));
+                let index = keys.add(slot, name);
+                let key = keys.at(index);
+                key.used = key.used.max(used);
+            }
+        }
+        // Each connection may use this much without a claim.
+        let own_len = self.plan.small_len_max.unwrap_or(0);
+        let shared_len = own_len.saturating_mul(gathered.connection_count).min(MEMORY_LEN_MAX);
+        self.claimed_len = self.claimed_len.max(shared_len);
+        self.fetch_keys(cx);
+    }
+}

@@ -1,0 +1,297 @@
+//! Who joins a group, who leaves it, and what a router offers (R66 to R68).
+
+use cluster::group_commit::{
+    Footprint, Group, Limits, MEMBER_COUNT_MAX, Member, Party, Progress, Registry,
+};
+use cluster::router::{
+    Access, Action, Command, Event, Grouped, Offer, Outcome, Rest, Router, Settings, View,
+};
+use cluster::txn::{CallKind, HotKeys, Plan};
+use cluster::{Current, Entry, Level, NewState, Records, Refusal, Reply, SlotId, Time};
+use hashring::Ring;
+
+use crate::heard::assert_caught;
+use crate::host::{B, Host, ME, held, slot};
+
+/// A member of `len` bytes that writes so many values of that length.
+#[derive(Clone, Copy, Debug, Default)]
+struct Writer {
+    count: usize,
+    len: usize,
+    reply_len: usize,
+}
+
+const SMALL: Writer = Writer { count: 1, len: 1, reply_len: 1 };
+
+const TRANSACTION: Offer =
+    Offer { indexes: 0..1, is_group: false, is_for_primary: false, request: None };
+
+impl Member for Writer {
+    fn byte_len(&self) -> usize {
+        self.len
+    }
+
+    fn is_abandoned(&self) -> bool {
+        false
+    }
+
+    fn fix_time(&mut self, _: u64) {}
+
+    fn run(&self, records: &mut dyn Records) -> Vec<u8> {
+        for _ in 0..self.count {
+            let state = NewState::Value { value: vec![0; self.len], expires_at_ms: None };
+            records.write(slot(0), b"q", state);
+        }
+        vec![0; self.reply_len]
+    }
+}
+
+/// Empty records that count their writes.
+struct Counted(usize);
+
+impl Records for Counted {
+    fn slot_of(&self, _: &[u8]) -> SlotId {
+        slot(0)
+    }
+
+    fn read(
+        &mut self,
+        _: SlotId,
+        _: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> Result<(), Refusal> {
+        look(None);
+        Ok(())
+    }
+
+    fn newest(&mut self, _: SlotId, _: &[u8], _: u64) -> Result<Option<Entry>, Refusal> {
+        Ok(None)
+    }
+
+    fn write(&mut self, _: SlotId, _: &[u8], _: NewState) {
+        self.0 += 1;
+    }
+}
+
+/// Each letter is a key.
+fn footprint(keys: &str) -> Footprint {
+    let plan = Plan { keys: keys.bytes().map(|key| [key].into()).collect(), ..Plan::default() };
+    Footprint::new(CallKind::of(0, &plan.keys), plan, &HotKeys::default())
+}
+
+fn party(keys: &'static str, member: Writer) -> Party<&'static str> {
+    let mut party = Party::new(keys);
+    party.push(Box::new(member), footprint(keys));
+    party
+}
+
+#[test]
+fn requests_wait_only_for_those_that_share_a_key_and_then_form_one_group_r66() {
+    let mut registry = Registry::default();
+    let first = registry.try_alone(Time(0), &TRANSACTION, &[footprint("aq")]).unwrap();
+    assert!(registry.try_alone(Time(0), &TRANSACTION, &[footprint("xy")]).is_some());
+    assert_eq!(registry.try_alone(Time(0), &TRANSACTION, &[footprint("q")]), None);
+    let lead = registry.join(party("aq", SMALL)).unwrap();
+    assert!(lead.must_wait);
+    assert_eq!(registry.join(party("qr", SMALL)), None);
+    let mut woken = Vec::new();
+    registry.end(first, |leader| woken.push(*leader));
+    assert_eq!(woken, ["aq"]);
+    assert_eq!(registry.join(party("q", SMALL)), None, "it takes members until it has its lock");
+    assert_eq!(registry.close(Time(0), lead.id).len(), 3);
+    registry.end(lead.id, |_| unreachable!());
+
+    // The key that all have shared is hot, until a group has it to itself.
+    assert_eq!(registry.try_alone(Time(0), &TRANSACTION, &[footprint("aq")]), None);
+    let lead = registry.join(party("aq", SMALL)).unwrap();
+    assert_eq!((lead.hot_key.as_deref(), lead.must_wait), (Some(&b"q"[..]), false));
+    registry.close(Time(0), lead.id);
+    registry.end(lead.id, |_| unreachable!());
+    assert!(registry.try_alone(Time(0), &TRANSACTION, &[footprint("aq")]).is_some());
+}
+
+#[test]
+fn a_write_of_one_key_passes_the_groups_that_need_other_keys_too_r66() {
+    let pop = Offer { is_for_primary: true, ..TRANSACTION };
+    let second = 1_000_000_000;
+    for (keys, at, passes) in [("aq", second - 1, true), ("aq", second, false), ("q", 0, false)] {
+        let mut registry = Registry::default();
+        let lead = registry.join(party(keys, SMALL)).unwrap();
+        registry.join(party(keys, SMALL));
+        registry.close(Time(0), lead.id);
+        assert_eq!(registry.try_alone(Time(at), &pop, &[footprint("q")]).is_some(), passes);
+        assert_eq!(registry.try_alone(Time(at), &TRANSACTION, &[footprint("q")]), None);
+    }
+}
+
+#[test]
+fn a_group_takes_512_members_or_a_mebibyte_and_not_one_more_r66() {
+    for (count, len) in [(MEMBER_COUNT_MAX, 0), (4, 256 << 10)] {
+        let mut registry = Registry::default();
+        let leads = (0..count).filter_map(|_| registry.join(party("q", Writer { len, ..SMALL })));
+        assert_eq!(leads.count(), 1);
+        assert!(registry.join(party("q", SMALL)).unwrap().must_wait);
+    }
+}
+
+/// Returns a group that has run. It has written its key once, however many members have.
+fn ran(parties: Vec<Party<&'static str>>) -> Group<&'static str> {
+    let mut group = Group::new(None, Limits::default(), Time(0));
+    group.admit(parties);
+    let mut records = Counted(0);
+    group.run(&mut records, &|| Time(0));
+    assert_eq!(records.0, 1);
+    group
+}
+
+/// Returns why each party of one member has left; `None` if it has a reply.
+fn exits(group: Group<&str>) -> Vec<Option<Rest>> {
+    group.finish().map(|(_, it)| it.replies.is_empty().then_some(it.rest)).collect()
+}
+
+#[test]
+fn a_member_stays_up_to_each_limit_and_leaves_alone_one_past_it_r67() {
+    let Limits { access_count, member_len, reply_len, group_len } = Limits::default();
+    for (member, expected) in [
+        (Writer { count: access_count, ..SMALL }, [None, None]),
+        (Writer { count: access_count + 1, ..SMALL }, [Some(Rest::Apart), None]),
+        (Writer { reply_len, ..SMALL }, [None, None]),
+        (Writer { reply_len: reply_len + 1, ..SMALL }, [Some(Rest::Apart), None]),
+        // Its key and its reply have a byte each.
+        (Writer { len: group_len - 2, ..SMALL }, [None, None]),
+        (Writer { len: member_len - 1, ..SMALL }, [None, Some(Rest::Again)]),
+        (Writer { len: member_len, ..SMALL }, [Some(Rest::Apart), None]),
+    ] {
+        assert_eq!(exits(ran(vec![party("q", member), party("q", SMALL)])), expected, "{member:?}");
+    }
+}
+
+/// Ends the transaction of a writer with the key `a` and a reader, because of that key's slot.
+fn ended_by(reply: Reply) -> (Progress, Group<&'static str>) {
+    let mut group = ran(vec![party("aq", SMALL), party("q", Writer { count: 0, ..SMALL })]);
+    let host = Host::new(Vec::new());
+    let ring: &Ring = host.machine.map().ring();
+    let failed = [ring.slot_of(names::token_of(b"a"))];
+    let outcome = Outcome::Replied(reply);
+    (group.take_outcome(Time(0), &outcome, &failed, ring, &mut HotKeys::default()), group)
+}
+
+#[test]
+fn only_the_members_that_need_an_unavailable_or_full_slot_leave_r67() {
+    let defects = [
+        "a slot that refuses the members of others",
+        "a reading member answered without the commit",
+    ];
+    for (refusal, rest) in
+        [(Refusal::Stopped, Rest::Refused(Refusal::Stopped)), (Refusal::Full, Rest::Apart)]
+    {
+        assert_caught(&defects, || {
+            let (progress, group) = ended_by(Reply::Refused(refusal));
+            progress == Progress::TryAgain && exits(group) == [Some(rest), None]
+        });
+    }
+}
+
+#[test]
+fn an_unknown_outcome_is_unknown_for_all_r67() {
+    let defects =
+        ["members that leave after the commit is sent", "an outcome unknown only to writers"];
+    assert_caught(&defects, || {
+        let (progress, group) = ended_by(Reply::Unknown);
+        progress == Progress::Ended && group.finish().all(|(_, it)| it.replies == [Reply::Unknown])
+    });
+}
+
+/// A router at a server that has a copy of slot 0, and none of slot 1.
+struct Offering {
+    host: Host,
+    router: Router,
+    now: Time,
+}
+
+impl Offering {
+    /// Submits commands such as `"SET a, PUSH b"`. Keys with an even letter are in slot 0.
+    fn new(pipeline: &str, level: Level) -> Self {
+        let slots = vec![(slot(0), held(1, B, &[ME], None)), (slot(1), held(1, B, &[], None))];
+        let mut host = Host::new(slots);
+        host.raise_level_to(level);
+        let settings = Settings { own: ME, is_standalone: false, is_strict: false };
+        let mut it = Self { host, router: Router::new(settings, (7, 0)), now: Time(0) };
+        for (name, key) in pipeline.split(", ").filter_map(|command| command.split_once(' ')) {
+            it.step(Event::SubmitJoinable(Command {
+                slot: slot(u16::from(key.as_bytes()[0] % 2)),
+                key: Some(key.as_bytes()[0].into()),
+                shape: name.as_bytes()[0].into(),
+                access: if name == "GET" { Access::Read } else { Access::Write },
+                is_script: matches!(name, "PUSH" | "MULTI"),
+                is_spanning: name == "MULTI",
+            }));
+        }
+        it
+    }
+
+    /// Steps the router, and returns its first action.
+    fn step(&mut self, event: Event) -> Option<Action> {
+        let mut actions = Vec::new();
+        let view = View { map: self.host.machine.map(), well_at: Time(0) };
+        self.router.step(self.now, event, view, &mut actions);
+        self.now = self.now + Router::RETRY_PAUSE;
+        actions.into_iter().next()
+    }
+}
+
+#[test]
+fn commands_are_offered_where_a_group_saves_syncs_or_pages_r68() {
+    let runs_of = |count| "SET a, ".repeat(count) + &"DEL b, ".repeat(64) + &"INCR c, ".repeat(63);
+    for (pipeline, expected) in [
+        ("SET b", None),
+        ("SET a, DEL b, GET c", None),
+        ("SET a, DEL b, INCR c, GET a", Some((4, true))),
+        (&runs_of(64), Some((191, true))),
+        (&(runs_of(64) + "INCR c"), None),
+        ("MULTI a", Some((1, false))),
+        ("MULTI a, MULTI a", Some((2, true))),
+        ("PUSH b, PUSH b", Some((2, false))),
+        ("PUSH a", None),
+        ("PUSH b, PUSH a", None),
+    ] {
+        for (level, expected) in [(Level::BACKLOGS, expected), (Level::ZONES, None)] {
+            let offer = match Offering::new(pipeline, level).step(Event::Tick) {
+                Some(Action::Offer(offer)) => Some((offer.indexes.len(), offer.is_group)),
+                _ => None,
+            };
+            assert_eq!(offer, expected, "{pipeline} at {level:?}");
+        }
+    }
+}
+
+#[test]
+fn a_lost_write_goes_back_to_its_primary_r68() {
+    assert_caught(&["a lost write offered to a group"], || {
+        let mut it = Offering::new("PUSH b", Level::OWN);
+        it.step(Event::Tick);
+        let alone = Event::Grouped(Grouped { replies: Vec::new(), rest: Rest::Alone });
+        let Some(Action::Try(first)) = it.step(alone) else { panic!("it is not tried") };
+        it.step(Event::Tried(first.id, Outcome::Replied(Reply::Unknown)));
+        matches!(it.step(Event::Tick), Some(Action::Try(again)) if again.request == first.request)
+    });
+}
+
+#[test]
+fn a_pipeline_may_be_repeated_only_if_no_member_has_written_r67() {
+    let may_repeat = |has_written| {
+        let mut it = Offering::new("MULTI a, MULTI b", Level::OWN);
+        it.step(Event::Tick);
+        let rest = Rest::Refused(Refusal::Stopped);
+        let replies = vec![Reply::Updated { reply: Vec::new().into(), has_written }];
+        it.step(Event::Grouped(Grouped { replies, rest }));
+        it.now = it.now + Router::RETRY_MAX;
+        match it.step(Event::Grouped(Grouped { replies: Vec::new(), rest })) {
+            Some(Action::Reply { reply: Reply::Refused(_), may_repeat }) => may_repeat,
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_caught(&["TRYAGAIN after a group has written"], || {
+        may_repeat(false) && !may_repeat(true)
+    });
+}

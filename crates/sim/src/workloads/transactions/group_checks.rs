@@ -1,0 +1,130 @@
+//! Checks the members of a group against each other, and the group as one transaction (R67).
+//!
+//! | within a group | as a whole |
+//! |---|---|
+//! | each member sees the last change before it | it reads the stored versions that members read |
+//! | time rises, and each connection keeps its order | it writes the last change of each key |
+//! | no member is abandoned, or refused after it wrote | it lies between the last call and the first reply |
+
+use std::collections::BTreeMap;
+
+use super::checks::Facts;
+use super::members::is_abandoned;
+use super::workload::{Run, Seen};
+use crate::check::serial::{self, Transaction};
+use crate::queue::Nanos;
+
+/// The last change of each key: the run that has put a value, or `None` for a delete.
+type Changes = BTreeMap<usize, Option<usize>>;
+
+fn add_changes(changes: &mut Changes, number: usize, run: &Run) {
+    changes.extend(run.puts.iter().map(|key| (*key, Some(number))));
+    changes.extend(run.delete.map(|key| (key, None)));
+}
+
+impl Facts<'_> {
+    /// Returns the transaction of a run in a group. The first member's stands for the whole group,
+    /// and the others only follow it.
+    pub(super) fn member_transaction(&self, number: usize) -> Result<Transaction, String> {
+        let group = &self.runs[number].group;
+        let requests: Vec<_> = group.iter().map(|member| self.runs[*member].request).collect();
+        if number != group[0] {
+            return Ok(Transaction { follows: vec![requests[0]], ..Transaction::default() });
+        }
+        let sent = || requests.iter().map(|request| self.sent[*request][0]);
+        let mut it = Transaction {
+            call: sent().map(|sent| sent.call).max().unwrap(),
+            ret: sent().filter_map(|sent| sent.done_at()).min(),
+            ..Transaction::default()
+        };
+        for (position, sent) in sent().enumerate() {
+            for earlier in sent.follows.iter().map(|id| &self.evidence.transactions.sent[*id]) {
+                match requests.iter().position(|request| *request == earlier.request) {
+                    Some(at) if at > position => return Err("R30: a member overtakes".into()),
+                    None if earlier.done_at().is_some() => it.follows.push(earlier.request),
+                    _ => {}
+                }
+            }
+        }
+        let changes = self.check_members(group)?;
+        for seen in self.stored_reads(group) {
+            let found = self.number_of(seen, it.ret.unwrap_or(Nanos::MAX));
+            it.reads
+                .push((seen.key, found.ok_or(format!("R40: no committed record has {seen:?}"))?));
+        }
+        for (key, change) in changes {
+            let versions = &self.versions[key];
+            let written = match (change, self.version_before(group, key)) {
+                (Some(_), _) => versions.iter().position(|version| version.run == change),
+                (None, Some(before)) if versions[before].run.is_some() => {
+                    let is_deleted = versions.get(before + 1).is_some_and(|it| it.run.is_none());
+                    is_deleted.then_some(before + 1)
+                }
+                // It had no value, or no member knows which tombstone is theirs.
+                (None, _) => continue,
+            };
+            it.writes.push((key, written.ok_or(format!("R41: {group:?} has not written {key}"))?));
+        }
+        Ok(it)
+    }
+
+    /// Checks what the members have seen of each other, and returns their changes.
+    fn check_members(&self, group: &[usize]) -> Result<Changes, String> {
+        if !group.is_sorted_by(|a, b| self.runs[*a].shown_time < self.runs[*b].shown_time) {
+            return Err("R67: time does not rise from member to member".into());
+        }
+        let mut changes = Changes::new();
+        for &number in group {
+            let run = &self.runs[number];
+            if is_abandoned(run.request) {
+                return Err(format!("R57: run {number} counts although its client has gone"));
+            }
+            let has_written = !run.puts.is_empty() || run.delete.is_some();
+            if has_written && self.sent[run.request][0].is_refused() {
+                return Err(format!("R11: run {number} was refused, and has taken effect"));
+            }
+            if let Some(seen) = run.reads.iter().find(|seen| !self.is_right(seen, &changes)) {
+                return Err(format!("R67: a member sees {seen:?} after the changes {changes:?}"));
+            }
+            add_changes(&mut changes, number, run);
+        }
+        Ok(changes)
+    }
+
+    /// Returns whether a member has seen the last of the earlier changes, if there is one.
+    fn is_right(&self, seen: &Seen, changes: &Changes) -> bool {
+        match changes.get(&seen.key) {
+            None => seen.is_stored(),
+            Some(_) if seen.is_stored() => false,
+            Some(None) => !seen.is_live,
+            Some(Some(writer)) if seen.is_live => seen.value.is_none_or(|value| value == *writer),
+            Some(Some(writer)) => {
+                let request = &self.evidence.transactions.requests[self.runs[*writer].request];
+                request.expires_at_ms.is_some()
+            }
+        }
+    }
+
+    fn stored_reads(&self, group: &[usize]) -> impl Iterator<Item = &Seen> {
+        group.iter().flat_map(|member| &self.runs[*member].reads).filter(|seen| seen.is_stored())
+    }
+
+    /// Returns the version that a key had before a group, if a member has read it.
+    fn version_before(&self, group: &[usize], key: usize) -> Option<usize> {
+        self.number_of(self.stored_reads(group).find(|seen| seen.key == key)?, Nanos::MAX)
+    }
+
+    /// Returns whether a member's delete may have become this tombstone, although nothing shows it:
+    /// its group has only deleted and was not answered, or has not read what it has replaced.
+    pub(super) fn may_be_deleter(&self, run: &Run, at: serial::Version, counts: bool) -> bool {
+        let (key, number) = at;
+        let mut changes = Changes::new();
+        for member in &run.group {
+            add_changes(&mut changes, *member, &self.runs[*member]);
+        }
+        run.delete == Some(key)
+            && changes.get(&key) == Some(&None)
+            && (counts || changes.values().all(Option::is_none))
+            && self.version_before(&run.group, key).is_none_or(|before| before + 1 == number)
+    }
+}

@@ -1,0 +1,216 @@
+//! Requests that wait for the same keys share a commit, and do not notice each other (R66 to R68).
+
+use std::collections::BTreeSet;
+use std::thread;
+
+use client::{Config, Credentials};
+use harness::resp::Resp;
+use harness::secrets::Secrets;
+use harness::shim::Shim;
+use harness::{Cluster, Server, Setup, eventually, figure};
+
+fn count(server: &Server, name: &str) -> u64 {
+    figure(&server.ask("info"), name)
+}
+
+/// Sends requests in one write, and returns the replies.
+fn together(connection: &mut Resp, requests: &[impl ToString]) -> Vec<String> {
+    connection.send_together(&requests.iter().map(ToString::to_string).collect::<Vec<_>>());
+    requests.iter().map(|_| String::from_utf8(connection.reply()).unwrap()).collect()
+}
+
+fn slow_cluster(shim: &Shim, setup: Setup) -> Cluster {
+    let cluster = setup.with_launch(0, shim.launch()).start();
+    shim.delay_syncs(20);
+    cluster
+}
+
+/// Runs `work` for each number at once, and returns the results.
+fn crowd<T: Send>(client_count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
+    thread::scope(|scope| {
+        let work = &work;
+        let all: Vec<_> = (0..client_count).map(|index| scope.spawn(move || work(index))).collect();
+        all.into_iter().map(|client| client.join().unwrap()).collect()
+    })
+}
+
+#[test]
+fn a_burst_of_300_enqueues_shares_commits_and_each_is_done_once_r66() {
+    let _processors = harness::processors::reserve();
+    let shim = Shim::new();
+    let alone = shim.launch().start();
+    let cluster = slow_cluster(&shim, Setup::steady(3));
+    for servers in [std::slice::from_ref(&alone), &cluster.servers] {
+        let connect = |server: &Server| Resp::connect(server.address());
+        let mut clients: Vec<_> = servers.iter().cycle().take(300).map(connect).collect();
+        for client in &mut clients {
+            together(client, &["MULTI", "SADD queues q", "LPUSH queue:a job"]);
+        }
+        for client in &mut clients {
+            client.send(&["EXEC"]);
+        }
+        let length = |client: &mut Resp| {
+            let reply = String::from_utf8(client.reply()).unwrap();
+            reply.lines().last().unwrap()[1..].parse::<u32>().expect(&reply)
+        };
+        assert_eq!(BTreeSet::from_iter(clients.iter_mut().map(length)), (1..=300).collect());
+        let sum = |name| servers.iter().map(|server| count(server, name)).sum::<u64>();
+        let commit_count = 300 - sum("group_members") + sum("groups");
+        assert!(commit_count <= 75, "{commit_count} commits");
+    }
+}
+
+#[test]
+fn one_client_that_waits_for_each_reply_forms_no_group_r66() {
+    let shim = Shim::new();
+    let alone = shim.launch().start();
+    let cluster = Cluster::steady(3);
+    for server in [&alone, &cluster.servers[0]] {
+        let mut client = Resp::connect(server.address());
+        for _ in 0..20 {
+            together(&mut client, &["MULTI", "SADD queues q", "LPUSH queue:a job", "EXEC"]);
+            assert_eq!(client.words("RPOP queue:a"), "$3\r\njob\r\n");
+        }
+        assert_eq!(count(server, "groups"), 0);
+    }
+}
+
+#[test]
+fn a_pipeline_of_1000_transactions_or_mixed_writes_takes_few_commits_r68() {
+    let _processors = harness::processors::reserve();
+    let cluster = Cluster::steady(3);
+    let server = &cluster.servers[0];
+    let push = format!("LPUSH queue:a {}", "x".repeat(400));
+    let enqueues = ["MULTI", "SADD queues q", &push, "EXEC"].repeat(1000);
+    let mixed = ["HSET h f v", "SADD s m", "ZADD z 1 m", "SET k v", "INCR n"].repeat(200);
+    for (requests, last) in [(enqueues, ":1000\r\n"), (mixed, ":200\r\n")] {
+        let saved_count = || count(server, "group_members") - count(server, "groups");
+        let before = saved_count();
+        let replies = together(&mut Resp::connect(server.address()), &requests);
+        assert!(replies.last().unwrap().ends_with(last), "{:?}", replies.last());
+        let commit_count = 1000 - (saved_count() - before);
+        // Reads of 16 KiB would make over 30 groups of the transactions.
+        assert!(commit_count <= 25, "{commit_count} commits");
+    }
+}
+
+#[test]
+fn a_member_that_fails_or_is_long_or_large_leaves_the_others_in_their_order_r67() {
+    let cluster = Cluster::steady(3);
+    let server = &cluster.servers[0];
+    let mut client = Resp::connect(server.address());
+    client.words("SETRANGE large 300000 x");
+    client.words("SETRANGE huge 9000000 x");
+    client.words("SETRANGE huger 9000000 x");
+    let many = "for i = 1, 3000 do redis.call('incr','m'..i) end return redis.call('incr','m1')";
+    let sha = String::from_utf8(client.ask(&["SCRIPT", "LOAD", many])).unwrap();
+    for (odd, beginning) in [
+        (vec!["INCR list".to_owned()], "-WRONGTYPE"),
+        (vec![format!("EVALSHA {} 0", sha.lines().nth(1).unwrap())], ":2\r\n"),
+        (vec!["GET large".to_owned()], "$300001\r\n"),
+        (vec!["STRLEN huge".to_owned(), "STRLEN huger".to_owned()], ":9000001\r\n"),
+    ] {
+        client.words("DEL list n set");
+        let around = ["RPUSH list a", "INCR n", "SADD set a"].map(str::to_owned);
+        let replies = together(&mut client, &[&around[..], &odd, &around].concat());
+        assert_eq!(replies[..3], [":1\r\n"; 3], "{odd:?}");
+        assert!(replies[3].starts_with(beginning), "{odd:?}: {:.99}", replies[3]);
+        assert_eq!(replies[3 + odd.len()..], [":2\r\n", ":2\r\n", ":0\r\n"], "{odd:?}");
+    }
+    assert_eq!(count(server, "group_members"), 7 + 3 + 3, "the last group needs too much memory");
+}
+
+#[test]
+fn watch_sees_an_earlier_member_that_restores_the_value_and_time_rises_r67() {
+    let cluster = Cluster::steady(3);
+    let mut client = Resp::connect(cluster.servers[0].address());
+    client.words("SET k old");
+    client.words("WATCH k");
+    let requests = ["SET k new", "INCR n", "SET k old", "MULTI", "LPUSH q job", "EXEC"];
+    assert_eq!(together(&mut client, &requests)[5], "*-1\r\n");
+    assert!(count(&cluster.servers[0], "group_members") > 0);
+
+    let replies = together(&mut client, &["MULTI", "INCR n", "TIME", "EXEC"].repeat(50));
+    let time_in =
+        |reply: &String| reply.lines().filter_map(|line| line.parse().ok()).collect::<Vec<u64>>();
+    let times: Vec<_> = replies.iter().skip(3).step_by(4).map(time_in).collect();
+    assert!(times.is_sorted_by(|a, b| a < b), "{times:?}");
+}
+
+#[test]
+fn each_member_has_its_own_user_and_protocol_r67() {
+    let secrets = Secrets::new(&["a read=q write=q write=a: read=a:", "b read=q write=q"]);
+    let credentials = Some(Credentials::new("root", "root-word"));
+    let setup = Setup::steady(3).with_all(secrets.flags("USERS SECRET"));
+    let shim = Shim::new();
+    let cluster =
+        slow_cluster(&shim, setup.with_clients(Config { credentials, ..Config::default() }));
+    let server = &cluster.servers[0];
+    let script = "redis.call('lpush', KEYS[1], 1)
+        return {type(redis.pcall('incr', 'a:n')), redis.call('lindex', KEYS[1], 1e9)}";
+    let mut root = server.connect();
+    root.ask("auth root root-word");
+    eventually("users have met in groups", || {
+        crowd(8, |index| {
+            let (user, kind) = [("a", "$6\r\nnumber"), ("b", "$5\r\ntable")][index % 2];
+            let (protocol, null) = [(2, "$-1"), (3, "_")][index / 4];
+            let mut client = Resp::connect(server.address());
+            client.words(&format!("HELLO {protocol} AUTH {user} {user}-word"));
+            for _ in 0..10 {
+                let reply = String::from_utf8(client.ask(&["EVAL", script, "1", "q"])).unwrap();
+                assert_eq!(reply, format!("*2\r\n{kind}\r\n{null}\r\n"));
+            }
+        });
+        let info = root.ask("info");
+        figure(&info, "group_members") >= figure(&info, "groups") + 30
+    });
+}
+
+#[test]
+fn a_blocked_client_that_goes_while_its_group_waits_takes_no_element_r67() {
+    // An open vote counts as stuck after two seconds.
+    let _processors = harness::processors::reserve();
+    let shim = Shim::new();
+    let cluster = slow_cluster(&shim, Setup::steady(3));
+    // The first server is only a replica here. With its syncs held it may not answer `info`.
+    let server = &cluster.servers[1];
+    let keys = cluster.keys().split_off(1);
+    let mut producer = Resp::connect(server.address());
+    let pushes = keys.iter().map(|key| format!("LPUSH {key} job"));
+    together(&mut producer, &Vec::from_iter(["MULTI".to_owned()].into_iter().chain(pushes)));
+    shim.hold_syncs(true);
+    producer.send(&["EXEC"]);
+    eventually("the producer votes", || count(&cluster.servers[2], "votes_open") == 1);
+
+    let mut worker = Resp::connect(server.address());
+    worker.send(&["BRPOP", &keys[0], "0"]);
+    eventually("the worker's group waits", || count(server, "group_members_waiting") == 1);
+    drop(worker);
+    shim.hold_syncs(false);
+    assert!(producer.reply().starts_with(b"*2"));
+    eventually("the worker has left", || producer.words("INFO").contains("blocked_clients:0"));
+    assert_eq!(producer.number(&format!("LLEN {}", keys[0])), Some(1));
+}
+
+#[test]
+fn a_forwarded_request_does_not_wait_for_the_sync_of_the_one_before_it_r66() {
+    let _processors = harness::processors::reserve();
+    let shim = Shim::new();
+    let cluster = slow_cluster(&shim, Setup::steady(3));
+    let [_, front, primary] = &cluster.servers[..] else { unreachable!() };
+    let keys = (0..).map(|number| format!("k{number}")).filter(|key| cluster.primary(key) == 2);
+    let keys: Vec<_> = keys.take(5).collect();
+    shim.hold_syncs(true);
+    // There are only two links, and each request is sent when the one before it is under way.
+    let mut clients = Vec::new();
+    for key in &keys {
+        let mut client = Resp::connect(front.address());
+        client.send(&["LPUSH", key, "job"]);
+        clients.push(client);
+        eventually("it is in flight", || {
+            count(primary, "operations_waiting") >= clients.len() as u64
+        });
+    }
+    shim.hold_syncs(false);
+    assert!(clients.iter_mut().all(|client| client.reply() == b":1\r\n"));
+}
