@@ -12,7 +12,7 @@ git init --quiet .
 git --work-tree "$top" add --all
 git -c user.name=test -c user.email=test@localhost commit --quiet --message sources
 
-quick='--quiet --debug --config=profile.dev.package.{bitcask,cluster,consensus,hashring,protocol,raft}.opt-level=0'
+quick='--quiet --debug --config=profile.dev.package.{bitcask,cluster,consensus,hashring,protocol,raft,redis}.opt-level=0'
 commands=$(sed -n '/^## From source/,$s/^\$ //p' "$top/docs/INSTALL.md")
 PATH=$PWD/bin:$PATH bash -exc "${commands/ADDRESS/file://$PWD $quick}"
 ls bin/{ecs,kvserver,kvclient,kvbench} FOLDER/kvclient.1
