@@ -110,6 +110,11 @@ fn no_crash_and_no_failing_disk_publishes_or_loses_a_pending_record() {
 }
 
 #[test]
+fn a_file_that_a_start_on_a_full_disk_adopts_survives_a_power_cut() {
+    must_hold_of_copies(71_189_471_555_371, Trouble::Any, STEP_COUNT);
+}
+
+#[test]
 fn a_request_floor_whose_sync_failed_may_hold_after_a_restart() {
     must_hold_of_copies(1_096_848_268_736_398, Trouble::Any, STEP_COUNT);
 }

@@ -218,5 +218,7 @@ fn write_again(folder: &Arc<dyn Disk>, tail_len: usize) -> Result<(Arc<dyn DiskF
     file.write_at(&bytes, 0).context("write", || path(folder))?;
     file.set_len(read_len as u64).context("cut", || path(folder))?;
     file.sync().context("sync", || path(folder))?;
+    // The last process may have left names that are not durable. The next edits rely on them.
+    folder.sync_folder().context("sync", || folder.path().to_owned())?;
     Ok((file, read_len as u64))
 }
