@@ -384,7 +384,7 @@ fn real_clients_and_what_people_build_on_them_work_unmodified() {
     succeed(run_clients(&plain, &[redis_address(&alone).to_string()]));
     drop(alone);
 
-    let cluster = Setup::steady(3).with_servers(&["--redis-port", "0"]).start();
+    let cluster = Setup::of(3).with_servers(&["--redis-port", "0"]).start();
     succeed(run_clients(&plain, &[redis_address(&cluster.servers[0]).to_string()]));
     let cluster_clients: Vec<_> =
         special.iter().filter(|name| name.contains("cluster")).cloned().collect();
