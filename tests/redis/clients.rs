@@ -378,6 +378,8 @@ fn real_clients_and_what_people_build_on_them_work_unmodified() {
     if !install_clients() {
         return;
     }
+    // Each program has a time limit.
+    let _processors = harness::processors::reserve();
     let is_special = |name: &String| name.contains("cluster") || name.contains("survives");
     let (special, plain): (Vec<_>, Vec<_>) = programs().into_iter().partition(is_special);
     let alone = Server::start(&["--redis-port", "0"]);
