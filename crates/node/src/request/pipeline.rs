@@ -189,8 +189,10 @@ impl Pipeline {
         if let Some(id) = self.syncing.take() {
             self.node.requests.groups.end(id);
         }
-        // The router no longer waits for these.
+        // The router no longer waits for these. A pause may follow without any try, and must not
+        // find the position of whoever had the batch before.
         self.tries.clear();
+        Batch::renew(&mut self.batch, 0, self.number);
         let offered = requests.get(offer.indexes.clone()).unwrap_or_default();
         let (letter, keys) = self.node.offer(offer, offered, client);
         self.keys = keys;
