@@ -89,6 +89,12 @@ impl Members {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
 
+    /// Returns the voters of the last finished change. Until a change ends, its new voters cannot
+    /// make up for the loss of these.
+    pub(crate) fn settled_voters(&self) -> &BTreeSet<NodeId> {
+        if self.outgoing.is_empty() { &self.voters } else { &self.outgoing }
+    }
+
     /// Returns the nodes without a vote.
     pub fn learners(&self) -> impl Iterator<Item = NodeId> {
         self.addresses.keys().copied().filter(|id| !self.has_vote(*id))

@@ -33,8 +33,12 @@ impl Node {
         status.nodes =
             members.addresses.keys().map(|id| self.node_status(now, members, *id)).collect();
         status.nodes.sort_by(|a, b| a.address.cmp(&b.address));
-        let seen_count = members.voters.iter().filter(|id| self.is_seen(now, **id)).count();
-        status.spare_count = seen_count.saturating_sub(members.voters.len() / 2 + 1);
+        // While the voters change, a decision needs a majority of the former ones too.
+        let spare_counts = [&members.voters, members.settled_voters()].map(|voters| {
+            let seen_count = voters.iter().filter(|id| self.is_seen(now, **id)).count();
+            seen_count.saturating_sub(voters.len() / 2 + 1)
+        });
+        status.spare_count = spare_counts.into_iter().min().unwrap_or(0);
         status.differing_flags = self.differing_flags(members);
         status.hints = self.hints(now, members, &status);
         status
@@ -93,7 +97,7 @@ impl Node {
             zone: zone.map(|zone| zone.as_str().to_owned()),
             role: match () {
                 () if raft.leader_id == id.raw() && is_seen => NodeRole::Leader,
-                () if members.has_vote(id) => NodeRole::Follower,
+                () if members.settled_voters().contains(&id) => NodeRole::Follower,
                 () => NodeRole::Learner,
             },
             is_seen,

@@ -1,6 +1,6 @@
 //! Nodes join, vote, are replaced and leave.
 
-use cluster::coordinator::Answer;
+use cluster::coordinator::{Answer, NodeRole};
 use consensus::{Action, Event, Outcome, Stop, Stored};
 
 use crate::bench::{Bench, SECOND, assert_needs};
@@ -21,6 +21,27 @@ fn learners_vote_in_pairs_up_to_five_and_an_eighth_node_is_refused_r38() {
     }
     assert_eq!(bench.node(0).addresses().len(), 7);
     assert!(matches!(&bench.machine(7).stop, Some(Stop::Refused(why)) if why.contains("limit")));
+}
+
+#[test]
+fn status_promises_no_spare_voter_while_the_first_node_is_still_needed_r38() {
+    let mut bench = Bench::of(1);
+    bench.start(1);
+    bench.start(2);
+    let mut was_joint = false;
+    for _ in 0..40 {
+        while bench.advance() {
+            if !bench.node(0).state().unwrap().members.outgoing.is_empty() {
+                was_joint = true;
+                let status = bench.node(0).status(bench.now);
+                assert_eq!(status.spare_count, 0);
+                assert!(status.nodes.iter().all(|node| node.role != NodeRole::Follower));
+            }
+        }
+        bench.tick();
+    }
+    assert!(was_joint);
+    assert_eq!(bench.node(0).status(bench.now).spare_count, 1);
 }
 
 #[test]
