@@ -4,6 +4,7 @@ mod applications;
 mod blocking;
 mod clients;
 mod collections;
+mod events;
 mod full_disks;
 mod groups;
 mod keyspace;

@@ -17,6 +17,7 @@
 //! | `types/` | lists, hashes, sets, sorted sets and streams as records; the tree in their pages |
 //! | `script/` | Lua |
 //! | `survey/` | `SCAN`, `INFO` and their like inside a script or a transaction |
+//! | `events/` | keyspace notifications |
 //! | `pubsub/`, `blocking/` | messages; clients that wait |
 //! | `command`, `flag`, `table`, `call` | what a row is; its flags; all rows; a command with its arguments |
 //! | `server` | what commands need from the server |
@@ -33,6 +34,7 @@ mod call;
 mod command;
 mod commands;
 mod connection;
+mod events;
 mod execution;
 mod flag;
 mod glob;
@@ -55,6 +57,7 @@ pub use connection::clients::Endpoints;
 pub use connection::permissions::NO_LOGIN;
 pub use connection::session::{Accepted, Session};
 pub use connection::stats::Meter;
+pub use events::KeyEvent;
 pub use execution::change::{Current, Written};
 pub use execution::keyspace::{REPLY_LEN_MAX, Records, Version};
 pub use execution::request::Request;

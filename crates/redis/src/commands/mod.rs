@@ -3,13 +3,14 @@
 //! **Owns** the arguments, replies and error texts of commands.
 //!
 //! **May call** `types/` for collections, `execution/` for other keys, and `connection/`,
-//! `blocking/`, `pubsub/`, `script/` and `survey/` for the commands about them.
+//! `blocking/`, `events/`, `pubsub/`, `script/` and `survey/` for the commands about them.
 
 pub(crate) mod all_keys;
 mod arguments;
 mod bits;
 mod client;
 mod cluster;
+mod config;
 pub(crate) mod connection;
 mod copies;
 mod exec;
@@ -40,6 +41,7 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     bits::COMMANDS,
     client::COMMANDS,
     cluster::COMMANDS,
+    config::COMMANDS,
     connection::COMMANDS,
     copies::COMMANDS,
     expiry::COMMANDS,

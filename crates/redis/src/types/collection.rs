@@ -45,6 +45,8 @@ pub(crate) struct Collection<'d> {
     /// A few bytes for its type. A stream exists if it has some.
     pub(crate) meta: Vec<u8>,
     pub(crate) kind: Kind,
+    /// The event of something that the command has done besides its own work.
+    pub(crate) side_event: Option<&'static str>,
     pages: Rc<Pages<'d>>,
     name: Vec<u8>,
     expires_at_ms: Option<u64>,
@@ -205,7 +207,18 @@ impl<'k> Database<'k> {
         }
         let pages = Rc::new(pages);
         let [main, second] = roots.map(|root| Tree::new(root, &pages));
-        Collection { main, second, meta, kind, pages, name, expires_at_ms, id, opened: None }
+        Collection {
+            main,
+            second,
+            meta,
+            kind,
+            pages,
+            name,
+            expires_at_ms,
+            id,
+            opened: None,
+            side_event: None,
+        }
     }
 
     /// Stores the changes of a collection, if it has any. Each change writes the head, so the head's
@@ -217,6 +230,7 @@ impl<'k> Database<'k> {
             return Ok(());
         }
         self.cx.check_level()?;
+        let side_event = collection.side_event;
         let (exists, is_ready) = (collection.exists(), collection.is_ready());
         let Collection { main, second, meta, kind, pages, name, expires_at_ms, id: old_id, .. } =
             collection;
@@ -233,6 +247,9 @@ impl<'k> Database<'k> {
         let last_page = if id.is_some() { pages.last.get() } else { 0 };
         let head = Head { kind, id, last_page, page_count, meta, roots: [main.root, second.root] };
         keyspace.put(&name, exists.then(|| (head.to_bytes(), expires_at_ms)))?;
+        if let Some(log) = keyspace.event_log() {
+            log.note_side_event(side_event);
+        }
         if exists && is_ready && !mutant!("a push without a hint") {
             keyspace.emit(Notice::Ready(name));
         }
