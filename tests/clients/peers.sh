@@ -1,0 +1,25 @@
+#!/usr/bin/env bash
+# Prints the path of a reference server that is newer than Debian's: tests/clients/peers.sh redis74|redis8|valkey9
+# The first call installs it from conda-forge. Exits with 3 if that is not possible.
+set -euo pipefail
+
+case ${1-} in
+redis74) package=redis-server=7.4 ;;
+redis8) package=redis-server=8 ;;
+valkey9) package=valkey-server=9 ;;
+*)
+    echo "peers.sh: name redis74, redis8 or valkey9" >&2
+    exit 2
+    ;;
+esac
+folder=${XDG_CACHE_HOME:-$HOME/.cache}/ringcask-peers
+program=$folder/$1/bin/${package%=*}
+mkdir -p "$folder"
+# Several tests may ask at once.
+exec 9>"$folder/lock"
+flock 9
+if [ ! -x "$program" ] && ! micromamba create --quiet --yes --prefix "$folder/$1" --channel conda-forge "$package" >&2; then
+    echo "peers.sh: $package cannot be installed; it needs micromamba and conda-forge" >&2
+    exit 3
+fi
+echo "$program"
