@@ -297,6 +297,7 @@ fn call_context(args: &Args, limits: Limits) -> redis::CallContext {
     let mut cx = redis::CallContext::new(limits);
     cx.has_collections = false;
     cx.has_backlogs = false;
+    cx.has_level_5 = false;
     if args.bootstrap.is_some() {
         cx.slot_len_max = cluster::txn::CHANGES_LEN_MAX;
     }

@@ -95,6 +95,9 @@ pub struct CallContext {
     /// Whether all servers know staged and cut-off pages (R48).
     #[doc(hidden)]
     pub has_backlogs: bool,
+    /// Whether all servers know keyspace notifications and the commands of Redis 7.4 (R48).
+    #[doc(hidden)]
+    pub has_level_5: bool,
     /// A removal of so many whole pages leaves them to the sweep (R64).
     #[doc(hidden)]
     pub cut_count_min: u16,
@@ -127,6 +130,7 @@ impl CallContext {
             has_collections: true,
             leaf_len_max: LEAF_LEN_MAX,
             has_backlogs: true,
+            has_level_5: true,
             cut_count_min: CUT_COUNT_MIN,
             slot_len_max: usize::MAX,
             is_in_script: false,

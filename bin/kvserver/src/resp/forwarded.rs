@@ -131,6 +131,7 @@ impl ForwardedSession {
         cx.now_ms = now_ms();
         cx.has_collections = map.has_collections();
         cx.has_backlogs = map.level() >= cluster::Level::BACKLOGS;
+        cx.has_level_5 = map.level() >= cluster::Level::EVENTS;
         Some(cx)
     }
 

@@ -155,7 +155,7 @@ impl net::Session for RespSession {
     /// Answers all whole requests in `input`.
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
         // The format level never falls, so the map is only asked until it has the last one.
-        if !self.session.cx.has_backlogs {
+        if !self.session.cx.has_level_5 {
             if !await_map(&self.connection.node) {
                 // The rest of a pipeline must not run without its `MULTI` or `SELECT`.
                 replies.buffer().extend(error(NO_MAP));
@@ -164,6 +164,7 @@ impl net::Session for RespSession {
             let map = self.connection.node.map();
             self.session.cx.has_collections = map.has_collections();
             self.session.cx.has_backlogs = map.level() >= cluster::Level::BACKLOGS;
+            self.session.cx.has_level_5 = map.level() >= cluster::Level::EVENTS;
         }
         let mut rest = input;
         let next = self.execute_commands(&mut rest, replies);
