@@ -56,10 +56,12 @@ impl Failure {
     ));
     pub(crate) const NO_MESSAGES: Self =
         Self(Cow::Borrowed("ERR pub/sub needs Ringcask 0.1.6 or later on all servers"));
+    const NO_LEVEL_5: Self =
+        Self(Cow::Borrowed("ERR this command needs Ringcask 0.1.11 or later on all servers"));
 
     /// Returns whether the cluster's format level is too low (R48). That refuses a whole request.
     pub(crate) fn is_missing_level(&self) -> bool {
-        *self == Self::NO_COLLECTIONS || *self == Self::NO_MESSAGES
+        [Self::NO_COLLECTIONS, Self::NO_MESSAGES, Self::NO_LEVEL_5].contains(self)
     }
 }
 
@@ -157,6 +159,15 @@ impl CallContext {
     #[inline]
     pub(crate) fn alive<'c>(&self, current: Option<Current<'c>>) -> Option<Current<'c>> {
         current.filter(|current| current.expires_at_ms.is_none_or(|at_ms| at_ms > self.now_ms))
+    }
+
+    /// Checks that no server is too old for what format level 5 adds (R48).
+    ///
+    /// # Errors
+    /// One is, which refuses the whole request.
+    #[doc(hidden)]
+    pub fn check_level_5(&self) -> Outcome<()> {
+        if self.has_level_5 { Ok(()) } else { Err(Failure::NO_LEVEL_5) }
     }
 
     /// Checks that no server is too old for collections and databases.
