@@ -6,11 +6,12 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 22] = [
+const FLOORS: [(&str, i8); 23] = [
     ("mutant", -1),
     ("tls", 0),
     ("hashring", 0),
     ("resp", 0),
+    ("rdb", 0),
     ("bitcask", 0),
     ("journal", 0),
     ("protocol", 1),

@@ -1,0 +1,130 @@
+//! What files and payloads hold, whatever their encoding. Times are Unix milliseconds.
+
+use std::fmt;
+
+/// The type of a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names say it")]
+pub enum Kind {
+    String,
+    List,
+    Set,
+    SortedSet,
+    Hash,
+    Stream,
+}
+
+/// A key of a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names say it")]
+pub struct Key {
+    pub database: u64,
+    pub name: Vec<u8>,
+    pub expires_at_ms: Option<u64>,
+}
+
+/// A record of a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Item {
+    /// A key, whose elements follow.
+    Key(Key, Kind),
+    /// A key whose value was skipped, and the name of its type: a module's, or `array`.
+    ForeignKey(Key, String),
+    /// The name of a library of functions.
+    Functions(String),
+    /// The name of a module's type that has saved state outside of keys.
+    ModuleState(String),
+    /// A module has attached data to the next key.
+    KeyMetadata,
+    /// The name and the value of a property, such as `redis-ver`.
+    Property(Vec<u8>, Vec<u8>),
+}
+
+/// A part of a value.
+///
+/// A stream is read in this order: its entries, its counters, and each group with its consumers.
+/// Each consumer is followed by its pending entries.
+#[derive(Clone, Debug, PartialEq)]
+#[allow(missing_docs, reason = "the names of the fields say it")]
+pub enum Element {
+    /// A string, an element of a list, or a member of a set.
+    Bytes(Vec<u8>),
+    /// A member of a sorted set. Its score is never NaN.
+    Scored { member: Vec<u8>, score: f64 },
+    /// A field of a hash.
+    Field { name: Vec<u8>, value: Vec<u8>, expires_at_ms: Option<u64> },
+    /// An entry of a stream, with its fields and values in turn.
+    Entry { id: Id, words: Vec<Vec<u8>> },
+    /// What a stream remembers of its past.
+    Counters(Counters),
+    /// A consumer group.
+    Group(Group),
+    /// A consumer of a group.
+    Consumer { group: Vec<u8>, name: Vec<u8>, seen_at_ms: u64 },
+    /// An entry that was delivered and not acknowledged.
+    Pending(Pending),
+    /// The stream has ids by which `XADD IDMP` recognises repetitions. They were skipped.
+    ProducerIds,
+}
+
+/// The id of a stream's entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(missing_docs, reason = "the names say it")]
+pub struct Id {
+    pub ms: u64,
+    pub sequence: u64,
+}
+
+/// What a stream remembers of its past.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// The highest id that it has had.
+    pub last_id: Id,
+    /// The highest id that `XDEL` has deleted.
+    pub deleted_id: Id,
+    /// How many entries it has ever had. Redis counts them since version 7.0.
+    pub added_count: Option<u64>,
+}
+
+/// A consumer group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Group {
+    /// Its name.
+    pub name: Vec<u8>,
+    /// The last entry that was delivered.
+    pub last_id: Id,
+    /// How many entries were added up to that one, if it is known.
+    pub read_count: Option<u64>,
+}
+
+/// An entry that was delivered and not acknowledged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names say it")]
+pub struct Pending {
+    pub group: Vec<u8>,
+    pub id: Id,
+    /// Empty if `XNACK` has released the entry.
+    pub consumer: Vec<u8>,
+    pub delivered_at_ms: u64,
+    pub delivery_count: u64,
+}
+
+impl Id {
+    /// Returns its bytes, which sort as ids do.
+    pub fn to_bytes(self) -> [u8; 16] {
+        (u128::from(self.ms) << 64 | u128::from(self.sequence)).to_be_bytes()
+    }
+
+    /// Returns the id with these bytes.
+    #[allow(clippy::cast_possible_truncation, reason = "the lower half is wanted")]
+    pub fn from_bytes(bytes: [u8; 16]) -> Self {
+        let number = u128::from_be_bytes(bytes);
+        Self { ms: (number >> 64) as u64, sequence: number as u64 }
+    }
+}
+
+impl fmt::Display for Id {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.ms, self.sequence)
+    }
+}

@@ -1,0 +1,65 @@
+//! Skips and names what has no [`Kind`](crate::Kind): modules' data, arrays and functions.
+
+use super::input::Input;
+use crate::error::{Error, Result};
+
+/// The letters of a module type's name. Its id has nine of them, and then 10 bits of version.
+const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
+/// Skips a module's id and data, and returns the name of its type.
+pub(super) fn skip_module(input: &mut Input<'_>) -> Result<String> {
+    let id = input.number()?;
+    skip_module_data(input)?;
+    let letters = (0..9).filter_map(|index| LETTERS.get((id >> (58 - 6 * index) & 0x3f) as usize));
+    Ok(letters.copied().map(char::from).collect())
+}
+
+/// Skips tagged values up to the tag 0: integers, floats, doubles and strings.
+fn skip_module_data(input: &mut Input<'_>) -> Result<()> {
+    loop {
+        match input.number()? {
+            0 => return Ok(()),
+            1 | 2 => _ = input.number()?,
+            3 => _ = input.array::<4>()?,
+            4 => _ = input.array::<8>()?,
+            5 => _ = input.string()?,
+            _ => return Err(Error::Damaged { expected: "a module's data" }),
+        }
+    }
+}
+
+/// Skips what modules have attached to a key. Each part begins with 4 bytes that name its class.
+pub(super) fn skip_key_metadata(input: &mut Input<'_>) -> Result<()> {
+    for _ in 0..input.number()? {
+        input.array::<4>()?;
+        skip_module_data(input)?;
+    }
+    Ok(())
+}
+
+/// Skips an array: a count, an optional cursor, and for each element an index, a tag and a value.
+pub(super) fn skip_array(input: &mut Input<'_>) -> Result<()> {
+    let count = input.number()?;
+    if input.number()? != 0 {
+        input.number()?;
+    }
+    for _ in 0..count {
+        input.number()?;
+        match input.number()? {
+            0 | 3 => _ = input.string()?,
+            1 | 2 => _ = input.array::<8>()?,
+            _ => return Err(Error::Damaged { expected: "an element of an array" }),
+        }
+    }
+    Ok(())
+}
+
+/// Skips a library of functions, and returns the name in its first line: `#!lua name=jobs`.
+pub(super) fn skip_functions(input: &mut Input<'_>) -> Result<String> {
+    let source = input.string()?;
+    let name = source.split(u8::is_ascii_whitespace).find_map(|word| {
+        let (start, name) = word.split_at_checked("name=".len())?;
+        start.eq_ignore_ascii_case(b"name=").then_some(name)
+    });
+    Ok(name.unwrap_or_default().escape_ascii().to_string())
+}

@@ -1,0 +1,22 @@
+//! The readers.
+//!
+//! ```text
+//!   file, payload ──▶ value ──┬▶ stream ──▶ stream_node, deliveries
+//!                             ├▶ packed
+//!                             └▶ input ──▶ lzf
+//! ```
+//!
+//! **Owns** the position in a file or a payload, and all checks of its bytes.
+//!
+//! **May call** no other folder.
+
+mod deliveries;
+pub(crate) mod file;
+mod foreign;
+pub(crate) mod input;
+mod lzf;
+mod packed;
+pub(crate) mod payload;
+mod stream;
+mod stream_node;
+mod value;

@@ -1,0 +1,17 @@
+//! The writers. They use the plainest encodings, which Redis converts when it loads them.
+//!
+//! ```text
+//!   file, payload ──▶ value ──▶ stream ──▶ stream_node, groups
+//! ```
+//!
+//! **Owns** the elements of a value until it is complete, and the choice of the version.
+//!
+//! **May call** `read/` to read back what it has spooled.
+
+pub(crate) mod file;
+mod groups;
+mod output;
+pub(crate) mod payload;
+mod stream;
+mod stream_node;
+mod value;
