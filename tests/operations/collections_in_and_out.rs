@@ -197,7 +197,7 @@ fn an_import_that_ends_within_a_key_continues_at_its_first_piece() {
         r#"{"key":"a","value":"1"}"#,
         r#"{"key":"a","set":["m"]}"#,
         r#"{"key":"q","list":["x"]}"#,
-        r#"{"key":"q","value":"v","list":["x"],"database":3}"#,
+        r#"{"key":"q","value":"v","list":["x"],"database":"users"}"#,
         r#"{"key":"over","list":["x"],"expires_at":"2001-01-01T00:00:00Z"}"#,
     ];
     assert!(import(&last_counts, "1").succeeded().stdout.contains("left out 1 record"));

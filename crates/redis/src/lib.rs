@@ -64,3 +64,5 @@ pub use pubsub::exchange::{Exchange, Peers};
 pub use pubsub::subscriptions::Outlet;
 pub use script::{SHORT_RUN_MAX, suspend_scripts};
 pub use server::{CURSOR_END, Facts, KeyPage, Member, Server, Shared};
+#[doc(hidden)]
+pub use types::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX;

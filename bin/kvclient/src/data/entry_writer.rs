@@ -1,4 +1,4 @@
-//! Writes entries in any format, so that an import reads them back exactly.
+//! Writes entries in any format of text, so that an import reads them back exactly.
 
 use std::io::{self, Write};
 
@@ -41,6 +41,7 @@ impl<W: Write> EntryWriter<W> {
         let form = match format {
             Format::Put => Form::Put(output),
             Format::Jsonl => Form::Json(output),
+            Format::Rdb => return Err(io::ErrorKind::Unsupported.into()),
             Format::Csv => Form::Rows(Box::new(rows(output, b','))),
             Format::Tsv => Form::Rows(Box::new(rows(output, b'\t'))),
         };

@@ -15,6 +15,8 @@ pub(crate) enum Format {
     Tsv,
     /// A JSON object in each line.
     Jsonl,
+    /// A dump of Redis or Valkey.
+    Rdb,
 }
 
 impl Format {
@@ -25,6 +27,7 @@ impl Format {
             Self::Csv => "csv",
             Self::Tsv => "tsv",
             Self::Jsonl => "jsonl",
+            Self::Rdb => "rdb",
         }
     }
 
@@ -35,6 +38,7 @@ impl Format {
             "csv" => Self::Csv,
             "tsv" | "tab" => Self::Tsv,
             "jsonl" | "ndjson" | "json" => Self::Jsonl,
+            "rdb" => Self::Rdb,
             _ => Self::Put,
         }
     }

@@ -1,11 +1,15 @@
-//! Checks that the pieces of each key in a file are complete and in order.
+//! Checks that the pieces of each key in a file are complete and in order, and gives out none of
+//! them before that is known.
 //!
 //! The place of a piece is that of its key's first. So an import that ends in the middle of a key
 //! continues at the piece that replaces it, and adds no element twice.
 
 use std::io;
 
+use protocol::Limits;
+
 use super::entry::{Found, Place};
+use super::held_key::HeldKey;
 use super::piece::{Piece, shown_key};
 use super::source::Source;
 
@@ -14,62 +18,87 @@ pub(crate) struct InOrder<S> {
     source: S,
     /// The lines before this one are skipped, and not checked.
     from_line: u64,
+    limits: Limits,
     place: Place,
-    /// The last piece, without its rows, of a key that has more. `place` is that of the key's first.
-    open: Option<Piece>,
+    /// The key whose pieces are being given out.
+    whole: Option<HeldKey>,
+    /// The blank lines between its pieces.
+    blank_count: u64,
     /// What was found in the place of a missing piece.
-    held: Option<Found>,
+    unexpected: Option<Found>,
 }
 
 impl<S: Source> InOrder<S> {
-    pub(crate) fn new(source: S, from_line: u64) -> Self {
-        Self { place: source.place(), source, from_line, open: None, held: None }
+    pub(crate) fn new(source: S, from_line: u64, limits: Limits) -> Self {
+        let place = source.place();
+        Self { source, from_line, limits, place, whole: None, blank_count: 0, unexpected: None }
     }
 
-    /// Returns a piece, and remembers it if its key has more.
-    fn pass(&mut self, piece: Piece) -> Found {
-        let without_rows = || Piece { key: piece.key.clone(), rows: Vec::new(), ..piece };
-        self.open = (!piece.is_last).then(without_rows);
-        Found::Piece(piece)
+    /// Reads the key that begins with `piece`. Returns it, or why it is refused.
+    fn read_key(&mut self, mut piece: Piece) -> io::Result<Result<HeldKey, String>> {
+        let mut held = HeldKey::new(piece.database, piece.key.clone(), None, self.limits);
+        while !piece.is_last {
+            let next = match self.read_after(&piece)? {
+                Ok(next) => next,
+                Err(why) => {
+                    let key = shown_key(piece.database, &piece.key);
+                    return Ok(Err(format!("key {key} is not complete: {why}")));
+                }
+            };
+            held.add_piece(std::mem::replace(&mut piece, next))?;
+        }
+        held.add_piece(piece)?;
+        Ok(held.checked())
     }
 
-    /// Checks what follows a piece that is not its key's last.
-    fn after(&mut self, open: Piece, found: Found) -> Found {
-        let (place, number) = (self.source.place(), open.number + 1);
+    /// Returns the piece that must follow `open`, or why it is not there.
+    fn read_after(&mut self, open: &Piece) -> io::Result<Result<Piece, String>> {
+        let mut found = self.source.next()?;
+        while found == Found::Nothing {
+            self.blank_count += 1;
+            found = self.source.next()?;
+        }
+        let place = self.source.place();
+        let number = open.number + 1;
         let is_next =
             |it: &Piece| (it.database, &it.key, it.number) == (open.database, &open.key, number);
         let why = match found {
-            Found::Nothing => {
-                self.open = Some(open);
-                return found;
-            }
             Found::Piece(piece) if is_next(&piece) => {
                 if piece.part.type_name() == open.part.type_name() && piece.part >= open.part {
-                    return self.pass(piece);
+                    return Ok(Ok(piece));
                 }
                 format!("in {place}, {} cannot follow {}", piece.part.name(), open.part.name())
             }
             Found::Bad(why) => format!("{place}: {why}"),
             other => {
                 let place = if other == Found::End { "the end".into() } else { place.to_string() };
-                self.held = Some(other);
+                self.unexpected = Some(other);
                 format!("its piece {number} is missing before {place}")
             }
         };
-        Found::Bad(format!("key {} is not complete: {why}", shown_key(open.database, &open.key)))
+        Ok(Err(why))
     }
 }
 
 impl<S: Source> Source for InOrder<S> {
     fn next(&mut self) -> io::Result<Found> {
-        let found = self.held.take().map_or_else(|| self.source.next(), Ok)?;
-        if let Some(open) = self.open.take() {
-            return Ok(self.after(open, found));
+        if let Some(whole) = &mut self.whole
+            && let Some(piece) = whole.pop()?
+        {
+            return Ok(Found::Piece(piece));
         }
+        if self.blank_count > 0 {
+            self.blank_count -= 1;
+            return Ok(Found::Nothing);
+        }
+        let found = self.unexpected.take().map_or_else(|| self.source.next(), Ok)?;
         self.place = self.source.place();
         Ok(match found {
             _ if self.place.is_before(self.from_line) => found,
-            Found::Piece(piece) if piece.number == 1 => self.pass(piece),
+            Found::Piece(piece) if piece.number == 1 => match self.read_key(piece)? {
+                Ok(whole) => self.whole.insert(whole).pop()?.map_or(Found::Nothing, Found::Piece),
+                Err(why) => Found::Bad(why),
+            },
             Found::Piece(Piece { database, key, number, .. }) => Found::Bad(format!(
                 "piece {number} of key {} comes without those before it; a key is imported from its first line",
                 shown_key(database, &key)
@@ -87,7 +116,8 @@ impl<S: Source> Source for InOrder<S> {
     }
 
     fn is_quiet(&mut self) -> bool {
-        self.held.is_none() && self.source.is_quiet()
+        let has_piece = self.whole.as_ref().is_some_and(|whole| !whole.is_empty());
+        !has_piece && self.unexpected.is_none() && self.source.is_quiet()
     }
 
     fn notes(&self) -> Vec<String> {

@@ -68,10 +68,21 @@ impl Input {
         if metadata.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
+        let input = Self::begin(file, interrupt, limits.line_len_max().max(LINE_LEN_MAX))?;
+        Ok((input, metadata.is_file().then_some(metadata.len())))
+    }
+
+    /// Reads the same file again from its beginning, even if another has got its name meanwhile.
+    pub(crate) fn rewound(mut self) -> io::Result<Self> {
+        self.file.rewind()?;
+        Self::begin(self.file, self.interrupt, self.line_len_max)
+    }
+
+    fn begin(file: File, interrupt: Interrupt, line_len_max: usize) -> io::Result<Self> {
         let mut input = Self {
             file,
             unpacker: None,
-            line_len_max: limits.line_len_max().max(LINE_LEN_MAX),
+            line_len_max,
             interrupt,
             buffer: Vec::new(),
             at: 0,
@@ -88,7 +99,7 @@ impl Input {
                 Some(Box::new(MultiGzDecoder::new(begin.chain(input.file.try_clone()?))));
             input.more()?;
         }
-        Ok((input, metadata.is_file().then_some(metadata.len())))
+        Ok(input)
     }
 
     /// Decodes the text, which must not have been consumed yet. A byte-order mark counts more than `named`, and that more than what the

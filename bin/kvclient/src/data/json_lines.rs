@@ -1,15 +1,12 @@
 //! Entries and pieces as JSON, one object in each line.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::io;
 
 use names::DATABASE_COUNT;
-use serde::Deserializer as _;
-use serde::de::{MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::lines::{self, Line};
+use crate::lines::{self, Line, LineCount};
 use crate::show;
 
 use super::cells::from_base64;
@@ -29,6 +26,12 @@ const NAMED_COUNT_MAX: usize = 20;
 /// How to convert an object whose names are the keys.
 const TO_ENTRIES: &str = "if its names are the keys, convert it with jq -c 'to_entries[]'";
 
+/// The fields in which other programs export the keys of a Redis.
+const VALUE: &str = "value";
+const TYPE: &str = "type";
+const DB: &str = "db";
+const TTL: &str = "ttl";
+
 /// Lines of JSON.
 pub(crate) struct JsonLines {
     input: Input,
@@ -40,26 +43,37 @@ pub(crate) struct JsonLines {
     number: u64,
     /// How many values were no strings.
     other_value_count: u64,
+    /// The lines whose value got a type or a database from another field.
+    labelled: LineCount,
 }
 
 impl JsonLines {
     pub(crate) fn new(input: Input, form: Form) -> Self {
-        let (expiries, unused) = Default::default();
-        Self { input, form, expiries, unused, line: Vec::new(), number: 0, other_value_count: 0 }
+        Self {
+            input,
+            form,
+            expiries: Expiries::default(),
+            unused: BTreeSet::new(),
+            labelled: LineCount::default(),
+            line: Vec::new(),
+            number: 0,
+            other_value_count: 0,
+        }
     }
 
     fn parse(&mut self) -> Result<Found, String> {
         let text = std::str::from_utf8(&self.line).map_err(|_error| NOT_UTF_8.to_owned())?;
-        let mut parser = serde_json::Deserializer::from_str(text);
-        let fields = parser.deserialize_map(Fields(Vec::new())).and_then(|fields| {
-            parser.end()?;
-            Ok(fields)
-        });
-        let fields = fields.map_err(|error| {
+        let fields = json_pieces::members(text).map(Fields).map_err(|error| {
             format!("not a JSON object: {} at column {}", plain(&error), error.column())
         })?;
         let key = fields.bytes(&self.form.key)?;
         let part = fields.part(&self.form)?;
+        let has_labels = part.is_none() && !self.form.as_strings && self.form.value == VALUE;
+        let typed = if has_labels { fields.typed_value(&self.form) } else { None };
+        let database_name = fields.database_name(&self.form);
+        // Beside a value, a database that is no number is the user's own data.
+        let has_database =
+            part.is_some() || has_labels && fields.text(database_name, "")?.parse::<i64>().is_ok();
         if key.is_json && !key.bytes.first().is_some_and(|byte| matches!(byte, b'0'..=b'9' | b'-'))
         {
             return Err("the key is neither a string nor a number".to_owned());
@@ -70,8 +84,9 @@ impl JsonLines {
             let plain = name.strip_suffix("_base64").unwrap_or(name);
             let is_used = [key_name, value_name].iter().any(|used| *used == name || *used == plain);
             let is_used = is_used
-                || part
-                    .is_some_and(|(it, _)| [it.name(), DATABASE, PIECE, MORE].contains(&&**name));
+                || part.is_some_and(|(it, _)| [it.name(), PIECE, MORE].contains(&&**name))
+                || has_database && name == database_name
+                || typed.is_some() && name == TYPE;
             let is_new = self.unused.len() < NAMED_COUNT_MAX && !self.unused.contains(name);
             if is_new && !is_used && !(has_expiry && name == EXPIRES_AT) {
                 self.unused.insert(name.clone());
@@ -82,11 +97,25 @@ impl JsonLines {
             serde_json::from_str(json.get()).unwrap_or_else(|_error| json.get().to_owned())
         });
         let end = self.expiries.read(self.number, &time)?;
+        let database = if has_database { fields.database(database_name)? } else { 0 };
         if let Some((part, rows)) = part {
-            return fields.piece(Piece::new(0, key.bytes, end, part), rows).map(Found::Piece);
+            return fields
+                .piece(Piece::new(database, key.bytes, end, part), rows)
+                .map(Found::Piece);
+        }
+        if typed.is_some() || database != 0 {
+            self.labelled.add(self.number);
+        }
+        if let Some((part, rows)) = typed {
+            let rows = json_pieces::read(part, rows)?;
+            return Ok(Found::Piece(Piece { rows, ..Piece::new(database, key.bytes, end, part) }));
         }
         let value = fields.bytes(value_name)?;
         self.other_value_count = self.other_value_count.saturating_add(u64::from(value.is_json));
+        if database != 0 {
+            let piece = Piece::new(database, key.bytes, end, Part::String);
+            return Ok(Found::Piece(Piece { rows: vec![vec![value.bytes]], ..piece }));
+        }
         Ok(Found::Entry(Entry { key: key.bytes, value: value.bytes, end, version: None }))
     }
 }
@@ -137,7 +166,18 @@ impl Source for JsonLines {
         let note = format!("{count} that are no strings were stored as their JSON text");
         let note = Some(note).filter(|_| self.other_value_count > 0);
         let unused = header::notes_of_unused("fields", self.unused.iter());
-        note.into_iter().chain(self.expiries.notes()).chain(unused).collect()
+        let labelled = self.labelled.note(
+            "a type or a database beside the value, which was taken for that of the key. With --as-strings all values are strings of database 0",
+        );
+        let ttl = self.unused.contains(TTL).then(|| {
+            format!("{TTL} has no unit and no start, so it lets no key expire; a time in {EXPIRES_AT} does")
+        });
+        note.into_iter()
+            .chain(labelled)
+            .chain(self.expiries.notes())
+            .chain(unused)
+            .chain(ttl)
+            .collect()
     }
 }
 
@@ -161,13 +201,12 @@ impl<'j> Fields<'j> {
         }
     }
 
-    /// Returns the part and the rows if the object is a piece. One that has a value is an entry,
-    /// whatever else it has.
+    /// Returns the part and the rows if the object is a piece. One that has a value is none.
     fn part(&self, form: &Form) -> Result<Option<(Part, &'j RawValue)>, String> {
         // Programs for tables write `null` for each field that only other lines have.
         let given = self.0.iter().filter(|(name, json)| *name != form.key && json.get() != "null");
         let is_value = |(name, _): &(String, _)| matches!(&**name, "value" | "value_base64");
-        if form.value != "value" || given.clone().any(is_value) {
+        if form.value != VALUE || given.clone().any(is_value) {
             return Ok(None);
         }
         let mut parts = given.filter_map(|(name, json)| {
@@ -183,24 +222,45 @@ impl<'j> Fields<'j> {
         }
     }
 
-    /// Completes a piece that has its key, expiry and part.
+    /// Returns the part and the rows if `type` names a collection, and the value has elements.
+    fn typed_value(&self, form: &Form) -> Option<(Part, &'j RawValue)> {
+        let name = self.text(TYPE, "").ok()?;
+        let part = Part::ALL.into_iter().find(|part| part.name().eq_ignore_ascii_case(name))?;
+        let value = self.one(VALUE).ok()??;
+        let is_collection = part != Part::String && part.name() == part.type_name();
+        let has_elements = value.get().starts_with(['[', '{']);
+        (is_collection && has_elements && form.key != TYPE).then_some((part, value))
+    }
+
+    /// Returns the name of the field that may have the database.
+    fn database_name(&self, form: &Form) -> &'static str {
+        let has_long_name = self.text(DATABASE, "") != Ok("") && form.key != DATABASE;
+        if has_long_name || form.key == DB { DATABASE } else { DB }
+    }
+
+    fn database(&self, name: &str) -> Result<u8, String> {
+        let number = self.text(name, "0")?.parse().ok().filter(|it| *it < DATABASE_COUNT);
+        number.ok_or_else(|| format!("{name} is no number from 0 to 15"))
+    }
+
+    /// Returns a short field as text. Programs for tables write whole numbers as `2.0` or `"2"`.
+    fn text(&self, name: &str, default: &'j str) -> Result<&'j str, String> {
+        let text = self.one(name)?.map(RawValue::get).filter(|text| *text != "null");
+        let text = text.unwrap_or(default).trim_matches('"');
+        Ok(text.strip_suffix(".0").unwrap_or(text))
+    }
+
+    /// Completes a piece that has its database, key, expiry and part.
     fn piece(&self, piece: Piece, rows: &RawValue) -> Result<Piece, String> {
-        // They also write whole numbers as `2.0` or `"2"`.
-        let text = |name, default| {
-            let text = self.one(name)?.map(RawValue::get).filter(|text| *text != "null");
-            let text = text.unwrap_or(default).trim_matches('"');
-            Ok::<_, String>(text.strip_suffix(".0").unwrap_or(text))
-        };
-        let database = text(DATABASE, "0")?.parse().ok().filter(|it| *it < DATABASE_COUNT);
-        let database = database.ok_or("database is no number from 0 to 15")?;
-        let number = text(PIECE, "1")?.parse().ok().filter(|it| *it > 0);
+        let number = self.text(PIECE, "1")?.parse().ok().filter(|it| *it > 0);
         let number = number.ok_or("piece is no whole number from 1")?;
-        let has_more: bool = text(MORE, "false")?.parse().or(Err("more is not true or false"))?;
+        let has_more: bool =
+            self.text(MORE, "false")?.parse().or(Err("more is not true or false"))?;
         if piece.part == Part::String && (has_more || number > 1) {
             return Err("a string has only one piece".to_owned());
         }
         let rows = json_pieces::read(piece.part, rows)?;
-        Ok(Piece { database, number, is_last: !has_more, rows, ..piece })
+        Ok(Piece { number, is_last: !has_more, rows, ..piece })
     }
 
     /// Returns the bytes of the field `name`, or of its Base64 form.
@@ -242,19 +302,4 @@ impl<'j> Fields<'j> {
 fn plain(error: &serde_json::Error) -> String {
     let text = error.to_string();
     text.split(" at line ").next().unwrap_or_default().to_owned()
-}
-
-impl<'j> Visitor<'j> for Fields<'j> {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'j>>(mut self, mut map: A) -> Result<Self, A::Error> {
-        while let Some(field) = map.next_entry()? {
-            self.0.push(field);
-        }
-        Ok(self)
-    }
 }

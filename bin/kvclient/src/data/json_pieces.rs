@@ -9,9 +9,14 @@
 //! The field with the rows has the name of their part. A row of one word, and the only row of a string
 //! or a last id, have no array around them. No such line has a `value`, so no earlier version takes it
 //! for a string of database 0.
+//!
+//! A field of a hash may have its deadline as a third word. A hash or a sorted set is also read from
+//! an object, and an element that is no string stands for its JSON text.
 
-use std::collections::BTreeMap;
+use std::fmt;
 
+use serde::Deserializer as _;
+use serde::de::{MapAccess, Visitor};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
@@ -37,7 +42,11 @@ fn has_one_row(part: Part) -> bool {
 
 /// Returns the name and kind of each word of a row, without end.
 fn columns(part: Part) -> impl Iterator<Item = (&'static str, Column)> {
-    part.layout().1.iter().copied().chain(std::iter::repeat(("field or value", Column::Bytes)))
+    let further = match part {
+        Part::Hash => ("deadline in ms since 1970", Column::Number),
+        _ => ("field or value", Column::Bytes),
+    };
+    part.layout().1.iter().copied().chain(std::iter::repeat(further))
 }
 
 /// Returns rows as JSON.
@@ -70,6 +79,9 @@ pub(crate) fn read(part: Part, json: &RawValue) -> Result<Vec<Row>, String> {
     if has_one_row(part) {
         return Ok(vec![read_row(part, json).map_err(|why| format!("{name}: {why}"))?]);
     }
+    if matches!(part, Part::Hash | Part::SortedSet) && json.get().starts_with('{') {
+        return read_object(part, json);
+    }
     let rows: Vec<&RawValue> =
         serde_json::from_str(json.get()).map_err(|_error| format!("{name} is no array"))?;
     if rows.is_empty() && part != Part::Stream {
@@ -81,6 +93,22 @@ pub(crate) fn read(part: Part, json: &RawValue) -> Result<Vec<Row>, String> {
     rows.into_iter().zip(1..).map(read).collect()
 }
 
+/// Parses the rows of a hash or a sorted set from an object.
+fn read_object(part: Part, json: &RawValue) -> Result<Vec<Row>, String> {
+    let name = part.name();
+    let members = members(json.get()).map_err(|error| format!("{name}: {error}"))?;
+    if members.is_empty() {
+        return Err(format!("{name} is empty; only a stream may be"));
+    }
+    let column =
+        if part == Part::Hash { ("value", Column::Bytes) } else { ("score", Column::Score) };
+    let read = |(member, json): (String, &RawValue)| match read_column(json, column) {
+        Ok(word) => Ok(vec![member.into(), word]),
+        Err(why) => Err(format!("{} of {name}: {why}", show::key(member.as_bytes()))),
+    };
+    members.into_iter().map(read).collect()
+}
+
 fn read_row(part: Part, json: &RawValue) -> Result<Row, String> {
     let layout = part.layout().1;
     let words: Vec<&RawValue> = match layout.len() {
@@ -88,23 +116,25 @@ fn read_row(part: Part, json: &RawValue) -> Result<Row, String> {
         _ => serde_json::from_str(json.get()).unwrap_or_default(),
     };
     let has_more_pairs = part == Part::Stream && words.len() > 3 && words.len() % 2 == 1;
-    if words.len() != layout.len() && !has_more_pairs {
+    let has_deadline = part == Part::Hash && words.len() == 3;
+    if words.len() != layout.len() && !has_more_pairs && !has_deadline {
         let names: Vec<_> = layout.iter().map(|(name, _)| *name).collect();
         let more = if part == Part::Stream { ", …" } else { "" };
         return Err(format!("expected [{}{more}], not {}", names.join(", "), shown(json)));
     }
-    let read = |(json, (name, kind)): (&RawValue, (&str, Column))| {
-        read_word(json.get(), kind).ok_or_else(|| {
-            let expected = match kind {
-                Column::Bytes => r#"a string, a number or {"base64":"…"}"#,
-                Column::Score => r#"a number, "inf" or "-inf""#,
-                Column::Id => r#"an id such as "1700000000000-0""#,
-                Column::Number | Column::OptionalNumber => "a whole number",
-            };
-            format!("for the {name}, expected {expected}, not {}", shown(json))
-        })
-    };
-    words.into_iter().zip(columns(part)).map(read).collect()
+    words.into_iter().zip(columns(part)).map(|(json, column)| read_column(json, column)).collect()
+}
+
+fn read_column(json: &RawValue, (name, kind): (&str, Column)) -> Result<Vec<u8>, String> {
+    read_word(json.get(), kind).ok_or_else(|| {
+        let expected = match kind {
+            Column::Bytes => r#"a string, a number or {"base64":"…"}"#,
+            Column::Score => r#"a number, "inf" or "-inf""#,
+            Column::Id => r#"an id such as "1700000000000-0""#,
+            Column::Number | Column::OptionalNumber => "a whole number",
+        };
+        format!("for the {name}, expected {expected}, not {}", shown(json))
+    })
 }
 
 fn read_word(json: &str, kind: Column) -> Option<Vec<u8>> {
@@ -113,11 +143,14 @@ fn read_word(json: &str, kind: Column) -> Option<Vec<u8>> {
         (b'"', _) => serde_json::from_str(json).ok()?,
         (b'-' | b'0'..=b'9', _) => json.to_owned(),
         (b'n', Column::OptionalNumber) => return Some(Vec::new()),
-        (b'{', Column::Bytes) => {
-            let object: BTreeMap<String, String> = serde_json::from_str(json).ok()?;
-            let text = object.get(BASE64).filter(|_| object.len() == 1)?;
-            return cells::from_base64(BASE64, text.as_bytes()).ok();
-        }
+        (b'{', Column::Bytes) => match members(json).ok()?.as_slice() {
+            [(name, text)] if name == BASE64 => {
+                let text: String = serde_json::from_str(text.get()).ok()?;
+                return cells::from_base64(BASE64, text.as_bytes()).ok();
+            }
+            _ => json.to_owned(),
+        },
+        (b'[' | b't' | b'f', Column::Bytes) => json.to_owned(),
         _ => return None,
     };
     let is_valid = match kind {
@@ -129,6 +162,28 @@ fn read_word(json: &str, kind: Column) -> Option<Vec<u8>> {
         Column::Number | Column::OptionalNumber => text.parse::<u64>().is_ok(),
     };
     is_valid.then(|| text.into_bytes())
+}
+
+/// Returns the members of an object in their order. Names may repeat.
+pub(super) fn members(text: &str) -> serde_json::Result<Vec<(String, &RawValue)>> {
+    let mut parser = serde_json::Deserializer::from_str(text);
+    let members = parser.deserialize_map(Members)?;
+    parser.end()?;
+    Ok(members)
+}
+
+struct Members;
+
+impl<'j> Visitor<'j> for Members {
+    type Value = Vec<(String, &'j RawValue)>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'j>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| map.next_entry().transpose()).collect()
+    }
 }
 
 fn shown(json: &RawValue) -> String {
@@ -150,7 +205,7 @@ mod tests {
         for (part, text) in [
             (Part::String, r#"{"base64":"/w=="}"#),
             (Part::List, r#"["a","",{"base64":"AA=="},"7"]"#),
-            (Part::Hash, r#"[[{"base64":"/w=="},"v\n"]]"#),
+            (Part::Hash, r#"[[{"base64":"/w=="},"v\n"],["f","v",1700000000000]]"#),
             (Part::SortedSet, r#"[["a",0.1],["b","-inf"],["c",9007199254740991.0]]"#),
             (Part::Groups, r#"[["g","0-0",null],["h","5-1",2]]"#),
             (Part::Pending, r#"[["g","5-1","ann",1700000000000,2]]"#),
@@ -159,6 +214,17 @@ mod tests {
             (Part::LastId, r#"["18446744073709551615-0",7,"0-0"]"#),
         ] {
             assert_eq!(write(part, &parse(part, text).unwrap()).to_string(), text);
+        }
+    }
+
+    #[test]
+    fn objects_are_read_as_pairs_and_elements_that_are_no_strings_as_their_text() {
+        for (part, text, meant) in [
+            (Part::Hash, r#"{"z":"Ann","a":[1]}"#, r#"[["z","Ann"],["a","[1]"]]"#),
+            (Part::SortedSet, r#"{"m":1.5}"#, r#"[["m",1.5]]"#),
+            (Part::List, r#"[{"base64":1,"b":2},true]"#, r#"["{\"base64\":1,\"b\":2}","true"]"#),
+        ] {
+            assert_eq!(parse(part, text).unwrap(), parse(part, meant).unwrap());
         }
     }
 
@@ -182,7 +248,9 @@ mod tests {
             (Part::Set, "[]", "set is empty"),
             (Part::List, r#"["a",null]"#, "element 2 of list: for the element, expected a string"),
             (Part::List, r#"[{"base64":"*"}]"#, "expected a string"),
-            (Part::List, r#"[{"base64":"","b":""}]"#, "expected a string"),
+            (Part::Hash, r#"{"f":null}"#, "f of hash: for the value"),
+            (Part::Hash, r#"[["f","v","w"]]"#, "for the deadline"),
+            (Part::Hash, "{}", "hash is empty"),
             (Part::Hash, r#"["f","v"]"#, r#"expected [field, value], not "f""#),
             (Part::SortedSet, r#"[[1.5,"m"]]"#, "for the score, expected a number"),
             (Part::SortedSet, r#"[["m","nan"]]"#, "for the score"),

@@ -1,8 +1,9 @@
-//! Entries in the forms in which people have them: files of text, and a running Redis.
+//! Entries in the forms in which people have them: files of text, dumps of Redis, and a running Redis.
 //!
 //! ```text
 //!   file ──▶ input ──▶ detect ──┬▶ put_lines ───────────────┐
 //!                               ├▶ rows ────────────────────┼──▶ source ──▶ import ──▶ the client, piece_writer
+//!                               ├▶ rdb_file ──▶ rdb_source ─┤
 //!                               └▶ json_lines ──▶ in_order ─┤
 //!   Redis ──▶ redis_keys ───────────────────────────────────┘
 //!                                         export ──▶ entry_writer ──▶ file
@@ -14,7 +15,7 @@
 //! | `csv`, `tsv` | a row below a header with the columns `key` and `value` | Base64; the column `written_as` says in which cells |
 //! | `jsonl` | `{"key":"…","value":"…"}` | Base64, under `key_base64` and `value_base64` |
 //!
-//! An entry is a string of database 0. All other keys travel as [`piece`]s, which only `jsonl` can hold.
+//! An entry is a string of database 0. All other keys travel as [`piece`]s, which only `jsonl` and `rdb` can hold.
 //!
 //! **Owns** the file or connection that is being read or written.
 //!
@@ -28,6 +29,7 @@ pub(crate) mod entry_writer;
 mod expiries;
 pub(crate) mod format;
 mod header;
+mod held_key;
 mod in_order;
 mod input;
 mod json_lines;
@@ -35,6 +37,8 @@ mod json_pieces;
 pub(crate) mod piece;
 pub(crate) mod piece_writer;
 mod put_lines;
+mod rdb_file;
+pub(crate) mod rdb_source;
 pub(crate) mod reading;
 pub(crate) mod redis_address;
 pub(crate) mod redis_connection;
@@ -42,6 +46,7 @@ pub(crate) mod redis_keys;
 pub(crate) mod redis_values;
 mod rows;
 pub(crate) mod source;
+mod stream_rules;
 pub(crate) mod walk;
 
 use std::io;
@@ -88,18 +93,23 @@ fn open_file(path: &Path, reading: Reading) -> io::Result<Opened> {
     if let Some(why) = detect::foreign(input.text()) {
         return Ok(Err(why));
     }
-    input.decode(form.encoding)?;
+    let is_gzip = path.extension().is_some_and(|last| last.eq_ignore_ascii_case("gz"));
+    let named = if is_gzip { Format::of(&path.with_extension("")) } else { Format::of(path) };
     let format = match form.format {
-        Some(format) => format,
-        None if path.extension().is_some_and(|last| last.eq_ignore_ascii_case("gz")) => {
-            detect::format(&mut input, Format::of(&path.with_extension("")), &form)?
+        Some(Format::Rdb) => Format::Rdb,
+        None if detect::is_dump(&mut input, named)? => Format::Rdb,
+        given => {
+            input.decode(form.encoding)?;
+            given.map_or_else(|| detect::format(&mut input, named, &form), Ok)?
         }
-        None => detect::format(&mut input, Format::of(path), &form)?,
     };
     let delimiters: &[u8] = match format {
+        // Standard input may be a file that was not opened at its beginning.
+        Format::Rdb if path == Path::new("-") => return rdb_file::open(input, None, limits),
+        Format::Rdb => return rdb_file::open(input, len, limits),
         Format::Put => return Ok(Ok((Box::new(PutLines::new(input, limits)), amount))),
         Format::Jsonl => {
-            let lines = InOrder::new(JsonLines::new(input, form), from_line);
+            let lines = InOrder::new(JsonLines::new(input, form), from_line, limits);
             return Ok(Ok((Box::new(lines), amount)));
         }
         Format::Csv => header::DELIMITERS,

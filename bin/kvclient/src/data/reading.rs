@@ -36,6 +36,9 @@ pub(crate) struct Form {
     /// Do not take the column or field expires_at for the time at which a value expires.
     #[arg(long)]
     pub(crate) ignore_expiry: bool,
+    /// Store a value in JSON as a string of database 0, whatever the fields type, database and db say.
+    #[arg(long)]
+    pub(crate) as_strings: bool,
 }
 
 impl Form {

@@ -132,9 +132,9 @@ fn what_cannot_be_read_is_refused_with_a_way_out() {
     for (bytes, said) in [
         (
             &b"REDIS0010\xfa"[..],
-            "a Redis dump (RDB), which cannot be imported; start a redis-server",
+            "the dump is cut off (at byte 10); nothing was stored",
         ),
-        (&gzip(b"REDIS0010\xfa"), "import redis://"),
+        (&gzip(b"REDIS0079\xfa"), "import redis://"),
         (b"PK\x03\x04", "save it as CSV"),
         (&whole[..whole.len() - 4], "the gzip data is cut off"),
     ] {

@@ -51,7 +51,8 @@ impl<R: Read> FileReader<R> {
         let mut counted = Counted::new(reader, STRING_LEN_MAX);
         let found = version_in(&counted.input().array::<HEADER_LEN>()?).ok_or(Error::NoHeader)?;
         let dialect = Dialect::of(found).ok_or(Error::Version { found })?;
-        let state = State { dialect, database: 0, expires_at_ms: None, value: None, checksum: None };
+        let state =
+            State { dialect, database: 0, expires_at_ms: None, value: None, checksum: None };
         Ok(Self { counted, state })
     }
 

@@ -60,7 +60,12 @@ impl Groups {
         lists.read_count = group.read_count;
     }
 
-    pub(super) fn add_consumer(&mut self, group: &[u8], name: &[u8], seen_at_ms: u64) -> Result<()> {
+    pub(super) fn add_consumer(
+        &mut self,
+        group: &[u8],
+        name: &[u8],
+        seen_at_ms: u64,
+    ) -> Result<()> {
         let group = self.all.get_mut(group).ok_or(NO_GROUP)?;
         group.consumers.entry(name.to_vec()).or_default().seen_at_ms = seen_at_ms;
         Ok(())

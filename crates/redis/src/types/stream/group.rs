@@ -8,7 +8,7 @@ use crate::types::stream::entries::{Extent, Stream, between};
 use crate::types::tree::{Order, put_bytes, put_number, take_number};
 
 /// Longest name of a group or a consumer. Each pending entry has both.
-pub(crate) const NAME_LEN_MAX: usize = 1024;
+pub const NAME_LEN_MAX: usize = 1024;
 
 const CONSUMER: u8 = b'c';
 const GROUP: u8 = b'g';
