@@ -9,6 +9,7 @@ mod groups;
 mod keyspace;
 mod large_requests;
 mod memory;
+mod newer_commands;
 mod pipelines;
 mod pubsub;
 mod refusals;

@@ -173,9 +173,17 @@ pub(crate) fn start_redis() -> (Group, SocketAddr, tempfile::TempDir) {
 
 /// Like [`start_redis`], with so many databases.
 pub(crate) fn start_redis_with(databases: &str) -> (Group, SocketAddr, tempfile::TempDir) {
+    start_program(Path::new("redis-server"), databases)
+}
+
+/// Like [`start_redis_with`], for any version of Redis.
+pub(crate) fn start_program(
+    program: &Path,
+    databases: &str,
+) -> (Group, SocketAddr, tempfile::TempDir) {
     let folder = tempfile::TempDir::new_in(scratch()).expect("a folder can be made");
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
-    let mut command = Command::new("redis-server");
+    let mut command = Command::new(program);
     command.args(["--port", &address.port().to_string(), "--bind", "127.0.0.1", "--save", ""]);
     command.args(["--appendonly", "no", "--databases", databases, "--dir"]).arg(folder.path());
     let group = Group::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()));

@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use bitcask::{Config, Lsn, Op, ReadOnlyDisk, SlotId, Store, Write};
 use cluster::txn::{Edit, committed_edits};
-use redis::{CallContext, Current, Failure, Outcome, Records, Request, Version, Written};
+use redis::{
+    CallContext, Current, Failure, FieldExpiry, Outcome, Records, Request, Version, Written,
+};
 use resp::{Reply, read_reply};
 
 use crate::data::entry::End;
@@ -82,7 +84,8 @@ pub(crate) fn broken_collections(
             let Some((database, key)) = key else { continue };
             let mut collection = Collection::new(&store, slot, database, key, None);
             collection.walk.iter_mut().for_each(Walk::include_ranks);
-            broken.extend(std::iter::from_fn(|| collection.next(&store)).find_map(Result::err));
+            let failure = std::iter::from_fn(|| collection.next(&store)).find_map(Result::err);
+            broken.extend(failure.or_else(|| collection.check_deadlines(&store, key).err()));
         }
     }
     Ok(broken)
@@ -96,10 +99,12 @@ pub(crate) struct Collection {
     /// `None` if the key has expired, or its head cannot be read.
     walk: Option<Walk>,
     failure: Option<String>,
+    /// Whether it is a hash with expiring fields.
+    has_deadlines: bool,
 }
 
 impl Collection {
-    /// Begins with a key whose head is in `slot`.
+    /// Begins with a key whose head is in `slot`, in a record that expires at `end`.
     pub(crate) fn new(
         store: &Store,
         slot: SlotId,
@@ -109,19 +114,39 @@ impl Collection {
     ) -> Self {
         let mut cx = CallContext::new(CEILINGS);
         (cx.database, cx.now_ms) = (database, End::after(Duration::ZERO).0);
-        let reply = execute(store, slot, cx, vec![b"TYPE".into(), key.into()]);
+        let mut records = SlotRecords::new(store, slot, cx);
+        let reply = execute(&mut records, cx, vec![b"TYPE".into(), key.into()]);
         let name = String::from_utf8_lossy(reply.get(1..).unwrap_or_default().trim_ascii());
-        let walk = Walk::new(database, key, &name, end);
+        // The record of a hash may expire with its last field, which is not the key's own expiry.
+        let end = records.field_expiry.map_or(end, |expiry| expiry.key_ms.map(End));
+        let has_deadlines = records.field_expiry.is_some();
+        let mut walk = Walk::new(database, key, &name, end);
+        if !has_deadlines {
+            walk.iter_mut().for_each(Walk::skip_deadlines);
+        }
         let failure = (walk.is_none() && name != "none")
             .then(|| format!("key {} cannot be read: {name}", shown_key(database, key)));
-        Self { slot, cx, walk, failure }
+        Self { slot, cx, walk, failure, has_deadlines }
+    }
+
+    /// Reads the pages that order a hash's fields by deadline, which its pieces do not need.
+    fn check_deadlines(&self, store: &Store, key: &[u8]) -> Result<(), String> {
+        if !self.has_deadlines {
+            return Ok(());
+        }
+        let mut reply = Vec::new();
+        let mut records = SlotRecords::new(store, self.slot, self.cx);
+        _ = Request::check_field_deadlines(key, self.cx).run(&mut records, &mut reply);
+        let Some(why) = reply.strip_prefix(b"-") else { return Ok(()) };
+        let why = String::from_utf8_lossy(why.trim_ascii());
+        Err(format!("key {} cannot be read whole: {why}", shown_key(self.cx.database, key)))
     }
 
     /// Returns the next piece, or why the key cannot be read.
     pub(crate) fn next(&mut self, store: &Store) -> Option<Result<Piece, String>> {
         let Some(walk) = &mut self.walk else { return self.failure.take().map(Err) };
         while let Some(words) = walk.request() {
-            let bytes = execute(store, self.slot, self.cx, words);
+            let bytes = execute(&mut SlotRecords::new(store, self.slot, self.cx), self.cx, words);
             let reply = read_reply(&bytes).ok().flatten().map_or(Reply::Null, |(reply, _)| reply);
             walk.take(&reply, End(self.cx.now_ms));
         }
@@ -130,12 +155,10 @@ impl Collection {
 }
 
 /// Executes a command that reads, and returns its reply.
-fn execute(store: &Store, slot: SlotId, cx: CallContext, words: Vec<Vec<u8>>) -> Vec<u8> {
+fn execute(records: &mut SlotRecords<'_>, cx: CallContext, words: Vec<Vec<u8>>) -> Vec<u8> {
     let mut reply = Vec::new();
     match Request::parse(words.into_iter().map(Into::into).collect(), cx) {
-        Ok(request) => {
-            _ = request.run(&mut SlotRecords { store, slot, now_ms: cx.now_ms }, &mut reply)
-        }
+        Ok(request) => _ = request.run(records, &mut reply),
         Err(Failure(why)) => reply = format!("-{why}\r\n").into_bytes(),
     }
     reply
@@ -146,12 +169,21 @@ struct SlotRecords<'s> {
     store: &'s Store,
     slot: SlotId,
     now_ms: u64,
+    /// What the last record that was read says about expiring fields.
+    field_expiry: Option<FieldExpiry>,
+}
+
+impl<'s> SlotRecords<'s> {
+    fn new(store: &'s Store, slot: SlotId, cx: CallContext) -> Self {
+        Self { store, slot, now_ms: cx.now_ms, field_expiry: None }
+    }
 }
 
 impl Records for SlotRecords<'_> {
     fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
         let record = self.store.record(self.slot, key).map_err(|error| format!("ERR {error}"))?;
         let live = record.filter(|it| it.expires_at_ms.is_none_or(|ms| ms > self.now_ms));
+        self.field_expiry = live.as_ref().and_then(|it| FieldExpiry::in_head(it.value.as_ref()?));
         look(live.as_ref().and_then(|record| {
             Some(Current { value: record.value.as_ref()?, expires_at_ms: record.expires_at_ms })
         }));

@@ -14,9 +14,6 @@ use crate::survey::Need;
 use crate::table;
 use crate::types::collection::{CUT_COUNT_MIN, LEAF_LEN_MAX};
 
-/// The version of Redis whose replies are given. Clients choose their commands by it.
-pub(crate) const REDIS_VERSION: &str = "7.0.15";
-
 /// The reply to a repeated request whose first result is gone.
 pub const RESULT_GONE: &str = "ERR the command was carried out, but its result is no longer known";
 
@@ -168,6 +165,11 @@ impl CallContext {
     #[doc(hidden)]
     pub fn check_level_5(&self) -> Outcome<()> {
         if self.has_level_5 { Ok(()) } else { Err(Failure::NO_LEVEL_5) }
+    }
+
+    /// Returns the version of Redis whose commands all servers have. Clients choose theirs by it.
+    pub(crate) fn redis_version(&self) -> &'static str {
+        if self.has_level_5 { "7.4.7" } else { "7.0.15" }
     }
 
     /// Checks that no server is too old for collections and databases.
@@ -357,6 +359,12 @@ impl<'a> Call<'a> {
     fn key_indexes(&self) -> impl Iterator<Item = usize> {
         let more = self.command.more_keys.map_or(0..0, |more_keys| more_keys(self));
         self.command.key_indexes(self.args.len()).chain(more)
+    }
+
+    /// Checks that all servers know its command (R48).
+    #[inline]
+    pub(crate) fn check_level(&self) -> Outcome<()> {
+        if self.command.is(Flag::NeedsLevel5) { self.cx.check_level_5() } else { Ok(()) }
     }
 
     /// Checks the lengths of keys and of all other arguments, wherever the command comes from.

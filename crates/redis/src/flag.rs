@@ -46,6 +46,8 @@ pub(crate) enum Flag {
     NeedsRead,
     /// The user must be an administrator, although Redis does not say so.
     NeedsAdmin,
+    /// All servers must have format level 5.
+    NeedsLevel5,
     /// Only a cluster has it.
     Cluster,
     /// It deletes keys.
@@ -117,6 +119,7 @@ pub(crate) enum Group {
     Connection,
     Generic,
     Hash,
+    HyperLogLog,
     List,
     PubSub,
     Scripting,
@@ -156,6 +159,7 @@ impl Group {
             Self::Connection => "connection",
             Self::Generic => "generic",
             Self::Hash => "hash",
+            Self::HyperLogLog => "hyperloglog",
             Self::List => "list",
             Self::PubSub => "pubsub",
             Self::Scripting => "scripting",

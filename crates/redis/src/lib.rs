@@ -23,7 +23,8 @@
 //! | `pieces` | the commands with which an import or a restore stores a key |
 //! | `glob` | patterns such as `user:*` |
 //!
-//! The replies and error texts are those of Redis 7.0. `docs/REDIS.md` lists the differences.
+//! The commands are those of Redis 7.4. Where 7.0 replies differently, its reply is given.
+//! `docs/REDIS.md` lists the differences.
 
 #[macro_use]
 extern crate mutant;
@@ -66,3 +67,5 @@ pub use script::{SHORT_RUN_MAX, suspend_scripts};
 pub use server::{CURSOR_END, Facts, KeyPage, Member, Server, Shared};
 #[doc(hidden)]
 pub use types::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX;
+#[doc(hidden)]
+pub use types::tree::FieldExpiry;

@@ -3,6 +3,7 @@
 //! They go by elements, since pages must stay in their head's slot (R51). The first piece replaces the
 //! key, so work that was interrupted may begin the key again.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// An element, as words in the form of Redis's protocol. An empty word is a number that is not known.
@@ -51,7 +52,7 @@ impl Part {
     ];
 
     /// Returns its name, and the name and kind of each word of a row. An entry of a stream may have
-    /// more fields and values.
+    /// more fields and values, and a field of a hash may have its deadline in Unix milliseconds.
     pub fn layout(self) -> (&'static str, &'static [(&'static str, Column)]) {
         use Column::{Bytes, Id, Number, OptionalNumber, Score};
         match self {
@@ -119,7 +120,7 @@ pub fn write_commands(
         add(&[b"XGROUP", b"DESTROY", key, b"-"]);
     }
     match part {
-        Part::Hash => add(&with_all(b"HSET")),
+        Part::Hash => write_fields(key, rows, add),
         Part::List => add(&with_all(b"RPUSH")),
         Part::Set => add(&with_all(b"SADD")),
         Part::SortedSet => {
@@ -130,6 +131,28 @@ pub fn write_commands(
     }
     ttl.iter().for_each(|ttl| add(&[b"PEXPIRE", key, ttl]));
     add(&[b"EXEC"]);
+}
+
+fn write_fields(key: &[u8], rows: &[Row], add: &mut dyn FnMut(&[&[u8]])) {
+    let pairs = rows.iter().flat_map(|row| row.iter().take(2)).map(Vec::as_slice);
+    add(&[&b"HSET"[..], key].into_iter().chain(pairs).collect::<Vec<_>>());
+    // If a field comes twice, its last row counts.
+    let mut deadlines = BTreeMap::new();
+    for row in rows {
+        match row.as_slice() {
+            [field, _, at_ms] if !at_ms.is_empty() => deadlines.insert(field, at_ms),
+            [field, ..] => deadlines.remove(field),
+            [] => None,
+        };
+    }
+    let mut by_deadline = BTreeMap::<&[u8], Vec<&[u8]>>::new();
+    for (field, at_ms) in deadlines {
+        by_deadline.entry(at_ms).or_default().push(field);
+    }
+    for (at_ms, fields) in by_deadline {
+        let count = fields.len().to_string();
+        add(&[&[b"HPEXPIREAT", key, at_ms, b"FIELDS", count.as_bytes()][..], &fields].concat());
+    }
 }
 
 fn write_stream_row(key: &[u8], part: Part, row: &Row, add: &mut dyn FnMut(&[&[u8]])) {

@@ -120,6 +120,12 @@ pub trait Server {
     /// Returns how many other servers have all of this server's acknowledged writes.
     fn other_copy_count(&self) -> usize;
 
+    /// Returns whether it syncs each write before the reply.
+    #[doc(hidden)]
+    fn is_syncing_each_write(&self) -> bool {
+        false
+    }
+
     /// Returns the way to the subscribers of all servers.
     fn exchange(&self) -> &Exchange;
 

@@ -1,6 +1,6 @@
 //! All commands of all families, by name.
 //!
-//! Arity, flags and positions of keys are those of Redis 7.0. A subcommand has a row of its own:
+//! Arity, flags and positions of keys are those of Redis. A subcommand has a row of its own:
 //! `object|encoding`.
 
 use std::sync::LazyLock;
@@ -51,7 +51,9 @@ mod tests {
             let found = find(command.name.to_uppercase().as_bytes());
             assert_eq!(found.map(|found| found.name), Some(command.name));
         }
-        assert!(find(b"pfadd").is_none() && has_subcommands(b"Client") && !has_subcommands(b"get"));
+        assert!(
+            find(b"geoadd").is_none() && has_subcommands(b"Client") && !has_subcommands(b"get")
+        );
     }
 
     #[test]

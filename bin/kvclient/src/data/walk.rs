@@ -6,6 +6,8 @@
 //!
 //! A stream's groups are read before its pending entries, and its last id after its entries. So an entry
 //! that is delivered meanwhile is delivered again, not lost, and the last id is behind all entries.
+//!
+//! Each scan of a hash is followed by a request for the deadlines of the fields that it has found.
 
 use std::collections::VecDeque;
 
@@ -20,6 +22,16 @@ const COUNT_FIRST: usize = 100;
 
 /// The errors for a key or a group that was deleted or replaced meanwhile.
 const GONE: [&str; 3] = ["WRONGTYPE", "NOGROUP", "ERR no such key"];
+
+/// The errors of servers whose fields cannot expire: Redis before 7.4, and Ringcask below level 5.
+const NO_DEADLINES: [&str; 2] = ["ERR unknown command", "ERR this command needs Ringcask"];
+
+/// Fields of a hash whose deadlines are not known yet, and the cursor behind them.
+#[derive(Debug)]
+struct Scanned {
+    rows: Vec<Row>,
+    cursor: u64,
+}
 
 /// A part that is still to be read.
 #[derive(Debug)]
@@ -48,6 +60,9 @@ pub(crate) struct Walk {
     /// The newest piece is held back until it is known whether it is the last.
     ready: VecDeque<Piece>,
     failure: Option<String>,
+    /// Whether it is a hash whose fields may have deadlines.
+    has_deadlines: bool,
+    scanned: Option<Scanned>,
 }
 
 impl Walk {
@@ -65,6 +80,8 @@ impl Walk {
             count: COUNT_FIRST,
             ready: VecDeque::new(),
             failure: None,
+            has_deadlines: part == Part::Hash,
+            scanned: None,
         })
     }
 
@@ -74,9 +91,21 @@ impl Walk {
         self.steps.extend((self.next.part == Part::SortedSet).then(|| Step::of(Part::List)));
     }
 
+    /// Says that no field has a deadline, which saves the requests for them.
+    pub(crate) fn skip_deadlines(&mut self) {
+        self.has_deadlines = false;
+    }
+
     /// Returns the request whose reply it needs before it has another piece.
     pub(crate) fn request(&self) -> Option<Vec<Vec<u8>>> {
         let Step { part, group, at } = self.steps.front().filter(|_| self.ready.len() < 2)?;
+        if let Some(Scanned { rows, .. }) = &self.scanned {
+            let count = rows.len().to_string();
+            let start =
+                ["HPEXPIRETIME".into(), self.next.key.clone(), "FIELDS".into(), count.into()];
+            let fields = rows.iter().filter_map(|row| row.first().cloned());
+            return Some(start.into_iter().chain(fields).collect());
+        }
         let (key, count) = (&*self.next.key, self.count.to_string().into_bytes());
         let last = at.0.saturating_add(self.count as u64 - 1);
         let [from, last] = [at.0, last].map(|number| number.to_string().into_bytes());
@@ -103,7 +132,24 @@ impl Walk {
         if why.as_ref().is_some_and(|why| GONE.iter().any(|gone| why.starts_with(gone))) {
             return;
         }
-        match rows_of(&step, reply, now) {
+        let scanned = self.scanned.take();
+        let needs_deadlines = self.has_deadlines && scanned.is_none();
+        let is_too_old = |why: &String| NO_DEADLINES.iter().any(|start| why.starts_with(start));
+        let found = match scanned {
+            None => rows_of(&step, reply, now),
+            Some(Scanned { rows, cursor }) if why.as_ref().is_some_and(is_too_old) => {
+                self.skip_deadlines();
+                Some((rows, cursor))
+            }
+            Some(Scanned { rows, cursor }) => {
+                with_deadlines(rows, reply).map(|rows| (rows, cursor))
+            }
+        };
+        match found {
+            Some((rows, cursor)) if needs_deadlines && !rows.is_empty() => {
+                self.scanned = Some(Scanned { rows, cursor });
+                self.steps.push_front(step);
+            }
             Some((rows, cursor)) => self.advance(step, rows, cursor),
             // The elements may be too long for one reply.
             None if why.is_some() && self.count > 1 => {
@@ -158,6 +204,23 @@ impl Walk {
         let Some(piece) = self.ready.pop_front() else { return self.failure.take().map(Err) };
         Some(Ok(Piece { is_last: self.ready.is_empty(), ..piece }))
     }
+}
+
+/// Adds the reply to `HPEXPIRETIME` to the rows of its fields.
+fn with_deadlines(rows: Vec<Row>, reply: &Reply<'_>) -> Option<Vec<Row>> {
+    let deadlines = items(reply).filter(|all| all.len() == rows.len())?;
+    let mut live = Vec::with_capacity(rows.len());
+    for (mut row, deadline) in rows.into_iter().zip(deadlines) {
+        match deadline {
+            // The field has expired since the scan, and must not be stored without a deadline.
+            Reply::Integer(-2) => continue,
+            Reply::Integer(-1) => {}
+            Reply::Integer(at_ms @ 0..) => row.push(at_ms.to_string().into()),
+            _ => return None,
+        }
+        live.push(row);
+    }
+    Some(live)
 }
 
 /// Returns the rows in the reply to a step, and the cursor of a scan.
@@ -254,6 +317,26 @@ mod tests {
         assert_eq!(read(|first, last| range(first, last, 100)), [Ok((100, true))]);
         let pieces = [Ok((100, false)), Ok((1000, false)), Ok((1, true))];
         assert_eq!(read(|first, last| range(first, last, 1101)), pieces);
+    }
+
+    #[test]
+    fn a_field_loses_its_deadline_only_if_the_server_has_none() {
+        let scan = Reply::Array(b"a1b2c3".chunks(1).map(Reply::Bulk).collect());
+        let scan = Reply::Array(vec![Reply::Bulk(b"0"), scan]);
+        for (deadlines, expected) in [
+            (Reply::Array([-1, -2, 77].map(Reply::Integer).into()), Some("a1c377")),
+            (Reply::Error(b"ERR unknown command 'HPEXPIRETIME'"), Some("a1b2c3")),
+            (Reply::Error(b"ERR this command needs Ringcask 0.1.11"), Some("a1b2c3")),
+            (Reply::Error(b"NOPERM not for this user"), None),
+            (Reply::Array(vec![Reply::Integer(-1)]), None),
+        ] {
+            let mut walk = Walk::new(0, b"k", "hash", None).unwrap();
+            while let Some(words) = walk.request() {
+                walk.take(if words[0] == b"HSCAN" { &scan } else { &deadlines }, End(0));
+            }
+            let found = walk.pop().unwrap().ok().map(|piece| piece.rows.concat().concat());
+            assert_eq!(found, expected.map(Vec::from), "{deadlines:?}");
+        }
     }
 
     #[test]

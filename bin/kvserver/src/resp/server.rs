@@ -133,6 +133,10 @@ impl redis::Server for Window<'_, '_> {
         self.connection.node.other_copy_count()
     }
 
+    fn is_syncing_each_write(&self) -> bool {
+        self.connection.common.facts.sync == bitcask::SyncPolicy::Always
+    }
+
     fn exchange(&self) -> &Exchange {
         &self.connection.exchange
     }

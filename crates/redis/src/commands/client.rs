@@ -19,7 +19,8 @@ pub(super) static COMMANDS: &[Command] = &[
     command("client|info", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(info), Group::Connection.since("6.2.0"), "Describes the connection"),
     command("client|kill", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(kill), Group::Connection.since("2.4.0"), "Closes connections"),
     command("client|list", -2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(list), Group::Connection.since("2.4.0"), "Describes all connections"),
-    command("client|no-evict", 3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(no_evict), Group::Connection.since("7.0.0"), "Has no effect"),
+    command("client|no-evict", 3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(ignore_switch), Group::Connection.since("7.0.0"), "Has no effect"),
+    command("client|no-touch", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(ignore_switch), Group::Connection.since("7.2.0"), "Has no effect"),
     command("client|reply", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(reply), Group::Connection.since("3.2.0"), "Switches replies on and off"),
     command("client|setinfo", 4, &[NoScript, Loading, Stale], (0, 0, 0), Session(setinfo), Group::Connection.since("7.2.0"), "Tells the name and version of the client"),
     command("client|setname", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(setname), Group::Connection.since("2.6.9"), "Names the connection"),
@@ -90,7 +91,8 @@ fn reply(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     Ok(())
 }
 
-fn no_evict(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+/// `CLIENT NO-EVICT` and `CLIENT NO-TOUCH`. They are about eviction, and nothing is evicted.
+fn ignore_switch(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     match call.arg(1).to_ascii_lowercase().as_slice() {
         b"on" | b"off" => out.simple("OK"),
         _ => return Err(Failure::SYNTAX),
@@ -174,6 +176,14 @@ fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
             (b"laddr", [_, address]) => found.retain(|it| is_at(it.endpoints.local, address)),
             (b"user", [_, user]) => found.retain(|it| it.user.as_bytes() == &**user),
             (b"type", [_, kind]) => retain_type(&mut found, kind)?,
+            (b"maxage", [_, age]) => {
+                let age_s =
+                    parse_integer(age).ok_or("ERR maxage is not an integer or out of range")?;
+                if age_s <= 0 {
+                    return Err("ERR maxage should be greater than 0".into());
+                }
+                found.retain(|it| it.begun_at.elapsed().as_secs() >= age_s.unsigned_abs());
+            }
             (b"id", [_, id]) => {
                 let id = parse_integer(id).filter(|id| *id > 0);
                 let id = id.ok_or(Failure::from("ERR client-id should be greater than 0"))?;

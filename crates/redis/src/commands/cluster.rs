@@ -26,6 +26,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("cluster|info", 2, &[Stale], (0, 0, 0), Session(info), Group::Cluster.since("3.0.0"), "Describes the cluster").with(Flag::Cluster),
     command("cluster|keyslot", 3, &[Stale], (0, 0, 0), Session(keyslot), Group::Cluster.since("3.0.0"), "Returns the hash slot of a key").with(Flag::Cluster),
     command("cluster|myid", 2, &[Stale], (0, 0, 0), Session(myid), Group::Cluster.since("3.0.0"), "Returns the id of the server").with(Flag::Cluster),
+    command("cluster|myshardid", 2, &[Stale], (0, 0, 0), Session(myid), Group::Cluster.since("7.2.0"), "Returns the id of the server, which is a shard of its own").with(Flag::Cluster),
     command("cluster|nodes", 2, &[Stale], (0, 0, 0), Session(nodes), Group::Cluster.since("3.0.0"), "Describes the servers").with(Flag::Cluster),
     command("cluster|shards", 2, &[Stale], (0, 0, 0), Session(shards), Group::Cluster.since("7.0.0"), "Returns which server has which hash slots").with(Flag::Cluster),
     command("cluster|slots", 2, &[Stale], (0, 0, 0), Session(slots), Group::Cluster.since("3.0.0"), "Returns which server has which hash slots").with(Flag::Cluster),

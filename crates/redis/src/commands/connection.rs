@@ -5,7 +5,7 @@ use protocol::Credentials;
 use resp::{Protocol, Writer, parse_integer};
 
 use super::client::set_name;
-use crate::call::{Call, Failure, Outcome, REDIS_VERSION};
+use crate::call::{Call, Failure, Outcome};
 use crate::command::Run::{Plain, Session};
 use crate::command::{Command, command};
 use crate::connection::session::{Context, ReplyMode};
@@ -96,7 +96,8 @@ fn hello(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     let (number, mut out) = (set_protocol(cx, protocol), Writer::new(out.buffer(), protocol));
     let mode = if cx.server.facts().is_cluster { "cluster" } else { "standalone" };
     out.map(7);
-    ["server", "redis", "version", REDIS_VERSION, "proto"].iter().for_each(|text| out.bulk(text));
+    let version = call.cx.redis_version();
+    ["server", "redis", "version", version, "proto"].iter().for_each(|text| out.bulk(text));
     out.integer(number.into());
     out.bulk("id");
     out.integer(cx.session.registration.info.id);

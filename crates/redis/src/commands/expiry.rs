@@ -70,7 +70,7 @@ fn now(call: &Call<'_>) -> i64 {
 
 /// The conditions of `EXPIRE` and its like.
 #[derive(Clone, Copy, Debug, Default)]
-struct Conditions {
+pub(super) struct Conditions {
     is_nx: bool,
     is_xx: bool,
     is_gt: bool,
@@ -78,6 +78,13 @@ struct Conditions {
 }
 
 impl Conditions {
+    /// Returns the condition that an argument names, if it names one.
+    pub(super) fn at(call: &Call<'_>, index: usize) -> Option<Self> {
+        let found = ["nx", "xx", "gt", "lt"].map(|word| call.is(index, word));
+        let [is_nx, is_xx, is_gt, is_lt] = found;
+        found.contains(&true).then_some(Self { is_nx, is_xx, is_gt, is_lt })
+    }
+
     fn parse(call: &Call<'_>) -> Outcome<Self> {
         let mut all = Self::default();
         for arg in call.args_from(3) {
@@ -105,7 +112,7 @@ impl Conditions {
 
     /// Returns whether a key that expires at `old` may get the new time. A key that does not expire counts as one that expires
     /// later than all others.
-    fn are_met(self, old: Option<i64>, new: i64) -> bool {
+    pub(super) fn are_met(self, old: Option<i64>, new: i64) -> bool {
         !(self.is_nx && old.is_some()
             || self.is_xx && old.is_none()
             || self.is_gt && old.is_none_or(|old| new <= old)
@@ -153,7 +160,8 @@ fn set_expiry(
     let since = if option.is_absolute { 0 } else { now(call) };
     let new = millis.and_then(|millis| millis.checked_add(since));
     let new = new.ok_or_else(|| call.invalid_expiry())?;
-    let old = |current: &Current<'_>| current.expires_at_ms.and_then(|at| i64::try_from(at).ok());
+    let old =
+        |current: &Current<'_>| current.key_deadline_ms().and_then(|at| i64::try_from(at).ok());
     let Some(current) = current.filter(|current| conditions.are_met(old(current), new)) else {
         out.integer(0);
         return Ok(Change::Same);
@@ -166,7 +174,7 @@ fn set_expiry(
 }
 
 fn persist(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
-    let expiring = current.filter(|current| current.expires_at_ms.is_some());
+    let expiring = current.filter(|current| current.key_deadline_ms().is_some());
     out.integer(i64::from(expiring.is_some()));
     Ok(expiring.map_or(Change::Same, |current| Change::expiry(current, None)))
 }
@@ -198,7 +206,8 @@ fn show_expiry(
     unit: Unit,
     out: &mut Writer<'_>,
 ) -> Outcome<Change> {
-    let expiry = current.map(|current| current.expires_at_ms.and_then(|at| i64::try_from(at).ok()));
+    let expiry =
+        current.map(|current| current.key_deadline_ms().and_then(|at| i64::try_from(at).ok()));
     out.integer(match (expiry, unit) {
         (None, _) => -2,
         (Some(None), _) => -1,

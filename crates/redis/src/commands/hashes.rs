@@ -39,6 +39,9 @@ fn put_all(call: &Call<'_>, db: &Database<'_>) -> Outcome<usize> {
     let (pairs, []) = call.args_from(2).as_chunks() else { return Err(call.wrong_arity()) };
     let mut hash = db.open(call.key(), Hash)?;
     let new_count = pairs.iter().filter(|[field, value]| hash.put_member(field, value)).count();
+    for [field, _] in pairs {
+        hash.clear_deadline(field);
+    }
     db.save(hash).map(|()| new_count)
 }
 

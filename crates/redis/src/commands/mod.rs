@@ -15,11 +15,12 @@ mod copies;
 mod exec;
 mod expiry;
 mod hashes;
+mod hyperloglog;
 mod introspection;
 pub(crate) mod keys;
 mod lcs;
 mod lists;
-mod members;
+pub(crate) mod members;
 mod multi_key;
 mod numbers;
 mod pubsub;
@@ -44,10 +45,12 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     copies::COMMANDS,
     expiry::COMMANDS,
     hashes::COMMANDS,
+    hyperloglog::COMMANDS,
     introspection::COMMANDS,
     keys::COMMANDS,
     lcs::COMMANDS,
     lists::COMMANDS,
+    members::field_expiry::COMMANDS,
     multi_key::COMMANDS,
     numbers::COMMANDS,
     pubsub::COMMANDS,

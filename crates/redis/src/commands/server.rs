@@ -2,7 +2,7 @@
 
 use resp::{Writer, parse_integer};
 
-use crate::call::{Call, Failure, Outcome, REDIS_VERSION, count};
+use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::{Plain, Session};
 use crate::command::{Command, command};
 use crate::connection::permissions::check_database;
@@ -24,6 +24,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("slowlog|reset", 2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_reset), Group::Server.since("2.2.12"), "Empties the slow log"),
     command("time", 1, &[Loading, Stale, Fast], (0, 0, 0), Plain(time), Group::Server.since("2.6.0"), "Returns the time").with(Flag::ShowsTime),
     command("wait", 3, &[NoScript], (0, 0, 0), Session(wait), Group::Generic.since("3.0.0"), "Returns how many other servers have all writes"),
+    command("waitaof", 4, &[NoScript], (0, 0, 0), Session(waitaof), Group::Generic.since("7.2.0"), "Returns how many copies have all writes on disk"),
 ];
 
 /// Sections of `INFO`.
@@ -85,7 +86,7 @@ fn fields(section: &str, cx: &Context<'_>) -> Vec<(&'static str, String)> {
     let text = |text: &str| text.to_owned();
     match section {
         "Server" => vec![
-            ("redis_version", text(REDIS_VERSION)),
+            ("redis_version", text(cx.session.cx.redis_version())),
             ("ringcask_version", text(env!("CARGO_PKG_VERSION"))),
             ("redis_mode", text(if facts.is_cluster { "cluster" } else { "standalone" })),
             ("os", text(std::env::consts::OS)),
@@ -179,12 +180,35 @@ fn lastsave(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
 /// `WAIT`: all copies have every acknowledged write already.
 fn wait(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     call.integer(1)?;
-    match parse_integer(call.arg(2)) {
-        None => return Err("ERR timeout is not an integer or out of range".into()),
-        Some(..0) => return Err("ERR timeout is negative".into()),
-        Some(_) => out.integer(count(cx.server.other_copy_count())),
-    }
+    check_timeout(call.arg(2))?;
+    out.integer(count(cx.server.other_copy_count()));
     Ok(())
+}
+
+/// `WAITAOF`: with `--sync always`, all copies have synced every acknowledged write already.
+fn waitaof(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let local_count = call.integer(1)?;
+    if !(0..=1).contains(&local_count) {
+        return Err("ERR value is out of range, value must between 0 and 1".into());
+    }
+    let replica_count = call.at_least(2, 0, super::arguments::NOT_POSITIVE)?;
+    check_timeout(call.arg(3))?;
+    let is_synced = cx.server.is_syncing_each_write();
+    if !is_synced && (local_count > 0 || replica_count > 0) {
+        return Err("ERR WAITAOF needs servers with --sync always".into());
+    }
+    out.array(2);
+    out.integer(is_synced.into());
+    out.integer(if is_synced { count(cx.server.other_copy_count()) } else { 0 });
+    Ok(())
+}
+
+fn check_timeout(text: &[u8]) -> Outcome<()> {
+    match parse_integer(text) {
+        None => Err("ERR timeout is not an integer or out of range".into()),
+        Some(..0) => Err("ERR timeout is negative".into()),
+        Some(_) => Ok(()),
+    }
 }
 
 /// `SLOWLOG GET [count]`; -1 is all.

@@ -135,7 +135,7 @@ fn set(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> O
     if expires_at_ms.is_some_and(|expires_at_ms| expires_at_ms <= call.cx.now_ms) {
         return Ok(if current.is_some() { Change::Absent } else { Change::Same });
     }
-    let kept = current.filter(|_| options.is_keepttl).and_then(|current| current.expires_at_ms);
+    let kept = current.filter(|_| options.is_keepttl).and_then(|it| it.key_deadline_ms());
     Ok(Change::Value { value: call.arg(2).to_vec(), expires_at_ms: expires_at_ms.or(kept) })
 }
 

@@ -140,6 +140,7 @@ impl Session {
     fn check(&self, call: &Call<'_>) -> Outcome<()> {
         call.check_lengths()?;
         permissions::check(&self.login, call)?;
+        call.check_level()?;
         if self.cx.only_listens && !call.command.is(Flag::ForSubscribers) {
             let allowed = "(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET";
             let name = call.command.name;

@@ -6,6 +6,8 @@
 use bitcask::reserved::PREFIX;
 use names::is_head;
 
+use crate::types::tree::FieldExpiry;
+
 /// The present value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Current<'a> {
@@ -13,6 +15,14 @@ pub struct Current<'a> {
     pub value: &'a [u8],
     /// When it expires, in milliseconds since 1970-01-01 UTC. `None` means never.
     pub expires_at_ms: Option<u64>,
+}
+
+impl Current<'_> {
+    /// Returns the key's own deadline. The record of a hash may expire earlier, with its last field.
+    pub(crate) fn key_deadline_ms(&self) -> Option<u64> {
+        let at_ms = self.expires_at_ms?;
+        FieldExpiry::in_head(self.value).map_or(Some(at_ms), |expiry| expiry.key_ms)
+    }
 }
 
 impl Current<'static> {
@@ -61,6 +71,13 @@ impl Change {
 
     /// Returns the change that gives a value another expiry.
     pub(crate) fn expiry(current: Current<'_>, expires_at_ms: Option<u64>) -> Self {
+        if let Some(old) = FieldExpiry::in_head(current.value) {
+            let new = FieldExpiry { key_ms: expires_at_ms, ..old };
+            let bytes = new.to_bytes();
+            let len = current.value.len();
+            let offset = len - bytes.len();
+            return Self::Edit(Edit { len, offset, bytes, expires_at_ms: new.record_ms() });
+        }
         Self::Edit(Edit { len: current.value.len(), offset: 0, bytes: Vec::new(), expires_at_ms })
     }
 

@@ -17,6 +17,7 @@ use resp::{Arg, parse_integer};
 
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::commands::all_keys::CLEAR;
+use crate::commands::members::field_expiry::REMOVE_EXPIRED;
 use crate::commands::transactions::{EXEC, VERSION};
 use crate::execution::request::{KEY_COUNT_MAX, Request, Scope, Step, Transaction};
 use crate::flag::Flag;
@@ -57,7 +58,8 @@ fn read_call<'a>(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Call<'a>> {
         // Its key is reserved, which the check of keys would refuse.
         return Ok(Call { command: &CLEAR, args, cx, script: None });
     }
-    let command = if name == VERSION.name.as_bytes() { Some(&VERSION) } else { find(name) };
+    let internal = [&VERSION, &REMOVE_EXPIRED].into_iter().find(|it| it.name.as_bytes() == name);
+    let command = internal.or_else(|| find(name));
     let command = command.filter(|command| {
         let is_whole = command.has_right_arity(args.len() + usize::from(command.is(Flag::Sub)));
         is_whole && command.needs_keys() && !command.is(Flag::Hashed)

@@ -223,6 +223,7 @@ pub(crate) fn execute(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Ve
     let begin = out.len();
     // Scripts and transactions can ask for one large value a thousand times.
     let checked = if begin > REPLY_LEN_MAX { Err(too_long()) } else { call.check_lengths() };
+    let checked = checked.and_then(|()| call.check_level());
     let done = checked.and_then(|()| match call.command.run {
         Run::One(_) => execute_one(call, keyspace, out),
         Run::Keys(run) => run(call, keyspace, &mut Writer::new(out, call.cx.protocol)),

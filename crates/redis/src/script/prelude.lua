@@ -259,7 +259,7 @@ end
 for _, name in ipairs({"math", "string", "table"}) do
     base[name] = read_only(real[name])
 end
-for _, name in ipairs({"bit", "cjson", "cmsgpack", "redis", "struct"}) do
+for _, name in ipairs({"bit", "cjson", "cmsgpack", "os", "redis", "struct"}) do
     base[name] = read_only(host[name])
 end
 base._G = real

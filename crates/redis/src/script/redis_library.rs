@@ -12,7 +12,7 @@ use super::errors::error_reply;
 use super::limits::{self, WORK_LEN_MAX};
 use super::source::{Script, hex_of};
 use super::values;
-use crate::call::{Call, CallContext, Failure, REDIS_VERSION};
+use crate::call::{Call, CallContext, Failure};
 use crate::execution::keyspace::{self, Guarded, Keyspace};
 use crate::flag::{Flag, Group};
 
@@ -56,9 +56,6 @@ pub(super) fn library(lua: &Lua, protocol: &ScriptProtocol) -> mlua::Result<Tabl
         Ok(())
     });
     redis.set("log", log?)?;
-    redis.set("REDIS_VERSION", REDIS_VERSION)?;
-    let numbers = REDIS_VERSION.split('.').map(|number| number.parse::<u32>().unwrap_or_default());
-    redis.set("REDIS_VERSION_NUM", numbers.fold(0, |all, number| all << 8 | number))?;
     redis.set("replicate_commands", function(lua, |_, _| Ok(true))?)?;
     let is_resp3 = Arc::clone(&protocol.is_resp3);
     let setresp = function(lua, move |lua, args| match args.c_long(1)? {
@@ -70,6 +67,13 @@ pub(super) fn library(lua: &Lua, protocol: &ScriptProtocol) -> mlua::Result<Tabl
     });
     redis.set("setresp", setresp?)?;
     Ok(redis)
+}
+
+/// Sets the version of Redis that the library shows.
+pub(super) fn set_version(redis: &Table, version: &str) -> mlua::Result<()> {
+    redis.set("REDIS_VERSION", version)?;
+    let numbers = version.split('.').map(|number| number.parse::<u32>().unwrap_or_default());
+    redis.set("REDIS_VERSION_NUM", numbers.fold(0, |all, number| all << 8 | number))
 }
 
 /// `redis.set_repl`. Scripts use it to save work; here every write reaches all copies anyway.

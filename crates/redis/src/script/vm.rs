@@ -69,6 +69,9 @@ pub(super) struct Vm {
     /// Sets `redis.call`, `KEYS` and `ARGV`.
     prepare: Function,
     pcall: Function,
+    /// The library `redis`, and the version that it shows. That rises with the format level.
+    redis: Table,
+    redis_version: &'static str,
     /// What the script has chosen for `cjson`.
     json_settings: Shared,
     protocol: ScriptProtocol,
@@ -117,7 +120,9 @@ impl Vm {
         string_library::install(&lua, &lua.globals().get("string")?, &lua.globals().get("math")?)?;
         let (json_settings, protocol) = (Shared::default(), ScriptProtocol::default());
         let (host, redis) = (host_functions(&lua)?, redis_library::library(&lua, &protocol)?);
-        host.set("redis", redis)?;
+        host.set("redis", &redis)?;
+        let clock = function(&lua, |_, _| Ok(deadline::processor_time().as_secs_f64()))?;
+        host.set("os", lua.create_table_from([("clock", clock)])?)?;
         host.set("protected", PROTECTED)?;
         host.set("cjson", json::library(&lua, &json_settings)?)?;
         host.set("cmsgpack", msgpack::library(&lua)?)?;
@@ -132,6 +137,8 @@ impl Vm {
             compile,
             prepare,
             pcall,
+            redis,
+            redis_version: "",
             json_settings,
             protocol,
             functions,
@@ -178,6 +185,11 @@ impl Vm {
         out: &mut Vec<u8>,
     ) -> Result<(), Stop> {
         let (function, sha) = self.compiled(script.source, script.sha)?;
+        let version = script.cx.redis_version();
+        if version != self.redis_version {
+            redis_library::set_version(&self.redis, version)?;
+            self.redis_version = version;
+        }
         let keys = self.table_of(script.keys)?;
         let arguments = self.table_of(script.args)?;
         limits::start(&self.lua)?;

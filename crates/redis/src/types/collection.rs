@@ -14,9 +14,10 @@ use crate::call::{CallContext, Failure, Outcome};
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
 use crate::pubsub::envelope::Notice;
+use crate::types::deadlines::Deadlines;
 use crate::types::source::{Access, DAMAGED};
+use crate::types::tree::{FieldExpiry, Pages, Tree};
 pub(crate) use crate::types::tree::{Head, Kind};
-use crate::types::tree::{Pages, Tree};
 
 /// Most bytes of a leaf, and so of a collection without pages. A change writes the whole leaf.
 pub(crate) const LEAF_LEN_MAX: usize = 1024;
@@ -40,13 +41,16 @@ pub(crate) struct Database<'k> {
 pub(crate) struct Collection<'d> {
     /// Its elements. It is deleted with the last one, unless it is a stream.
     pub(crate) main: Tree<'d>,
-    /// What else its type needs: the members of a sorted set by name, the groups of a stream.
+    /// What else its type needs: the members of a sorted set by name, the groups of a stream, the
+    /// deadlines of a hash.
     pub(crate) second: Tree<'d>,
     /// A few bytes for its type. A stream exists if it has some.
     pub(crate) meta: Vec<u8>,
     pub(crate) kind: Kind,
+    pub(super) deadlines: Deadlines,
     pages: Rc<Pages<'d>>,
     name: Vec<u8>,
+    /// The key's own deadline. Its record may expire earlier, with the last field.
     expires_at_ms: Option<u64>,
     id: Option<PagesId>,
     /// What it was when it was opened. `None`: it replaces whatever the key has.
@@ -84,9 +88,9 @@ impl Collection<'_> {
         self.pages.source.collect(len);
     }
 
-    /// Returns the number of its elements.
+    /// Returns the number of its elements, without expired fields.
     pub(crate) fn len(&self) -> usize {
-        self.main.len()
+        self.main.len().saturating_sub(self.expired_count())
     }
 
     /// Returns whether its key has a value, or will have one when it is saved.
@@ -196,7 +200,8 @@ impl<'k> Database<'k> {
     }
 
     fn collection(&self, name: Vec<u8>, head: Head, expires_at_ms: Option<u64>) -> Collection<'_> {
-        let Head { kind, id, last_page, page_count, meta, roots } = head;
+        let Head { kind, id, last_page, page_count, meta, roots, expiry } = head;
+        let expires_at_ms = expiry.map_or(expires_at_ms, |expiry| expiry.key_ms);
         // A new score changes three leaves.
         let leaves = (self.cx.leaf_len_max, kind == Kind::SortedSet);
         let mut pages = Pages::new(self.access.source(id), (last_page, page_count), leaves);
@@ -205,18 +210,38 @@ impl<'k> Database<'k> {
         }
         let pages = Rc::new(pages);
         let [main, second] = roots.map(|root| Tree::new(root, &pages));
-        Collection { main, second, meta, kind, pages, name, expires_at_ms, id, opened: None }
+        let deadlines = Deadlines::default();
+        let mut collection = Collection {
+            main,
+            second,
+            meta,
+            kind,
+            deadlines,
+            pages,
+            name,
+            expires_at_ms,
+            id,
+            opened: None,
+        };
+        collection.set_time(self.cx.now_ms, expiry);
+        collection
     }
 
     /// Stores the changes of a collection, if it has any. Each change writes the head, so the head's
     /// version stands for all pages.
-    pub(crate) fn save(&self, collection: Collection<'_>) -> Outcome<()> {
+    pub(crate) fn save(&self, mut collection: Collection<'_>) -> Outcome<()> {
         self.access.check()?;
         let is_same = |opened: &Opened| opened.meta == collection.meta;
         if !collection.pages.has_changed.get() && collection.opened.as_ref().is_some_and(is_same) {
             return Ok(());
         }
         self.cx.check_level()?;
+        // A copy has stored its pages already, and must not change them.
+        if collection.opened.is_some() {
+            collection.remove_share_of_expired();
+        }
+        let expiry = collection.field_expiry(collection.expires_at_ms);
+        self.access.check()?;
         let (exists, is_ready) = (collection.exists(), collection.is_ready());
         let Collection { main, second, meta, kind, pages, name, expires_at_ms, id: old_id, .. } =
             collection;
@@ -231,7 +256,9 @@ impl<'k> Database<'k> {
         }
         let page_count = pages.count.get();
         let last_page = if id.is_some() { pages.last.get() } else { 0 };
-        let head = Head { kind, id, last_page, page_count, meta, roots: [main.root, second.root] };
+        let head =
+            Head { kind, id, last_page, page_count, meta, roots: [main.root, second.root], expiry };
+        let expires_at_ms = expiry.map_or(expires_at_ms, FieldExpiry::record_ms);
         keyspace.put(&name, exists.then(|| (head.to_bytes(), expires_at_ms)))?;
         if exists && is_ready && !mutant!("a push without a hint") {
             keyspace.emit(Notice::Ready(name));

@@ -71,7 +71,7 @@ impl<'d> Collection<'d> {
     }
 
     /// Returns a member's key in the map. `None` means that it is no member.
-    fn key_of(&self, member: &[u8]) -> Option<Vec<u8>> {
+    pub(super) fn key_of(&self, member: &[u8]) -> Option<Vec<u8>> {
         match (self.kind, self.is_compact()) {
             (Kind::Hash, true) => {
                 let mut found = None;
@@ -90,11 +90,17 @@ impl<'d> Collection<'d> {
 
     /// Returns a member's value, which is empty in a set and the score in a sorted set.
     pub(crate) fn value_of(&self, member: &[u8]) -> Option<Vec<u8>> {
+        if self.has_expired(member) {
+            return None;
+        }
         self.map().find(&self.key_of(member)?).1
     }
 
-    /// Stores a member of a hash or a set, and returns whether it is new.
+    /// Stores a member of a hash or a set, and returns whether it is new. A field keeps its deadline.
     pub(crate) fn put_member(&mut self, member: &[u8], value: &[u8]) -> bool {
+        if self.has_expired(member) {
+            self.discard_expired(member);
+        }
         let key = match self.kind {
             Kind::Hash if self.is_compact() => self.key_in_sequence(member, value),
             _ => self.key_of(member),
@@ -108,7 +114,7 @@ impl<'d> Collection<'d> {
             return false;
         }
         let is_new = self.main.put(&key, value).is_none();
-        if self.is_compact() && self.len() > COMPACT_COUNT_MAX {
+        if self.is_compact() && self.main.len() > COMPACT_COUNT_MAX {
             self.expand();
         }
         is_new
@@ -132,7 +138,9 @@ impl<'d> Collection<'d> {
     /// Orders a compact hash or set by the hashes of its members.
     fn expand(&mut self) {
         let mut entries = Vec::new();
-        self.each_member(ALL, Order::Ascending, |member, value| {
+        // Expired fields move too, because the second tree still has them.
+        self.main.each(ALL, Order::Ascending, |key, value| {
+            let (member, value) = self.member_in(key, value);
             entries.push((hashed(member), value.to_vec()));
         });
         entries.sort_unstable();
@@ -145,7 +153,11 @@ impl<'d> Collection<'d> {
 
     /// Removes a member, and returns whether it was one.
     pub(crate) fn remove_member(&mut self, member: &[u8]) -> bool {
+        if self.has_expired(member) {
+            return false;
+        }
         let Some(key) = self.key_of(member) else { return false };
+        self.clear_deadline(member);
         let key = match self.kind {
             Kind::SortedSet => self.second.remove(&key).map(|score| [&score, member].concat()),
             _ => Some(key),
@@ -158,6 +170,7 @@ impl<'d> Collection<'d> {
     pub(crate) fn scan_members(&self, mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>) {
         self.map().scan(ALL, Order::Ascending, |key, value| match self.kind {
             Kind::SortedSet => visit(parts(key, ORDER_LEN).1, value),
+            Kind::Hash if self.has_expired(parts(key, ORDER_LEN).1) => ControlFlow::Continue(()),
             _ => visit(self.member_in(key, value).0, value),
         });
     }
@@ -182,12 +195,24 @@ impl<'d> Collection<'d> {
     }
 
     /// Gives the members at some positions to `visit`, which collects them with their values.
+    /// Expired fields have positions, but are skipped.
     pub(crate) fn each_member(
         &self,
         range: Range<usize>,
         order: Order,
         mut visit: impl FnMut(&[u8], &[u8]),
     ) {
+        if self.expired_count() > 0 {
+            // Only live fields count towards the limit of a reply.
+            return self.main.scan(range, order, |key, value| {
+                let (_, field) = parts(key, ORDER_LEN);
+                if !self.has_expired(field) {
+                    self.collect(key.len() + value.len());
+                    visit(field, value);
+                }
+                ControlFlow::Continue(())
+            });
+        }
         self.main.each(range, order, |key, value| {
             let (member, value) = self.member_in(key, value);
             visit(member, value);

@@ -6,6 +6,8 @@
 //! | `source` | reads pages for a command, and counts its memory |
 //! | `tree/` | the B-tree in those pages. A list is such a tree and nothing more |
 //! | `members`, `scores` | hashes, sets and sorted sets |
+//! | `deadlines` | the expiry of hash fields |
+//! | `hyperloglog/` | a string that estimates a number of distinct elements |
 //! | `stream/` | streams and their groups |
 //!
 //! **Owns** the stored form of all collections.
@@ -14,6 +16,8 @@
 //! knows no command.
 
 pub(crate) mod collection;
+mod deadlines;
+pub(crate) mod hyperloglog;
 pub(crate) mod members;
 pub(crate) mod scores;
 mod source;

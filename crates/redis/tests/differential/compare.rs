@@ -49,6 +49,8 @@ pub(crate) enum Mode {
     Scans,
     /// Times may differ a little. Streams have no radix tree.
     Clock,
+    /// Each item is a time, which may differ a little.
+    Times,
     /// A string's encoding does not depend on its history.
     Encoding,
     /// Only the type of the reply, and the number of its items.
@@ -57,8 +59,11 @@ pub(crate) enum Mode {
 
 impl Mode {
     pub(crate) fn of(word: &str) -> Self {
-        use Mode::{Blocks, Clock, Encoding, Intact, Pairs, Picks, Pops, Scans, Shape, Unordered};
-        let all = [Intact, Blocks, Unordered, Pairs, Picks, Pops, Scans, Clock, Encoding, Shape];
+        use Mode::{
+            Blocks, Clock, Encoding, Intact, Pairs, Picks, Pops, Scans, Shape, Times, Unordered,
+        };
+        let all =
+            [Intact, Blocks, Unordered, Pairs, Picks, Pops, Scans, Clock, Times, Encoding, Shape];
         let found = all.into_iter().find(|mode| format!("{mode:?}").eq_ignore_ascii_case(word));
         found.unwrap_or_else(|| panic!("{word} is no mode"))
     }
@@ -146,6 +151,7 @@ impl Sides<'_> {
             Mode::Picks => self.are_members(args, &ours.texts()),
             Mode::Pops => self.remove_members(args[1], &ours.texts()),
             Mode::Clock => is_near(&ours, &theirs, true),
+            Mode::Times => ours.items.iter().zip(&theirs.items).all(|(a, b)| is_near(a, b, true)),
             Mode::Encoding => ours == theirs || is_string(&ours) && is_string(&theirs),
             Mode::Shape => true,
         };
@@ -187,7 +193,7 @@ fn run(side: &mut dyn Side, mode: Mode, args: &[&[u8]]) -> Value {
 /// Returns all that a scan finds, in order and each once.
 fn scan(side: &mut dyn Side, args: &[&[u8]]) -> Value {
     let (mut cursor, mut found) = (args[2].to_vec(), BTreeSet::new());
-    let width = if args[0] == b"SSCAN" { 1 } else { 2 };
+    let width = if args[0] == b"SSCAN" || args.contains(&&b"NOVALUES"[..]) { 1 } else { 2 };
     loop {
         let reply = side.say(&[&args[..2], &[&cursor], &args[3..]].concat());
         let [next, page] = &reply.items[..] else { return reply };

@@ -21,6 +21,8 @@ pub(crate) struct Local {
     pub(crate) cx: CallContext,
     pub(crate) costs: Costs,
     pub(crate) is_counting_waits: bool,
+    /// Whether the test sets the time in `cx`.
+    pub(crate) is_clock_stopped: bool,
     /// Most memory that a request gets.
     pub(crate) memory_len_max: usize,
 }
@@ -53,6 +55,7 @@ impl Local {
             cx,
             costs: Costs::default(),
             is_counting_waits: false,
+            is_clock_stopped: false,
             memory_len_max: usize::MAX,
         }
     }
@@ -179,7 +182,9 @@ fn bytes<'b>(rest: &mut &'b [u8]) -> &'b [u8] {
 
 impl Side for Local {
     fn say(&mut self, args: &[&[u8]]) -> Value {
-        self.cx.now_ms = UNIX_EPOCH.elapsed().unwrap().as_millis().try_into().unwrap();
+        if !self.is_clock_stopped {
+            self.cx.now_ms = UNIX_EPOCH.elapsed().unwrap().as_millis().try_into().unwrap();
+        }
         let mut reply = Vec::new();
         self.execute(args, &mut reply);
         let rest = &mut &reply[..];

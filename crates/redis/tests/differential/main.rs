@@ -3,10 +3,12 @@
 //! | file | what it does |
 //! |---|---|
 //! | `templates`, `templates/*.txt` | draws commands; describes the format |
+//! | `templates/7.4/*.txt` | the commands that are compared with Redis 7.4 instead of 7.0 |
 //! | `compare` | runs a sequence on two sides; lists the intended differences |
 //! | `remote` | a side behind a socket; starts `redis-server` |
 //! | `local` | the side in this process, on a map; checks its pages |
 //! | `sizes` | counts what large requests read, write and reserve on that side |
+//! | `field_expiry`, `hyperloglog` | what templates cannot show: passing time, imported values |
 //!
 //! | variable | meaning |
 //! |---|---|
@@ -16,6 +18,8 @@
 #![cfg(test)]
 
 mod compare;
+mod field_expiry;
+mod hyperloglog;
 mod local;
 mod remote;
 mod sizes;
@@ -31,21 +35,37 @@ use remote::Reference;
 use templates::Templates;
 
 const SEED_COUNT: u64 = 48;
+const NEWER_SEED_COUNT: u64 = 9;
 
-fn seeds() -> Range<u64> {
-    let Ok(text) = env::var("DIFFERENTIAL_SEEDS") else { return 0..SEED_COUNT };
+fn seeds(default_count: u64) -> Range<u64> {
+    let Ok(text) = env::var("DIFFERENTIAL_SEEDS") else { return 0..default_count };
     let (start, end) = text.split_once("..").unwrap_or(("0", &text));
     start.parse().expect("a seed is a number")..end.parse().expect("a seed is a number")
 }
 
 #[test]
 fn random_commands_get_the_replies_of_redis() {
-    let Some(mut reference) = Reference::start() else { return };
-    let (templates, family) = (Templates::load(), env::var("DIFFERENTIAL_FAMILY").ok());
+    // They take turns, because both may use the server at `DIFFERENTIAL_ADDRESS`.
+    if let Some(reference) = Reference::start_newer() {
+        compare_seeds(seeds(NEWER_SEED_COUNT), &Templates::load_newer(), reference);
+    }
+    if let Some(reference) = Reference::start() {
+        compare_seeds(seeds(SEED_COUNT), &Templates::load(), reference);
+    }
+}
+
+fn compare_seeds(seeds: Range<u64>, templates: &Templates, mut reference: Reference) {
+    let family = env::var("DIFFERENTIAL_FAMILY").ok();
+    if let Some(name) = &family
+        && !templates.has_family(name)
+    {
+        let all = [Templates::load(), Templates::load_newer()];
+        return assert!(all.iter().any(|it| it.has_family(name)), "{name} is no family");
+    }
     let address = env::var("DIFFERENTIAL_ADDRESS").ok();
     let mut remote = address.map(|it| Resp::connect(it.parse().expect("an address and a port")));
     let mut differences = Vec::new();
-    for seed in seeds() {
+    for seed in seeds {
         let steps = templates.sequence(seed, family.as_deref());
         let mut random = fastrand::Rng::with_seed(!seed);
         let mut local = Local::new(*random.choice(&[64, 1024]).unwrap());
@@ -66,12 +86,13 @@ fn random_commands_get_the_replies_of_redis() {
 
 #[test]
 fn each_command_that_needs_keys_has_a_template() {
-    let Some(mut reference) = Reference::start() else { return };
-    let templates = Templates::load();
+    let Some(mut reference) = Reference::start_newer() else { return };
+    let templates = [Templates::load(), Templates::load_newer()];
+    let has_template = |name: &str| templates.iter().any(|it| it.has(name));
     let all = reference.remote.say(&[b"COMMAND", b"LIST"]).items;
     let names = all.iter().map(|name| String::from_utf8_lossy(&name.text).replace('|', " "));
     // A connection turns a hash into its script before there is a request.
     let names = names.filter(|name| !name.starts_with("evalsha"));
-    let missing: Vec<_> = names.filter(|it| local::needs_keys(it) && !templates.has(it)).collect();
+    let missing: Vec<_> = names.filter(|it| local::needs_keys(it) && !has_template(it)).collect();
     assert!(missing.is_empty(), "{missing:?} have no line in templates/*.txt");
 }

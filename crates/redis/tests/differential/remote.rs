@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader, ErrorKind, Write as _, stderr};
 use std::net::{Ipv4Addr, TcpListener};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::{env, fmt};
 
@@ -79,12 +80,21 @@ pub(crate) struct Reference {
 }
 
 impl Reference {
-    /// Starts it, unless it is not installed. In CI it must be.
+    /// Starts Redis 7.0, unless it is not installed. In CI it must be.
     pub(crate) fn start() -> Option<Self> {
+        Self::of(Path::new("redis-server"))
+    }
+
+    /// Starts Redis 7.4.
+    pub(crate) fn start_newer() -> Option<Self> {
+        Self::of(&harness::peer("redis74")?)
+    }
+
+    fn of(program: &Path) -> Option<Self> {
         let is_ci = env::var("CI").is_ok_and(|ci| ci == "true");
         for _ in 0..5 {
             let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|it| it.local_addr());
-            let (address, mut command) = (free.unwrap(), Command::new("redis-server"));
+            let (address, mut command) = (free.unwrap(), Command::new(program));
             command.args(["--port", &address.port().to_string(), "--bind", "127.0.0.1"]);
             command.env("LC_ALL", "C").args(["--save", "", "--dir", env!("CARGO_TARGET_TMPDIR")]);
             let mut process = match command.stdout(Stdio::piped()).spawn() {

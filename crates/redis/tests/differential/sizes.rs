@@ -42,19 +42,19 @@ impl Local {
         format!("{:?}", self.say(&words.iter().map(AsRef::as_ref).collect::<Vec<_>>()))
     }
 
-    fn ask(&mut self, line: &str) -> String {
+    pub(crate) fn ask(&mut self, line: &str) -> String {
         self.costs = Costs::default();
         self.ask_words(&words_of(line, 0))
     }
 
-    fn eval(&mut self, source: &str) -> String {
+    pub(crate) fn eval(&mut self, source: &str) -> String {
         self.reply_to(
             Request::parse(["eval", source, "0"].map(|it| it.as_bytes().into()).into(), self.cx)
                 .unwrap(),
         )
     }
 
-    fn reply_to(&mut self, request: Request<'_>) -> String {
+    pub(crate) fn reply_to(&mut self, request: Request<'_>) -> String {
         self.costs = Costs::default();
         let mut reply = Vec::new();
         self.run(&request, &mut reply);

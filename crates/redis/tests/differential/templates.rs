@@ -78,18 +78,30 @@ fn parse<'t>(words: &mut impl Iterator<Item = &'t str>) -> Choice {
 }
 
 impl Templates {
+    /// Returns the templates for Redis 7.0.
     pub(crate) fn load() -> Self {
-        // Tests of the whole workspace include this file too.
-        let roots = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
-        let mut folders = roots.map(|root| root.join("crates/redis/tests/differential/templates"));
-        let mut all = Self::default();
-        for file in fs::read_dir(folders.find(|it| it.is_dir()).unwrap()).unwrap() {
-            let path = file.unwrap().path();
-            let (family, text) = (path.file_stem().unwrap(), fs::read_to_string(&path).unwrap());
+        Self::default().with_folder("templates")
+    }
+
+    /// Returns the templates for Redis 7.4, which may use the rules of the others.
+    pub(crate) fn load_newer() -> Self {
+        Self { families: BTreeMap::new(), ..Self::load() }.with_folder("templates/7.4")
+    }
+
+    fn with_folder(mut self, name: &str) -> Self {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/differential").join(name);
+        let paths = fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());
+        for path in paths.filter(|path| path.is_file()) {
+            let family = path.file_stem().unwrap().to_string_lossy();
+            let text = fs::read_to_string(&path).unwrap();
             let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-            lines.for_each(|line| all.add(&family.to_string_lossy(), line));
+            lines.for_each(|line| self.add(&family, line));
         }
-        all
+        self
+    }
+
+    pub(crate) fn has_family(&self, name: &str) -> bool {
+        self.families.contains_key(name)
     }
 
     fn add(&mut self, family: &str, line: &str) {

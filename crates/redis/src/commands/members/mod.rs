@@ -6,12 +6,14 @@
 //! | `score_text` | parses and writes scores |
 //! | `scan`, `random` | `HSCAN` and `HRANDFIELD`, and the same for the other types |
 //! | `algebra` | unions, intersections and differences |
+//! | `field_expiry` | `HEXPIRE`, `HTTL` and their like, which only hashes have |
 //!
 //! **Owns** no state.
 //!
 //! **May call** `types/`, which has the stored form.
 
 pub(super) mod algebra;
+pub(crate) mod field_expiry;
 pub(super) mod random;
 pub(super) mod scan;
 pub(super) mod score_text;

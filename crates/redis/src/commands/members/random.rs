@@ -19,18 +19,26 @@ pub(super) const REPEATED_COUNT_MAX: usize = 100_000;
 
 /// Returns `count` different members with their values, or all if there are no more.
 fn draw(collection: &Collection<'_>, count: usize) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let len = collection.len();
-    if count >= len {
+    if count >= collection.len() {
         return collection.members(ALL);
     }
-    // The first steps of a shuffle of all positions, which stores only those that have moved.
+    shuffled(collection)
+        .take(count)
+        .flat_map(|index| collection.members(index..index + 1))
+        .collect()
+}
+
+/// Returns the positions of all live members in random order.
+fn shuffled(collection: &Collection<'_>) -> impl Iterator<Item = usize> {
+    let len = collection.main.len();
+    // A shuffle step by step, which stores only the positions that have moved.
     let mut moved = BTreeMap::new();
-    let positions = (0..count).map(|step| {
+    let positions = (0..len).map(move |step| {
         let (chosen, first) =
             (step + random_index(len - step), moved.remove(&step).unwrap_or(step));
         if chosen == step { first } else { moved.insert(chosen, first).unwrap_or(chosen) }
     });
-    positions.flat_map(|index| collection.members(index..index + 1)).collect()
+    positions.filter(|index| !collection.has_expired_at(*index))
 }
 
 /// Writes `count` members, each of which is drawn from all.
@@ -45,8 +53,12 @@ fn write_repeated(
     }
     let (len, mut reply_len, mut items) = (collection.len(), 0, BTreeMap::new());
     let positions: Vec<_> = (0..count).map(|_| random_index(len)).collect();
+    let mut live = shuffled(collection);
     for &index in &positions {
         let item = items.entry(index).or_insert_with(|| {
+            // Expired fields leave gaps, so each drawn number then gets a live field of its own.
+            let index =
+                if collection.expired_count() > 0 { live.next().unwrap_or(0) } else { index };
             let mut item = Vec::new();
             let mut writer = Writer::new(&mut item, out.protocol());
             collection.each_member(index..index + 1, Order::Ascending, |member, value| {

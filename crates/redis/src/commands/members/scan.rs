@@ -26,15 +26,16 @@ pub(crate) fn scan(
 ) -> Outcome<()> {
     let cursor = parse_cursor(call.arg(2)).ok_or(Failure::from("ERR invalid cursor"))?;
     let collection = db.open(call.key(), kind)?;
-    let (pattern, count) = if collection.exists() { options(call)? } else { (None, 0) };
+    let Options { pattern, count, has_values } =
+        if collection.exists() { options(call, kind)? } else { Options::default() };
     let mut found = Vec::new();
     let next = walk(&collection, (cursor, count), |member, value| {
         if pattern.is_none_or(|pattern| glob::matches(pattern, member)) {
-            collection.collect(member.len() + value.len());
+            collection.collect(member.len() + if has_values { value.len() } else { 0 });
             collection.hold_item(0);
             found.push(member.to_vec());
             found.extend(match kind {
-                Kind::Set => None,
+                _ if !has_values => None,
                 Kind::SortedSet => Some(format_number(scores::decode(value)).into_bytes()),
                 _ => Some(value.to_vec()),
             });
@@ -47,21 +48,34 @@ pub(crate) fn scan(
     Ok(())
 }
 
-/// Returns the pattern and the count.
-fn options<'c>(call: &'c Call<'_>) -> Outcome<(Option<&'c [u8]>, usize)> {
-    let (mut pattern, mut count) = (None, COUNT_DEFAULT);
-    for index in (3..call.args.len()).step_by(2) {
-        let is = |option| call.is(index, option) && index + 1 < call.args.len();
-        if is("count") {
+#[derive(Default)]
+struct Options<'c> {
+    pattern: Option<&'c [u8]>,
+    count: usize,
+    has_values: bool,
+}
+
+fn options<'c>(call: &'c Call<'_>, kind: Kind) -> Outcome<Options<'c>> {
+    let mut options =
+        Options { pattern: None, count: COUNT_DEFAULT, has_values: kind != Kind::Set };
+    let mut index = 3;
+    while index < call.args.len() {
+        index += if call.is_option(index, "count") {
             call.integer(index + 1)?;
-            count = call.at_least(index + 1, 1, "ERR syntax error")?;
-        } else if is("match") {
-            pattern = Some(call.arg(index + 1));
+            options.count = call.at_least(index + 1, 1, "ERR syntax error")?;
+            2
+        } else if call.is_option(index, "match") {
+            options.pattern = Some(call.arg(index + 1));
+            2
+        } else if call.is(index, "novalues") && kind == Kind::Hash {
+            call.cx.check_level_5()?;
+            options.has_values = false;
+            1
         } else {
             return Err(Failure::SYNTAX);
-        }
+        };
     }
-    Ok((pattern, count))
+    Ok(options)
 }
 
 /// Gives about `count` members from a cursor on to `visit`, and returns the next cursor.
@@ -83,7 +97,9 @@ fn walk(
                 return ControlFlow::Break(());
             }
             (seen_count, last) = (seen_count + 1, number_in(order));
-            visit(member, value);
+            if !collection.has_expired(member) {
+                visit(member, value);
+            }
             ControlFlow::Continue(())
         });
     }

@@ -7,7 +7,7 @@ use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome, count};
 use crate::commands::arguments::positions;
-use crate::commands::members::{Layout, algebra};
+use crate::commands::members::{Layout, algebra, score_text};
 use crate::commands::numbers::parse_float;
 use crate::types::collection::{Collection, Database, Kind};
 use crate::types::scores;
@@ -268,9 +268,26 @@ pub(super) fn zrank(
     out: &mut Writer<'_>,
     order: Order,
 ) -> Outcome<()> {
-    let (set, member) = (db.open(call.key(), Kind::SortedSet)?, call.arg(2));
-    match set.score_of(member).map(|score| set.rank_of(member, score)) {
-        Some(rank) => out.integer(count(seen_from(order, 0..set.len(), rank..rank + 1).start)),
+    let has_score = match call.args.len() {
+        3 => false,
+        4 if call.is(3, "withscore") => call.cx.check_level_5().map(|()| true)?,
+        4 => return Err(Failure::SYNTAX),
+        _ => return Err(call.wrong_arity()),
+    };
+    let set = db.open(call.key(), Kind::SortedSet)?;
+    let member = call.arg(2);
+    let position = |score| {
+        let rank = set.rank_of(member, score);
+        count(seen_from(order, 0..set.len(), rank..rank + 1).start)
+    };
+    match set.score_of(member) {
+        Some(score) if has_score => {
+            out.array(2);
+            out.integer(position(score));
+            score_text::write(score, out);
+        }
+        Some(score) => out.integer(position(score)),
+        None if has_score => out.null_array(),
         None => out.null(),
     }
     Ok(())

@@ -87,6 +87,11 @@ impl Options {
             }
             (b"$", None) => Ok(stream.last_id),
             (b"$", Some(_)) => Err(ONLY_WITHOUT_GROUP.into()),
+            (b"+", None) => {
+                call.cx.check_level_5()?;
+                let before_last = stream.len().checked_sub(2).and_then(|index| stream.id_at(index));
+                Ok(before_last.unwrap_or(Id::MIN))
+            }
             (b">", None) => Err(ONLY_WITH_GROUP.into()),
             (b">", Some(_)) => Ok(NEW),
             (text, _) => Id::parse(text),

@@ -5,10 +5,12 @@
 //! ```
 //!
 //! The last three stand behind their lengths. A small collection has no pages, and its id is zero.
+//! A hash with expiring fields adds its [`FieldExpiry`].
 
 use bitcask::reserved::PREFIX;
 use names::PagesId;
 
+use super::field_expiry::FieldExpiry;
 use super::node::{Node, put_bytes, put_number, take_bytes, take_number};
 
 /// The type of a collection.
@@ -39,13 +41,14 @@ pub(crate) struct Head {
     pub(crate) page_count: u64,
     pub(crate) meta: Vec<u8>,
     pub(crate) roots: [Node; 2],
+    pub(crate) expiry: Option<FieldExpiry>,
 }
 
 impl Head {
     /// Returns the head of a collection without elements.
     pub(crate) fn new(kind: Kind) -> Self {
         let (meta, roots) = Default::default();
-        Self { kind, id: None, last_page: 0, page_count: 0, meta, roots }
+        Self { kind, id: None, last_page: 0, page_count: 0, meta, roots, expiry: None }
     }
 
     /// Returns the head that a value is, if it is one.
@@ -56,7 +59,8 @@ impl Head {
         let (last_page, page_count) = (take_number(rest)?, take_number(rest)?);
         let meta = take_bytes(rest)?.to_vec();
         let roots = [Node::parse(take_bytes(rest)?)?, Node::parse(take_bytes(rest)?)?];
-        Some(Self { kind, id: PagesId::in_head(value), last_page, page_count, meta, roots })
+        let expiry = FieldExpiry::parse(rest);
+        Some(Self { kind, id: PagesId::in_head(value), last_page, page_count, meta, roots, expiry })
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
@@ -65,11 +69,17 @@ impl Head {
         [self.last_page, self.page_count].into_iter().for_each(|it| put_number(it, &mut out));
         put_bytes(&self.meta, &mut out);
         self.roots.iter().for_each(|root| put_bytes(&root.to_bytes(), &mut out));
+        if let Some(expiry) = self.expiry {
+            out.append(&mut expiry.to_bytes());
+        }
         out
     }
 
     /// Returns the name of its type, and that of the encoding which Redis would use.
     pub(crate) fn names(&self) -> (&'static str, &'static str) {
+        if self.expiry.is_some() && self.meta.is_empty() {
+            return ("hash", "listpackex");
+        }
         let row = KINDS.iter().find(|row| row.0 == self.kind);
         row.map_or(("", ""), |(_, name, [compact, other])| {
             (name, if self.meta.is_empty() { compact } else { other })

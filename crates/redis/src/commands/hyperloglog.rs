@@ -1,0 +1,102 @@
+//! `PFADD`, `PFCOUNT` and `PFMERGE`. Unlike Redis's, `PFCOUNT` does not store its result.
+
+use resp::Writer;
+
+use crate::call::{Call, Failure, Outcome};
+use crate::command::Run::{Keys, One};
+use crate::command::{Command, KeyUse, command};
+use crate::execution::change::{Change, Current};
+use crate::execution::keyspace::Keyspace;
+use crate::flag::Flag::{DenyOom, Fast, NeedsLevel5, ReadOnly, Write};
+use crate::flag::Group;
+use crate::types::hyperloglog::{HyperLogLog, REGISTER_COUNT, estimate};
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("pfadd", -2, &[Write, DenyOom, Fast], (1, 1, 1), One(pfadd), Group::HyperLogLog.since("2.8.9"), "Adds elements to a HyperLogLog").with(NeedsLevel5).only_writes().counts_its_change(),
+    command("pfcount", -2, &[ReadOnly], (1, -1, 1), Keys(pfcount), Group::HyperLogLog.since("2.8.9"), "Estimates how many distinct elements some HyperLogLogs have").with(NeedsLevel5),
+    command("pfmerge", -2, &[Write, DenyOom], (1, -1, 1), Keys(pfmerge), Group::HyperLogLog.since("2.8.9"), "Adds other HyperLogLogs to the first").with(NeedsLevel5).key_use(|_, index| if index == 0 { KeyUse::Both } else { KeyUse::Read }).confirms_its_change(),
+];
+
+/// A key's HyperLogLog, which is empty if the key has no value.
+struct Stored {
+    sketch: HyperLogLog,
+    expires_at_ms: Option<u64>,
+}
+
+impl Stored {
+    fn of(current: Option<Current<'_>>) -> Outcome<Self> {
+        match current {
+            None => Ok(Self { sketch: HyperLogLog::new(), expires_at_ms: None }),
+            Some(head) if names::is_head(head.value) => Err(Failure::WRONG_TYPE),
+            Some(Current { value, expires_at_ms }) => {
+                Ok(Self { sketch: HyperLogLog::parse(value)?, expires_at_ms })
+            }
+        }
+    }
+
+    fn read(call: &Call<'_>, keyspace: &mut dyn Keyspace, key: &[u8]) -> Outcome<Self> {
+        let mut stored = Self::of(None);
+        keyspace.look_at(&call.cx.name(key), &mut |current| {
+            stored = Self::of(call.cx.alive(current));
+            Change::Same
+        })?;
+        stored
+    }
+}
+
+/// Returns the bytes of a HyperLogLog, unless `--max-value-bytes` is too low for them.
+fn encode(call: &Call<'_>, sketch: &HyperLogLog) -> Outcome<Vec<u8>> {
+    let value = sketch.to_bytes();
+    if value.len() > call.cx.value_len_max {
+        return Err(format!("ERR a value has at most {} bytes", call.cx.value_len_max).into());
+    }
+    Ok(value)
+}
+
+fn pfadd(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    let Stored { mut sketch, expires_at_ms } = Stored::of(current)?;
+    let mut has_changed = current.is_none();
+    for element in call.args_from(2) {
+        has_changed |= sketch.add(element);
+    }
+    out.integer(has_changed.into());
+    if !has_changed {
+        return Ok(Change::Same);
+    }
+    Ok(Change::Value { value: encode(call, &sketch)?, expires_at_ms })
+}
+
+fn pfcount(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    let keys = call.args_from(1);
+    let mut union = [0; REGISTER_COUNT];
+    for key in keys {
+        let sketch = Stored::read(call, keyspace, key)?.sketch;
+        if keys.len() == 1
+            && let Some(count) = sketch.cached_count()
+        {
+            out.integer(count);
+            return Ok(());
+        }
+        sketch.merge_into(&mut union);
+    }
+    out.integer(estimate(&union));
+    Ok(())
+}
+
+fn pfmerge(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    let Stored { mut sketch, expires_at_ms } = Stored::read(call, keyspace, call.key())?;
+    let mut union = [0; REGISTER_COUNT];
+    for key in call.args_from(2) {
+        let source = Stored::read(call, keyspace, key)?.sketch;
+        source.merge_into(&mut union);
+        if source.is_dense() {
+            sketch.make_dense();
+        }
+    }
+    for (index, value) in union.iter().enumerate().filter(|(_, value)| **value > 0) {
+        sketch.raise(index, *value);
+    }
+    out.simple("OK");
+    keyspace.put(&call.cx.name(call.key()), Some((encode(call, &sketch)?, expires_at_ms)))
+}

@@ -1,0 +1,59 @@
+//! The end of the head of a hash that has expiring fields (R73). Other heads end with their roots.
+//!
+//! ```text
+//! earliest deadline 8 | latest deadline, if all fields have one 8 | the key's own deadline 8
+//! ```
+//!
+//! These are Unix milliseconds with the highest byte first, and 0 for none. The head's record
+//! expires at the earlier of the last two, so the hash vanishes with its last field.
+
+use bitcask::reserved::PREFIX;
+use names::PagesId;
+
+use super::head::Kind;
+use super::node::{take_bytes, take_number};
+
+/// What the head of a hash says about its expiring fields. Times are Unix milliseconds.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FieldExpiry {
+    /// The earliest deadline of a stored field. It may have passed.
+    pub first_ms: u64,
+    /// The latest deadline, unless some field has none.
+    pub last_ms: Option<u64>,
+    /// The deadline of the key itself, which `TTL` shows.
+    pub key_ms: Option<u64>,
+}
+
+impl FieldExpiry {
+    /// Returns it if `value` is the head of a hash with expiring fields. It allocates nothing.
+    #[must_use]
+    pub fn in_head(value: &[u8]) -> Option<Self> {
+        let hash = value.strip_prefix(&PREFIX)?.strip_prefix(&[Kind::Hash as u8])?;
+        let rest = &mut hash.get(size_of::<PagesId>()..)?;
+        let _last_page = take_number(rest)?;
+        let _page_count = take_number(rest)?;
+        let _meta = take_bytes(rest)?;
+        let _roots = [take_bytes(rest)?, take_bytes(rest)?];
+        Self::parse(rest)
+    }
+
+    pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
+        let ([first, last, key], []) = bytes.as_chunks() else { return None };
+        let time = |bytes: &[u8; 8]| match u64::from_be_bytes(*bytes) {
+            0 => None,
+            at_ms => Some(at_ms),
+        };
+        Some(Self { first_ms: time(first)?, last_ms: time(last), key_ms: time(key) })
+    }
+
+    pub(crate) fn to_bytes(self) -> Vec<u8> {
+        let times = [Some(self.first_ms), self.last_ms, self.key_ms];
+        times.map(|at_ms| at_ms.unwrap_or(0).to_be_bytes()).concat()
+    }
+
+    /// Returns when the head's record expires.
+    pub(crate) fn record_ms(self) -> Option<u64> {
+        self.last_ms.into_iter().chain(self.key_ms).min()
+    }
+}

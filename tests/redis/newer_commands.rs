@@ -1,0 +1,91 @@
+//! HyperLogLog and the commands of Redis 7.4 at real servers, and their data on its way in and out.
+
+use crate::redis::replies::start_program;
+use harness::resp::Resp;
+use harness::{Server, Setup, eventually, folder, kvclient};
+
+const FLAGS: [&str; 2] = ["--sync", "never"];
+
+/// Returns a reply with spaces for line ends.
+fn ask(connection: &mut Resp, line: &str) -> String {
+    let reply = connection.ask(&line.split(' ').collect::<Vec<_>>());
+    String::from_utf8_lossy(&reply).trim_end().replace("\r\n", " ")
+}
+
+#[test]
+fn deadlines_of_fields_survive_an_import_a_backup_and_an_export() {
+    let Some(program) = harness::peer("redis74") else { return };
+    let (_redis, address, _folder) = start_program(&program, "16");
+    let redis = &mut Resp::connect(address);
+    let fields: Vec<_> = (0..600).map(|number| format!("f{number}")).collect();
+    for line in [
+        &format!("HSET some {} v stays v", fields.join(" v ")),
+        &format!("HPEXPIREAT some 4000000000001 FIELDS 600 {}", fields.join(" ")),
+        "HPEXPIREAT some 4000000000002 FIELDS 1 f7",
+        "HSET all a 1",
+        "HPEXPIREAT all 4000000000003 FIELDS 1 a",
+        "PFADD visitors a b c",
+    ] {
+        assert!(!ask(redis, line).starts_with('-'), "{line}");
+    }
+    let all_deadlines = format!("HPEXPIRETIME some FIELDS 601 stays {}", fields.join(" "));
+    let probes =
+        [&all_deadlines, "HPEXPIRETIME all FIELDS 1 a", "TTL all", "PFCOUNT visitors none"];
+    let mut assert_same = |server: &Server| {
+        let connection = &mut Resp::connect(server.address());
+        for probe in probes {
+            assert_eq!(ask(connection, probe), ask(redis, probe), "{probe}");
+        }
+    };
+
+    let cluster = Setup::steady(3).with_servers(&FLAGS).start();
+    for server in &cluster.servers {
+        let connection = &mut Resp::connect(server.address());
+        eventually("it reports 7.4", || ask(connection, "INFO").contains("redis_version:7.4."));
+    }
+    let first = &cluster.servers[0];
+    kvclient(first, &["import", &format!("redis://{address}")]).succeeded();
+    cluster.servers.iter().for_each(&mut assert_same);
+
+    let home = folder();
+    let [backup, file] =
+        ["monday", "all.jsonl"].map(|it| home.path().join(it).display().to_string());
+    kvclient(first, &["backup", "--cluster", &backup]).succeeded();
+    kvclient(first, &["verify", &backup]).succeeded();
+    kvclient(first, &["export", "--with-ttl", &file]).succeeded();
+    for command in [&["restore", "--cluster", &backup][..], &["import", &file]] {
+        let server = Server::start(&FLAGS);
+        kvclient(&server, command).succeeded();
+        assert_same(&server);
+    }
+
+    let connection = &mut Resp::connect(first.address());
+    assert_eq!(ask(connection, "HPEXPIRE all 1 FIELDS 1 a"), "*1 :1");
+    eventually("the hash has vanished", || ask(connection, "KEYS al*") == "*0");
+    assert_eq!(ask(connection, "WAITAOF 0 0 0"), "*2 :0 :0");
+    assert_eq!(ask(connection, "WAITAOF 1 0 0"), "-ERR WAITAOF needs servers with --sync always");
+}
+
+#[test]
+fn a_standalone_server_has_the_commands_for_connections_and_keeps_its_limit_of_values() {
+    let server = Server::start(&["--sync", "always", "--max-value-bytes", "21"]);
+    let other = &mut Resp::connect(server.address());
+    let connection = &mut Resp::connect(server.address());
+    assert!(ask(other, "HELLO 2").contains("version $5 7.4."));
+    for (line, reply) in [
+        ("PFADD p a", ":1"),
+        ("PFADD p b", "-ERR a value has at most 21 bytes"),
+        ("WAITAOF 1 0 0", "*2 :1 :0"),
+        ("WAITAOF 2 0 0", "-ERR value is out of range, value must between 0 and 1"),
+        ("WAITAOF 0 -1 0", "-ERR value is out of range, must be positive"),
+        ("CLIENT NO-TOUCH on", "+OK"),
+        ("CLIENT NO-TOUCH maybe", "-ERR syntax error"),
+        ("CLIENT KILL MAXAGE 0", "-ERR maxage should be greater than 0"),
+        ("CLIENT KILL MAXAGE 100000", ":0"),
+    ] {
+        assert_eq!(ask(connection, line), reply, "{line}");
+    }
+    eventually("the other client is old enough", || {
+        ask(connection, "CLIENT KILL MAXAGE 1") == ":1"
+    });
+}
