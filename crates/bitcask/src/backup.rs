@@ -21,6 +21,7 @@ use crate::engine::Engine;
 use crate::error::{Context, Error, Result};
 use crate::format::manifest;
 use crate::rules::merges;
+use crate::snapshot::Snapshot;
 
 /// What a backup holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -69,6 +70,12 @@ impl<'s> OpenBackup<'s> {
 }
 
 impl SealedFiles<'_> {
+    /// Holds the files open, so that they can be read after merges have removed them.
+    #[must_use]
+    pub fn hold(self) -> Snapshot {
+        Snapshot::new(self.engine, self.state)
+    }
+
     /// Links the files into the new folder `to`.
     ///
     /// # Errors

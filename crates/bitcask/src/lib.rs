@@ -70,7 +70,7 @@
 //! | `format/` | the file formats |
 //! | `disk/` | the disk behind two traits, so that tests can make it fail |
 //! | `rules/` | the rules that the engine keeps, each as a small function |
-//! | `slot_records`, `backup`, `stats` | read a slot, copy a store, and count |
+//! | `slot_records`, `backup`, `snapshot`, `stats` | read a slot, copy a store, and count |
 //! | the other files | the types that all share |
 //!
 //! The design follows Sheehy and Smith, *Bitcask: A Log-Structured Hash Table for Fast Key/Value Data*, 2010.
@@ -102,6 +102,7 @@ pub mod reserved;
 mod rules;
 mod slot_id;
 mod slot_records;
+mod snapshot;
 mod stats;
 mod store;
 mod write;
@@ -136,6 +137,7 @@ pub use recovery::survey::Damage;
 pub use recovery::verify::{Progress, VerifyReport, verify, verify_on};
 pub use slot_id::{SLOT_COUNT, SlotId};
 pub use slot_records::{Page, Record, Records};
+pub use snapshot::Snapshot;
 pub use stats::{KeyCounts, SlotStats, Stats};
 pub use store::{PendingInfo, Store};
 pub use write::{Op, Request, Write};

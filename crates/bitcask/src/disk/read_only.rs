@@ -40,10 +40,23 @@ impl ReadOnlyDisk {
     /// # Errors
     /// What the operating system says.
     pub fn open(path: &Path) -> io::Result<Self> {
+        let disk = Self::without_files(path)?;
+        for name in disk.folder.list()? {
+            disk.add(name, None);
+        }
+        Ok(disk)
+    }
+
+    /// Opens the folder `path`, and shows none of its files.
+    pub(crate) fn without_files(path: &Path) -> io::Result<Self> {
         path.read_dir()?;
-        let folder = RealDisk::open(path)?;
-        let files = Mutex::new(folder.list()?.into_iter().map(|name| (name, None)).collect());
-        Ok(Self { folder, files })
+        Ok(Self { folder: RealDisk::open(path)?, files: Mutex::default() })
+    }
+
+    /// Shows a file: one that is open already, or else that of the folder.
+    pub(crate) fn add(&self, name: String, open: Option<Arc<dyn DiskFile>>) {
+        let file = open.map(|file| Arc::new(ShadowFile(Mutex::new(Content::Stored(file)))));
+        lock(&self.files).insert(name, file);
     }
 
     fn find(&self, name: &str) -> io::Result<Arc<ShadowFile>> {
@@ -97,6 +110,9 @@ impl Disk for ReadOnlyDisk {
 
     /// Takes a shared lock: it keeps out a server, and needs no permission to write.
     fn lock(&self, name: &str) -> io::Result<Box<dyn DiskLock>> {
+        if !lock(&self.files).contains_key(name) {
+            return Ok(Box::new(SharedLock(None)));
+        }
         let file = match File::open(self.path().join(name)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             opened => Some(opened?),

@@ -160,6 +160,10 @@ impl DataFile {
         Ok(this)
     }
 
+    pub(crate) fn handle(&self) -> Arc<dyn DiskFile> {
+        Arc::clone(&self.file)
+    }
+
     fn new(folder: &Arc<dyn Disk>, store_id: u128, id: FileId, file: Arc<dyn DiskFile>) -> Self {
         Self {
             id,
