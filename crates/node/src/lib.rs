@@ -62,8 +62,11 @@ pub use request::pool::Pool;
 pub use request::routable::{Attempt, Client, Routable};
 pub use storage::adapter::{NodeStorage, engine_slot};
 pub use storage::backups::{Cut, CutProgress};
+#[doc(hidden)]
+pub use storage::copies;
 pub use storage::descriptors;
 pub use storage::disk_watch::DiskWatch;
+pub use storage::held_copy::{HeldCopy, Pass};
 pub use storage::metadata::{Metadata, MetadataError};
 pub use storage::metadata_updates::StoppedNode;
 pub use storage::sweeper::sweep_pause;

@@ -34,6 +34,8 @@ mod call;
 mod command;
 mod commands;
 mod connection;
+#[doc(hidden)]
+pub mod copy_reads;
 mod execution;
 mod flag;
 mod glob;

@@ -6,11 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use access::{Denial, Login, Need};
 use net::Replies;
 use node::wall_clock::now_ms;
 use node::{Cut, CutProgress, Node};
 use protocol::Reply;
 
+use super::pulls::Pull;
 use crate::context::ServerContext;
 use crate::server_facts::LAST_BACKUP;
 
@@ -29,28 +31,83 @@ pub(super) fn back_up<'a>(node: &Node, common: &ServerContext, path: &'a [u8]) -
     }
 }
 
-/// Takes a step of a cluster's backup (R49), and returns the JSON of its reply.
-pub(super) fn step_cut(
-    cut: &mut Option<Cut>,
-    step: &[u8],
-    (node, common): (&Arc<Node>, &ServerContext),
-    replies: &mut Replies,
-) -> Result<String, String> {
-    if let Some(path) = step.strip_prefix(b"prepare ") {
-        let folder: PathBuf = serde_json::from_slice(path).or(Err("the path is no JSON string"))?;
-        let address = admit(common, &folder)?;
-        *cut = Some(Cut::prepare(node, folder, address)?);
-        replies.limit_idle(Some(CUT_IDLE_MAX));
-        return Ok("null".into());
-    }
-    Ok(match cut.as_ref().ok_or("the first step is prepare")?.step(step)? {
-        CutProgress::Done => "null".into(),
-        CutProgress::Whole(slots) => serde_json::Value::from(slots).to_string(),
-        CutProgress::Linked(folder, report) => {
-            note(common, &folder, report.len);
-            report.len.to_string()
+/// A connection's part in a cluster's backup.
+#[derive(Debug, Default)]
+pub(super) enum Backup {
+    #[default]
+    None,
+    Cutting(Cut),
+    Pulling(Box<Pull>),
+}
+
+impl Backup {
+    /// Checks that a user may take a step. A backup that is pulled shows its user all keys.
+    pub(super) fn check(&self, step: &[u8], login: &Login) -> Result<(), Denial> {
+        login.check(Need::Admin)?;
+        login.check(Need::Command("backup"))?;
+        if step == b"pull" || matches!(self, Self::Pulling(_)) {
+            // Only a permission without a prefix covers the empty key.
+            login.check(Need::Read(b""))?;
+            (0..names::DATABASE_COUNT).try_for_each(|it| login.check(Need::Database(it)))?;
         }
-    })
+        Ok(())
+    }
+
+    /// Takes a step (R49), and returns the JSON of its reply.
+    pub(super) fn step(
+        &mut self,
+        step: &[u8],
+        node: &Arc<Node>,
+        common: &ServerContext,
+        replies: &mut Replies,
+    ) -> Result<String, String> {
+        if let Some(cut) = prepare(step, node, common)? {
+            *self = Self::Cutting(cut);
+            replies.limit_idle(Some(CUT_IDLE_MAX));
+            return Ok("null".into());
+        }
+        match (step, &mut *self) {
+            (b"end", _) => *self = Self::None,
+            (b"saved", _) => note_time(common),
+            (_, Self::None) => return Err("the first step is prepare".into()),
+            (_, Self::Pulling(pull)) => {
+                return pull.step(step, node).inspect_err(|_| *self = Self::None);
+            }
+            (_, Self::Cutting(cut)) => {
+                let progress = cut.step(step)?;
+                return Ok(self.advance(progress, common));
+            }
+        }
+        Ok("null".into())
+    }
+
+    /// Takes the result of a step of the cut, and returns it as JSON.
+    fn advance(&mut self, progress: CutProgress, common: &ServerContext) -> String {
+        match progress {
+            CutProgress::Done => "null".into(),
+            CutProgress::Whole(slots) => serde_json::Value::from(slots).to_string(),
+            CutProgress::Linked(folder, report) => {
+                note(common, &folder, report.len);
+                report.len.to_string()
+            }
+            CutProgress::Held(copy) => {
+                let cut_at_ms = copy.cut_at_ms;
+                *self = Self::Pulling(Box::new(Pull::new(*copy)));
+                cut_at_ms.to_string()
+            }
+        }
+    }
+}
+
+/// Begins a cut, if `step` is a first step.
+fn prepare(step: &[u8], node: &Arc<Node>, common: &ServerContext) -> Result<Option<Cut>, String> {
+    if step == b"pull" {
+        return Cut::prepare_pull(node).map(Some);
+    }
+    let Some(path) = step.strip_prefix(b"prepare ") else { return Ok(None) };
+    let folder: PathBuf = serde_json::from_slice(path).or(Err("the path is no JSON string"))?;
+    let address = admit(common, &folder)?;
+    Cut::prepare(node, folder, address).map(Some)
 }
 
 /// Checks that a backup may be made in `folder`, and returns the address for its label.
@@ -64,6 +121,10 @@ fn admit(common: &ServerContext, folder: &Path) -> Result<String, String> {
 
 fn note(common: &ServerContext, folder: &Path, len: u64) {
     log::info!("backup of {len} bytes made in {}", folder.display());
+    note_time(common);
+}
+
+fn note_time(common: &ServerContext) {
     let noted = format!("{}\n", now_ms() / 1000);
     if let Err(error) = fs::write(common.facts.dir.join(LAST_BACKUP), noted) {
         log::warn!("cannot note the time of the backup: {error}");

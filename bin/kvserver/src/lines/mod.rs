@@ -5,6 +5,7 @@
 //! | `session` | a connection: finds requests, and keeps their order |
 //! | `requests` | gives reads and writes to the node, and encodes their replies |
 //! | `read_replies`, `scan`, `backups` | replies to reads by a permit, to `scan` and to `backup` |
+//! | `pulls` | sends the keys of a backup that a client pulls |
 //! | `multi_key` | finds `txn` and `snapshot`, which the node executes |
 //! | `permissions` | what each request needs, and `auth` |
 //! | `unsettled_keys` | lets a connection see its own writes |
@@ -16,6 +17,7 @@
 mod backups;
 mod multi_key;
 mod permissions;
+mod pulls;
 mod read_replies;
 mod requests;
 mod scan;

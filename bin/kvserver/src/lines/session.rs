@@ -17,6 +17,7 @@ use node::wall_clock::now_ms;
 use node::{BATCH_COUNT_MAX, Batch, KeyRead, MultiKey, Node, Pipeline, engine_slot};
 use protocol::{Condition, Error, Framer, Range, Reply, Request, With, write_ranges};
 
+use super::backups::Backup;
 use super::requests::{ClientRequest, ClientRequests, Kind};
 use super::scan::{Scanner, Source};
 use super::unsettled_keys::UnsettledKeys;
@@ -46,6 +47,9 @@ const MEMBERS_REQUEST: &[u8] = b"members";
 /// The request for this server's copies; an operator uses it to recover slots that lost all members.
 const COPIES_REQUEST: &[u8] = b"copies";
 
+/// The request for the number of keys in each database; the ECS's page shows them.
+const KEY_COUNTS_REQUEST: &[u8] = b"keycounts";
+
 /// What a browser is told.
 const NOT_HTTP: &str = "this port is for clients of Ringcask and Redis, not for browsers";
 
@@ -63,7 +67,7 @@ pub(crate) struct LineSession {
     /// The server's address that this client connected to.
     local_address: SocketAddr,
     scanner: Scanner,
-    cut: Option<node::Cut>,
+    backup: Backup,
     unsettled_writes: UnsettledKeys,
     unsettled_reads: UnsettledKeys,
     /// The last batch, which is reused when it is answered.
@@ -98,7 +102,7 @@ impl LineSession {
             login,
             local_address: peer.local,
             scanner: Scanner::default(),
-            cut: None,
+            backup: Backup::None,
             unsettled_writes: UnsettledKeys::default(),
             unsettled_reads: UnsettledKeys::default(),
             batch: Arc::default(),
@@ -163,6 +167,7 @@ impl LineSession {
             (MAP_REQUEST, Node::write_map as fn(&Node, &mut Vec<u8>)),
             (COPIES_REQUEST, Node::write_copies),
             (MEMBERS_REQUEST, Node::write_members),
+            (KEY_COUNTS_REQUEST, Node::write_key_counts),
         ];
         // Without a cluster these requests are unknown.
         let commands = if self.node.cluster().is_some() { &commands[..] } else { &[] };
@@ -176,12 +181,12 @@ impl LineSession {
             }
             return Next::Continue;
         }
-        if !commands.is_empty()
-            && [PROMISE_REQUEST, CUT_REQUEST].iter().any(|it| line.starts_with(it))
+        if line.starts_with(CUT_REQUEST)
+            || !commands.is_empty() && line.starts_with(PROMISE_REQUEST)
         {
             self.submit(requests, replies);
             match self.administer(line, replies) {
-                Ok(reply) => replies.buffer().extend(reply.bytes().chain(*b"\r\n")),
+                Ok(reply) => replies.push_value(reply.as_bytes(), b"\r\n"),
                 Err(why) => permissions::error(why).encode_into(common.dialect, replies.buffer()),
             }
             return Next::Continue;
@@ -251,9 +256,8 @@ impl LineSession {
     /// Executes the request `cut <step>` or `promise <generation>`, and returns its reply.
     fn administer(&mut self, line: &[u8], replies: &mut Replies) -> Result<String, String> {
         if let Some(step) = line.strip_prefix(CUT_REQUEST) {
-            self.login.check(Need::Admin).map_err(|denial| denial.to_string())?;
-            self.login.check(Need::Command("backup")).map_err(|denial| denial.to_string())?;
-            let json = backups::step_cut(&mut self.cut, step, (&self.node, &self.common), replies)?;
+            self.backup.check(step, &self.login).map_err(|denial| denial.to_string())?;
+            let json = self.backup.step(step, &self.node, &self.common, replies)?;
             return Ok(format!("cut_success {json}"));
         }
         let generation = line.strip_prefix(PROMISE_REQUEST).unwrap_or_default();
@@ -492,7 +496,7 @@ impl LineSession {
             }
             Ok(Request::Backup { path }) => {
                 // The backup would wait for it for ever.
-                self.cut = None;
+                self.backup = Backup::None;
                 replies.wait_completed();
                 backups::back_up(&self.node, &common, &path)
                     .encode_into(common.dialect, replies.buffer());

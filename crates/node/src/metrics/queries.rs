@@ -1,6 +1,6 @@
 //! What clients and operators can ask about the cluster: the map, and the state of slots.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::coordinator::WholeMap;
 use cluster::{Role, ServerId, SlotId, SlotStatus};
@@ -120,6 +120,23 @@ impl Node {
                 |slot: &SlotId| core.machine().slot_status(now, self.slot_of(slot.first_token()));
             SlotId::all().filter(|slot| is_wanted(&status(slot))).map(SlotId::index).collect()
         })
+    }
+
+    /// Returns how many keys each database has in these slots.
+    #[doc(hidden)]
+    pub fn key_counts_of(&self, slots: &BTreeSet<bitcask::SlotId>) -> Vec<usize> {
+        let count = |database| self.store.key_counts_in(database, slots.iter().copied()).live;
+        (0..names::DATABASE_COUNT).map(count).collect()
+    }
+
+    /// Appends, as one line, how many keys each database has in the slots that this server leads.
+    #[doc(hidden)]
+    pub fn write_key_counts(&self, out: &mut Vec<u8>) {
+        let map = self.map();
+        let led = map.slots().filter(|(_, slot)| slot.primary_id() == Some(self.id));
+        let led = led.map(|(id, _)| crate::engine_slot(id)).collect();
+        let counts = serde_json::Value::from(self.key_counts_of(&led));
+        out.extend_from_slice(format!("keycounts_success {counts}\r\n").as_bytes());
     }
 
     /// Appends the list of this server's copies as one line, for an operator who recovers slots.

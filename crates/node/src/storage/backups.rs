@@ -3,7 +3,7 @@
 //! A cluster's backup is a [`Cut`], whose steps a client takes at all servers together (R49):
 //!
 //! ```text
-//! prepare ─▶ pause ─▶ mark ─▶ seal ─▶ check ─▶ link
+//! prepare ─▶ pause ─▶ mark ─▶ seal ─▶ check ─▶ link, or hold
 //! waits for    ▲ └── votes wait ──────┘ │
 //! a merge      └────── another try ─────┘
 //! ```
@@ -21,6 +21,7 @@ use bitcask::BackupReport;
 use cluster::{BackupLabel, Role, SlotId, Time};
 use crossbeam_channel::{Receiver, Sender, bounded};
 
+use super::held_copy::HeldCopy;
 use crate::clock;
 use crate::node::Node;
 use crate::wall_clock::now_ms;
@@ -43,6 +44,9 @@ pub enum CutProgress {
     Whole(Vec<u16>),
     /// The backup is made in this folder.
     Linked(PathBuf, BackupReport),
+    /// The files are held open for a client to pull.
+    #[doc(hidden)]
+    Held(Box<HeldCopy>),
 }
 
 type Answer = Result<CutProgress, String>;
@@ -61,6 +65,16 @@ struct Cutter {
     answers: Sender<Answer>,
 }
 
+/// Where a cut's files are linked, and the server's address for their label.
+struct Target {
+    folder: PathBuf,
+    address: String,
+}
+
+/// The right to take part in a cluster's backup, which one client has at a time.
+#[derive(Debug)]
+pub(super) struct Turn(Arc<Node>);
+
 /// A pause of votes, which ends when it is dropped.
 struct Pause<'n>(&'n Arc<Node>);
 
@@ -70,14 +84,28 @@ impl Cut {
     /// # Errors
     /// The cause, in words.
     pub fn prepare(node: &Arc<Node>, folder: PathBuf, address: String) -> Result<Self, String> {
+        Self::start(node, Some(Target { folder, address }))
+    }
+
+    /// Waits for a running merge, and prepares a backup that a client will pull.
+    ///
+    /// # Errors
+    /// The cause, in words.
+    #[doc(hidden)]
+    pub fn prepare_pull(node: &Arc<Node>) -> Result<Self, String> {
+        Self::start(node, None)
+    }
+
+    fn start(node: &Arc<Node>, target: Option<Target>) -> Result<Self, String> {
         // Two backups that wait for each other's hold on merges would never end.
         if node.disk.is_cutting.swap(true, Ordering::Relaxed) {
             return Err("another backup of the cluster is under way".into());
         }
+        let turn = Turn(Arc::clone(node));
         let ((steps, asked), (answer, answers)) = (bounded(1), bounded(1));
         let cutter = Cutter { node: Arc::clone(node), steps: asked, answers: answer };
         let run = move || {
-            let end = cutter.run(&folder, address).map(|it| CutProgress::Linked(folder, it));
+            let end = cutter.run(target.as_ref(), turn);
             let answer = cutter.answers.clone();
             drop(cutter);
             answer.send(end).unwrap_or_default();
@@ -102,7 +130,9 @@ impl Cut {
 }
 
 impl Cutter {
-    fn run(&self, folder: &Path, address: String) -> Result<BackupReport, String> {
+    fn run(&self, target: Option<&Target>, turn: Turn) -> Answer {
+        let folder = target.map_or(Path::new(""), |target| &target.folder);
+        let last_step = if target.is_some() { "link" } else { "hold" };
         let (node, explained) = (&self.node, |error| explain(&error, folder));
         let backup = node.store.begin_backup();
         // Little is left to sync in the pause.
@@ -125,11 +155,16 @@ impl Cutter {
             drop(pause);
             let all = SlotId::all().filter(|it| whole.contains(&node.slot_of(it.first_token())));
             let slots: Vec<u16> = all.map(SlotId::index).collect();
-            if self.next(CutProgress::Whole(slots.clone()), &["link", "pause"])? == "link" {
-                let report = files.link(folder).map_err(explained)?;
-                write_label(&node.label(address, began_at_ms, slots), folder)?;
-                return Ok(report);
+            if self.next(CutProgress::Whole(slots.clone()), &[last_step, "pause"])? == "pause" {
+                continue;
             }
+            let Some(Target { address, .. }) = target else {
+                let copy = HeldCopy::new(files.hold(), began_at_ms, turn);
+                return Ok(CutProgress::Held(Box::new(copy)));
+            };
+            let report = files.link(folder).map_err(explained)?;
+            write_label(&node.label(address.clone(), began_at_ms, slots), folder)?;
+            return Ok(CutProgress::Linked(folder.to_owned(), report));
         }
     }
 
@@ -142,9 +177,9 @@ impl Cutter {
     }
 }
 
-impl Drop for Cutter {
+impl Drop for Turn {
     fn drop(&mut self) {
-        self.node.disk.is_cutting.store(false, Ordering::Relaxed);
+        self.0.disk.is_cutting.store(false, Ordering::Relaxed);
     }
 }
 

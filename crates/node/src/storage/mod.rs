@@ -6,6 +6,7 @@
 //! | `sync`, `unsynced_replies` | sync, and hold replies until then |
 //! | `metadata`, `metadata_updates` | store the map, the cluster's number, and how a run ended |
 //! | `backups` | copies the store, by itself or as part of a cluster's backup |
+//! | `held_copy`, `copies` | read a backup that a client pulls, and prepare any copy for reading |
 //! | `sweeper` | deletes the pages of collections that are gone |
 //! | `disk_watch`, `descriptors` | watch the free space, and reserve file descriptors |
 //!
@@ -16,8 +17,10 @@
 
 pub(crate) mod adapter;
 pub(crate) mod backups;
+pub mod copies;
 pub mod descriptors;
 pub(crate) mod disk_watch;
+pub(crate) mod held_copy;
 pub(crate) mod immediate_commits;
 pub(crate) mod metadata;
 pub(crate) mod metadata_updates;

@@ -1,0 +1,140 @@
+//! Sends the data of a held cut to the client that pulls it (R75).
+//!
+//! `keys` returns the next keys, and the values of the strings among them. The client then reads the
+//! collections among them with `read`, which executes Redis's commands on the copy. Requests and
+//! replies are in Redis's protocol, and travel in Base64.
+
+use std::collections::BTreeSet;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use bitcask::{Record, SlotId};
+use node::{HeldCopy, Node, Pass, engine_slot};
+use redis::copy_reads::{SlotRecords, execute};
+use redis::{CallContext, FieldExpiry};
+use resp::{Protocol, Reply, Writer, read_reply};
+
+/// Bytes after which an answer ends.
+const ANSWER_LEN_GOAL: usize = 256 * 1024;
+
+const MALFORMED: &str = "the step's argument is malformed";
+
+/// A backup that is being pulled.
+#[derive(Debug)]
+pub(super) struct Pull {
+    copy: HeldCopy,
+    /// The pass that has the keys of the last answer to `keys`.
+    pass: Option<Pass>,
+    cx: CallContext,
+}
+
+impl Pull {
+    pub(super) fn new(copy: HeldCopy) -> Self {
+        // The limits may have been lowered since a key was stored.
+        let mut cx = CallContext::new(protocol::Limits {
+            key_len_max: bitcask::Config::KEY_LEN_CEILING,
+            value_len_max: bitcask::Config::VALUE_LEN_CEILING,
+        });
+        cx.now_ms = copy.cut_at_ms;
+        Self { copy, pass: None, cx }
+    }
+
+    /// Takes a step, and returns the JSON of its reply.
+    pub(super) fn step(&mut self, step: &[u8], node: &Node) -> Result<String, String> {
+        let decode = |text| BASE64.decode(text).or(Err(MALFORMED));
+        if let Some(bits) = step.strip_prefix(b"choose ") {
+            return Ok(self.choose(&decode(bits)?, node).to_string());
+        }
+        let answer = match step.strip_prefix(b"read ") {
+            Some(requests) => self.read(&decode(requests)?).ok_or(MALFORMED)?,
+            None if step == b"keys" => self.keys().map_err(|error| error.to_string())?,
+            None => return Err("the next step was choose, keys, read or end".into()),
+        };
+        Ok(format!("\"{}\"", BASE64.encode(answer)))
+    }
+
+    /// Chooses the slots whose bits are set. Returns about how many keys they have.
+    fn choose(&mut self, bits: &[u8], node: &Node) -> usize {
+        let is_chosen = |slot: &hashring::SlotId| {
+            let index = usize::from(slot.index());
+            bits.get(index / 8).is_some_and(|byte| byte >> (index % 8) & 1 == 1)
+        };
+        let chosen = hashring::SlotId::all().filter(is_chosen);
+        let slots: BTreeSet<SlotId> =
+            chosen.map(|slot| engine_slot(node.slot_of(slot.first_token()))).collect();
+        self.pass = None;
+        self.copy.choose(&slots);
+        node.key_counts_of(&slots).iter().sum()
+    }
+
+    /// Returns the next keys, all of one pass. Only the answer after the last key is empty.
+    fn keys(&mut self) -> bitcask::Result<Vec<u8>> {
+        let mut out = Vec::new();
+        loop {
+            if let Some(pass) = &mut self.pass {
+                while out.len() < ANSWER_LEN_GOAL
+                    && let Some((slot, record)) = pass.next_key()?
+                {
+                    write_key(pass, slot, &record, self.cx, &mut out);
+                }
+            }
+            if !out.is_empty() {
+                return Ok(out);
+            }
+            // The memory of one pass is freed before the next takes its own.
+            self.pass = None;
+            self.pass = self.copy.next_pass()?;
+            if self.pass.is_none() {
+                return Ok(out);
+            }
+        }
+    }
+
+    /// Executes the first requests, at least one. Each is an array of slot, database and a
+    /// command's words. Returns `None` if they are malformed.
+    fn read(&self, mut requests: &[u8]) -> Option<Vec<u8>> {
+        let store = &self.pass.as_ref()?.store;
+        let mut out = Vec::new();
+        while !requests.is_empty() && out.len() < ANSWER_LEN_GOAL {
+            let (Reply::Array(items), len) = read_reply(requests).ok()?? else { return None };
+            requests = requests.get(len..)?;
+            let [Reply::Integer(slot), Reply::Integer(database), words @ ..] = &*items else {
+                return None;
+            };
+            let slot = SlotId::new(u16::try_from(*slot).ok()?)?;
+            let mut cx = self.cx;
+            cx.database = u8::try_from(*database).ok().filter(|it| *it < names::DATABASE_COUNT)?;
+            let words = words.iter().map(|word| match word {
+                Reply::Bulk(word) => Some(word.to_vec()),
+                _ => None,
+            });
+            let records = &mut SlotRecords::new(store, slot, cx);
+            out.extend(execute(records, cx, words.collect::<Option<_>>()?));
+        }
+        Some(out)
+    }
+}
+
+/// Appends an array of slot, database, key, expiry or -1, whether fields expire, and a string's value
+/// or the reply to `TYPE`.
+fn write_key(pass: &Pass, slot: SlotId, record: &Record, mut cx: CallContext, out: &mut Vec<u8>) {
+    let Some((database, key)) = names::key_in(&record.key) else { return };
+    let Some(value) = &record.value else { return };
+    // The record of a hash may expire with its last field, which is not the key's own expiry.
+    let field_expiry = FieldExpiry::in_head(value);
+    let end_ms = field_expiry.map_or(record.expires_at_ms, |expiry| expiry.key_ms);
+    let mut writer = Writer::new(out, Protocol::Resp2);
+    writer.array(6);
+    writer.integer(slot.index().into());
+    writer.integer(database.into());
+    writer.bulk(key);
+    writer.integer(end_ms.map_or(-1, |ms| ms.try_into().unwrap_or(i64::MAX)));
+    writer.integer(field_expiry.is_some().into());
+    if names::is_head(value) {
+        cx.database = database;
+        let records = &mut SlotRecords::new(&pass.store, slot, cx);
+        writer.raw(&execute(records, cx, vec![b"TYPE".into(), key.into()]));
+    } else {
+        writer.bulk(value);
+    }
+}

@@ -1,0 +1,61 @@
+//! Gives a copy of a store, such as a backup, the state that a server would serve.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use bitcask::{Config, Lsn, Op, Result, SlotId, Store, Write};
+use cluster::txn::{Edit, committed_edits};
+
+use super::adapter::engine_slot;
+
+/// Returns the settings for reading a copy.
+#[must_use]
+pub fn config() -> Config {
+    Config {
+        key_len_max: Config::KEY_LEN_CEILING,
+        value_len_max: Config::VALUE_LEN_CEILING,
+        cache_len: 0,
+        reserve_len: 0,
+        has_background: false,
+        ..Config::default()
+    }
+}
+
+/// Publishes a slot's pending records. They may have been acknowledged: a server learns that a little
+/// later. A copy has all of an atomic batch or nothing (R25), so this splits none.
+pub fn publish_pending(store: &Store, slot: SlotId) {
+    for pending in store.pending(slot) {
+        store.publish_pending(slot, pending.lsn, &pending.key);
+    }
+}
+
+/// Publishes a slot's pending records, and applies its open votes that are committed (R69). Returns
+/// the slots that the store lacks, and that would tell the outcome of other votes.
+///
+/// # Errors
+/// A vote or its commit record cannot be read.
+pub fn settle(store: &Store, slot: SlotId) -> Result<BTreeSet<SlotId>> {
+    let missing = RefCell::new(BTreeSet::new());
+    let read = |slot: cluster::SlotId, key: &[u8]| {
+        let slot = engine_slot(slot);
+        if !store.has_slot(slot) {
+            missing.borrow_mut().insert(slot);
+            return Ok(None);
+        }
+        publish_pending(store, slot);
+        store.record(slot, key).map(|record| record?.value)
+    };
+    publish_pending(store, slot);
+    let Some(id) = cluster::SlotId::new(slot.index()) else { return Ok(BTreeSet::new()) };
+    let edits = committed_edits(id, read)?;
+    if !edits.is_empty() {
+        let lsn = Lsn(store.highest_lsn().0.saturating_add(1));
+        let mut writes = Vec::with_capacity(edits.len());
+        for Edit { key, value, expires_at_ms } in &edits {
+            let op = value.as_deref().map_or(Op::Delete, Op::Put);
+            writes.push(Write { slot, lsn, key, op, expires_at_ms: *expires_at_ms, request: None });
+        }
+        store.publish(store.append(&writes)?);
+    }
+    Ok(missing.into_inner())
+}
