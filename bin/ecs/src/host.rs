@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cluster::coordinator::spawn::Spawned;
 use cluster::coordinator::{Answer, ConnectionId, Coordinator, Objection, Ticket};
@@ -34,6 +34,8 @@ use crate::server_queries::ServerQueries;
 pub(crate) struct Host {
     pub(crate) queries: ServerQueries,
     pub(crate) open_ports: OpenPorts,
+    /// When the page last asked for the status.
+    page_seen_at: Mutex<Option<Instant>>,
     server_facts: Mutex<BTreeMap<ServerId, ServerFacts>>,
     refusing_servers: Mutex<RefusingServers>,
     core: Mutex<Core>,
@@ -95,6 +97,7 @@ impl Host {
             links: NodeLinks::new(queries.clone()),
             queries,
             open_ports,
+            page_seen_at: Mutex::default(),
             server_facts: Mutex::default(),
             refusing_servers: Mutex::default(),
             core: Mutex::new(Core { node, connections, waiting, count: 0, spawned: None, writes }),
@@ -237,6 +240,11 @@ impl Host {
 
     pub(crate) fn refusing_servers(&self) -> MutexGuard<'_, RefusingServers> {
         self.refusing_servers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns when the page last asked for the status.
+    pub(crate) fn page_seen_at(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.page_seen_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns what the connected servers last answered.

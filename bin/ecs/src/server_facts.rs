@@ -24,6 +24,9 @@ pub(crate) struct ServerFacts {
     /// Whether other machines can use it without authentication.
     pub(crate) is_open: bool,
     pub(crate) warnings: Vec<String>,
+    pub(crate) last_backup_at_s: Option<u64>,
+    /// The keys of each database in the slots that it leads, if it was asked for them.
+    pub(crate) key_counts: Option<Vec<u64>>,
 }
 
 impl ServerFacts {
@@ -45,6 +48,8 @@ impl ServerFacts {
             request_count,
             is_open: is_exposed && !is_yes(info, "authentication"),
             warnings: warnings(address, info),
+            last_backup_at_s: number(info, "last_backup_at_s"),
+            key_counts: None,
         }
     }
 }

@@ -24,6 +24,9 @@ const ASK_EVERY_MIN: Duration = Duration::from_secs(2);
 /// In a large cluster, the time between two questions to any servers.
 const ASK_STEP: Duration = Duration::from_millis(50);
 
+/// How long servers count their keys after the page has last asked. Counting may look at all keys.
+const COUNT_FOR: Duration = Duration::from_secs(30);
+
 /// A process of a server, with its address.
 type Run = (ServerId, Incarnation, String);
 
@@ -37,6 +40,8 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
         let (runs, needs_space) = host.upgrade().map(|host| {
             (connected_runs(&host), host.peek_leader(Coordinator::wants_room) == Some(true))
         })?;
+        let is_page_open =
+            host.upgrade()?.page_seen_at().is_some_and(|at| at.elapsed() < COUNT_FOR);
         // While a disk is full, the state machine needs the present free space of all servers.
         let is_report_due = needs_space && reported_at.elapsed() >= ASK_EVERY_MIN;
         let every = ASK_EVERY_MIN.max(ASK_STEP * u32::try_from(runs.len()).unwrap_or(u32::MAX));
@@ -45,7 +50,10 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
             let old = before.remove(&run);
             let is_due = old.as_ref().is_none_or(|old| old.answered_at.elapsed() >= every);
             let info = (is_due || is_report_due).then(|| queries.info(&run.2)).flatten();
-            let new = info.map(|info| ServerFacts::new(&run.2, &info, old.as_ref()));
+            let mut new = info.map(|info| ServerFacts::new(&run.2, &info, old.as_ref()));
+            if is_page_open && let Some(new) = &mut new {
+                new.key_counts = queries.json(&run.2, "keycounts").ok();
+            }
             free.extend(new.as_ref().and_then(|new| Some((run.0, new.free_len?))));
             answers.extend(new.or(old).map(|answer| (run, answer)));
         }

@@ -174,6 +174,26 @@ function hintOf(hint) {
   return make('li', {}, ...parts.map((part, index) => (index % 2 ? make('code', {}, part) : part)));
 }
 
+// Returns a line for each database that has keys. Each server counts those of the slots that it leads.
+function keyLines(servers, status) {
+  const counts = servers.filter((server) => server.primary > 0).map((server) => status.key_counts[server.id]);
+  if (counts.includes(undefined) || status.slots.without_primary > 0) return ['Keys: not all servers have counted theirs.'];
+  const totals = (counts[0] ?? []).map((_, database) => sum(counts, (one) => one[database]));
+  const lines = totals.flatMap((total, database) => (total > 0 ? [`Database ${database}: ${count(total, 'key')}`] : []));
+  return lines.length > 0 ? lines : ['No keys.'];
+}
+
+// The oldest of the servers' times counts, because the backup of one server may lack slots.
+function backupLine(servers, status) {
+  const holders = servers.filter((server) => server.primary + server.backup > 0);
+  const answers = holders.map((server) => status.last_backup_at_s[server.id]).filter((time) => time !== undefined);
+  const times = answers.filter((time) => time !== null);
+  if (times.length === 0) return `Last backup: ${answers.length > 0 ? 'none' : 'unknown'}`;
+  const time = new Date(Math.min(...times) * 1000).toLocaleString('en', { dateStyle: 'medium', timeStyle: 'long' });
+  const without = answers.length - times.length;
+  return `Last backup: ${time}${without > 0 ? `, without ${count(without, 'server')}` : ''}`;
+}
+
 function show(status) {
   const { group } = status;
   const isLeader = 'servers' in status;
@@ -206,6 +226,7 @@ function showCluster(status) {
   drawRing(servers, all);
   const hints = status.hints.map(hintOf);
   find('warnings').replaceChildren(...(hints.length ? hints : [make('li', {}, 'Nothing.')]));
+  find('data').replaceChildren(...[...keyLines(servers, status), backupLine(servers, status)].map((line) => make('li', {}, line)));
   find('moves').replaceChildren(...status.moves.map((move) => moveOf(move, names)));
   find('copying').hidden = status.moves.length === 0;
   find('servers').replaceChildren(...servers.map((server) => row(server, all, status.free_disk_bytes[server.id])));
