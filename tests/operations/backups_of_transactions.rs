@@ -101,6 +101,34 @@ fn every_backup_of_a_busy_bank_has_the_same_total_and_no_client_gets_an_error_r4
 }
 
 #[test]
+fn a_backup_pulled_from_a_busy_bank_has_the_same_total_after_all_folders_are_deleted_r75() {
+    let mut cluster = Setup::steady(3).with_ecs(&["--replicas", "2"]).start();
+    let home = folder();
+    let backups = ["first", "second"].map(|name| home.path().join(name));
+    Bank::serve_while(&addresses(&cluster), |bank| {
+        for backup in &backups {
+            bank.wait_for_transfers();
+            // On a slow machine the pause of votes may end before the cut is made.
+            eventually("a backup is pulled", || {
+                let ended =
+                    kvclient(&cluster.servers[0], &["backup", "--to", backup.to_str().unwrap()]);
+                assert!(ended.code() == 0 || ended.stderr.contains("3 tries"), "{ended:?}");
+                ended.code() == 0
+            });
+        }
+    });
+    for server in &mut cluster.servers {
+        server.kill();
+        std::fs::remove_dir_all(server.dir()).unwrap();
+    }
+    for backup in &backups {
+        let balances = balances(backup);
+        assert!(balances.iter().any(|balance| *balance != 0));
+        assert_eq!(balances.iter().sum::<i64>(), 0, "{}", backup.display());
+    }
+}
+
+#[test]
 fn a_pause_ends_by_itself_and_a_copy_with_a_vote_since_its_mark_does_not_count_r49() {
     let (mut cluster, home) = (Setup::of(1).with_ecs(&["--replicas", "1"]).start(), folder());
     let (server, path) = (&cluster.servers[0], home.path().join("never"));

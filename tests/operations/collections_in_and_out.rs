@@ -3,7 +3,7 @@
 use crate::redis::replies::start_redis_with;
 use bitcask::{Config, Lsn, SlotId, Store, Write};
 use harness::resp::Resp;
-use harness::{Ended, Server, Setup, folder, has_command, kvclient, skip};
+use harness::{Ended, Server, Setup, figure, folder, has_command, kvclient, skip};
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -145,6 +145,13 @@ fn a_whole_redis_moves_into_a_cluster_whose_backup_restores_everything() {
     connection.words("DEL s");
     assert_eq!(kvclient(&new, &restore).succeeded().stdout, stored);
     assert_same(redis, new.address());
+
+    let file = home.path().join("monday.backup");
+    kvclient(old, &["backup", "--to", text(&file)]).succeeded();
+    Resp::connect(old.address()).words("FLUSHALL");
+    let restore = ["restore", "--cluster", "--keep-existing", text(&file)];
+    assert_eq!(kvclient(old, &restore).succeeded().stdout, stored);
+    assert_same(redis, old.address());
 }
 
 #[test]
@@ -207,6 +214,33 @@ fn an_import_that_ends_within_a_key_continues_at_its_first_piece() {
     assert_refused(&backwards, &["line 1: ERR The ID specified in XADD", "stored 0 records"]);
 }
 
+#[test]
+fn small_collections_of_mixed_types_and_databases_share_their_syncs() {
+    const KEY_COUNT: usize = 2_000;
+    let cluster = Setup::steady(3).start();
+    let server = &cluster.servers[0];
+    let home = folder();
+    let [lines, backup] = ["in.jsonl", "backup"].map(|name| home.path().join(name));
+    let contents = [
+        r#""hash":[["f","v"]]"#,
+        r#""list":["a","b"]"#,
+        r#""set":["m"]"#,
+        r#""zset":[["m",1]]"#,
+        r#""stream":[["1-1","f","v"]]"#,
+    ];
+    let line = |n| format!("{{\"database\":{},\"key\":\"k{n}\",{}}}\n", n % 2, contents[n % 5]);
+    fs::write(&lines, (0..KEY_COUNT).map(line).collect::<String>()).unwrap();
+    let store = |words: &[&str]| {
+        let before = figure(&server.ask("info"), "syncs");
+        assert_eq!(kvclient(server, words).succeeded().stdout, "stored 2,000 records\n");
+        let sync_count = figure(&server.ask("info"), "syncs") - before;
+        assert!(sync_count < KEY_COUNT as u64 / 5, "{words:?}: {sync_count} syncs");
+    };
+    store(&["import", text(&lines)]);
+    kvclient(server, &["backup", "--to", text(&backup)]).succeeded();
+    store(&["restore", "--cluster", "--replace", text(&backup)]);
+}
+
 /// Deletes one page in a stopped server's folder, or gives it the content of another that has more bytes.
 fn spoil_page(folder: &Path, is_deleted: bool) {
     let (store, _) = Store::open(folder, Config::default()).expect("it opens");
@@ -249,6 +283,7 @@ fn a_missing_or_wrong_page_is_named_and_costs_only_its_key() {
         let exported = kvclient(&old, &["export", "-", "--format", "jsonl"]);
         assert_refused(&exported, &[said, "exported 1 record"]);
         let backup = home.path().join("monday");
+        assert_refused(&kvclient(&old, &["backup", "--to", text(&backup)]), &[said, "no backup"]);
         kvclient(&old, &["backup", "--cluster", text(&backup)]).succeeded();
         assert_eq!(kvclient(&new, &["verify", text(&backup)]).code(), 1);
         let restored = kvclient(&new, &["restore", "--cluster", text(&backup)]);

@@ -14,6 +14,8 @@ mod monitoring;
 mod packages;
 mod page;
 mod programs;
+mod pulled_backups;
 mod settings;
+mod shown_keys;
 mod three_machines;
 mod users;

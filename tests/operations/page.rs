@@ -2,8 +2,9 @@
 
 use harness::browser::Browser;
 use harness::http::{get, site_of};
+use harness::resp::Resp;
 use harness::wait::DEADLINE;
-use harness::{Cluster, Launch, Setup, eventually};
+use harness::{Cluster, Launch, Setup, eventually, kvclient};
 use serde_json::json;
 
 const PAGE: [&str; 2] = ["--page-port", "0"];
@@ -143,6 +144,21 @@ fn a_page_lists_the_nodes_and_that_of_a_follower_says_who_leads() {
     let status = json!({ "group": { "leader": text, "nodes": [node], "hints": [text] } });
     let count = "document.querySelector('main').textContent.split('<img').length - 1";
     assert_eq!(browser.value(&format!("show({status}); {count}")), 5);
+}
+
+#[test]
+fn the_page_shows_the_keys_of_each_database_and_the_last_backup() {
+    let cluster = Setup::steady(2).with_ecs(&[&PAGE[..], &["--replicas", "2"]].concat()).start();
+    let mut redis = Resp::connect(cluster.servers[0].address());
+    for request in ["MSET a 1 b 2 c 3", "SELECT 15", "RPUSH jobs a b"] {
+        redis.words(request);
+    }
+    let Some(mut browser) = open(&cluster) else { return };
+    let data = "document.querySelector('#data')?.textContent";
+    browser
+        .wait_until(&format!("{data} === 'Database 0: 3 keysDatabase 15: 1 keyLast backup: none'"));
+    kvclient(&cluster.servers[0], &["backup", "--to", "/dev/null"]).succeeded();
+    browser.wait_until(&format!(r"/Last backup: \w+ \d+, \d+(?!.*without)/.test({data})"));
 }
 
 #[test]

@@ -54,6 +54,10 @@ run 'kvclient backup --cluster /full/path' && mv path FOLDER
 run 'redis-cli flushall' OK
 run 'kvclient verify FOLDER' 'every slot is in a whole copy'
 run 'kvclient restore --cluster FOLDER' 'stored 1 record'
+run 'kvclient export all.jsonl --with-ttl'
+run 'kvclient backup --to all.backup'
+run 'kvclient verify all.backup' 'no damage'
+run 'kvclient restore --cluster all.backup --keep-existing' 'kept 1 existing key'
 run 'kvclient local down'
 
 member='--bootstrap 10.0.0.4:5152 --stay --secret-file /etc/ringcask/secret'

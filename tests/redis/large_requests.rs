@@ -167,6 +167,13 @@ fn a_standalone_backup_with_open_votes_gives_those_that_are_committed_r69() {
     }
     let commit = (Name { number: 1, run: 1 }, vec![slot_of("committed")]);
     put_beside("home", &[&PREFIX[..], b"c\0"].concat(), commit.to_bytes());
+    // A pulled backup reads some slots at a time, and must find the outcome in another.
+    let snapshot = store.begin_backup().seal().unwrap().hold();
+    for (key, value) in [("committed", b"2"), ("aborted", b"1")] {
+        let mut pass = node::Pass::open(&snapshot, [engine_slot_of(key)].into(), 0).unwrap();
+        assert_eq!(pass.next_key().unwrap().unwrap().1.value, Some(value.into()));
+        assert_eq!(pass.next_key().unwrap(), None);
+    }
     drop(store);
 
     let restored = Server::start(&FLAGS);

@@ -108,6 +108,7 @@ pub(crate) fn explain(error: &Error) -> String {
         Error::Complaint { what, .. } if what.starts_with(NOT_IN_DIALECT) => {
             "this command needs the dialect native: start the server without --dialect"
         }
+        _ if error.to_string().ends_with(node::COLLECTION_REASON) => "`show` shows it",
         _ => return error.to_string(),
     };
     format!("{error}; {advice}")

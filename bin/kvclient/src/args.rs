@@ -7,9 +7,11 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 
 use crate::cluster::ClusterArgs;
+use crate::keys::parse_database;
 use crate::server_address::{join, parse_server};
 use crate::transfer::export::ExportArgs;
 use crate::transfer::import::ImportArgs;
+use crate::whole::selection::Selection;
 
 /// The longest time limit of an operation: a day. A longer one is probably a mistake.
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -72,6 +74,8 @@ Examples:
   printf 'begin\\nput a 1\\nput b 2\\ncommit\\n' | kvclient
                                       both puts, or none
   kvclient export all.txt             every string as a `put` line; --format csv makes a table, jsonl has all types
+  kvclient show jobs --database 1     a key of any type
+  kvclient backup --to all.backup     all data at one moment, in one file
   kvclient cluster status             servers, shares, moves, and whether all copies are there
 ";
 
@@ -101,6 +105,14 @@ pub(crate) enum OneShot {
         /// The key.
         key: OsString,
     },
+    /// Show a key of any type: its type, its time to live, and its elements, one in each line.
+    Show {
+        /// The key's database.
+        #[arg(long, value_name = "NUMBER", default_value = "0", value_parser = parse_database)]
+        database: u8,
+        /// The key.
+        key: OsString,
+    },
     /// Delete a key.
     Delete {
         /// The key.
@@ -108,6 +120,9 @@ pub(crate) enum OneShot {
     },
     /// List the keys, one in each line, in no order. One may appear twice while slots move.
     Keys {
+        /// The database.
+        #[arg(long, value_name = "NUMBER", default_value = "0", value_parser = parse_database)]
+        database: u8,
         /// Only those that begin with this.
         prefix: Option<OsString>,
     },
@@ -141,25 +156,31 @@ pub(crate) enum OneShot {
         #[arg(value_name = "COMMAND", trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<OsString>,
     },
-    /// Make the server copy its data to a new folder on its own machine, while it keeps serving.
+    /// Pull a backup of all data with --to, or make the server copy its data to a new folder on its own machine.
     Backup {
         /// Make every server of the cluster do so, each in a folder inside this one, and write down what is where.
         #[arg(long)]
         cluster: bool,
+        /// Pull all data over the network into this file, or with - to standard output.
+        #[arg(long, value_name = "FILE", conflicts_with = "folder")]
+        to: Option<PathBuf>,
         /// The folder to create: a full path on the server's machine.
-        folder: String,
+        #[arg(required_unless_present = "to")]
+        folder: Option<String>,
     },
     /// Check a backup, and create a server's folder from it; with --cluster, store its data in a running cluster.
     ///
     /// The backup is only read, so it may be on read-only media. Only --cluster needs a server.
     Restore {
-        /// The backup is that of a whole cluster: store its data in a new, empty cluster.
+        /// Store the data of `backup --to` or `backup --cluster` in a cluster or a standalone server. Without further options it must be empty.
         #[arg(long, conflicts_with = "folder")]
         cluster: bool,
         /// Begin at this part, where an earlier restore of a cluster ended.
         #[arg(long, value_name = "NUMBER", default_value = "1", requires = "cluster")]
         from_part: u64,
-        /// The backup.
+        #[command(flatten)]
+        selection: Selection,
+        /// The backup: a folder, a file, or - for standard input.
         backup: PathBuf,
         /// The folder to create. It must be empty or not exist.
         #[arg(required_unless_present = "cluster")]
@@ -167,7 +188,8 @@ pub(crate) enum OneShot {
     },
     /// Check all checksums and collections of a server's folder, its backup, or the backup of a cluster. No server may be using it.
     Verify {
-        /// The folder.
+        /// The folder, the file of `backup --to`, or - for standard input.
+        #[arg(value_name = "BACKUP")]
         folder: PathBuf,
     },
     /// Store the entries of a file (`put` lines, CSV, TSV, JSON Lines), or all keys of a running Redis.

@@ -8,6 +8,7 @@ use indicatif::HumanBytes;
 
 use crate::answer::Answer;
 use crate::session::Session;
+use crate::shell::contents;
 use crate::{keys, progress, server_info, show};
 
 /// A request from the prompt, a pipe or the command line.
@@ -27,7 +28,9 @@ pub(crate) enum Ask<'l> {
     /// Delete a key.
     Delete(Cow<'l, [u8]>),
     /// List the keys with this prefix.
-    Keys(Cow<'l, [u8]>),
+    Keys { database: u8, prefix: Cow<'l, [u8]> },
+    /// Show a key of any type.
+    Show { database: u8, key: Cow<'l, [u8]> },
     /// Show how long a key's value has left.
     Ttl(Cow<'l, [u8]>),
     /// Check that the server answers.
@@ -81,7 +84,8 @@ impl Ask<'_> {
                 Some(value) => Answer::done(show::value(&value)),
                 None => Answer::not_found(key),
             },
-            Self::Keys(prefix) => keys::answer(client, prefix)?,
+            Self::Keys { database, prefix } => keys::answer(client, *database, prefix)?,
+            Self::Show { database, key } => contents::answer(client, *database, key)?,
             Self::Ttl(key) => keys::ttl(client, key)?,
             Self::Ping => ping(client)?,
             Self::Keyrange => ranges(&client.keyrange()?),

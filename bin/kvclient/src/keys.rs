@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use client::Client;
+use names::DATABASE_COUNT;
 use resp::Reply;
 
 use crate::answer::Answer;
@@ -13,14 +14,21 @@ use crate::show;
 /// The most keys that the prompt and a pipe show.
 const SHOWN_COUNT_MAX: usize = 10_000;
 
+/// Parses the number of a database.
+pub(crate) fn parse_database(text: &str) -> Result<u8, String> {
+    let number = text.parse().ok().filter(|number| *number < DATABASE_COUNT);
+    number.ok_or_else(|| format!("the databases are 0 to {}", DATABASE_COUNT - 1))
+}
+
 /// Writes the keys that begin with `prefix`, one in each line, as they arrive.
 pub(crate) fn write(
     client: &mut Client,
+    database: u8,
     prefix: &[u8],
-    out: &mut impl Write,
+    out: &mut dyn Write,
 ) -> io::Result<Option<Answer>> {
     let mut written = Ok(());
-    let scanned = scan(client, prefix, &mut |key| {
+    let scanned = scan(client, database, prefix, &mut |key| {
         written = writeln!(out, "{}", show::key(&key));
         written.is_ok()
     });
@@ -29,13 +37,13 @@ pub(crate) fn write(
 }
 
 /// Returns the keys that begin with `prefix`, in order.
-pub(crate) fn answer(client: &mut Client, prefix: &[u8]) -> Result<Answer, Answer> {
+pub(crate) fn answer(client: &mut Client, database: u8, prefix: &[u8]) -> Result<Answer, Answer> {
     let mut keys = std::collections::BTreeSet::new();
     let mut add = |key| {
         keys.insert(key);
         keys.len() <= SHOWN_COUNT_MAX
     };
-    scan(client, prefix, &mut add).map_err(|error| failed(&error))?;
+    scan(client, database, prefix, &mut add).map_err(|error| failed(&error))?;
     if keys.len() > SHOWN_COUNT_MAX {
         let count = show::number(SHOWN_COUNT_MAX);
         let message = format!(
@@ -63,12 +71,14 @@ pub(crate) fn ttl(client: &mut Client, key: &[u8]) -> Result<Answer, Answer> {
 /// Calls `take` for each key that begins with `prefix`, until it returns `false`.
 fn scan(
     client: &mut Client,
+    database: u8,
     prefix: &[u8],
     take: &mut dyn FnMut(Vec<u8>) -> bool,
 ) -> io::Result<()> {
     let pattern = prefix_pattern(prefix);
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     let (mut connection, mut cursor) = (RedisConnection::beside(client)?, Some(b"0".to_vec()));
+    connection.select(database.into())?;
     while let Some(at) = cursor {
         if interrupt.is_raised() {
             return Err(io::Error::other("interrupted"));

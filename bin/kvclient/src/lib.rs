@@ -42,6 +42,7 @@ mod shell;
 mod show;
 mod signals;
 mod stored;
+mod threads;
 mod transfer;
 mod ttl;
 mod whole;

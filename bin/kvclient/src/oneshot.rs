@@ -18,10 +18,11 @@ use crate::ask::Ask;
 use crate::cluster::{self, Verb};
 use crate::exit_status::{Status, complain};
 use crate::session::Session;
+use crate::shell::contents;
 use crate::signals::Signals;
 use crate::transfer::export;
 use crate::transfer::import;
-use crate::whole::{copy_cluster, restore_cluster, verify_cluster};
+use crate::whole::{copy_cluster, pull, restore_cluster, verify_cluster, verify_file};
 use crate::{bench, keys, local, offline, passwd, server_info};
 
 /// Runs one command.
@@ -45,13 +46,16 @@ pub(crate) fn run(
         OneShot::Keyrange => Ask::Keyrange,
         OneShot::KeyrangeRead => Ask::KeyrangeRead,
         OneShot::Info => Ask::Info,
-        OneShot::Backup { folder, cluster: false } => Ask::Backup(folder),
-        OneShot::Keys { prefix } => {
-            let (prefix, mut out) =
-                (prefix.unwrap_or_default(), io::BufWriter::new(io::stdout().lock()));
-            return with_client(session, |client| {
-                keys::write(client, prefix.as_bytes(), &mut out)?
-                    .map_or(Ok(Status::Done), |failed| write(&failed))
+        OneShot::Backup { folder: Some(folder), cluster: false, .. } => Ask::Backup(folder),
+        OneShot::Keys { database, prefix } => {
+            let prefix = prefix.unwrap_or_default();
+            return stream(session, |client, out| {
+                keys::write(client, database, prefix.as_bytes(), out)
+            });
+        }
+        OneShot::Show { database, key } => {
+            return stream(session, |client, out| {
+                contents::write(client, database, key.as_bytes(), out)
             });
         }
         OneShot::Cluster(args) if args.verb == Verb::Watch => {
@@ -80,16 +84,27 @@ fn run_with_files(
     interrupt: Interrupt,
 ) -> io::Result<Status> {
     match command {
-        OneShot::Backup { folder, .. } => Signals::take_all(interrupt)?.finish(|| {
-            let copied = session.client().and_then(|client| copy_cluster::run(client, &folder));
-            write(&copied.unwrap_or_else(|answer| answer))
-        }),
+        OneShot::Backup { to: Some(file), .. } => {
+            with_client(session, |client| pull::run(client, &file))
+        }
+        OneShot::Backup { folder: Some(folder), .. } => {
+            Signals::take_all(interrupt)?.finish(|| {
+                let copied = session.client().and_then(|client| copy_cluster::run(client, &folder));
+                write(&copied.unwrap_or_else(|answer| answer))
+            })
+        }
         OneShot::Verify { folder } => verify_cluster::run(&folder, &mut io::stdout().lock()),
+        OneShot::Restore { backup, folder: Some(_), .. } if verify_file::is_file(&backup) => {
+            complain(&"a file is restored into running servers: `kvclient restore --cluster FILE`");
+            Ok(Status::Refused)
+        }
         OneShot::Restore { backup, folder: Some(folder), .. } => {
             offline::restore(&backup, &folder, &mut io::stdout().lock())
         }
-        OneShot::Restore { backup, folder: None, from_part, .. } => {
-            with_client(session, |client| restore_cluster::run(client, &backup, from_part))
+        OneShot::Restore { backup, folder: None, from_part, selection, .. } => {
+            with_client(session, |client| {
+                restore_cluster::run(client, &backup, from_part, selection)
+            })
         }
         OneShot::Import(args) if args.dry_run => {
             let is_known =
@@ -112,6 +127,15 @@ fn with_client(
     work: impl FnOnce(&mut Client) -> io::Result<Status>,
 ) -> io::Result<Status> {
     session.client().map_or_else(|answer| write(&answer), work)
+}
+
+/// Runs work that writes any number of lines to standard output, and may return a failure.
+fn stream(
+    session: &mut Session,
+    work: impl FnOnce(&mut Client, &mut dyn io::Write) -> io::Result<Option<Answer>>,
+) -> io::Result<Status> {
+    let mut out = io::BufWriter::new(io::stdout().lock());
+    with_client(session, |client| work(client, &mut out)?.map_or(Ok(Status::Done), |it| write(&it)))
 }
 
 /// Writes a value byte for byte.

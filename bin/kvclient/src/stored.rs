@@ -8,11 +8,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bitcask::{Config, Lsn, Op, ReadOnlyDisk, SlotId, Store, Write};
-use cluster::txn::{Edit, committed_edits};
-use redis::{
-    CallContext, Current, Failure, FieldExpiry, Outcome, Records, Request, Version, Written,
-};
+use bitcask::{Lsn, ReadOnlyDisk, SlotId, Store};
+use node::copies;
+use redis::copy_reads::{SlotRecords, execute};
+use redis::{CallContext, Request};
 use resp::{Reply, read_reply};
 
 use crate::data::entry::End;
@@ -23,50 +22,8 @@ use crate::server_info::CEILINGS;
 /// Opens a folder without changing it.
 pub(crate) fn open(folder: &Path) -> io::Result<Store> {
     let disk = Arc::new(ReadOnlyDisk::open(folder)?);
-    let config = Config {
-        key_len_max: Config::KEY_LEN_CEILING,
-        value_len_max: Config::VALUE_LEN_CEILING,
-        cache_len: 0,
-        reserve_len: 0,
-        has_background: false,
-        ..Config::default()
-    };
-    let (store, _) = Store::open_on(disk, config).map_err(io::Error::other)?;
+    let (store, _) = Store::open_on(disk, copies::config()).map_err(io::Error::other)?;
     Ok(store)
-}
-
-/// Publishes a slot's pending records. They may have been acknowledged: a server learns that a little
-/// later. A copy has all of an atomic batch or nothing (R25), so this splits none.
-pub(crate) fn publish_pending(store: &Store, slot: SlotId) {
-    for pending in store.pending(slot) {
-        store.publish_pending(slot, pending.lsn, &pending.key);
-    }
-}
-
-/// Gives a slot the state that a server would serve: with its pending records, and with the changes
-/// of open votes that are committed (R69). These stay in memory.
-pub(crate) fn settle(store: &Store, slot: SlotId) -> io::Result<()> {
-    publish_pending(store, slot);
-    let read = |slot: cluster::SlotId, key: &[u8]| {
-        let Some(slot) = SlotId::new(slot.index()).filter(|slot| store.has_slot(*slot)) else {
-            return Ok(None);
-        };
-        publish_pending(store, slot);
-        store.record(slot, key).map(|record| record?.value)
-    };
-    let Some(id) = cluster::SlotId::new(slot.index()) else { return Ok(()) };
-    let edits = committed_edits(id, read).map_err(io::Error::other)?;
-    if edits.is_empty() {
-        return Ok(());
-    }
-    let lsn = Lsn(store.highest_lsn().0.saturating_add(1));
-    let mut writes = Vec::with_capacity(edits.len());
-    for Edit { key, value, expires_at_ms } in &edits {
-        let op = value.as_deref().map_or(Op::Delete, Op::Put);
-        writes.push(Write { slot, lsn, key, op, expires_at_ms: *expires_at_ms, request: None });
-    }
-    store.publish(store.append(&writes).map_err(io::Error::other)?);
-    Ok(())
 }
 
 /// Reads each collection in `folder` whose name `is_wanted`. Returns why some cannot be read.
@@ -76,7 +33,7 @@ pub(crate) fn broken_collections(
 ) -> io::Result<Vec<String>> {
     let (store, mut broken) = (open(folder)?, Vec::new());
     for slot in SlotId::all().filter(|slot| store.has_slot(*slot)) {
-        settle(&store, slot)?;
+        copies::settle(&store, slot).map_err(io::Error::other)?;
         for record in store.records(slot, Lsn::default()).map_err(io::Error::other)? {
             let record = record.map_err(io::Error::other)?;
             let is_head = record.value.is_some_and(|value| names::is_head(&value));
@@ -151,53 +108,5 @@ impl Collection {
             walk.take(&reply, End(self.cx.now_ms));
         }
         walk.pop()
-    }
-}
-
-/// Executes a command that reads, and returns its reply.
-fn execute(records: &mut SlotRecords<'_>, cx: CallContext, words: Vec<Vec<u8>>) -> Vec<u8> {
-    let mut reply = Vec::new();
-    match Request::parse(words.into_iter().map(Into::into).collect(), cx) {
-        Ok(request) => _ = request.run(records, &mut reply),
-        Err(Failure(why)) => reply = format!("-{why}\r\n").into_bytes(),
-    }
-    reply
-}
-
-/// The records of one slot. A collection's pages are in that of its head.
-struct SlotRecords<'s> {
-    store: &'s Store,
-    slot: SlotId,
-    now_ms: u64,
-    /// What the last record that was read says about expiring fields.
-    field_expiry: Option<FieldExpiry>,
-}
-
-impl<'s> SlotRecords<'s> {
-    fn new(store: &'s Store, slot: SlotId, cx: CallContext) -> Self {
-        Self { store, slot, now_ms: cx.now_ms, field_expiry: None }
-    }
-}
-
-impl Records for SlotRecords<'_> {
-    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
-        let record = self.store.record(self.slot, key).map_err(|error| format!("ERR {error}"))?;
-        let live = record.filter(|it| it.expires_at_ms.is_none_or(|ms| ms > self.now_ms));
-        self.field_expiry = live.as_ref().and_then(|it| FieldExpiry::in_head(it.value.as_ref()?));
-        look(live.as_ref().and_then(|record| {
-            Some(Current { value: record.value.as_ref()?, expires_at_ms: record.expires_at_ms })
-        }));
-        Ok(())
-    }
-
-    fn version(&mut self, key: &[u8], _: u64) -> Outcome<Version> {
-        let number = self.store.entry(self.slot, key).map_or(0, |entry| entry.lsn.0);
-        let mut is_live = false;
-        self.read(key, &mut |current| is_live = current.is_some())?;
-        Ok(Version { number, is_live })
-    }
-
-    fn write(&mut self, _: &[u8], _: Written) {
-        unreachable!("a walk only reads");
     }
 }

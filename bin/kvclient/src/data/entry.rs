@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use jiff::Timestamp;
 
-use super::piece::{Piece, shown_key};
+use super::piece::{Part, Piece, shown_key};
 
 /// A string of database 0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -96,4 +96,15 @@ pub(crate) enum Found {
     Hopeless(String),
     /// The end.
     End,
+}
+
+impl From<Piece> for Found {
+    /// Returns an entry if the piece is a string of database 0.
+    fn from(piece: Piece) -> Self {
+        if piece.database != 0 || piece.part != Part::String {
+            return Self::Piece(piece);
+        }
+        let value = piece.rows.into_iter().flatten().next().unwrap_or_default();
+        Self::Entry(Entry { key: piece.key, value, end: piece.end, version: None })
+    }
 }

@@ -20,7 +20,7 @@ use crate::shell::help::{self, Topic};
 use crate::shell::transaction::{self, Verb};
 use crate::shell::words::{WordError, split_word, value};
 use crate::transfer::export::{self, ExportArgs};
-use crate::{bench, ttl};
+use crate::{bench, keys, ttl};
 
 /// A typed command.
 #[derive(Debug, PartialEq, Eq)]
@@ -114,8 +114,14 @@ impl<'l> Words<'l> {
             "put" => return self.put(),
             "get" => Command::Ask(Ask::Get(self.word()?)),
             "delete" => Command::Ask(Ask::Delete(self.word()?)),
-            "keys" if self.is_at_end() => Command::Ask(Ask::Keys(Cow::default())),
-            "keys" => Command::Ask(Ask::Keys(self.word()?)),
+            "keys" => {
+                let (database, prefix) = self.database_and_word()?;
+                Command::Ask(Ask::Keys { database, prefix: prefix.unwrap_or_default().into() })
+            }
+            "show" => {
+                let (database, key) = self.database_and_word()?;
+                Command::Ask(Ask::Show { database, key: key.ok_or_else(|| self.usage())?.into() })
+            }
             "ttl" => Command::Ask(Ask::Ttl(self.word()?)),
             "begin" => Command::Transaction(Verb::Begin),
             "expect" => self.expect()?,
@@ -173,6 +179,21 @@ impl<'l> Words<'l> {
                 Ok(Command::Ask(Ask::Put { key, value, ttl }))
             }
         }
+    }
+
+    /// Parses at most one word, with `--database <number>` before or after it.
+    fn database_and_word(&mut self) -> Result<(u8, Option<Vec<u8>>), String> {
+        let mut database = 0;
+        let mut found = None;
+        while !self.is_at_end() {
+            let word = self.word()?;
+            if *word == *b"--database" && !self.is_at_end() {
+                database = keys::parse_database(&text(&self.word()?))?;
+            } else if found.replace(word.into_owned()).is_some() {
+                return Err(self.usage());
+            }
+        }
+        Ok((database, found))
     }
 
     fn expect(&mut self) -> Result<Command<'l>, String> {

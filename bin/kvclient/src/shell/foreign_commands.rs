@@ -19,7 +19,11 @@ const ELSEWHERE: &[(&[&str], &str)] = &[
         &["set", "insert", "store", "add", "update", "upsert", "write", "save"],
         "`put <key> <value>` stores a value",
     ),
-    (&["read", "fetch", "show", "cat", "select", "find"], "`get <key>` shows a key's value"),
+    (&["read", "fetch", "cat", "find"], "`get <key>` shows a key's value"),
+    (
+        &["select", "type", "hgetall", "lrange", "smembers", "zrange", "xrange"],
+        "`show <key> [--database <number>]` shows a key of any type",
+    ),
     (&["del", "rm", "remove", "unset", "erase", "drop"], "`delete <key>` deletes a key"),
     (
         &["ls", "dir", "list", "scan", "dump", "all"],

@@ -39,6 +39,15 @@ Bytes that cannot be shown appear as the escapes that `help put` lists.
 From a shell, `kvclient get <key> > FILE` writes the value byte for byte.",
     },
     Topic {
+        name: "show",
+        usage: "show <key>",
+        summary: "show a key of any type, in any database",
+        detail: "\
+The first line has the type and the time to live, and each other an element.
+With --database <number> it looks in that database instead of database 0.
+Up to 1,000 elements. From a shell, `kvclient show <key>` shows any number.",
+    },
+    Topic {
         name: "delete",
         usage: "delete <key>",
         summary: "delete a key and its value",
@@ -48,7 +57,9 @@ From a shell, `kvclient get <key> > FILE` writes the value byte for byte.",
         name: "keys",
         usage: "keys [prefix]",
         summary: "list all keys, or those that begin with the prefix",
-        detail: "Up to 10,000 keys. From a shell, `kvclient keys` lists any number.",
+        detail: "\
+With --database <number> it looks in that database instead of database 0.
+Up to 10,000 keys. From a shell, `kvclient keys` lists any number.",
     },
     Topic {
         name: "ttl",
@@ -136,7 +147,8 @@ line is an arc (first and last position, inclusive) and its server.",
         detail: "\
 The copy is made on the server's machine. Reads and writes continue meanwhile.
 There, `kvclient verify <folder>` checks it, and
-`kvclient restore <folder> <new folder>` creates a server's folder from it.",
+`kvclient restore <folder> <new folder>` creates a server's folder from it.
+From a shell, `kvclient backup --to <file>` pulls all data into one file.",
     },
     Topic {
         name: "cluster",
@@ -170,7 +182,7 @@ stay. The flags are those of the program kvbench; `bench --help` lists them.",
     Topic {
         name: "connect",
         usage: "connect <address> <port>",
-        summary: "connect to a server",
+        summary: "connect to a server; see disconnect",
         detail: "For example: connect 127.0.0.1 5153. Closes the connection to the last server.",
     },
     Topic {
@@ -201,8 +213,8 @@ The names ALL and FATAL are accepted too. The default is warn.",
     },
 ];
 
-/// The commands that the list names in the line of `begin`, so that it fits a screen.
-const AFTER_BEGIN: [&str; 3] = ["expect", "commit", "rollback"];
+/// The commands that the list names in the line of another, so that it fits a screen.
+const WITHOUT_LINE: [&str; 4] = ["expect", "commit", "rollback", "disconnect"];
 
 /// Returns the topic of a verb, in any case.
 pub(crate) fn topic(verb: &[u8]) -> Option<&'static Topic> {
@@ -217,7 +229,7 @@ pub(crate) fn text(topic: Option<&Topic>) -> String {
 
 fn overview() -> String {
     let mut text = String::from("Commands:\n");
-    for topic in TOPICS.iter().filter(|topic| !AFTER_BEGIN.contains(&topic.name)) {
+    for topic in TOPICS.iter().filter(|topic| !WITHOUT_LINE.contains(&topic.name)) {
         text.push_str(&format!("  {:<26}{}\n", topic.usage, topic.summary));
     }
     text.push_str(

@@ -2,9 +2,10 @@
 //!
 //! **Owns** the prompt's history, and the commands of an open transaction.
 //!
-//! **May call** `cluster/` and `transfer/` for their commands, and the session for the others.
+//! **May call** `cluster/`, `data/` and `transfer/` for their commands, and the session for the others.
 
 pub(crate) mod command;
+pub(crate) mod contents;
 pub(crate) mod foreign_commands;
 pub(crate) mod help;
 pub(crate) mod pipe;

@@ -17,14 +17,16 @@ use std::fmt::Display;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use client::{Answer, Client, Error, Interrupt, Limits, Outcome, Pipeline, PutOptions, Stored};
+use client::{
+    Answer, Client, Condition, Error, Interrupt, Limits, Outcome, Pipeline, PutOptions, Stored,
+};
 use indicatif::ProgressBar;
 use protocol::TOO_MANY_CONNECTIONS;
 
 use crate::answer;
 use crate::data::entry::{Entry, Found, Place};
 use crate::data::piece::{Piece, Tally};
-use crate::data::piece_writer::{PieceWriter, Written};
+use crate::data::piece_writer::{Existing, PieceWriter, Written};
 use crate::data::reading::{Form, Reading};
 use crate::data::redis_address::{RedisTls, shown};
 use crate::data::source::Source;
@@ -79,7 +81,12 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
         return Ok(Status::Refused);
     };
     let Some((source, amount)) = open(args, client.config()) else { return Ok(Status::Refused) };
-    let rules = Rules { from: args.from_line, keep_going: args.keep_going, has_pieces };
+    let rules = Rules {
+        from: args.from_line,
+        keep_going: args.keep_going,
+        has_pieces,
+        existing: Existing::Replace,
+    };
     store(client, source, amount, &args.file, rules)
 }
 
@@ -91,6 +98,7 @@ pub(crate) struct Rules {
     pub(crate) keep_going: bool,
     /// Whether the server knows collections and databases. Otherwise their keys are only counted.
     pub(crate) has_pieces: bool,
+    pub(crate) existing: Existing,
 }
 
 /// Stores the entries of `source`. `path` names the source in messages.
@@ -99,10 +107,10 @@ pub(crate) fn store(
     source: Box<dyn Source>,
     amount: Amount,
     path: &Path,
-    Rules { from, keep_going, has_pieces }: Rules,
+    Rules { from, keep_going, has_pieces, existing }: Rules,
 ) -> io::Result<Status> {
     let (server, config) = (client.server().unwrap_or_default(), client.config());
-    let writer = has_pieces.then(|| PieceWriter::new(server.to_owned(), config.clone()));
+    let writer = has_pieces.then(|| PieceWriter::new(server.to_owned(), config.clone(), existing));
     let limits = config.limits;
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     let pipeline = match client.pipeline() {
@@ -126,6 +134,7 @@ pub(crate) fn store(
         unfit: Tally::default(),
         progress: progress::bar(form, "storing", len),
         keep_going,
+        existing,
         from,
         interrupt,
         places: VecDeque::new(),
@@ -162,6 +171,7 @@ fn open(args: &ImportArgs, config: &client::Config) -> Option<(Box<dyn Source>, 
 struct Counts {
     stored: u64,
     replaced: u64,
+    kept: u64,
     refused: u64,
     unknown: u64,
     skipped: u64,
@@ -180,6 +190,7 @@ struct Import<'c> {
     unfit: Tally,
     progress: ProgressBar,
     keep_going: bool,
+    existing: Existing,
     from: u64,
     interrupt: Interrupt,
     /// Where the requests that wait for answers were found.
@@ -223,6 +234,8 @@ impl Import<'_> {
                 Found::Entry(entry) => self.send(place, &entry),
                 Found::Piece(piece) => self.send_piece(&place, piece),
                 Found::Bad(why) => self.refused(&place, &why, false),
+                // A restore passes over the keys that are not selected.
+                Found::Nothing if matches!(place, Place::Part(_)) => {}
                 Found::Nothing | Found::End => self.counts.skipped += 1,
             }
             self.progress.set_position(self.source.position());
@@ -250,7 +263,11 @@ impl Import<'_> {
             self.counts.expired += 1;
             return;
         }
-        let options = PutOptions { ttl: ttl.flatten(), ..PutOptions::default() };
+        let condition = match self.existing {
+            Existing::Replace => None,
+            Existing::Keep => Some(Condition::Absent),
+        };
+        let options = PutOptions { ttl: ttl.flatten(), condition };
         match self.pipeline.put_with(&entry.key, &entry.value, options) {
             Ok(()) => self.places.push_back(place),
             Err(error) => self.refused(&place, &error, false),
@@ -272,12 +289,12 @@ impl Import<'_> {
             self.refused(place, &why, false);
         }
         for piece in piece.split() {
-            if self.writer.as_ref().is_some_and(|writer| !writer.has_room(piece.database)) {
+            if self.writer.as_ref().is_some_and(|writer| !writer.has_room()) {
                 self.flush();
             }
             let is_wanted = !self.is_key_dropped && !self.has_ended;
             let Some(writer) = self.writer.as_mut().filter(|_| is_wanted) else { return };
-            if let Err(error) = writer.add(place.clone(), &piece) {
+            if let Err(error) = writer.add(place.clone(), piece) {
                 self.refused(place, &error, true);
             }
         }
@@ -294,6 +311,8 @@ impl Import<'_> {
                     self.counts.stored += 1;
                     self.counts.replaced += u64::from(has_replaced);
                 }
+                Written::Unsent => self.end_at(&place),
+                Written::Kept => self.counts.kept += 1,
                 Written::Refused(why) => self.refused(&place, &why, false),
                 Written::Unknown(why) => self.unknown(&place, &why, true),
             }
@@ -308,6 +327,7 @@ impl Import<'_> {
                 self.counts.stored += 1;
                 self.counts.replaced += u64::from(stored == Stored::Replaced);
             }
+            Some(Answer::Put(Outcome::Refused(Error::Conflict { .. }))) => self.counts.kept += 1,
             Some(Answer::Put(Outcome::Refused(error))) => {
                 let is_lost = match &error {
                     Error::Broken { .. } | Error::Interrupted { .. } => true,
@@ -401,6 +421,9 @@ impl Import<'_> {
             Place::Key(..) | Place::Part(_) => "key",
         };
         let mut summary = format!("stored {}", show::count(counts.stored, "record"));
+        if counts.kept > 0 {
+            summary += &format!(", kept {}", show::count(counts.kept, "existing key"));
+        }
         if counts.refused > 0 {
             summary += &format!(", {} bad or refused", show::count(counts.refused, thing));
         }

@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 
 use bitcask::{Lsn, Record, Records, SlotId, Store};
 use cluster::txn::FIRST_VOTE;
+use node::copies::{publish_pending, settle};
 
 use crate::data::entry::{End, Entry, Found, Place};
 use crate::data::piece::{Part, Piece};
 use crate::data::source::Source;
-use crate::stored::{Collection, open, publish_pending, settle};
+use crate::stored::{Collection, open};
 
 use super::backup_manifest::{Slots, slot_of};
 
@@ -96,7 +97,7 @@ impl Current {
             if part < from_part {
                 continue;
             }
-            settle(&self.store, slot)?;
+            settle(&self.store, slot).map_err(io::Error::other)?;
             let records = self.store.records(slot, Lsn::default()).map_err(io::Error::other)?;
             self.records = Some((slot, records));
             return Ok(Some(part));

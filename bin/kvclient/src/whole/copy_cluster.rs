@@ -11,13 +11,11 @@ use indicatif::HumanBytes;
 use crate::answer::{Answer, explain};
 use crate::data::entry::End;
 use crate::exit_status::Status;
+use crate::threads::at_once;
 use crate::{progress, server_info, show};
 
 use super::backup_manifest::{self, Manifest, NAME, ServerCopy, Slots};
 use super::cut::{self, Made, Part};
-
-/// How long a server may take. It links files, which is quick, but may have to wait for a merge to end.
-const BACKUP_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// A server that is to copy its data.
 struct Copier {
@@ -91,7 +89,7 @@ fn copy_at_once(copiers: &mut [Copier], is_cut: bool) -> Result<Vec<Made>, Strin
     sign.enable_steady_tick(Duration::from_millis(100));
     let outcomes = match is_cut {
         true => cut::run(copiers.iter().map(Copier::part).collect()),
-        false => Ok(cut::at_once(copiers, Copier::copy)),
+        false => Ok(at_once(copiers, Copier::copy)),
     };
     sign.finish_and_clear();
     outcomes
@@ -192,12 +190,12 @@ impl Copier {
 
     /// Makes a copy without a cut. The maps will say which slots are whole in it.
     fn copy(&mut self) -> Made {
-        let backup = self.client.backup(self.path.as_bytes(), BACKUP_TIMEOUT).into_result();
+        let backup = self.client.backup(self.path.as_bytes(), cut::STEP_TIMEOUT).into_result();
         backup.map(|backup| (backup.len, Slots::new())).map_err(|error| error.to_string())
     }
 
     fn part(&self) -> Part {
-        let config = Config { timeout: BACKUP_TIMEOUT, ..self.client.config().clone() };
-        Part::new(&self.server, &self.path, config)
+        let prepare = format!("prepare {}", serde_json::Value::from(self.path.as_str()));
+        Part::new(&self.server, prepare, self.client.config())
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! Each step is taken at all servers before the next begins. A server that fails drops out.
 
-use std::panic::resume_unwind;
 use std::thread;
 use std::time::Duration;
 
@@ -11,6 +10,7 @@ use serde::de::DeserializeOwned;
 
 use crate::answer::explain;
 use crate::show;
+use crate::threads::at_once;
 
 use super::backup_manifest::{self, Slots};
 
@@ -20,13 +20,17 @@ const TRY_COUNT: usize = 3;
 /// Pause between two tries: about the time of a failover.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
+/// How long a server may take for a step. It may have to wait for a merge to end.
+pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
 /// A server's part of the backup.
 pub(super) struct Part {
     /// The one connection on which the server takes its steps.
     link: Coordinator,
-    path: String,
+    /// The request that begins its cut.
+    first_step: String,
     /// The slots that are whole in its copy, or why it has dropped out.
-    slots: Result<Slots, String>,
+    pub(super) slots: Result<Slots, String>,
 }
 
 /// The bytes of a server's copy and the slots that are whole in it, or why it has made none.
@@ -37,26 +41,30 @@ pub(super) type Made = Result<(u64, Slots), String>;
 /// # Errors
 /// Why no server has made a copy.
 pub(super) fn run(mut parts: Vec<Part>) -> Result<Vec<Made>, String> {
-    at_once(&mut parts, |part| {
-        part.ask::<()>(&format!("prepare {}", serde_json::Value::from(part.path.as_str())))
-    });
+    find_moment(&mut parts)?;
+    let link = |part: &mut Part| (part.ask("link").unwrap_or_default(), part.slots.clone());
+    let made = at_once(&mut parts, link).into_iter();
+    Ok(made.map(|(len, slots)| slots.map(|slots| (len, slots))).collect())
+}
+
+/// Has the servers seal their files at a moment at which each slot is whole at one of them.
+pub(super) fn find_moment(parts: &mut [Part]) -> Result<(), String> {
+    at_once(parts, |part| part.ask::<()>(&part.first_step.clone()));
     let mut missing = Slots::new();
     for number in 0..TRY_COUNT {
         if number > 0 && parts.iter().any(|part| part.slots.is_ok()) {
             thread::sleep(RETRY_AFTER);
         }
         for step in ["pause", "mark", "seal"] {
-            at_once(&mut parts, |part| part.ask::<()>(step));
+            at_once(parts, |part| part.ask::<()>(step));
         }
-        at_once(&mut parts, |part| part.ask("check").map(|slots| part.slots = Ok(slots)));
+        at_once(parts, |part| part.ask("check").map(|slots| part.slots = Ok(slots)));
         missing = backup_manifest::missing(parts.iter().flat_map(|part| &part.slots));
         if missing.is_empty() {
-            let link = |part: &mut Part| (part.ask("link").unwrap_or_default(), part.slots.clone());
-            let made = at_once(&mut parts, link).into_iter();
-            return Ok(made.map(|(len, slots)| slots.map(|slots| (len, slots))).collect());
+            return Ok(());
         }
     }
-    let mut lines: Vec<String> = parts.into_iter().filter_map(|part| part.slots.err()).collect();
+    let mut lines: Vec<String> = parts.iter().filter_map(|part| part.slots.clone().err()).collect();
     let cause = match lines.is_empty() {
         true => {
             "because they were not served, moved, or had open votes of transactions; `kvclient cluster status` says more"
@@ -70,28 +78,25 @@ pub(super) fn run(mut parts: Vec<Part>) -> Result<Vec<Made>, String> {
     Err(lines.join("\n"))
 }
 
-/// Does the work for all items at the same time.
-pub(super) fn at_once<I: Send, T: Send>(
-    items: &mut [I],
-    work: impl Fn(&mut I) -> T + Sync,
-) -> Vec<T> {
-    thread::scope(|scope| {
-        let threads: Vec<_> = items.iter_mut().map(|item| scope.spawn(|| work(item))).collect();
-        threads
-            .into_iter()
-            .map(|it| it.join().unwrap_or_else(|panic| resume_unwind(panic)))
-            .collect()
-    })
-}
-
 impl Part {
-    pub(super) fn new(server: &str, path: &str, config: Config) -> Self {
+    pub(super) fn new(server: &str, first_step: String, config: &Config) -> Self {
+        let config = Config { timeout: STEP_TIMEOUT, ..config.clone() };
         let link = Coordinator::new(server.to_owned(), config);
-        Self { link, path: path.to_owned(), slots: Ok(Slots::new()) }
+        Self { link, first_step, slots: Ok(Slots::new()) }
+    }
+
+    /// Takes a step, and returns its result or why the server has dropped out.
+    pub(super) fn demand<T: DeserializeOwned>(&mut self, step: &str) -> Result<T, String> {
+        self.ask(step).ok_or_else(|| self.slots.clone().err().unwrap_or_default())
+    }
+
+    /// Keeps the server from closing the connection as idle. The next step notices a failure.
+    pub(super) fn keep_alive(&mut self) {
+        drop(self.link.ask("ping"));
     }
 
     /// Takes a step, unless the server has dropped out. Returns its result if it succeeds.
-    fn ask<T: DeserializeOwned>(&mut self, step: &str) -> Option<T> {
+    pub(super) fn ask<T: DeserializeOwned>(&mut self, step: &str) -> Option<T> {
         self.slots.as_ref().ok()?;
         let answer = self.link.ask(&format!("cut {step}")).map_err(|error| explain(&error));
         let result = answer.and_then(|answer| {

@@ -4,7 +4,10 @@
 //!   backup --cluster FOLDER        client ──"backup FOLDER/<server>"──▶ every server, at the same time
 //!                                  client ──▶ FOLDER/cluster.json: which copy has which slots
 //!
-//!   restore --cluster FOLDER       copies ──▶ backup_source ──▶ import ──▶ a new cluster
+//!   backup --to FILE               servers ──▶ pulled_copy ──▶ backup_file
+//!
+//!   restore --cluster FOLDER       backup_source ─┬▶ selection ──▶ import ──▶ a cluster
+//!   restore --cluster FILE         backup_file ───┘
 //! ```
 //!
 //! A copy has all slots that its server holds, as primary or backup, so a slot is usually in several copies. It is complete in a copy if
@@ -16,13 +19,19 @@
 //! A restore reads each slot from one copy, and reads as few copies as possible. So the data of up to three servers comes from one copy, of
 //! one moment.
 //!
-//! **Owns** the file `cluster.json`.
+//! **Owns** the file `cluster.json`, and the file of a pulled backup.
 //!
 //! **May call** the crate `client`, and `data/` and `transfer/` to store entries.
 
+mod backup_file;
 pub(crate) mod backup_manifest;
 mod backup_source;
 pub(crate) mod copy_cluster;
 mod cut;
+pub(crate) mod pull;
+pub(crate) mod pulled_copy;
+mod pulled_keys;
 pub(crate) mod restore_cluster;
+pub(crate) mod selection;
 pub(crate) mod verify_cluster;
+pub(crate) mod verify_file;

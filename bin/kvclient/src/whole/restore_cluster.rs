@@ -1,6 +1,6 @@
-//! `restore --cluster`: stores the entries of a cluster's backup through the servers of a new cluster.
+//! `restore --cluster`: stores the keys of a backup through running servers.
 
-use std::io;
+use std::io::{self, BufReader, Seek as _};
 use std::path::Path;
 
 use client::Client;
@@ -8,47 +8,87 @@ use client::Client;
 use crate::answer;
 use crate::data::Amount;
 use crate::data::redis_connection::RedisConnection;
+use crate::data::source::Source;
 use crate::exit_status::{Status, complain};
 use crate::signals::Signals;
 use crate::transfer::import;
 use crate::{offline, server_info, show};
 
+use super::backup_file::BackupReader;
 use super::backup_manifest::{self, Manifest, Slots};
 use super::backup_source::{self, BackupSource, Chosen};
+use super::selection::{Selected, Selection};
+use super::verify_file;
 
-/// Checks the backup in `folder` and stores its entries, from part `from_part` on.
-pub(crate) fn run(client: &mut Client, folder: &Path, from_part: u64) -> io::Result<Status> {
-    let manifest = match Manifest::find(folder) {
-        Ok(manifest) => manifest,
-        Err(why) => return Ok(refuse(&why)),
-    };
+/// An open backup, and how much there is in it.
+type Opened = (Box<dyn Source>, Amount);
+
+/// Checks the backup at `path` and stores its selected keys, from part `from_part` on.
+pub(crate) fn run(
+    client: &mut Client,
+    path: &Path,
+    from_part: u64,
+    selection: Selection,
+) -> io::Result<Status> {
     let has_pieces = match server_info::adopt_limits(client) {
         Ok(has_pieces) => has_pieces,
         Err(error) => return Ok(refuse(&answer::explain(&error))),
     };
+    let opened = if verify_file::is_file(path) {
+        open_file(path).map_err(|why| format!("nothing was restored: {}: {why}", path.display()))
+    } else {
+        open_folder(path, from_part)
+    };
+    let (source, amount) = match opened {
+        Ok(opened) => opened,
+        Err(why) => return Ok(refuse(&why)),
+    };
+    if selection.needs_empty_cluster()
+        && from_part <= 1
+        && let Err(why) = check_empty(client, has_pieces)
+    {
+        return Ok(refuse(&why));
+    }
+    let existing = selection.existing();
+    let rules = import::Rules { from: from_part, keep_going: false, has_pieces, existing };
+    let source = Box::new(Selected { source, selection });
+    let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
+    signals.finish(|| import::store(client, source, amount, path, rules))
+}
+
+/// Opens a pulled backup. A plain file is checked first; a pipe can be read only once.
+fn open_file(path: &Path) -> io::Result<Opened> {
+    let mut file = verify_file::open(path)?;
+    let metadata = file.metadata()?;
+    let mut amount = Amount::Unknown;
+    if metadata.is_file() {
+        verify_file::check(&file)?;
+        file.rewind()?;
+        amount = Amount::Bytes(metadata.len());
+    }
+    Ok((Box::new(BackupReader::open(BufReader::new(file))?), amount))
+}
+
+/// Checks the servers' copies in `folder`, and opens those that are needed.
+fn open_folder(folder: &Path, from_part: u64) -> Result<Opened, String> {
+    let manifest = Manifest::find(folder)?;
     let (copies, missing) = choose(folder, &manifest);
     if !missing.is_empty() {
-        return Ok(refuse(&format!(
+        return Err(format!(
             "nothing was restored: {} are in no copy that is there and whole. Copy the folders of this backup from the servers' machines \
              to {}",
             show::count(missing.len(), "slot"),
             folder.display()
-        )));
-    }
-    if let Some(why) = (from_part <= 1).then(|| check_empty(client, has_pieces).err()).flatten() {
-        return Ok(refuse(&why));
+        ));
     }
     let first_part = first_part(&copies);
     if from_part > 1 && from_part / PART_COUNT_MAX != first_part / PART_COUNT_MAX {
-        return Ok(refuse(
-            &"nothing was restored: other copies are there, or whole, than in the restore that ended at this part. Restore into a new cluster",
-        ));
+        return Err(
+            "nothing was restored: other copies are there, or whole, than in the restore that ended at this part. Begin again with --replace instead of --from-part".into(),
+        );
     }
     let count = copies.iter().map(|chosen| expected_count(&manifest, chosen)).sum();
-    let source = Box::new(BackupSource::new(copies, first_part, from_part));
-    let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
-    let rules = import::Rules { from: from_part, keep_going: false, has_pieces };
-    signals.finish(|| import::store(client, source, Amount::Keys(count), folder, rules))
+    Ok((Box::new(BackupSource::new(copies, first_part, from_part)), Amount::Keys(count)))
 }
 
 /// Checks that the cluster has no key, in any database.
@@ -59,7 +99,7 @@ fn check_empty(client: &mut Client, has_databases: bool) -> Result<(), String> {
         let counts = RedisConnection::beside(client).and_then(|mut own| own.key_counts());
         has_data = counts.map_err(|error| error.to_string())?.iter().any(|(_, count)| *count > 0);
     }
-    let why = "the cluster has data; restore into a new one, or go on with --from-part";
+    let why = "the cluster has data; --keep-existing restores the keys that it lacks, and --replace also overwrites those that it has";
     if has_data { Err(why.to_owned()) } else { Ok(()) }
 }
 

@@ -12,9 +12,13 @@ use crate::show::count;
 use super::backup_manifest::{
     self, Manifest, NAME, Slots, copy_names, is_store, label_of, slot_of,
 };
+use super::verify_file;
 
 /// Checks a server's folder or any backup, and reports the result.
 pub(crate) fn run(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
+    if verify_file::is_file(folder) {
+        return verify_file::run(folder, out);
+    }
     if is_of_cluster(folder) {
         return run_for_cluster(folder, out);
     }

@@ -130,10 +130,7 @@ fn what_cannot_be_read_is_refused_with_a_way_out() {
     }
     let whole = gzip(b"put a 1\nput b 2");
     for (bytes, said) in [
-        (
-            &b"REDIS0010\xfa"[..],
-            "the dump is cut off (at byte 10); nothing was stored",
-        ),
+        (&b"REDIS0010\xfa"[..], "the dump is cut off (at byte 10); nothing was stored"),
         (&gzip(b"REDIS0079\xfa"), "import redis://"),
         (b"PK\x03\x04", "save it as CSV"),
         (&whole[..whole.len() - 4], "the gzip data is cut off"),

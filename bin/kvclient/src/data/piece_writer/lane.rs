@@ -1,0 +1,221 @@
+//! Sends writes over one connection.
+//!
+//! Where existing keys are kept, a key appears whole or not at all (R75). A small one takes one
+//! request. A large one is built under a *staging key*, which `RENAMENX` then gives its name.
+
+use std::collections::HashMap;
+use std::io;
+
+use client::{Config, Interrupt, Limits};
+use resp::Reply;
+
+use super::batch::{Write, flight_count};
+use super::requests::read;
+use super::{Existing, Written};
+use crate::data::redis_connection::RedisConnection;
+
+/// The most bytes that a staging key adds to its key.
+const SUFFIX_LEN_MAX: usize = 32;
+
+/// The outcomes of writes.
+type Outcomes<'w> = Vec<(&'w Write, Written)>;
+
+/// A connection that stores writes.
+#[derive(Debug)]
+pub(super) struct Lane {
+    connection: RedisConnection,
+    server: String,
+    existing: Existing,
+    limits: Limits,
+    interrupt: Interrupt,
+    /// Why the connection cannot be used any more.
+    loss: Option<String>,
+    /// Whether a write has had an unknown outcome. Nothing is sent after that.
+    is_in_doubt: bool,
+    /// The keys that are stored in part, by database and key. Of other keys only a first write is sent.
+    open: HashMap<(u8, Vec<u8>), OpenKey>,
+}
+
+/// A key whose writes have succeeded so far.
+#[derive(Debug)]
+struct OpenKey {
+    has_replaced: bool,
+}
+
+impl Lane {
+    pub(super) fn open(server: &str, config: &Config, existing: Existing) -> io::Result<Self> {
+        Ok(Self {
+            connection: RedisConnection::to(server, config)?,
+            server: server.to_owned(),
+            existing,
+            limits: config.limits,
+            interrupt: config.interrupt.clone().unwrap_or_default(),
+            loss: None,
+            is_in_doubt: false,
+            open: HashMap::new(),
+        })
+    }
+
+    /// Stores writes. Returns the last write of each complete key, and the first failure of each other.
+    pub(super) fn store<'w>(&mut self, mut writes: &'w [Write]) -> Outcomes<'w> {
+        let mut outcomes = Vec::new();
+        while !writes.is_empty() {
+            let (flight, rest) = writes.split_at(flight_count(writes));
+            writes = rest;
+            let is_due = |it: &&Write| it.is_first || self.open.contains_key(&id_of(it));
+            let is_direct =
+                |it: &&Write| self.existing == Existing::Replace || it.is_small_key(self.limits);
+            let (direct, staged): (Vec<_>, Vec<_>) =
+                flight.iter().filter(is_due).partition(is_direct);
+            self.send(&direct, &mut outcomes);
+            for write in staged {
+                let written = match self.select(write.database) {
+                    Ok(()) => self.stage(write).unwrap_or_else(|error| self.fail(&error)),
+                    Err(written) => written,
+                };
+                self.note(write, written, &mut outcomes);
+            }
+        }
+        outcomes
+    }
+
+    /// Selects a database, or returns the outcome of writes that cannot be sent. It waits for the
+    /// reply: after a refusal the writes would change another database.
+    fn select(&mut self, database: u8) -> Result<(), Written> {
+        if self.interrupt.is_raised() || self.is_in_doubt {
+            return Err(Written::Unsent);
+        }
+        self.connection.select(database.into()).map_err(|error| self.fail(&error))
+    }
+
+    /// Returns the outcome of a write that met `error`: a server's refusal, or a lost connection.
+    fn fail(&mut self, error: &io::Error) -> Written {
+        if error.kind() == io::ErrorKind::Other {
+            return Written::Refused(error.to_string());
+        }
+        self.lose(error)
+    }
+
+    fn lose(&mut self, error: &io::Error) -> Written {
+        let why = format!("no answer from {}: {error}", self.server);
+        self.loss = Some(why.clone());
+        Written::Unknown(why)
+    }
+
+    /// Sends writes of one database together, and reads their replies.
+    fn send<'w>(&mut self, writes: &[&'w Write], outcomes: &mut Outcomes<'w>) {
+        let Some(first) = writes.first() else { return };
+        if let Err(written) = self.select(first.database) {
+            for write in writes {
+                self.note(write, written.clone(), outcomes);
+            }
+            return;
+        }
+        let add = |write: &&Write| match self.existing {
+            Existing::Replace => write.add_as(&write.key, self.limits, &mut self.connection),
+            Existing::Keep => {
+                write.add_unless_exists(self.limits, &mut self.connection);
+                1
+            }
+        };
+        let reply_counts: Vec<usize> = writes.iter().map(add).collect();
+        if let Err(error) = self.connection.send() {
+            self.lose(&error);
+        }
+        for (write, reply_count) in writes.iter().zip(reply_counts) {
+            let written = match &self.loss {
+                Some(why) => Written::Unknown(why.clone()),
+                None => read(&mut self.connection, reply_count).unwrap_or_else(|it| self.lose(&it)),
+            };
+            self.note(write, written, outcomes);
+        }
+    }
+
+    /// Stores a write under its staging key, and renames that after the last.
+    fn stage(&mut self, write: &Write) -> io::Result<Written> {
+        let staging = staging_key(write.database, &write.key, self.limits.key_len_max);
+        let connection = &mut self.connection;
+        let is_one = |reply: &Reply<'_>| Some(*reply == Reply::Integer(1));
+        let mut written = Written::Kept;
+        if !write.is_first || !connection.call(&[b"EXISTS", &write.key], is_one)? {
+            let reply_count = write.add_as(&staging, self.limits, connection);
+            connection.send()?;
+            written = read(connection, reply_count)?;
+        }
+        if write.is_last && matches!(written, Written::Stored { .. }) {
+            connection.add(&[b"RENAMENX", &staging, &write.key]);
+            connection.send()?;
+            written = read(connection, 1)?;
+        }
+        match &written {
+            Written::Stored { .. } => {}
+            // The key, or the last field of a hash, has expired meanwhile.
+            Written::Refused(why) if why == "ERR no such key" => {}
+            _ => {
+                connection.add(&[b"DEL", &staging]);
+                connection.send()?;
+                return read(connection, 1).map(|_| written);
+            }
+        }
+        Ok(Written::Stored { has_replaced: false })
+    }
+
+    /// Takes the outcome of a write, and reports it if it is that of its key.
+    fn note<'w>(&mut self, write: &'w Write, written: Written, outcomes: &mut Outcomes<'w>) {
+        self.is_in_doubt |= matches!(written, Written::Unknown(_));
+        let earlier = self.open.remove(&id_of(write));
+        let Written::Stored { mut has_replaced } = written else {
+            return outcomes.push((write, written));
+        };
+        if !write.is_first {
+            has_replaced = earlier.is_some_and(|key| key.has_replaced);
+        }
+        if write.is_last {
+            outcomes.push((write, Written::Stored { has_replaced }));
+        } else {
+            self.open.insert(id_of(write), OpenKey { has_replaced });
+        }
+    }
+}
+
+fn id_of(write: &Write) -> (u8, Vec<u8>) {
+    (write.database, write.key.clone())
+}
+
+/// Returns the staging key of `key`. It is in the same slot, so that renaming copies no page. It is
+/// the same in each run, so that a repeated restore replaces what an interrupted one has left.
+fn staging_key(database: u8, key: &[u8], key_len_max: usize) -> Vec<u8> {
+    let slot_of = |key: &[u8]| names::token_of(&names::of_key(database, key)).slot();
+    let slot = slot_of(key);
+    let start = key.get(..key_len_max.saturating_sub(SUFFIX_LEN_MAX)).unwrap_or(key);
+    let mut staging =
+        [start, format!(":restoring:{:08x}:", crc32fast::hash(key)).as_bytes()].concat();
+    let stem_len = staging.len();
+    // One of 4,096 numbers fits.
+    for number in 0..u64::from(u32::MAX) {
+        staging.truncate(stem_len);
+        resp::push_decimal(&mut staging, number);
+        if slot_of(&staging) == slot {
+            break;
+        }
+    }
+    staging
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_staging_key_is_in_the_slot_of_its_key_and_within_the_limit() {
+        let cut_tag = format!("{{{}}}", "t".repeat(62));
+        for database in [0, 1] {
+            let slot_of = |key: &[u8]| names::token_of(&names::of_key(database, key)).slot();
+            for key in ["jobs", "{tag}jobs", "open{", &cut_tag].map(str::as_bytes) {
+                let staging = staging_key(database, key, 64);
+                assert!(staging != key && staging.len() <= 64);
+                assert_eq!(slot_of(&staging), slot_of(key));
+            }
+        }
+    }
+}

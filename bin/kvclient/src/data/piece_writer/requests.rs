@@ -1,0 +1,162 @@
+//! Encodes a write as a request, and reads its replies.
+
+use std::io;
+
+use client::Limits;
+use redis::pieces::write_commands;
+use resp::Reply;
+
+use super::Written;
+use super::batch::Write;
+use crate::data::piece::{Part, Row};
+use crate::data::redis_connection::{RedisConnection, error_of};
+
+/// What the error of a write with an unknown outcome contains.
+const UNKNOWN: &str = "may or may not";
+
+/// Executes commands unless the key exists. Each command follows the number of its words.
+const UNLESS_EXISTS: &[u8] = b"\
+if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end
+local at = 1
+while at <= #ARGV do
+  local last = at + ARGV[at]
+  redis.call(unpack(ARGV, at + 1, last))
+  at = last + 1
+end
+return 1";
+
+/// The most words of a command that the script gets. Lua unpacks fewer than 8,000.
+const SCRIPT_WORD_COUNT_MAX: usize = 4000;
+
+/// The most bytes that the protocol adds to a word.
+const FRAMING_LEN: usize = 16;
+
+impl Write {
+    /// Returns whether [`add_unless_exists`](Self::add_unless_exists) can store its key.
+    pub(super) fn is_small_key(&self, limits: Limits) -> bool {
+        if !self.is_first || !self.is_last {
+            return false;
+        }
+        let mut len = UNLESS_EXISTS.len();
+        let mut fits = len <= limits.value_len_max.max(limits.key_len_max);
+        self.commands(&self.key, limits, &mut |words| {
+            fits &= words.len() <= SCRIPT_WORD_COUNT_MAX;
+            len += encoded_len(words);
+        });
+        self.is_string() || fits && len <= command_len_goal(limits)
+    }
+
+    fn is_string(&self) -> bool {
+        matches!(*self.parts, [(Part::String, _)])
+    }
+
+    /// Gives the commands that store it under `key` to `add`, without `MULTI` and `EXEC`.
+    fn commands(&self, key: &[u8], limits: Limits, add: &mut dyn FnMut(&[&[u8]])) {
+        let mut parts = Vec::new();
+        for (part, rows) in &self.parts {
+            parts.extend(split(rows, command_len_goal(limits)).into_iter().map(|it| (*part, it)));
+        }
+        for (index, (part, rows)) in parts.iter().enumerate() {
+            let is_first = self.is_first && index == 0;
+            let is_last = self.is_last && index + 1 == parts.len();
+            let end = if is_last { self.end } else { None };
+            // If the time has run out since the first piece, the key is gone after a millisecond.
+            let ttl = end.map(|end| end.time_left().unwrap_or_default());
+            write_commands((key, *part, rows), (is_first, ttl), &mut |words| {
+                if !matches!(words, [b"MULTI" | b"EXEC"]) {
+                    add(words);
+                }
+            });
+        }
+    }
+
+    /// Adds a request that stores it under `key`. Returns the number of its replies.
+    pub(super) fn add_as(
+        &self,
+        key: &[u8],
+        limits: Limits,
+        connection: &mut RedisConnection,
+    ) -> usize {
+        let mut count = 0;
+        let mut add = |words: &[&[u8]]| {
+            connection.add(words);
+            count += 1;
+        };
+        if self.is_string() {
+            self.commands(key, limits, &mut add);
+        } else {
+            add(&[b"MULTI"]);
+            self.commands(key, limits, &mut add);
+            add(&[b"EXEC"]);
+        }
+        count
+    }
+
+    /// Adds a request that stores it unless its key exists. It has one reply.
+    pub(super) fn add_unless_exists(&self, limits: Limits, connection: &mut RedisConnection) {
+        if self.is_string() {
+            return self.commands(&self.key, limits, &mut |words| {
+                connection.add(&[words, &[b"NX"]].concat());
+            });
+        }
+        let mut args = Vec::new();
+        self.commands(&self.key, limits, &mut |words| {
+            args.push(words.len().to_string().into_bytes());
+            args.extend(words.iter().map(|word| word.to_vec()));
+        });
+        let mut words = vec![b"EVAL", UNLESS_EXISTS, b"1", &self.key];
+        words.extend(args.iter().map(Vec::as_slice));
+        connection.add(&words);
+    }
+}
+
+/// Returns how long a command may get. A server takes none that is longer than a line, and half of
+/// that leaves room for the key.
+fn command_len_goal(limits: Limits) -> usize {
+    limits.line_len_max() / 2
+}
+
+fn encoded_len(words: &[impl AsRef<[u8]>]) -> usize {
+    words.iter().map(|word| word.as_ref().len() + FRAMING_LEN).sum()
+}
+
+/// Splits rows into one or more chunks. Only a chunk of one row is longer than `len_max`.
+fn split(rows: &[Row], len_max: usize) -> Vec<&[Row]> {
+    let mut chunks = Vec::new();
+    let mut start = 0;
+    let mut len = 0;
+    for (index, row) in rows.iter().enumerate() {
+        if index > start && len + encoded_len(row) > len_max {
+            chunks.extend(rows.get(start..index));
+            start = index;
+            len = 0;
+        }
+        len += encoded_len(row);
+    }
+    chunks.extend(rows.get(start..));
+    chunks
+}
+
+/// Reads the replies to one request.
+pub(super) fn read(connection: &mut RedisConnection, reply_count: usize) -> io::Result<Written> {
+    let mut errors = Vec::new();
+    let mut written = Written::Stored { has_replaced: false };
+    for _ in 0..reply_count {
+        connection.reply(|reply| match reply {
+            Reply::Array(replies) => {
+                // A key's first transaction begins with `DEL`.
+                let has_replaced = replies.first() == Some(&Reply::Integer(1));
+                written = Written::Stored { has_replaced };
+                errors.extend(replies.iter().find_map(error_of));
+            }
+            // The replies of `SET NX`, `RENAMENX` and the script to a key that exists.
+            Reply::Null | Reply::Integer(0) => written = Written::Kept,
+            other => errors.extend(error_of(other)),
+        })?;
+    }
+    Ok(match errors.into_iter().find(|why| why != redis::RESULT_GONE) {
+        None => written,
+        Some(why) if why.contains(UNKNOWN) => Written::Unknown(why),
+        Some(why) => Written::Refused(why),
+    })
+}

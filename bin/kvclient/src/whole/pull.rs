@@ -1,0 +1,100 @@
+//! `backup --to`: pulls a backup over the network into one file, or to standard output.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, IsTerminal as _, Write};
+use std::os::fd::AsFd as _;
+use std::path::Path;
+
+use client::Client;
+use indicatif::HumanBytes;
+
+use crate::data::entry::{Entry, Found};
+use crate::data::piece::{self, Piece};
+use crate::data::source::Source as _;
+use crate::exit_status::{Status, complain};
+use crate::part::Part;
+use crate::signals::Signals;
+use crate::{progress, show};
+
+use super::backup_file::BackupWriter;
+use super::pulled_copy::PulledCopy;
+
+/// How many bytes are collected for one write.
+const WRITE_LEN: usize = 256 * 1024;
+
+/// Pulls a backup to `path`, and reports on standard error. A file is replaced when it is complete.
+pub(crate) fn run(client: &mut Client, path: &Path) -> io::Result<Status> {
+    if path == Path::new("-") {
+        if io::stdout().is_terminal() {
+            complain(&"a backup is no text; name a file, or pipe it into a program");
+            return Ok(Status::Usage);
+        }
+        let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+        return Ok(report(pull(client, &output), "standard output"));
+    }
+    let name = path.display().to_string();
+    // A pipe or a device may block for ever, and leaves nothing to clean up after a signal.
+    if path.exists() && !path.is_file() {
+        let output = File::options().write(true).open(path);
+        return Ok(report(output.and_then(|output| pull(client, &output)), &name));
+    }
+    let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
+    signals.finish(|| Ok(report(replace_file(client, path), &name)))
+}
+
+/// A backup that is written.
+struct Pulled {
+    copy: PulledCopy,
+    len: u64,
+}
+
+fn replace_file(client: &mut Client, path: &Path) -> io::Result<Pulled> {
+    // A symbolic link stays, and its target is replaced.
+    let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let (part, file) = Part::create_file(&path, 0o600)?;
+    let pulled = pull(client, &file)?;
+    part.finish()?;
+    Ok(pulled)
+}
+
+fn pull(client: &mut Client, output: &File) -> io::Result<Pulled> {
+    let mut copy = PulledCopy::open(client, b"").map_err(io::Error::other)?;
+    let progress = progress::bar(progress::RECORDS, "pulling", Some(copy.key_count));
+    let mut writer = BackupWriter::new(BufWriter::with_capacity(WRITE_LEN, output), copy.cut_at)?;
+    loop {
+        let piece = match copy.next()? {
+            Found::Piece(piece) => piece,
+            Found::Entry(Entry { key, value, end, .. }) => {
+                Piece { rows: vec![vec![value]], ..Piece::new(0, key, end, piece::Part::String) }
+            }
+            Found::End => break,
+            other => unreachable!("a pulled copy has only keys, not {other:?}"),
+        };
+        writer.write(&piece)?;
+        progress.set_position(copy.position());
+    }
+    let len = writer.finish()?;
+    if output.metadata()?.is_file() {
+        output.sync_all()?;
+    }
+    Ok(Pulled { copy, len })
+}
+
+/// Tells the servers and the user the outcome. A pipe that was closed early is a failure too.
+fn report(pulled: io::Result<Pulled>, name: &str) -> Status {
+    let Pulled { mut copy, len } = match pulled {
+        Ok(pulled) => pulled,
+        Err(error) => {
+            complain(&format!("no backup was saved to {name}: {error}"));
+            return Status::Refused;
+        }
+    };
+    copy.confirm();
+    for note in copy.notes() {
+        complain(&note);
+    }
+    let keys = show::count(copy.position(), "key");
+    let len = HumanBytes(len);
+    drop(writeln!(io::stderr(), "saved {keys} of {} to {name}: {len}", copy.cut_at));
+    Status::Done
+}

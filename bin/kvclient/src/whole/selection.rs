@@ -1,0 +1,73 @@
+//! Which keys of a backup are restored, and what happens to those that the cluster has already.
+
+use std::ffi::OsString;
+use std::io;
+
+use crate::data::entry::{Found, Place};
+use crate::data::piece_writer::Existing;
+use crate::data::source::Source;
+use crate::keys::parse_database;
+
+/// The options of a restore into a cluster that has data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
+#[group(multiple = true, conflicts_with = "folder")]
+pub(crate) struct Selection {
+    /// Restore only this database. The cluster may have data.
+    #[arg(long, value_name = "NUMBER", value_parser = parse_database)]
+    database: Option<u8>,
+    /// Restore only keys that begin with this. The cluster may have data.
+    #[arg(long, value_name = "PREFIX")]
+    prefix: Option<OsString>,
+    /// Restore into a cluster that has data, and keep its keys as they are [default with --database or --prefix].
+    #[arg(long, conflicts_with = "replace")]
+    keep_existing: bool,
+    /// Restore into a cluster that has data, and replace its keys by those of the backup.
+    #[arg(long)]
+    replace: bool,
+}
+
+impl Selection {
+    /// Returns whether no option is given, so that the cluster must be empty.
+    pub(super) fn needs_empty_cluster(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(super) fn existing(&self) -> Existing {
+        if self.replace || self.needs_empty_cluster() { Existing::Replace } else { Existing::Keep }
+    }
+
+    fn has(&self, database: u8, key: &[u8]) -> bool {
+        self.database.is_none_or(|chosen| chosen == database)
+            && self.prefix.as_ref().is_none_or(|prefix| key.starts_with(prefix.as_encoded_bytes()))
+    }
+}
+
+/// The selected keys of a source.
+pub(super) struct Selected {
+    pub(super) source: Box<dyn Source>,
+    pub(super) selection: Selection,
+}
+
+impl Source for Selected {
+    fn next(&mut self) -> io::Result<Found> {
+        Ok(match self.source.next()? {
+            Found::Entry(entry) if !self.selection.has(0, &entry.key) => Found::Nothing,
+            Found::Piece(piece) if !self.selection.has(piece.database, &piece.key) => {
+                Found::Nothing
+            }
+            found => found,
+        })
+    }
+
+    fn place(&self) -> Place {
+        self.source.place()
+    }
+
+    fn position(&self) -> u64 {
+        self.source.position()
+    }
+
+    fn left_out(&self) -> Vec<String> {
+        self.source.left_out()
+    }
+}
