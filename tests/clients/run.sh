@@ -25,8 +25,11 @@ wrong_usage() {
 
 list() {
     local file
-    for file in "$here"/*.{js,py,sh}; do
-        [[ $file == "$here/run.sh" || $file == "$here/eslint.config.js" ]] || echo "${file##*/}"
+    for file in "$here"/*.{js,py,sh} "$here"/cluster/*.{js,py}; do
+        case ${file##*/} in
+        run.sh | peers.sh | eslint.config.js) ;;
+        *) echo "${file#"$here"/}" ;;
+        esac
     done
 }
 

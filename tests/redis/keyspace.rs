@@ -143,7 +143,7 @@ fn dbsize_counts_no_expired_key_and_info_counts_those_that_will_expire() {
             let count = info.split("expires=").nth(1).and_then(|rest| rest.split(',').next());
             count.map_or(0, |count| count.parse::<u32>().unwrap())
         };
-        assert_eq!(servers.iter().map(expiring).sum::<u32>(), 20);
+        eventually("each server counts all", || servers.iter().all(|it| expiring(it) == 20));
     }
 }
 

@@ -197,7 +197,7 @@ fn a_user_has_the_permissions_for_a_channel_that_it_has_for_the_key() {
     assert_eq!(reader.last_of("SUBSCRIBE other,SUBSCRIBE cart:2"), "subscribe cart:2 :2");
     assert_eq!(shop.last_of("PUBSUB CHANNELS"), "cart:2");
     assert_eq!(listener.last_of("PSUBSCRIBE cart:*"), "psubscribe cart:* :1");
-    assert_eq!(shop.ask(&["EVAL", script, "0", "cart:1"]), b":0\r\n");
+    assert_eq!(shop.ask(&["EVAL", script, "0", "cart:1"]), b":1\r\n");
     assert_eq!(listener.gist(), "pmessage cart:* cart:1 m");
 
     secrets.edit_users(|text| text.replace("read=cart:", "read=basket:"));
@@ -227,9 +227,9 @@ fn messages_and_permissions_cross_a_cluster_with_tls_and_users() {
         let said = |words: &str| run(&mut cli(server, words)).stdout;
         assert_eq!(said("publish cart:news plain"), "1\n");
         // At two of the servers the script is forwarded to one that does not know its user.
-        let script = "eval return(redis.call('publish',ARGV[1],'scripted')) 1 cart:1";
+        let script = "eval redis.call('publish',ARGV[1],'scripted')return(1) 1 cart:1";
         assert!(said(&format!("{script} secret")).contains("NOPERM"));
-        assert_eq!(said(&format!("{script} cart:news")), "0\n");
+        assert_eq!(said(&format!("{script} cart:news")), "1\n");
     }
     let all = "message\ncart:news\nplain\nmessage\ncart:news\nscripted\n".repeat(3);
     eventually("it has heard all", || heard() == format!("subscribe\ncart:news\n1\n{all}"));

@@ -42,6 +42,14 @@ pub struct Args {
     #[arg(long, value_name = "PORT")]
     pub redis_port: Option<u16>,
 
+    /// What INFO, HELLO and CLUSTER tell Redis clients [default: cluster with --bootstrap, else standalone]
+    #[arg(long, value_name = "MODE")]
+    pub redis_mode: Option<RedisMode>,
+
+    /// Name under which Sentinel clients find a server; for several, repeat the flag or use commas
+    #[arg(long, value_name = "NAME", default_value = "mymaster", value_delimiter = ',', value_parser = parse_sentinel_name)]
+    pub sentinel_name: Vec<String>,
+
     /// In a cluster, execute all commands of a Redis client's pipeline in order [default: a run of equal commands may overlap on different keys]
     #[arg(long)]
     pub ordered_pipelines: bool,
@@ -204,6 +212,15 @@ pub struct Args {
     pub access: access::ServerFlags,
 }
 
+/// What a server calls itself to Redis clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum RedisMode {
+    /// One Redis, with databases and commands on any keys
+    Standalone,
+    /// A Redis Cluster, which cluster clients need
+    Cluster,
+}
+
 impl Args {
     /// Reads a command line, the program's name first.
     ///
@@ -244,6 +261,14 @@ fn parse_sync(text: &str) -> Result<SyncPolicy, String> {
 /// Returns the absolute path, so that logs and `info` show a path that is valid everywhere.
 fn full_path(path: PathBuf) -> PathBuf {
     std::path::absolute(&path).unwrap_or(path)
+}
+
+/// Clients split the message of `+switch-master` at spaces.
+fn parse_sentinel_name(text: &str) -> Result<String, String> {
+    if text.is_empty() || text.contains(|it: char| it.is_whitespace() || it.is_control()) {
+        return Err("expected a name without spaces".into());
+    }
+    Ok(text.to_owned())
 }
 
 fn parse_dialect(text: &str) -> Result<Dialect, String> {
@@ -355,6 +380,9 @@ mod tests {
             ("--request-timeout-s 0.5", "--request-timeout-s 0"),
             ("--merge-dead-percent 95", "--merge-dead-percent 96"),
             ("--dialect tum", "--dialect latin"),
+            ("--redis-mode cluster", "--redis-mode sentinel"),
+            ("--sentinel-name a,b", "--sentinel-name a\tb"),
+            ("--sentinel-name=a", "--sentinel-name="),
             ("-ll OFF", "-ll LOUD"),
             ("-p 65535", "-p 65536"),
             ("-b localhost:5152", "-b localhost"),

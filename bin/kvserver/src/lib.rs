@@ -35,7 +35,7 @@ use std::process::ExitCode;
 
 use crossbeam_channel::unbounded;
 
-pub use args::Args;
+pub use args::{Args, RedisMode};
 pub use error::Error;
 pub use node::{EcsAddress, MetadataError};
 pub use running::Running;

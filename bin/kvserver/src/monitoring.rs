@@ -233,7 +233,7 @@ impl Site for Monitoring {
 }
 
 /// Returns why clients should use other servers, if they should. A standalone server has no metrics of slots, and always serves.
-fn why_not_ready(has_failed: bool, fields: &[InfoPair<'_>]) -> Option<String> {
+pub(crate) fn why_not_ready(has_failed: bool, fields: &[InfoPair<'_>]) -> Option<String> {
     let count = |name| value_of(name, fields)?.parse::<u32>().ok();
     if has_failed {
         return Some("its disk failed".to_owned());

@@ -19,14 +19,14 @@ use node::{DiskWatch, End, Metadata, Node, Start, Threads, highest_epoch, sync_t
 use process::read_secret;
 use protocol::Limits;
 
-use crate::args::Args;
+use crate::args::{Args, RedisMode};
 use crate::context::ServerContext;
 use crate::error::Error;
 use crate::first_line::MainService;
 use crate::idle_timeouts::IdleTimeouts;
 use crate::info::sync_name;
 use crate::monitoring::Monitoring;
-use crate::resp::RedisService;
+use crate::resp::{RedisService, Watchers};
 use crate::server_facts::ServerFacts;
 use crate::timed_service::TimedService;
 use node::latencies::Latencies;
@@ -37,6 +37,10 @@ const DRAIN: Duration = Duration::from_secs(10);
 
 /// Time that the connections of other servers have after that. Those servers repeat what is lost.
 const PEER_DRAIN: Duration = Duration::from_secs(1);
+
+/// Time between the last blocking pop and the drain, where Sentinel is used. Celery records a popped
+/// job on another connection, and drops the job if that is closed under its request.
+const AFTER_LAST_POP: Duration = Duration::from_millis(500);
 
 /// Carriage returns that may surround a line. The limits do not count them.
 const LINE_END_LEN: usize = 2;
@@ -50,6 +54,9 @@ const STACK_LEN: usize = 2 << 20;
 /// Bytes of answers that may wait for another server.
 const PEER_QUEUE_LEN_MAX: usize = 1 << 30;
 
+/// Clients' ids stay exact as numbers of JavaScript and Lua, which have 53 bits.
+const CLIENT_ID_BASE_END: i64 = 1 << 52;
+
 /// A running server.
 #[derive(Debug)]
 pub struct Running {
@@ -60,6 +67,7 @@ pub struct Running {
     metrics_server: Option<HttpServer>,
     common: Arc<ServerContext>,
     disk_watch: DiskWatch,
+    watchers: Watchers,
     node: Arc<Node>,
     threads: Threads,
 }
@@ -110,7 +118,7 @@ impl Running {
             limits,
             call_context: call_context(args, limits),
             idle_timeouts: IdleTimeouts::new(args.idle_timeout_s),
-            redis: Arc::default(),
+            redis: Arc::new(redis::Shared::new(appearance(args))),
             counts: Counts::default(),
             latencies: Latencies::default(),
             facts: ServerFacts {
@@ -136,18 +144,22 @@ impl Running {
             args.dir.display(),
             sync_name(args.sync),
         );
-        let redis_server = redis_listener
-            .map(|listener| {
-                let service = RedisService::new(Arc::clone(&common), Arc::clone(&node));
-                let service = TimedService::new(service, &common);
-                listener.start(Arc::new(service)).map_err(Error::Net)
-            })
-            .transpose()?;
-        if let Some(redis_server) = &redis_server {
-            log::info!("listening for Redis clients on {}", redis_server.address());
-        }
+        let redis_address = redis_listener.as_ref().map(Listener::address);
+        let watchers =
+            Watchers::start(&common, &node, redis_address, args.grace_ms).map_err(no_thread)?;
+        let redis_server =
+            redis_listener.map(|it| serve_redis_port(it, &common, &node)).transpose()?;
         monitoring.begin(&common, &node);
-        Ok(Self { server, redis_server, metrics_server, common, disk_watch, node, threads })
+        Ok(Self {
+            server,
+            redis_server,
+            metrics_server,
+            common,
+            disk_watch,
+            watchers,
+            node,
+            threads,
+        })
     }
 
     /// Returns the listening address.
@@ -175,6 +187,7 @@ impl Running {
 
     /// Turns unready, and has other servers take over. Clients are still served.
     pub(crate) fn begin_stop(&self) {
+        self.common.redis.sentinel().note_stop();
         self.node.begin_stop();
     }
 
@@ -186,6 +199,7 @@ impl Running {
         self.begin_stop();
         self.drain_clients();
         self.node.finish_stop();
+        self.watchers.stop();
         let Self { server, redis_server, metrics_server, common, disk_watch, threads, .. } = self;
         drop(metrics_server);
         for server in redis_server.into_iter().chain([server]) {
@@ -205,6 +219,10 @@ impl Running {
     /// because no write commits without them.
     fn drain_clients(&self) {
         let servers = || self.redis_server.iter().chain([&self.server]);
+        if self.common.redis.sentinel().is_used() {
+            self.common.redis.end_waits();
+            std::thread::sleep(AFTER_LAST_POP);
+        }
         servers().for_each(Server::begin_drain);
         self.common.redis.end_waits();
         let deadline = Instant::now() + DRAIN;
@@ -291,6 +309,31 @@ fn check_whole(args: &Args, store: &Store, metadata: &Metadata) -> Result<(), Er
         return Ok(());
     }
     Err(Error::Partial { dir: args.dir.clone(), missing, slot_count: metadata.slot_count() })
+}
+
+fn serve_redis_port(
+    listener: Listener,
+    common: &Arc<ServerContext>,
+    node: &Arc<Node>,
+) -> Result<Server, Error> {
+    let service = RedisService::new(Arc::clone(common), Arc::clone(node));
+    let server =
+        listener.start(Arc::new(TimedService::new(service, common))).map_err(Error::Net)?;
+    log::info!("listening for Redis clients on {}", server.address());
+    Ok(server)
+}
+
+fn appearance(args: &Args) -> redis::Appearance {
+    let has_cluster = args.bootstrap.is_some();
+    let mut sentinel_names = args.sentinel_name.clone();
+    sentinel_names.sort();
+    sentinel_names.dedup();
+    redis::Appearance {
+        is_cluster_mode: args.redis_mode.map_or(has_cluster, |mode| mode == RedisMode::Cluster),
+        sentinel_names,
+        // `CLIENT LIST` shows the clients of all servers, so their ids must differ.
+        client_id_base: if has_cluster { fastrand::i64(0..CLIENT_ID_BASE_END) } else { 0 },
+    }
 }
 
 fn call_context(args: &Args, limits: Limits) -> redis::CallContext {

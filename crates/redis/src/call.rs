@@ -7,6 +7,7 @@ use bitcask::reserved::DATABASE_PREFIX_LEN;
 use resp::{Arg, Protocol, Writer, parse_integer};
 
 use crate::command::{Command, Run, Wait};
+use crate::connection::hits;
 use crate::execution::change::{Change, Current};
 use crate::execution::run_time::RunTime;
 use crate::flag::Flag;
@@ -103,6 +104,8 @@ pub struct CallContext {
     /// Most bytes of the changes in one slot that are not staged. Only a cluster has a limit.
     #[doc(hidden)]
     pub slot_len_max: usize,
+    /// Whether the collections that it opens count as hits and misses.
+    pub(crate) is_counted_read: bool,
     /// Whether a script gives the command.
     pub(crate) is_in_script: bool,
     /// Whether the connection has subscriptions in RESP2, so that it could take replies for messages.
@@ -132,6 +135,7 @@ impl CallContext {
             has_level_5: true,
             cut_count_min: CUT_COUNT_MIN,
             slot_len_max: usize::MAX,
+            is_counted_read: false,
             is_in_script: false,
             only_listens: false,
             key_len_max,
@@ -213,11 +217,18 @@ pub(crate) struct KnownScript {
     pub(crate) sha: String,
     pub(crate) source: Vec<u8>,
     pub(crate) survey_need: Need,
+    /// When it needs a survey for the reply to `PUBLISH`.
+    pub(crate) count_need: Need,
 }
 
 impl KnownScript {
     pub(crate) fn new(sha: String, source: &[u8]) -> Self {
-        Self { sha, source: source.into(), survey_need: Need::of(source) }
+        Self {
+            sha,
+            source: source.into(),
+            survey_need: Need::of(source),
+            count_need: Need::of_counts(source),
+        }
     }
 }
 
@@ -268,6 +279,11 @@ impl<'a> Call<'a> {
     #[must_use]
     pub fn protocol(&self) -> Protocol {
         self.cx.protocol
+    }
+
+    /// Returns the context in which it opens collections.
+    pub(crate) fn collection_cx(&self) -> CallContext {
+        CallContext { is_counted_read: self.command.is(Flag::ReadOnly), ..self.cx }
     }
 
     /// Returns an argument. The command's name is number 0.
@@ -413,6 +429,9 @@ impl<'a> Call<'a> {
         };
         let begin = out.len();
         let mut writer = Writer::new(out, self.cx.protocol);
+        if self.command.is(Flag::ReadOnly) {
+            hits::note(self.cx.alive(current).is_some());
+        }
         let change = match self.cx.alive(current) {
             current if self.command.is(Flag::AnyType) => run(self, current, &mut writer),
             // Wrong arguments are reported first.

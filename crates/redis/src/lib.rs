@@ -18,6 +18,7 @@
 //! | `script/` | Lua |
 //! | `survey/` | `SCAN`, `INFO` and their like inside a script or a transaction |
 //! | `pubsub/`, `blocking/` | messages; clients that wait |
+//! | `peers/` | the master for Sentinel clients; counts and clients of all servers |
 //! | `command`, `flag`, `table`, `call` | what a row is; its flags; all rows; a command with its arguments |
 //! | `server` | what commands need from the server |
 //! | `pieces` | the commands with which an import or a restore stores a key |
@@ -39,6 +40,7 @@ pub mod copy_reads;
 mod execution;
 mod flag;
 mod glob;
+mod peers;
 pub mod pieces;
 mod pubsub;
 mod script;
@@ -62,11 +64,13 @@ pub use execution::change::{Current, Written};
 pub use execution::keyspace::{REPLY_LEN_MAX, Records, Version};
 pub use execution::request::Request;
 pub use execution::run_time::RunTime;
+#[doc(hidden)]
+pub use peers::sentinel::Sentinel;
 pub use pubsub::envelope::Notices;
 pub use pubsub::exchange::{Exchange, Peers};
 pub use pubsub::subscriptions::Outlet;
 pub use script::{SHORT_RUN_MAX, suspend_scripts};
-pub use server::{CURSOR_END, Facts, KeyPage, Member, Server, Shared};
+pub use server::{Appearance, CURSOR_END, Facts, KeyPage, Member, Server, Shared};
 #[doc(hidden)]
 pub use types::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX;
 #[doc(hidden)]

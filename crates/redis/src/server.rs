@@ -7,9 +7,12 @@ use std::time::{Duration, Instant};
 use crate::blocking::wait::{Alarm, Blocked};
 use crate::call::Outcome;
 use crate::connection::clients::Clients;
+use crate::connection::monitors::Monitors;
 use crate::connection::stats::Stats;
 use crate::execution::request::Request;
 use crate::execution::run_time::RunTime;
+use crate::peers::key_counts::{ReportedCounts, counts_of};
+use crate::peers::sentinel::Sentinel;
 use crate::pubsub::exchange::Exchange;
 use crate::pubsub::subscriptions::{Outlet, Registry};
 use crate::script::cache::ScriptCache;
@@ -17,10 +20,26 @@ use crate::script::cache::ScriptCache;
 /// The cursor after the last key. Cursors fit into the numbers of all clients.
 pub const CURSOR_END: u64 = 1 << 52;
 
+/// How a server presents itself to clients.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct Appearance {
+    /// Whether it calls itself a Redis Cluster.
+    pub is_cluster_mode: bool,
+    /// The names under which Sentinel clients find the master.
+    pub sentinel_names: Vec<String>,
+    /// Its clients get the ids above this one.
+    pub client_id_base: i64,
+}
+
 /// The state that all of a server's Redis connections share.
 #[derive(Debug, Default)]
 pub struct Shared {
+    pub(crate) appearance: Appearance,
+    pub(crate) sentinel: Sentinel,
+    pub(crate) key_counts: ReportedCounts,
     pub(crate) clients: Arc<Clients>,
+    pub(crate) monitors: Arc<Monitors>,
     pub(crate) scripts: ScriptCache,
     pub(crate) stats: Stats,
     pub(crate) subscriptions: Arc<Registry>,
@@ -28,6 +47,13 @@ pub struct Shared {
 }
 
 impl Shared {
+    /// Returns the state of a server that has no clients yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(appearance: Appearance) -> Self {
+        Self { appearance, ..Self::default() }
+    }
+
     /// Keeps a script that a client has loaded at another server, if there is space.
     pub fn load_script(&self, source: &[u8]) {
         self.scripts.add(source);
@@ -99,6 +125,13 @@ pub trait Server {
     /// Returns how many keys of a database this server is the primary of, and how many of these expire.
     fn own_key_counts(&self, database: u8) -> (usize, usize);
 
+    /// Returns recent counts of all servers' keys, by database. It waits for no other server.
+    #[doc(hidden)]
+    fn recent_key_counts(&self) -> Vec<bitcask::KeyCounts> {
+        let own = (0..names::DATABASE_COUNT).map(|database| self.own_key_counts(database));
+        own.map(|(live, expiring)| counts_of(live, expiring)).collect()
+    }
+
     /// Returns the number of slots, if all servers can clear a slot with one record.
     fn clearable_slot_count(&self) -> Option<u16>;
 
@@ -110,6 +143,18 @@ pub trait Server {
 
     /// Returns its memory in bytes.
     fn memory_len(&self) -> u64;
+
+    /// Returns the most memory that it has had, in bytes.
+    #[doc(hidden)]
+    fn peak_memory_len(&self) -> u64 {
+        self.memory_len()
+    }
+
+    /// Returns how many other servers its cluster has, running or not.
+    #[doc(hidden)]
+    fn peer_count(&self) -> usize {
+        0
+    }
 
     /// Returns the servers that take commands now.
     fn members(&self) -> Vec<Member>;

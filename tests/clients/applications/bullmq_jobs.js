@@ -32,6 +32,8 @@ async function send(wantsResults) {
         if (events) results.push(job.waitUntilFinished(events, 120_000).then((result) => assert.equal(result, name.toUpperCase())));
     }
     await Promise.all(results);
+    // It finds the worker by CLIENT LIST, although that uses another server.
+    if (events) assert.notEqual((await queue.getWorkers()).filter((worker) => worker.addr).length, 0);
     if (events) await events.close();
     await queue.close();
 }

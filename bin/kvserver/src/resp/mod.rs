@@ -12,6 +12,7 @@
 //! | `forwarded`, `in_flight` | execute the requests that other servers forward |
 //! | `link_requests`, `link_replies`, `legacy_refusals` | their form, and that of their replies |
 //! | `messages` | how messages and hints reach subscribers and other servers |
+//! | `watchers`, `key_counts` | keep Sentinel's answers and `INFO keyspace` recent |
 //! | `scheduling` | the priority of clients' threads |
 //! | `service` | the port `--redis-port` |
 //!
@@ -26,6 +27,7 @@ mod forwarded;
 mod in_flight;
 mod job;
 mod key_by_key;
+mod key_counts;
 mod legacy_refusals;
 mod link_replies;
 mod link_requests;
@@ -40,8 +42,10 @@ mod server;
 mod service;
 mod session;
 mod stored;
+mod watchers;
 mod window;
 
 pub(crate) use forwarded::ForwardedSession;
 pub(crate) use service::RedisService;
 pub(crate) use session::RespSession;
+pub(crate) use watchers::Watchers;

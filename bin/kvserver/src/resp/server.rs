@@ -14,7 +14,7 @@ use super::questions::{self, CHANGING, about, read_key_count, read_key_page};
 use super::run_time;
 use super::window::Window;
 use crate::context::ServerContext;
-use crate::info::resident_len;
+use crate::info::{peak_resident_len, resident_len};
 
 const _: () = assert!(node::CURSOR_END == redis::CURSOR_END);
 
@@ -85,6 +85,10 @@ impl redis::Server for Window<'_, '_> {
         (counts.live, counts.expiring)
     }
 
+    fn recent_key_counts(&self) -> Vec<bitcask::KeyCounts> {
+        super::key_counts::recent(&self.connection.common, &self.connection.node)
+    }
+
     fn clearable_slot_count(&self) -> Option<u16> {
         let map = self.connection.node.map();
         if map.has_transactions() { Some(map.slot_count()) } else { None }
@@ -113,6 +117,14 @@ impl redis::Server for Window<'_, '_> {
 
     fn memory_len(&self) -> u64 {
         resident_len().unwrap_or_default()
+    }
+
+    fn peak_memory_len(&self) -> u64 {
+        peak_resident_len().unwrap_or_default()
+    }
+
+    fn peer_count(&self) -> usize {
+        self.connection.node.map().servers().len().saturating_sub(1)
     }
 
     fn members(&self) -> Vec<Member> {

@@ -183,7 +183,7 @@ impl net::Session for RespSession {
             replies.widen_reads(LARGE_REPLY_LEN);
         }
         replies.keep_rest(rest.len());
-        if session.is_subscribed() {
+        if session.is_subscribed() || session.is_monitor() {
             replies.limit_idle(None);
         } else {
             replies.limit_idle(connection.common.idle_timeouts.redis);

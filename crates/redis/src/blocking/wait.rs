@@ -180,6 +180,9 @@ impl Session {
         out: &mut Vec<u8>,
     ) -> Outcome<()> {
         server.settle();
+        if self.shared.blocked.lock().is_stopping {
+            return self.end_wait(End::Closed, out);
+        }
         // A client that does not read its earlier replies must not hold up a queue.
         self.cx.now_ms = server.wait(&mut || {});
         let mut call = Call { cx: self.cx, ..call.clone() };

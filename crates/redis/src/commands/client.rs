@@ -1,6 +1,8 @@
-//! `CLIENT`: this connection's name and replies, and the other connections.
+//! `CLIENT`: this connection's name and replies, and the other connections of all servers.
 
-use resp::{Writer, parse_integer};
+use std::collections::BTreeSet;
+
+use resp::{Arg, Writer, parse_integer};
 
 use crate::blocking::waiters::End;
 use crate::call::{Call, Failure, Outcome, count};
@@ -10,6 +12,7 @@ use crate::connection::clients::ClientInfo;
 use crate::connection::session::{Context, ReplyMode};
 use crate::flag::Flag::{Admin, Loading, NoScript, Stale};
 use crate::flag::Group;
+use crate::peers::requests::{CLIENT_KILL, CLIENT_LIST, CLIENT_UNBLOCK};
 use crate::server::Shared;
 
 #[rustfmt::skip]
@@ -100,18 +103,14 @@ fn ignore_switch(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> 
     Ok(())
 }
 
-fn write_lines<'c>(
-    clients: impl IntoIterator<Item = &'c ClientInfo>,
-    shared: &Shared,
-    out: &mut Writer<'_>,
-) {
+fn lines_of<'c>(clients: impl IntoIterator<Item = &'c ClientInfo>, shared: &Shared) -> String {
     let mut lines = Vec::new();
     clients.into_iter().for_each(|info| info.write(shared.blocked.contains(info.id), &mut lines));
-    out.verbatim(&String::from_utf8_lossy(&lines));
+    String::from_utf8_lossy(&lines).into_owned()
 }
 
 fn info(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    write_lines([&cx.session.registration.info], &cx.session.shared, out);
+    out.verbatim(&lines_of([&cx.session.registration.info], &cx.session.shared));
     Ok(())
 }
 
@@ -132,42 +131,72 @@ fn retain_type(clients: &mut Vec<ClientInfo>, kind: &[u8]) -> Outcome<()> {
 
 /// `CLIENT UNBLOCK id [TIMEOUT | ERROR]`.
 fn unblock(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let end = match call.args_from(2) {
+    let args = call.args_from(1);
+    if args.len() > 2 {
+        return Err(call.wrong_subcommand());
+    }
+    let was_blocked = unblock_here(&cx.session.shared, args)?
+        || call.cx.has_level_5 && cx.server.exchange().sum_of_peers(CLIENT_UNBLOCK, args) > 0;
+    out.integer(was_blocked.into());
+    Ok(())
+}
+
+/// Ends the wait of one of this server's clients. Returns whether there was one.
+pub(crate) fn unblock_here(shared: &Shared, args: &[Arg<'_>]) -> Outcome<bool> {
+    let (id, options) = args.split_first().ok_or(Failure::SYNTAX)?;
+    let end = match options {
         [] => End::TimedOut,
         [reason] if reason.eq_ignore_ascii_case(b"timeout") => End::TimedOut,
         [reason] if reason.eq_ignore_ascii_case(b"error") => End::Unblocked,
-        [_] => return Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR".into()),
-        _ => return Err(call.wrong_subcommand()),
+        _ => return Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR".into()),
     };
-    out.integer(cx.session.shared.blocked.end(call.integer(1)?, end).into());
-    Ok(())
+    Ok(shared.blocked.end(parse_integer(id).ok_or(Failure::NOT_AN_INTEGER)?, end))
 }
 
 /// `CLIENT LIST [TYPE type | ID id …]`.
 fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let mut found = cx.session.shared.clients.list();
-    match call.args_from(1) {
+    let args = call.args_from(1);
+    let mut lines = list_here(&cx.session.shared, args)?;
+    if call.cx.has_level_5 {
+        lines.extend(cx.server.exchange().texts_of_peers(CLIENT_LIST, args));
+    }
+    out.verbatim(&lines);
+    Ok(())
+}
+
+/// Returns the lines of `CLIENT LIST` for this server's clients.
+pub(crate) fn list_here(shared: &Shared, args: &[Arg<'_>]) -> Outcome<String> {
+    let mut found = shared.clients.list();
+    match args {
         [] => {}
         [option, kind] if option.eq_ignore_ascii_case(b"type") => retain_type(&mut found, kind)?,
         [option, given @ ..] if option.eq_ignore_ascii_case(b"id") && !given.is_empty() => {
-            let ids: Option<Vec<_>> = given.iter().map(|id| parse_integer(id)).collect();
+            let ids: Option<BTreeSet<_>> = given.iter().map(|id| parse_integer(id)).collect();
             let ids = ids.ok_or(Failure::from("ERR Invalid client ID"))?;
             found.retain(|it| ids.contains(&it.id));
         }
         _ => return Err(Failure::SYNTAX),
     }
-    write_lines(&found, &cx.session.shared, out);
-    Ok(())
+    Ok(lines_of(&found, shared))
 }
 
-/// `CLIENT KILL address`, or `CLIENT KILL filter value …`.
-fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let (own_id, mut found) = (cx.session.registration.info.id, cx.session.shared.clients.list());
+/// The clients of this server that `CLIENT KILL` means.
+struct Selection {
+    found: Vec<ClientInfo>,
+    skips_own: bool,
+    /// Whether it names an id or an address, which may be those of another server.
+    has_target: bool,
+}
+
+fn select(shared: &Shared, args: &[Arg<'_>]) -> Outcome<Selection> {
+    let mut found = shared.clients.list();
     let is_at = |address: std::net::SocketAddr, text: &[u8]| address.to_string().as_bytes() == text;
-    let has_filters = call.args.len() > 2;
+    let has_filters = args.len() > 1;
     let mut skips_own = has_filters;
-    for filter in call.args_from(1).chunks(2) {
+    let mut has_target = !has_filters;
+    for filter in args.chunks(2) {
         let name = filter.first().map(|name| name.to_ascii_lowercase()).unwrap_or_default();
+        has_target |= matches!(name.as_slice(), b"id" | b"addr" | b"laddr");
         match (name.as_slice(), filter) {
             (_, [address]) if !has_filters => {
                 found.retain(|it| is_at(it.endpoints.remote, address))
@@ -194,20 +223,44 @@ fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
             _ => return Err(Failure::SYNTAX),
         }
     }
+    Ok(Selection { found, skips_own, has_target })
+}
+
+fn disconnect(shared: &Shared, id: i64) {
+    shared.clients.kill(id);
+    shared.blocked.end(id, End::Closed);
+}
+
+/// `CLIENT KILL address`, or `CLIENT KILL filter value …`.
+fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let args = call.args_from(1);
+    let own_id = cx.session.registration.info.id;
+    let Selection { mut found, skips_own, has_target } = select(&cx.session.shared, args)?;
     found.retain(|it| it.id != own_id || !skips_own);
     for info in &found {
-        match info.id == own_id {
-            true => cx.session.is_closing = true,
-            false => {
-                cx.session.shared.clients.kill(info.id);
-                cx.session.shared.blocked.end(info.id, End::Closed);
-            }
+        if info.id == own_id {
+            cx.session.is_closing = true;
+        } else {
+            disconnect(&cx.session.shared, info.id);
         }
     }
-    match found.len() {
-        killed_count if has_filters => out.integer(count(killed_count)),
+    let mut killed_count = count(found.len());
+    if has_target && killed_count == 0 && call.cx.has_level_5 {
+        killed_count = cx.server.exchange().sum_of_peers(CLIENT_KILL, args);
+    }
+    match killed_count {
+        _ if args.len() > 1 => out.integer(killed_count),
         0 => return Err("ERR No such client".into()),
         _ => out.simple("OK"),
     }
     Ok(())
+}
+
+/// Executes the `CLIENT KILL` of another server's client. Returns how many it has disconnected.
+pub(crate) fn kill_for_peer(shared: &Shared, args: &[Arg<'_>]) -> Outcome<usize> {
+    let found = select(shared, args)?.found;
+    for info in &found {
+        disconnect(shared, info.id);
+    }
+    Ok(found.len())
 }

@@ -49,7 +49,7 @@ fn shares(cx: &Context<'_>) -> Vec<Share> {
     let start = |index: usize| index * HASH_SLOT_COUNT / members.len();
     let shares = members.iter().enumerate().map(|(index, member)| Share {
         id: redis_id(member.id),
-        address: member.address,
+        address: cx.reachable(member.address),
         hash_slots: start(index)..start(index + 1),
     });
     shares.collect()

@@ -64,6 +64,8 @@ fn quit(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()>
 
 fn reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     cx.session.subscriptions = None;
+    cx.session.monitoring = None;
+    cx.session.registration.change(|info| info.is_monitor = false);
     set_protocol(cx, Protocol::Resp2);
     set_database(cx, 0);
     let session = &mut *cx.session;
@@ -94,7 +96,7 @@ fn hello(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     };
     take_hello_options(call, cx)?;
     let (number, mut out) = (set_protocol(cx, protocol), Writer::new(out.buffer(), protocol));
-    let mode = if cx.server.facts().is_cluster { "cluster" } else { "standalone" };
+    let mode = cx.mode();
     out.map(7);
     let version = call.cx.redis_version();
     ["server", "redis", "version", version, "proto"].iter().for_each(|text| out.bulk(text));
@@ -161,5 +163,8 @@ fn log_in(
         Err(LoginError::Wrong | LoginError::NoUsers) => return Err(WRONG_PASSWORD.into()),
     }
     session.follow_subscriptions();
+    if let Some(monitoring) = &session.monitoring {
+        monitoring.set_login(&session.login);
+    }
     Ok(())
 }

@@ -26,6 +26,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("memory|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("4.0.0"), "Lists the subcommands"),
     command("object|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Generic.since("6.2.0"), "Lists the subcommands"),
     command("script|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Scripting.since("5.0.0"), "Lists the subcommands"),
+    command("sentinel|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("6.2.0"), "Lists the subcommands"),
     command("slowlog|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("6.2.0"), "Lists the subcommands"),
     command("xgroup|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Stream.since("5.0.0"), "Lists the subcommands"),
     command("xinfo|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Stream.since("5.0.0"), "Lists the subcommands"),

@@ -3,12 +3,12 @@
 //! **Owns** the arguments, replies and error texts of commands.
 //!
 //! **May call** `types/` for collections, `execution/` for other keys, and `connection/`,
-//! `blocking/`, `pubsub/`, `script/` and `survey/` for the commands about them.
+//! `blocking/`, `peers/`, `pubsub/`, `script/` and `survey/` for the commands about them.
 
 pub(crate) mod all_keys;
 mod arguments;
 mod bits;
-mod client;
+pub(crate) mod client;
 mod cluster;
 pub(crate) mod connection;
 mod copies;
@@ -25,6 +25,7 @@ mod multi_key;
 mod numbers;
 mod pubsub;
 mod scripting;
+mod sentinel;
 mod server;
 mod sets;
 mod sort;
@@ -55,6 +56,7 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     numbers::COMMANDS,
     pubsub::COMMANDS,
     scripting::COMMANDS,
+    sentinel::COMMANDS,
     server::COMMANDS,
     sets::COMMANDS,
     sorted_sets::COMMANDS,

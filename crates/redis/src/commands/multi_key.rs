@@ -7,6 +7,7 @@ use super::{keys, strings};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Keys;
 use crate::command::{Command, Merge, command};
+use crate::connection::hits;
 use crate::execution::change::Change;
 use crate::execution::keyspace::{Keyspace, REPLY_LEN_MAX, Use, too_long};
 use crate::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
@@ -33,6 +34,7 @@ fn mget(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> O
         }
         keyspace.reserve(Use::Command, out.written_len() - begin)?;
         keyspace.look_at(&call.cx.name(key), &mut |current| {
+            hits::note(call.cx.alive(current).is_some());
             match call.cx.alive(current).filter(|current| !is_head(current.value)) {
                 Some(current) => out.bulk(current.value),
                 None => out.null(),
@@ -102,7 +104,11 @@ fn count_values<'a>(
 ) -> Outcome<usize> {
     let mut value_count = 0;
     for key in keys {
-        value_count += usize::from(has_value(call, keyspace, key)?);
+        let was_found = has_value(call, keyspace, key)?;
+        if call.command.is(ReadOnly) {
+            hits::note(was_found);
+        }
+        value_count += usize::from(was_found);
     }
     Ok(value_count)
 }

@@ -11,6 +11,7 @@ use crate::connection::session::Context;
 use crate::execution::keyspace::Keyspace;
 use crate::flag::Flag::{Fast, Loading, NoScript, PubSub, Stale};
 use crate::flag::{Flag, Group};
+use crate::peers::sentinel::SWITCH_CHANNEL;
 use crate::pubsub::envelope::NO_COUNT;
 use crate::pubsub::subscriptions::Kind::{self, Channel, Pattern, Shard};
 use crate::pubsub::subscriptions::{Message, Subscriptions};
@@ -22,20 +23,21 @@ const LISTENS: &[Flag] = &[Flag::ForSubscribers, Flag::NoMulti];
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
     command("psubscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Listens to the channels that match patterns").with_all(LISTENS),
-    command("publish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("2.0.0"), "Sends a message to a channel").publishes(Channel),
+    command("publish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("2.0.0"), "Sends a message to a channel").publishes(Channel).surveyed(SURVEYED_PUBLISH),
     command("pubsub|channels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Channel)), Group::PubSub.since("2.8.0"), "Lists the channels that have subscribers").surveyed(SURVEYED_CHANNELS),
     command("pubsub|numpat", 2, &[PubSub, Loading, Stale], (0, 0, 0), Session(numpat), Group::PubSub.since("2.8.0"), "Counts the patterns that have subscribers").surveyed(SURVEYED_NUMPAT),
     command("pubsub|numsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Channel)), Group::PubSub.since("2.8.0"), "Counts the subscribers of channels").surveyed(SURVEYED_NUMSUB),
     command("pubsub|shardchannels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Shard)), Group::PubSub.since("7.0.0"), "Lists the shard channels that have subscribers").surveyed(SURVEYED_CHANNELS),
     command("pubsub|shardnumsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Shard)), Group::PubSub.since("7.0.0"), "Counts the subscribers of shard channels").surveyed(SURVEYED_NUMSUB),
     command("punsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Stops listening to patterns").with_all(LISTENS),
-    command("spublish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("7.0.0"), "Sends a message to a shard channel").publishes(Shard),
+    command("spublish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("7.0.0"), "Sends a message to a shard channel").publishes(Shard).surveyed(SURVEYED_PUBLISH),
     command("ssubscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Shard)), Group::PubSub.since("7.0.0"), "Listens to shard channels").with_all(LISTENS),
     command("subscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Channel)), Group::PubSub.since("2.0.0"), "Listens to channels").with_all(LISTENS),
     command("sunsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Shard)), Group::PubSub.since("7.0.0"), "Stops listening to shard channels").with_all(LISTENS),
     command("unsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Channel)), Group::PubSub.since("2.0.0"), "Stops listening to channels").with_all(LISTENS),
 ];
 
+const SURVEYED_PUBLISH: Surveyed = |view, call, _, out| view.receiver_count(call, out);
 const SURVEYED_CHANNELS: Surveyed =
     |view, call, _, out| view.reply_or(call, out, |out| out.array(0));
 const SURVEYED_NUMPAT: Surveyed =
@@ -43,6 +45,8 @@ const SURVEYED_NUMPAT: Surveyed =
 const SURVEYED_NUMSUB: Surveyed = |view, call, _, out| {
     view.reply_or(call, out, |out| write_counts(call.args_from(1), std::iter::repeat(0), out))
 };
+
+const RESERVED_CHANNEL: &str = "ERR this channel is reserved for the servers";
 
 /// Most subscriptions of one kind that a connection can have.
 const SUBSCRIPTION_COUNT_MAX: usize = 1 << 20;
@@ -56,11 +60,18 @@ impl CallContext {
                 Err(format!("ERR a channel or pattern has at most {} bytes", self.key_len_max)
                     .into())
             }
-            _ if bitcask::reserved::is_reserved(name) => {
-                Err("ERR this channel is reserved for the servers".into())
-            }
+            _ if bitcask::reserved::is_reserved(name) => Err(RESERVED_CHANNEL.into()),
             _ => Ok(()),
         }
+    }
+
+    /// Checks that a client may publish a message.
+    pub(crate) fn check_message(&self, message: Message<'_>) -> Outcome<()> {
+        if message.kind == Channel && message.channel == SWITCH_CHANNEL {
+            // Sentinel clients would take their passwords to the address in it.
+            return Err(RESERVED_CHANNEL.into());
+        }
+        self.check_channel(message.channel)
     }
 
     /// Checks that no server is too old for messages (R48).
@@ -80,8 +91,14 @@ impl Call<'_> {
 /// `PUBLISH` in a transaction or a script. The message leaves after the commit.
 fn publish(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
     let Some(message) = call.as_message() else { unreachable!("its row has the kind") };
-    call.cx.check_channel(message.channel)?;
-    keyspace.publish(message, Some(out.written_len())).map(|()| out.raw(NO_COUNT))
+    call.cx.check_message(message)?;
+    keyspace.publish(message, Some(out.written_len()))?;
+    // A script that ignores the count has no survey. A transaction gets it after its commit.
+    let may_have_count = call.cx.is_in_script && call.cx.has_level_5;
+    if !may_have_count || keyspace.survey(call, out).is_err() {
+        out.raw(NO_COUNT);
+    }
+    Ok(())
 }
 
 /// Changes the connection's subscriptions. The confirmations follow its earlier replies.
@@ -110,6 +127,10 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
         return Err(
             format!("ERR a connection has at most {SUBSCRIPTION_COUNT_MAX} subscriptions").into()
         );
+    }
+    if call.cx.has_level_5 && names.iter().any(|name| **name == *SWITCH_CHANNEL) {
+        // Changes are announced from the present master on.
+        cx.server.exchange().look_up_master();
     }
     change(cx, |own| names.iter().for_each(|name| own.add(kind, name)));
     Ok(())

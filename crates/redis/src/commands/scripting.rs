@@ -10,8 +10,9 @@ use crate::connection::session::Context;
 use crate::execution::keyspace::Keyspace;
 use crate::flag::Flag::{MovableKeys, NoMandatoryKeys, NoScript, ReadOnly, SkipMonitor, Stale};
 use crate::flag::{Flag, Group};
+use crate::peers::requests::SCRIPT_KILL;
 use crate::script::cache::LOADED_LEN_MAX;
-use crate::script::{Script, check};
+use crate::script::{Script, check, kill_long_runs};
 
 const SCRIPT: &[Flag] = &[Flag::Script, Flag::AnyKeys];
 
@@ -23,6 +24,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("evalsha_ro", -3, &[ReadOnly, NoScript, Stale, SkipMonitor, NoMandatoryKeys, MovableKeys], (0, 0, 0), Keys(eval), Group::Scripting.since("7.0.0"), "Runs a Lua script that the server knows and that only reads").with_all(SCRIPT).with(Flag::Hashed),
     command("script|exists", -3, &[NoScript], (0, 0, 0), Session(exists), Group::Scripting.since("2.6.0"), "Tells which scripts the server knows"),
     command("script|flush", -2, &[NoScript], (0, 0, 0), Session(flush), Group::Scripting.since("2.6.0"), "Lets the server forget all scripts").with_all(&[Flag::NeedsAdmin, Flag::FlushesScripts]),
+    command("script|kill", 2, &[NoScript, Flag::AllowBusy], (0, 0, 0), Session(kill), Group::Scripting.since("2.6.0"), "Ends the long scripts of all servers").with(Flag::NeedsAdmin),
     command("script|load", 3, &[NoScript, Stale], (0, 0, 0), Session(load), Group::Scripting.since("2.6.0"), "Gives the server a Lua script").with_all(&[Flag::NeedsRead, Flag::LoadsScript]),
 ];
 
@@ -60,6 +62,17 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
         _ => return Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into()),
     }
     cx.session.shared.scripts.clear();
+    out.simple("OK");
+    Ok(())
+}
+
+/// `SCRIPT KILL`. The operator cannot know at which server a script runs, so it goes to all.
+fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    call.cx.check_level_5()?;
+    let own_count = kill_long_runs();
+    if cx.server.exchange().sum_of_peers(SCRIPT_KILL, &[]) == 0 && own_count == 0 {
+        return Err("NOTBUSY No scripts in execution right now.".into());
+    }
     out.simple("OK");
     Ok(())
 }

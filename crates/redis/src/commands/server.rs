@@ -1,5 +1,6 @@
 //! Commands about the server: `INFO`, `CONFIG`, `SLOWLOG` and their like.
 
+use bitcask::KeyCounts;
 use resp::{Writer, parse_integer};
 
 use crate::call::{Call, Failure, Outcome, count};
@@ -7,7 +8,9 @@ use crate::command::Run::{Plain, Session};
 use crate::command::{Command, command};
 use crate::connection::permissions::check_database;
 use crate::connection::session::Context;
+use crate::connection::stats::Totals;
 use crate::connection::stats::{SLOW, SLOW_COUNT_MAX};
+use crate::connection::{hits, monitors};
 use crate::execution::run_time::write_time;
 use crate::flag::Flag::{Admin, Fast, Loading, NoScript, Stale};
 use crate::flag::{Flag, Group};
@@ -19,6 +22,8 @@ pub(super) static COMMANDS: &[Command] = &[
     command("config|get", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(config), Group::Server.since("2.0.0"), "Returns settings"),
     command("info", -1, &[Loading, Stale], (0, 0, 0), Session(info), Group::Server.since("1.0.0"), "Describes the server").surveyed(|view, call, _, out| view.reply_or(call, out, |out| out.verbatim(""))),
     command("lastsave", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(lastsave), Group::Server.since("1.0.0"), "Returns the time of the last write to disk"),
+    command("config|resetstat", 2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(resetstat), Group::Server.since("2.0.0"), "Resets the statistics of INFO"),
+    command("monitor", 1, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(monitor), Group::Server.since("1.0.0"), "Shows the commands of this server's clients").with(Flag::NoMulti),
     command("slowlog|get", -2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_get), Group::Server.since("2.2.12"), "Returns the latest slow commands"),
     command("slowlog|len", 2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_len), Group::Server.since("2.2.12"), "Counts the entries of the slow log"),
     command("slowlog|reset", 2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_reset), Group::Server.since("2.2.12"), "Empties the slow log"),
@@ -68,27 +73,64 @@ fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
 
 /// Returns a line for each database that has keys, and that the user may use.
 fn keyspace(cx: &Context<'_>) -> Vec<(String, String)> {
-    let line = |database| {
+    let line = |(database, KeyCounts { live, expiring, .. })| {
         check_database(&cx.session.login, database).ok()?;
-        let (key_count, expiring_count) = cx.server.own_key_counts(database);
-        let counts = format!("keys={key_count},expires={expiring_count},avg_ttl=0");
-        (key_count > 0).then(|| (format!("db{database}"), counts))
+        let counts = format!("keys={live},expires={expiring},avg_ttl=0");
+        (live > 0).then(|| (format!("db{database}"), counts))
     };
-    (0..names::DATABASE_COUNT).filter_map(line).collect()
+    (0..).zip(cx.server.recent_key_counts()).filter_map(line).collect()
+}
+
+fn memory_fields(cx: &Context<'_>) -> Vec<(&'static str, String)> {
+    let len = cx.server.memory_len();
+    let peak_len = cx.server.peak_memory_len().max(len);
+    let human = |len: u64| format!("{:.2}M", len as f64 / 1_048_576.0);
+    vec![
+        ("used_memory", len.to_string()),
+        ("used_memory_human", human(len)),
+        ("used_memory_rss", len.to_string()),
+        ("used_memory_peak", peak_len.to_string()),
+        ("used_memory_peak_human", human(peak_len)),
+        ("maxmemory", "0".to_owned()),
+        ("maxmemory_policy", "noeviction".to_owned()),
+    ]
+}
+
+fn totals(cx: &Context<'_>) -> Totals {
+    let facts = cx.server.facts();
+    [
+        ("total_connections_received", cx.session.shared.clients.total().unsigned_abs()),
+        ("total_commands_processed", facts.request_count),
+        ("rejected_connections", facts.refused_count),
+        ("keyspace_hits", hits::hit_count()),
+        ("keyspace_misses", hits::miss_count()),
+    ]
+}
+
+fn stats_fields(cx: &Context<'_>) -> Vec<(&'static str, String)> {
+    let shared = &cx.session.shared;
+    let name_count = |kind| shared.subscriptions.name_count(kind).to_string();
+    let totals = shared.stats.since_reset(totals(cx));
+    let mut fields = Vec::from(totals.map(|(name, total)| (name, total.to_string())));
+    fields.extend([
+        ("pubsub_channels", name_count(Kind::Channel)),
+        ("pubsub_patterns", name_count(Kind::Pattern)),
+        ("pubsubshard_channels", name_count(Kind::Shard)),
+    ]);
+    fields
 }
 
 /// Returns a section with the fields that Redis clients and monitors read.
 fn fields(section: &str, cx: &Context<'_>) -> Vec<(&'static str, String)> {
     let (facts, shared) = (cx.server.facts(), &cx.session.shared);
-    let name_count = |kind| shared.subscriptions.name_count(kind).to_string();
-    let (uptime, memory) = (facts.uptime_s, cx.server.memory_len());
+    let uptime = facts.uptime_s;
     let run_id = format!("{:040x}", facts.id ^ u128::from(facts.run_id));
     let text = |text: &str| text.to_owned();
     match section {
         "Server" => vec![
             ("redis_version", text(cx.session.cx.redis_version())),
             ("ringcask_version", text(env!("CARGO_PKG_VERSION"))),
-            ("redis_mode", text(if facts.is_cluster { "cluster" } else { "standalone" })),
+            ("redis_mode", text(cx.mode())),
             ("os", text(std::env::consts::OS)),
             ("arch_bits", usize::BITS.to_string()),
             ("process_id", std::process::id().to_string()),
@@ -102,29 +144,16 @@ fn fields(section: &str, cx: &Context<'_>) -> Vec<(&'static str, String)> {
             ("maxclients", facts.connection_count_max.to_string()),
             ("blocked_clients", shared.blocked.count().to_string()),
         ],
-        "Memory" => vec![
-            ("used_memory", memory.to_string()),
-            ("used_memory_human", format!("{:.2}M", memory as f64 / 1_048_576.0)),
-            ("used_memory_rss", memory.to_string()),
-            ("maxmemory", text("0")),
-            ("maxmemory_policy", text("noeviction")),
-        ],
+        "Memory" => memory_fields(cx),
         "Persistence" => vec![("loading", text("0")), ("aof_enabled", text("1"))],
-        "Stats" => vec![
-            ("total_connections_received", shared.clients.total().to_string()),
-            ("total_commands_processed", facts.request_count.to_string()),
-            ("rejected_connections", facts.refused_count.to_string()),
-            ("pubsub_channels", name_count(Kind::Channel)),
-            ("pubsub_patterns", name_count(Kind::Pattern)),
-            ("pubsubshard_channels", name_count(Kind::Shard)),
-        ],
+        "Stats" => stats_fields(cx),
         "Replication" => vec![
             ("role", text("master")),
             ("connected_slaves", text("0")),
             ("master_replid", run_id),
             ("master_repl_offset", text("0")),
         ],
-        _ => vec![("cluster_enabled", text(if facts.is_cluster { "1" } else { "0" }))],
+        _ => vec![("cluster_enabled", u8::from(shared.appearance.is_cluster_mode).to_string())],
     }
 }
 
@@ -248,5 +277,24 @@ fn slowlog_len(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outc
 fn slowlog_reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     cx.session.shared.stats.slow_log().clear();
     out.simple("OK");
+    Ok(())
+}
+
+fn resetstat(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    cx.session.shared.stats.reset(totals(cx));
+    out.simple("OK");
+    Ok(())
+}
+
+/// `MONITOR`. As in Redis, a second one gets no reply.
+fn monitor(_: &Call<'_>, cx: &mut Context<'_>, _: &mut Writer<'_>) -> Outcome<()> {
+    let session = &mut *cx.session;
+    monitors::check_user(&session.login)?;
+    if !session.is_monitor() {
+        session.registration.change(|info| info.is_monitor = true);
+        let id = session.registration.info.id;
+        let outlet = cx.server.outlet().into();
+        session.monitoring = Some(session.shared.monitors.add(id, session.login.clone(), outlet));
+    }
     Ok(())
 }

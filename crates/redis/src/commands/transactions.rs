@@ -73,6 +73,11 @@ impl Queue {
         self.calls.is_some() && !command.is(Flag::Unqueued)
     }
 
+    /// Returns the commands that an `EXEC` would try now.
+    pub(crate) fn calls(&self) -> &[Call<'static>] {
+        if self.has_error { &[] } else { self.calls.as_deref().unwrap_or_default() }
+    }
+
     /// Notes a command that is wrong, and returns its error. A later `EXEC` then does nothing. A wrong `EXEC` ends the transaction.
     pub(crate) fn note_error(&mut self, command: Option<&Command>, error: Vec<u8>) -> Vec<u8> {
         if !command.is_some_and(|command| command.is(Flag::EndsMulti)) {

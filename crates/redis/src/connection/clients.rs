@@ -37,6 +37,7 @@ pub(crate) struct ClientInfo {
     pub(crate) database: u8,
     /// Of channels, patterns and shard channels.
     pub(crate) subscription_counts: [usize; 3],
+    pub(crate) is_monitor: bool,
 }
 
 impl ClientInfo {
@@ -51,6 +52,7 @@ impl ClientInfo {
         } = self;
         let [sub, psub, ssub] = self.subscription_counts;
         let flags = match (self.is_subscribed(), is_blocked) {
+            _ if self.is_monitor => "O",
             (false, false) => "N",
             (true, false) => "P",
             (false, true) => "b",
@@ -76,7 +78,7 @@ impl ClientInfo {
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
     open: Mutex<BTreeMap<i64, ClientInfo>>,
-    last_id: AtomicI64,
+    opened_count: AtomicI64,
 }
 
 impl Clients {
@@ -86,7 +88,7 @@ impl Clients {
 
     /// Returns how many connections there have ever been.
     pub(crate) fn total(&self) -> i64 {
-        self.last_id.load(Ordering::Relaxed)
+        self.opened_count.load(Ordering::Relaxed)
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -116,9 +118,9 @@ pub(crate) struct Registration {
 }
 
 impl Registration {
-    /// Adds a connection, and gives it a number.
-    pub(crate) fn new(clients: &Arc<Clients>, endpoints: Endpoints) -> Self {
-        let id = clients.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+    /// Adds a connection, and gives it a number above `id_base`.
+    pub(crate) fn new(clients: &Arc<Clients>, id_base: i64, endpoints: Endpoints) -> Self {
+        let id = id_base + clients.opened_count.fetch_add(1, Ordering::Relaxed) + 1;
         let (begun_at, user) = (Instant::now(), access::DEFAULT_USER.to_owned());
         let (name, library) = Default::default();
         let info = ClientInfo {
@@ -131,6 +133,7 @@ impl Registration {
             protocol_number: 2,
             database: 0,
             subscription_counts: [0; 3],
+            is_monitor: false,
         };
         clients.lock().insert(info.id, info.clone());
         Self { clients: Arc::clone(clients), info }

@@ -3,13 +3,15 @@
 //! | file | what it does |
 //! |---|---|
 //! | `session`, `permissions` | check each command, and answer it or make a request of it |
-//! | `clients`, `stats` | what `CLIENT LIST`, `SLOWLOG` and `INFO commandstats` show |
+//! | `clients`, `monitors`, `stats`, `hits` | what `CLIENT LIST`, `MONITOR`, `SLOWLOG` and `INFO` show |
 //!
 //! **Owns** each connection's user, database, protocol and queued transaction.
 //!
 //! **May call** `commands/`, `execution/`, `blocking/`, `pubsub/`, `script/` and `survey/`.
 
 pub(crate) mod clients;
+pub(crate) mod hits;
+pub(crate) mod monitors;
 pub(crate) mod permissions;
 pub(crate) mod session;
 pub(crate) mod stats;

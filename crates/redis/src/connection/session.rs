@@ -1,5 +1,6 @@
 //! A connection of a Redis client: checks each command, and answers it or makes a request of it.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use access::Login;
@@ -9,6 +10,7 @@ use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::{Command, Run};
 use crate::commands::transactions::Queue;
 use crate::connection::clients::{Endpoints, Registration};
+use crate::connection::monitors::Monitoring;
 use crate::connection::permissions;
 use crate::connection::stats::Meter;
 use crate::execution::request::{Request, Scope, Transaction};
@@ -44,6 +46,7 @@ pub struct Session {
     pub(crate) queue: Queue,
     /// `None` until it first subscribes.
     pub(crate) subscriptions: Option<Box<Subscriptions>>,
+    pub(crate) monitoring: Option<Monitoring>,
     /// The last command without subcommands: the next one is often the same.
     last_command: Option<&'static Command>,
     /// What the present command has left for the server to execute.
@@ -56,6 +59,21 @@ pub struct Session {
 pub(crate) struct Context<'a> {
     pub(crate) session: &'a mut Session,
     pub(crate) server: &'a mut dyn Server,
+}
+
+impl Context<'_> {
+    /// Returns `cluster` or `standalone`, for `INFO` and `HELLO`.
+    pub(crate) fn mode(&self) -> &'static str {
+        if self.session.shared.appearance.is_cluster_mode { "cluster" } else { "standalone" }
+    }
+
+    /// Returns a server's address for this client. A standalone server may listen on 0.0.0.0.
+    pub(crate) fn reachable(&self, mut address: SocketAddr) -> SocketAddr {
+        if address.ip().is_unspecified() {
+            address.set_ip(self.session.registration.info.endpoints.local.ip().to_canonical());
+        }
+        address
+    }
 }
 
 /// What has become of a command.
@@ -84,10 +102,15 @@ impl Session {
             login,
             cx,
             shared: Arc::clone(shared),
-            registration: Registration::new(&shared.clients, endpoints),
+            registration: Registration::new(
+                &shared.clients,
+                shared.appearance.client_id_base,
+                endpoints,
+            ),
             reply_mode: ReplyMode::On,
             queue: Queue::default(),
             subscriptions: None,
+            monitoring: None,
             last_command: None,
             request: None,
             is_closing: false,
@@ -125,6 +148,22 @@ impl Session {
         self.registration.info.is_subscribed()
     }
 
+    /// Returns whether it has sent `MONITOR`. It then never counts as idle.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_monitor(&self) -> bool {
+        self.monitoring.is_some()
+    }
+
+    /// Shows a command to the monitors. Those of a transaction come just before its `EXEC`.
+    #[cold]
+    fn show_to_monitors(&self, call: &Call<'_>) {
+        let queued = if call.command.is(Flag::EndsMulti) { self.queue.calls() } else { &[] };
+        for shown in queued.iter().chain([call]) {
+            self.shared.monitors.show(&self.registration.info, shown);
+        }
+    }
+
     /// Brings all that depends on its subscriptions, its protocol and its user up to date.
     pub(crate) fn follow_subscriptions(&mut self) {
         let own = self.subscriptions.as_deref();
@@ -148,7 +187,7 @@ impl Session {
                 format!("ERR Can't execute '{name}': only {allowed} are allowed in this context");
             return Err(text.into());
         }
-        call.as_message().map_or(Ok(()), |message| call.cx.check_channel(message.channel))
+        call.as_message().map_or(Ok(()), |message| call.cx.check_message(message))
     }
 
     /// Takes a command. Unless it becomes a request, its reply is appended to `out`.
@@ -190,6 +229,9 @@ impl Session {
         server: &mut dyn Server,
         out: &mut Vec<u8>,
     ) -> Accepted<'a> {
+        if self.shared.monitors.has_any() {
+            self.show_to_monitors(&call);
+        }
         // With wrong arguments it is an ordinary request, which finds Redis's first error.
         if let Ok(Some(wait)) = call.wait() {
             return match self.block((&call, wait), server, out) {
@@ -239,7 +281,7 @@ impl Session {
                 run(&call.at(server.take_time()), writer)
             }
             Run::Plain(run) => run(call, writer),
-            _ if call.command.is(Flag::Cluster) && !server.facts().is_cluster => {
+            _ if call.command.is(Flag::Cluster) && !self.shared.appearance.is_cluster_mode => {
                 Err("ERR This instance has cluster support disabled".into())
             }
             Run::Session(run) => {

@@ -26,6 +26,9 @@ const ARG_LEN_MAX: usize = 128;
 /// The counts of one command: calls, nanoseconds, rejected calls and failed calls.
 type Counts = [u64; 4];
 
+/// The fields of `INFO stats` that only rise, with their values since the server's start.
+pub(crate) type Totals = [(&'static str, u64); 5];
+
 /// A server's statistics.
 #[derive(Debug)]
 pub(crate) struct Stats {
@@ -34,6 +37,8 @@ pub(crate) struct Stats {
     /// The newest first.
     slow: Mutex<VecDeque<SlowEntry>>,
     slow_count: AtomicU64,
+    /// The totals at the last `CONFIG RESETSTAT`. Metrics share their counters, which must not fall.
+    at_reset: Mutex<Totals>,
 }
 
 /// An entry of the slow log.
@@ -50,13 +55,35 @@ pub(crate) struct SlowEntry {
 impl Default for Stats {
     fn default() -> Self {
         let counts = table::all().iter().map(|_| Default::default()).collect();
-        Self { counts, slow: Mutex::default(), slow_count: AtomicU64::new(0) }
+        Self {
+            counts,
+            slow: Mutex::default(),
+            slow_count: AtomicU64::new(0),
+            at_reset: Mutex::default(),
+        }
     }
 }
 
 impl Stats {
     pub(crate) fn slow_log(&self) -> MutexGuard<'_, VecDeque<SlowEntry>> {
         self.slow.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Lets all counts begin at zero again.
+    pub(crate) fn reset(&self, totals: Totals) {
+        *self.at_reset.lock().unwrap_or_else(PoisonError::into_inner) = totals;
+        for count in self.counts.iter().flatten() {
+            count.store(0, Relaxed);
+        }
+    }
+
+    /// Returns by how much the totals have risen since the last reset.
+    pub(crate) fn since_reset(&self, mut totals: Totals) -> Totals {
+        let at_reset = *self.at_reset.lock().unwrap_or_else(PoisonError::into_inner);
+        for ((_, total), (_, earlier)) in totals.iter_mut().zip(at_reset) {
+            *total = total.saturating_sub(earlier);
+        }
+        totals
     }
 
     /// Returns the lines of `INFO commandstats`.

@@ -227,7 +227,7 @@ pub(crate) fn execute(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Ve
     let done = checked.and_then(|()| match call.command.run {
         Run::One(_) => execute_one(call, keyspace, out),
         Run::Keys(run) => run(call, keyspace, &mut Writer::new(out, call.cx.protocol)),
-        Run::Collections(run) => Database::with(call.cx, keyspace, |database| {
+        Run::Collections(run) => Database::with(call.collection_cx(), keyspace, |database| {
             run(call, database, &mut Writer::new(out, call.cx.protocol))
         }),
         Run::Plain(run) => run(call, &mut Writer::new(out, call.cx.protocol)),

@@ -403,7 +403,7 @@ impl<'a> Request<'a> {
     /// time, or the usual time if that is `None`. Runs with the same `seed` draw the same random numbers.
     pub fn run_apart<T>(&self, limit: Option<Duration>, seed: u64, run: impl FnOnce() -> T) -> T {
         seed_random(seed);
-        if self.calls().any(Call::is_script) { take_turn_for(limit, run) } else { run() }
+        if self.calls().any(Call::is_script) { take_turn_for(limit, seed, run) } else { run() }
     }
 
     /// Runs a command for one key, which needs no overlay.

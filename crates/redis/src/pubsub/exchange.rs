@@ -34,16 +34,16 @@ pub trait Peers: fmt::Debug + Send + Sync {
 /// The subscribers and blocked clients of all servers.
 #[derive(Debug)]
 pub struct Exchange {
-    shared: Arc<Shared>,
-    peers: Box<dyn Peers>,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) peers: Box<dyn Peers>,
 }
 
-fn items_of(answer: &[u8]) -> Vec<Reply<'_>> {
+pub(crate) fn items_of(answer: &[u8]) -> Vec<Reply<'_>> {
     if let Ok(Some((Reply::Array(items), _))) = read_reply(answer) { items } else { Vec::new() }
 }
 
 /// Adds the numbers in each answer to `sums`.
-fn add_up(mut sums: Vec<i64>, answers: &[Vec<u8>]) -> Vec<i64> {
+pub(crate) fn add_up(mut sums: Vec<i64>, answers: &[Vec<u8>]) -> Vec<i64> {
     for answer in answers {
         for (sum, item) in sums.iter_mut().zip(items_of(answer)) {
             *sum = sum.saturating_add(if let Reply::Integer(count) = item { count } else { 0 });
@@ -143,7 +143,7 @@ impl Shared {
                 names.iter().for_each(|name| out.bulk(name));
                 return Some(());
             }
-            _ => return None,
+            _ => return self.answer_peer(verb, rest, out),
         };
         out.array(counts.len());
         counts.into_iter().for_each(|count| out.integer(count));

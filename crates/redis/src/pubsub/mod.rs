@@ -8,8 +8,8 @@
 //!
 //! **Owns** this server's subscriptions.
 //!
-//! **May call** `blocking/` to wake clients, and the [`Peers`](crate::Peers) and
-//! [`Outlet`](crate::Outlet) that the server gives it.
+//! **May call** `blocking/` to wake clients, `peers/` for other requests of servers, and the
+//! [`Peers`](crate::Peers) and [`Outlet`](crate::Outlet) that the server gives it.
 
 pub(crate) mod envelope;
 pub(crate) mod exchange;

@@ -164,6 +164,17 @@ impl Registry {
         self.read().get(kind).len()
     }
 
+    /// Returns how many subscribers a message would reach, by name or by pattern.
+    pub(crate) fn receiver_count(&self, kind: Kind, channel: &[u8]) -> usize {
+        let named_count = self.subscriber_count(kind, channel);
+        if kind != Kind::Channel {
+            return named_count;
+        }
+        let names = self.read();
+        let matching = names.patterns.iter().filter(|(pattern, _)| glob::matches(pattern, channel));
+        named_count + matching.map(|(_, all)| all.len()).sum::<usize>()
+    }
+
     pub(crate) fn subscriber_count(&self, kind: Kind, name: &[u8]) -> usize {
         self.read().get(kind).get(name).map_or(0, BTreeMap::len)
     }

@@ -15,7 +15,7 @@
 //! |---|---|
 //! | `source`, `run` | a script with its arguments; running it on a keyspace |
 //! | `pool`, `vm`, `prelude.lua` | the Lua states and their stacks; one state; its globals |
-//! | `deadline`, `limits` | the time of scripts; how a script is held to its limits |
+//! | `deadline`, `limits`, `kill` | the time of scripts; how a script is held to its limits; `SCRIPT KILL` |
 //! | `arguments`, `errors`, `values`, `tables` | what passes between Lua and Rust |
 //! | `string_library`, `pattern` | Lua's own functions, in versions that can be interrupted |
 //! | `cache` | the scripts that a server knows |
@@ -34,6 +34,7 @@ mod errors;
 mod json;
 mod json_encode;
 mod json_settings;
+mod kill;
 mod limits;
 mod msgpack;
 mod pattern;
@@ -50,6 +51,7 @@ mod vm;
 
 pub use deadline::TIME_MAX as SHORT_RUN_MAX;
 pub(crate) use deadline::{is_over as is_time_over, share_time};
+pub(crate) use kill::kill_long_runs;
 pub(crate) use limits::check_time;
 pub use pool::suspend_scripts;
 pub(crate) use pool::take_turn_for;

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use corosensei::stack::DefaultStack;
 
+use super::kill::{KILLED, LongRun};
 use super::limits::TOO_LONG;
 use super::vm::{Stop, Vm};
 use super::{deadline, limits, random};
@@ -52,8 +53,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Runs scripts without the state machine's lock. Threads take turns, or each could use all the memory
-/// of a script, and a processor.
-pub(crate) fn take_turn_for<T>(long_limit: Option<Duration>, work: impl FnOnce() -> T) -> T {
+/// of a script, and a processor. `seed` is the same for all runs of a request.
+pub(crate) fn take_turn_for<T>(
+    long_limit: Option<Duration>,
+    seed: u64,
+    work: impl FnOnce() -> T,
+) -> T {
     /// Ends the turn, also after a panic.
     struct End;
     impl Drop for End {
@@ -63,7 +68,9 @@ pub(crate) fn take_turn_for<T>(long_limit: Option<Duration>, work: impl FnOnce()
     }
     let _end = End;
     take_turn(if long_limit.is_some() { &LONG_TURN } else { &TURN });
-    deadline::with_limit(long_limit.unwrap_or(deadline::TIME_MAX), work)
+    let Some(limit) = long_limit else { return deadline::share_time(work) };
+    let run = LongRun::begin(seed);
+    deadline::with_limit(limit, Some(run.0), work)
 }
 
 /// Calls `wait` in the middle of a run. Other scripts may run meanwhile, on this thread too: the run
@@ -83,7 +90,7 @@ pub(super) fn with_vm(work: impl FnOnce(&mut Vm) -> Result<(), Stop>) -> Result<
     deadline::share_time(|| {
         // A transaction may have 100,000 more scripts.
         if deadline::is_over() {
-            return Err(Stop::undone(TOO_LONG));
+            return Err(time_over());
         }
         let idle = lock(&IDLE).pop();
         let (mut stack, mut place) = match idle {
@@ -113,11 +120,15 @@ fn use_vm(
         let done = work(&mut vm);
         // The script may have caught the error that was to end it.
         if deadline::is_over() {
-            return Err(Stop::undone(TOO_LONG));
+            return Err(time_over());
         }
         *place = vm.tidied();
         done
     }));
     let too_many = "ERR the script uses too many values at once, so nothing of it was done";
     ran.unwrap_or_else(|_| Err(Stop::undone(too_many)))
+}
+
+fn time_over() -> Stop {
+    Stop::undone(if deadline::was_killed() { KILLED } else { TOO_LONG })
 }

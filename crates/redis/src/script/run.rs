@@ -44,6 +44,6 @@ impl<'a> Script<'a> {
 
 /// Checks that a source can be compiled in the time of a script.
 pub(crate) fn check(source: &[u8]) -> Outcome<()> {
-    let compiled = take_turn_for(None, || with_vm(|vm| vm.compiled(source, None).map(drop)));
+    let compiled = take_turn_for(None, 0, || with_vm(|vm| vm.compiled(source, None).map(drop)));
     compiled.map_err(|stop| String::from_utf8_lossy(&stop.text).into_owned().into())
 }

@@ -1,6 +1,6 @@
 //! The questions of a request, and how the client's server answers them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -12,6 +12,7 @@ use crate::call::{Call, Failure, Outcome};
 use crate::command::Run;
 use crate::commands::all_keys::{PAGE_COUNT, walk};
 use crate::connection::session::Context;
+use crate::pubsub::subscriptions::Kind;
 
 /// Most bytes of a survey: as much as a script's own memory.
 const LEN_MAX: usize = 256 << 20;
@@ -22,6 +23,10 @@ pub(super) const ITEM_HEAD_LEN: usize = 64;
 /// What a question counts besides its bytes. Each goes to all servers, so this limits their number.
 const QUESTION_HEAD_LEN: usize = 16 << 10;
 
+/// How often subscribers are counted for one request. A script whose channels depend on the time
+/// would otherwise never commit.
+const CHANNEL_ROUND_COUNT_MAX: usize = 3;
+
 /// What a run wants to know.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Question {
@@ -30,6 +35,9 @@ pub(super) enum Question {
     Scan { filter: Filter, cursor: u64, count: usize },
     Reply(Wording),
 }
+
+/// Channels whose subscribers a run wants to count. They are all fetched together.
+pub(super) type Channels = BTreeSet<(Kind, Vec<u8>)>;
 
 /// Questions, each with the first call that has asked it.
 pub(super) type Questions = BTreeMap<Question, Call<'static>>;
@@ -79,9 +87,11 @@ pub(crate) struct Survey {
     pub(super) keys: BTreeMap<Filter, Vec<Vec<u8>>>,
     pub(super) listings: BTreeMap<Filter, Listing>,
     pub(super) replies: BTreeMap<Wording, Outcome<Vec<u8>>>,
+    pub(super) receiver_counts: BTreeMap<(Kind, Vec<u8>), i64>,
+    channel_round_count: usize,
     pub(super) budget: Budget,
     /// What the last run has lacked.
-    questions: Arc<Mutex<Questions>>,
+    questions: Arc<Mutex<(Questions, Channels)>>,
 }
 
 impl Survey {
@@ -92,6 +102,8 @@ impl Survey {
             keys: BTreeMap::new(),
             listings: BTreeMap::new(),
             replies: BTreeMap::new(),
+            receiver_counts: BTreeMap::new(),
+            channel_round_count: 0,
             budget: Budget::default(),
             questions: Arc::default(),
         }
@@ -104,12 +116,27 @@ impl Survey {
         (self.budget.len / ITEM_HEAD_LEN + call_count) * call_count > SHORT_KEY_COUNT_MAX
     }
 
-    pub(super) fn set_questions(&self, questions: Questions) {
-        *self.questions.lock().unwrap_or_else(PoisonError::into_inner) = questions;
+    pub(super) fn set_questions(&self, questions: Questions, channels: Channels) {
+        *self.questions.lock().unwrap_or_else(PoisonError::into_inner) = (questions, channels);
     }
 
-    pub(super) fn take_questions(&self) -> Questions {
+    pub(super) fn take_questions(&self) -> (Questions, Channels) {
         std::mem::take(&mut self.questions.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Returns whether a run may still ask for the subscribers of further channels.
+    pub(super) fn takes_channels(&self) -> bool {
+        self.channel_round_count < CHANNEL_ROUND_COUNT_MAX
+    }
+
+    /// Counts the subscribers of channels at all servers.
+    pub(super) fn fetch_counts(&mut self, channels: Channels, cx: &Context<'_>) -> Outcome<()> {
+        self.budget.take(channels.iter().map(|(_, name)| ITEM_HEAD_LEN + name.len()).sum())?;
+        self.channel_round_count += 1;
+        let channels = Vec::from_iter(channels);
+        let counts = cx.server.exchange().receiver_counts(&channels);
+        self.receiver_counts.extend(channels.into_iter().zip(counts));
+        Ok(())
     }
 
     /// Asks the servers, and keeps their answer.

@@ -1,4 +1,4 @@
-//! `SCAN`, `KEYS`, `DBSIZE`, `INFO` and `PUBSUB` inside a request.
+//! `SCAN`, `KEYS`, `DBSIZE`, `INFO`, `PUBSUB` and the count of `PUBLISH` inside a request.
 //!
 //! A run holds locks, perhaps the server's own, so it cannot ask all servers. It reads a *survey*:
 //! answers that the client's server has fetched before the run.
@@ -21,7 +21,7 @@
 //!
 //! **Owns** the answers for one request.
 //!
-//! **May call** `commands/`, `connection/`, `execution/` and `script/`.
+//! **May call** `commands/`, `connection/`, `execution/`, `peers/`, `pubsub/` and `script/`.
 
 mod answers;
 mod listing;

@@ -20,12 +20,15 @@ pub(crate) fn execute(mut request: Request<'_>, cx: &mut Context<'_>) -> Outcome
         let mut surveyed = request.clone();
         surveyed.survey = Some(Arc::clone(&survey));
         let reply = cx.server.execute(vec![surveyed]).pop().unwrap_or_default();
-        let questions = survey.take_questions();
+        let (questions, channels) = survey.take_questions();
         // Any other reply may follow a commit, whatever a later try of the same request has lacked.
         let is_unanswered =
             reply.trim_ascii_end().strip_prefix(b"-") == Some(UNANSWERED.as_bytes());
-        if !is_unanswered || questions.is_empty() {
+        if !is_unanswered || questions.is_empty() && channels.is_empty() {
             return Ok(reply);
+        }
+        if !channels.is_empty() {
+            Arc::make_mut(&mut survey).fetch_counts(channels, cx)?;
         }
         for (question, call) in questions {
             Arc::make_mut(&mut survey).fetch(question, &call, cx)?;

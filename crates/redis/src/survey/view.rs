@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use resp::Writer;
 
-use super::answers::{Budget, Question, Questions, Survey, Wording};
+use super::answers::{Budget, Channels, Question, Questions, Survey, Wording};
 use super::listing::{Filter, PART_KEY_COUNT_MAX, Placed};
 use super::rounds::UNANSWERED;
 use crate::call::{Call, Failure, Outcome, count};
@@ -40,6 +40,7 @@ pub(crate) struct View<'a> {
     survey: &'a Survey,
     databases: BTreeMap<u8, OwnKeys>,
     questions: Questions,
+    channels: Channels,
     budget: Budget,
 }
 
@@ -49,6 +50,7 @@ impl<'a> View<'a> {
             survey,
             databases: BTreeMap::new(),
             questions: Questions::new(),
+            channels: Channels::new(),
             budget: survey.budget,
         }
     }
@@ -57,8 +59,8 @@ impl<'a> View<'a> {
     pub(crate) fn finish(mut self) -> Outcome<()> {
         // A script may have caught this error.
         self.budget.take(0)?;
-        let is_answered = self.questions.is_empty();
-        self.survey.set_questions(self.questions);
+        let is_answered = self.questions.is_empty() && self.channels.is_empty();
+        self.survey.set_questions(self.questions, self.channels);
         if is_answered { Ok(()) } else { Err(UNANSWERED.into()) }
     }
 
@@ -93,6 +95,19 @@ impl<'a> View<'a> {
         let own = self.databases.entry(database).or_default();
         // The run may have deleted keys that are newer than the count.
         out.integer((count(stored_count.unwrap_or(0)) + own.added_count).max(0));
+        Ok(())
+    }
+
+    /// Writes how many subscribers the message of a `PUBLISH` will reach.
+    pub(crate) fn receiver_count(&mut self, call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+        let message = call.as_message().ok_or(Failure::SYNTAX)?;
+        let channel = (message.kind, message.channel.to_vec());
+        let known = self.survey.receiver_counts.get(&channel).copied();
+        if known.is_none() && self.survey.takes_channels() {
+            self.channels.insert(channel);
+        }
+        // A script may stop at the first channel without subscribers, and hide its other channels.
+        out.integer(known.unwrap_or(self.survey.takes_channels().into()));
         Ok(())
     }
 

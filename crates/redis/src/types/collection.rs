@@ -11,6 +11,7 @@ use std::rc::Rc;
 use names::{Cut, PagesId, Subtree, is_head, token_of};
 
 use crate::call::{CallContext, Failure, Outcome};
+use crate::connection::hits;
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
 use crate::pubsub::envelope::Notice;
@@ -138,6 +139,9 @@ impl<'k> Database<'k> {
     /// Gives a record's value to `look`, if it has one.
     fn look(&self, name: &[u8], look: &mut dyn FnMut(Current<'_>)) -> Outcome<()> {
         self.access.keyspace.borrow_mut().look_at(name, &mut |current| {
+            if self.cx.is_counted_read {
+                hits::note(self.cx.alive(current).is_some());
+            }
             self.cx.alive(current).into_iter().for_each(&mut *look);
             Change::Same
         })

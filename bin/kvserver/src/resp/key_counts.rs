@@ -1,0 +1,69 @@
+//! Counts the keys of the whole cluster for `INFO keyspace`, without waiting for another server.
+//!
+//! A server that has a copy of every slot counts these. Any other adds the reports of the other
+//! primaries to its own count. So nothing is reported while all servers have all slots.
+
+use std::time::Duration;
+
+use bitcask::KeyCounts;
+use cluster::{Level, Map, ServerId};
+use names::DATABASE_COUNT;
+use node::{Node, engine_slot};
+use redis::Exchange;
+use rustix::time::{ClockId, clock_gettime};
+
+use crate::context::ServerContext;
+
+/// The shortest and the longest pause between two reports.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// A count reads all keys of a slot in which some have expired. The pause is this many times as
+/// long, so reports take half a percent of one processor.
+const PAUSE_FACTOR: u32 = 200;
+
+fn processor_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
+}
+
+fn has_all_slots(map: &Map, server: ServerId) -> bool {
+    map.slots().all(|(_, slot)| slot.members().any(|member| member == server))
+}
+
+fn primary_counts(node: &Node) -> Vec<KeyCounts> {
+    (0..DATABASE_COUNT).map(|database| node.own_key_counts(database)).collect()
+}
+
+/// Returns recent counts of all keys, by database.
+pub(super) fn recent(common: &ServerContext, node: &Node) -> Vec<KeyCounts> {
+    let map = node.map();
+    if has_all_slots(&map, node.identity().0) {
+        let slots = || map.slots().map(|(id, _)| engine_slot(id));
+        let count = |database| common.store.key_counts_in(database, slots());
+        return (0..DATABASE_COUNT).map(count).collect();
+    }
+    let mut counts = primary_counts(node);
+    common.redis.add_reported_key_counts(&mut counts);
+    counts
+}
+
+/// Reports this primary's counts if any server needs them. Returns the pause until the next report.
+pub(super) fn report(common: &ServerContext, node: &Node, exchange: &Exchange) -> Duration {
+    let map = node.map();
+    if map.level() < Level::EVENTS || map.servers().keys().all(|id| has_all_slots(&map, *id)) {
+        common.redis.retain_key_counts(|_| false);
+        return PAUSE_MIN;
+    }
+    let (own, _) = node.identity();
+    let primaries = node.all_primaries();
+    common.redis.retain_key_counts(|id| primaries.contains_key(&ServerId(id)));
+    if !primaries.contains_key(&own) {
+        return PAUSE_MIN;
+    }
+    let begun_at = processor_time();
+    let counts = primary_counts(node);
+    let took = processor_time().saturating_sub(begun_at);
+    let pause = (took * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
+    exchange.report_key_counts(own.0, &counts);
+    pause
+}

@@ -1,0 +1,94 @@
+//! The threads that keep Sentinel's answers and `INFO keyspace` recent in a cluster.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use node::Node;
+use node::wall_clock::now_ms;
+use redis::Exchange;
+
+use super::key_counts;
+use super::messages::Peers;
+use crate::context::ServerContext;
+use crate::monitoring::why_not_ready;
+
+/// Pause between two checks of a ready server.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+
+/// The same while it is not ready, or while clients listen for a change of the master.
+const QUICK_CHECK_EVERY: Duration = Duration::from_millis(100);
+
+/// What another server's failover may take beyond the failure timeout, with an election of the ECS.
+const FAILOVER_MARGIN: Duration = Duration::from_secs(2);
+
+/// Does a thread's work once, and returns the pause until the next time.
+type Round = fn(&ServerContext, &Node, &Exchange) -> Duration;
+
+/// The threads. A standalone server has none.
+#[derive(Debug)]
+pub(crate) struct Watchers {
+    stop: Sender<()>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Watchers {
+    /// Offers this server to Sentinel clients, at `--redis-port` if it has one.
+    pub(crate) fn start(
+        common: &Arc<ServerContext>,
+        node: &Arc<Node>,
+        redis_address: Option<SocketAddr>,
+        failure_timeout: Duration,
+    ) -> io::Result<Self> {
+        let mut address = common.facts.advertise.unwrap_or(common.facts.address);
+        address.set_port(redis_address.unwrap_or(address).port());
+        let (id, run_number) = node.identity();
+        let run_id = id.0 ^ u128::from(run_number);
+        let sentinel = common.redis.sentinel();
+        let (stop, stopped) = bounded(0);
+        if node.cluster().is_none() {
+            sentinel.begin(run_id, address, Duration::MAX);
+            sentinel.note_ready(now_ms());
+            return Ok(Self { stop, threads: Vec::new() });
+        }
+        sentinel.begin(run_id, address, failure_timeout + FAILOVER_MARGIN);
+        let spawn = |name: &str, round: Round| {
+            let common = Arc::clone(common);
+            let node = Arc::clone(node);
+            let stopped = stopped.clone();
+            thread::Builder::new().name(name.into()).spawn(move || {
+                let exchange = Exchange::new(&common.redis, Peers(Arc::clone(&node)));
+                let mut pause = Duration::ZERO;
+                while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+                    pause = round(&common, &node, &exchange);
+                }
+            })
+        };
+        // Counting can take seconds, in which a server must not seem to hang.
+        let threads = vec![spawn("sentinel", check)?, spawn("key-counts", key_counts::report)?];
+        Ok(Self { stop, threads })
+    }
+
+    /// Ends the threads.
+    pub(crate) fn stop(self) {
+        drop(self.stop);
+        for thread in self.threads {
+            if thread.join().is_err() {
+                log::error!("a thread that watches the cluster for Redis clients panicked");
+            }
+        }
+    }
+}
+
+/// Checks this server as `/readyz` does, and announces a change of the master.
+fn check(common: &ServerContext, node: &Node, exchange: &Exchange) -> Duration {
+    let is_ready = why_not_ready(common.store.poison_cause().is_some(), &node.info()).is_none();
+    if is_ready {
+        common.redis.sentinel().note_ready(now_ms());
+    }
+    let has_listeners = exchange.watch_master();
+    if is_ready && !has_listeners { CHECK_EVERY } else { QUICK_CHECK_EVERY }
+}

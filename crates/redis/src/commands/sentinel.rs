@@ -1,0 +1,128 @@
+//! `SENTINEL` and `ROLE`: what Sentinel clients ask to find a server.
+//!
+//! Every server is a Sentinel and a master. None is listed as a replica, because clients check that
+//! a replica calls itself one.
+
+use resp::Writer;
+
+use crate::call::{Call, Outcome};
+use crate::command::Run::Session;
+use crate::command::{Command, command};
+use crate::connection::session::Context;
+use crate::flag::Flag::{Fast, Loading, NoScript, Stale};
+use crate::flag::Group;
+use crate::peers::master::Candidate;
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("role", 1, &[NoScript, Loading, Stale, Fast], (0, 0, 0), Session(role), Group::Server.since("2.8.12"), "Says that the server is a master"),
+    command("sentinel|get-master-addr-by-name", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(master_address), Group::Server.since("2.8.4"), "Returns the address of the server to use"),
+    command("sentinel|master", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(master), Group::Server.since("2.8.4"), "Describes the server to use"),
+    command("sentinel|masters", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(masters), Group::Server.since("2.8.4"), "Describes the server to use, under each of its names"),
+    command("sentinel|replicas", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(replicas), Group::Server.since("5.0.0"), "Returns an empty list"),
+    command("sentinel|sentinels", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(sentinels), Group::Server.since("2.8.4"), "Describes the other servers"),
+    command("sentinel|slaves", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(replicas), Group::Server.since("2.8.4"), "Returns an empty list"),
+];
+
+const UNKNOWN_NAME: &str = "ERR No such master with that name";
+
+type Fields = Vec<(&'static str, String)>;
+
+fn role(_: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    out.array(3);
+    out.bulk("master");
+    out.integer(0);
+    out.array(0);
+    Ok(())
+}
+
+/// Returns the name in argument 1, if it is one of the master's.
+fn known_name<'c>(call: &Call<'_>, cx: &'c Context<'_>) -> Outcome<Option<&'c String>> {
+    call.cx.check_level_5()?;
+    let names = &cx.session.shared.appearance.sentinel_names;
+    Ok(names.iter().find(|name| name.as_bytes() == call.arg(1)))
+}
+
+/// A null reply makes clients ask the next Sentinel.
+fn master_address(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    match known_name(call, cx)?.and_then(|_| cx.server.exchange().look_up_master().master) {
+        Some(master) => {
+            let address = cx.reachable(master.address);
+            out.array(2);
+            out.bulk(address.ip().to_string());
+            out.bulk(address.port().to_string());
+        }
+        None => out.null_array(),
+    }
+    Ok(())
+}
+
+fn master(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let name = known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
+    let master = cx.server.exchange().look_up_master().master;
+    let master = master.ok_or("MASTERDOWN this server reaches no server that is ready")?;
+    write_fields(master_fields(name, master, cx), out);
+    Ok(())
+}
+
+fn masters(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    call.cx.check_level_5()?;
+    let Some(master) = cx.server.exchange().look_up_master().master else {
+        out.array(0);
+        return Ok(());
+    };
+    let names = &cx.session.shared.appearance.sentinel_names;
+    out.array(names.len());
+    for name in names {
+        write_fields(master_fields(name, master, cx), out);
+    }
+    Ok(())
+}
+
+fn replicas(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
+    out.array(0);
+    Ok(())
+}
+
+fn sentinels(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
+    let mut peers = cx.server.exchange().look_up_master().peers;
+    peers.sort_by_key(|peer| peer.address);
+    out.array(peers.len());
+    for peer in peers {
+        write_fields(fields(&format!("{:040x}", peer.run_id), "sentinel", peer, cx), out);
+    }
+    Ok(())
+}
+
+fn fields(name: &str, flags: &str, server: Candidate, cx: &Context<'_>) -> Fields {
+    let address = cx.reachable(server.address);
+    vec![
+        ("name", name.to_owned()),
+        ("ip", address.ip().to_string()),
+        ("port", address.port().to_string()),
+        ("runid", format!("{:040x}", server.run_id)),
+        ("flags", flags.to_owned()),
+    ]
+}
+
+fn master_fields(name: &str, master: Candidate, cx: &Context<'_>) -> Fields {
+    let mut fields = fields(name, "master", master, cx);
+    fields.extend([
+        ("role-reported", "master".to_owned()),
+        ("num-slaves", "0".to_owned()),
+        // Clients may demand a minimum, so servers that are down count too, as in Redis.
+        ("num-other-sentinels", cx.server.peer_count().to_string()),
+        ("quorum", "1".to_owned()),
+    ]);
+    fields
+}
+
+fn write_fields(fields: Fields, out: &mut Writer<'_>) {
+    out.map(fields.len());
+    for (name, value) in fields {
+        out.bulk(name);
+        out.bulk(value);
+    }
+}

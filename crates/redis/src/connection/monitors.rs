@@ -1,0 +1,175 @@
+//! `MONITOR`: shows the commands of this server's Redis clients as they arrive.
+//!
+//! ```text
+//! +1700000000.123456 [0 10.0.0.9:51234] "set" "key" "value"
+//! ```
+//!
+//! Without monitors a command costs one load of a flag. No client waits for a monitor: one that
+//! falls behind is disconnected, like a subscriber.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
+
+use access::{Login, Need};
+
+use crate::call::{Call, Outcome};
+use crate::connection::clients::ClientInfo;
+use crate::flag::Flag;
+use crate::pubsub::subscriptions::Outlet;
+
+/// Most bytes of a command's words that are shown. Escapes take up to four times as much, and one
+/// large value must not disconnect a monitor.
+const SHOWN_LEN_MAX: usize = 1 << 20;
+
+/// The monitors of a server.
+#[derive(Debug, Default)]
+pub(crate) struct Monitors {
+    has_any: AtomicBool,
+    by_client: Mutex<BTreeMap<i64, Monitor>>,
+}
+
+#[derive(Debug)]
+struct Monitor {
+    login: Login,
+    outlet: Arc<dyn Outlet>,
+}
+
+/// A connection's place among the monitors, which it leaves when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Monitoring {
+    monitors: Arc<Monitors>,
+    client: i64,
+}
+
+/// Checks that a user may see all commands. Any argument of a script can be a key or a value of
+/// any database, so lines cannot be filtered.
+pub(crate) fn check_user(login: &Login) -> Outcome<()> {
+    let databases = (0..names::DATABASE_COUNT).map(Need::Database);
+    let needs = [Need::Admin, Need::Command("monitor"), Need::Read(b"")];
+    if needs.into_iter().chain(databases).all(|need| login.check(need).is_ok()) {
+        return Ok(());
+    }
+    Err("NOPERM MONITOR needs the permission to read all keys of all databases".into())
+}
+
+impl Monitors {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<i64, Monitor>> {
+        self.by_client.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    #[inline]
+    pub(crate) fn has_any(&self) -> bool {
+        self.has_any.load(Relaxed)
+    }
+
+    /// Adds a monitor, and sends it `OK` before its first line.
+    pub(crate) fn add(
+        self: &Arc<Self>,
+        client: i64,
+        login: Login,
+        outlet: Arc<dyn Outlet>,
+    ) -> Monitoring {
+        let mut all = self.lock();
+        all.insert(client, Monitor { login, outlet: Arc::clone(&outlet) });
+        self.has_any.store(true, Relaxed);
+        outlet.queue(b"+OK\r\n"[..].into());
+        drop(all);
+        outlet.flush();
+        Monitoring { monitors: Arc::clone(self), client }
+    }
+
+    /// Shows a client's command to the other monitors. As in Redis, administrative ones are left out.
+    pub(crate) fn show(&self, client: &ClientInfo, call: &Call<'_>) {
+        if call.command.is(Flag::Admin) {
+            return;
+        }
+        let line = Arc::<[u8]>::from(line_of(client, call));
+        let mut reached = Vec::new();
+        for (_, monitor) in self.lock().iter_mut().filter(|(id, _)| **id != client.id) {
+            monitor.login.refresh();
+            if check_user(&monitor.login).is_ok() {
+                monitor.outlet.queue(Arc::clone(&line));
+                reached.push(Arc::clone(&monitor.outlet));
+            } else {
+                monitor.outlet.close();
+            }
+        }
+        for outlet in reached {
+            outlet.flush();
+        }
+    }
+}
+
+impl Monitoring {
+    /// Takes over the connection's new user.
+    pub(crate) fn set_login(&self, login: &Login) {
+        if let Some(monitor) = self.monitors.lock().get_mut(&self.client) {
+            monitor.login = login.clone();
+        }
+    }
+}
+
+impl Drop for Monitoring {
+    fn drop(&mut self) {
+        let mut all = self.monitors.lock();
+        all.remove(&self.client);
+        self.monitors.has_any.store(!all.is_empty(), Relaxed);
+    }
+}
+
+fn line_of(client: &ClientInfo, call: &Call<'_>) -> Vec<u8> {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let time = format!("{}.{:06}", now.as_secs(), now.subsec_micros());
+    let mut line =
+        format!("+{time} [{} {}]", call.cx.database, client.endpoints.remote).into_bytes();
+    let group = call.command.name.split_once('|').map(|(group, _)| group.as_bytes());
+    // In a wrong `AUTH` or `HELLO`, any argument may be the password.
+    let is_secret = call.command.is(Flag::NoAuth);
+    let args = call.args_from(1).iter().map(|arg| if is_secret { b"(redacted)" } else { &**arg });
+    push_words(group.into_iter().chain([call.arg(0)]).chain(args), &mut line);
+    line.extend_from_slice(b"\r\n");
+    line
+}
+
+fn push_words<'w>(words: impl Iterator<Item = &'w [u8]>, line: &mut Vec<u8>) {
+    let mut len = 0;
+    for word in words {
+        if len < SHOWN_LEN_MAX {
+            push_quoted(word.get(..SHOWN_LEN_MAX - len).unwrap_or(word), line);
+        }
+        len += word.len();
+    }
+    if len > SHOWN_LEN_MAX {
+        push_quoted(format!("... ({} more bytes)", len - SHOWN_LEN_MAX).as_bytes(), line);
+    }
+}
+
+fn push_quoted(word: &[u8], line: &mut Vec<u8>) {
+    line.extend_from_slice(b" \"");
+    for byte in word {
+        match byte {
+            b'\'' => line.push(*byte),
+            0x07 => line.extend_from_slice(b"\\a"),
+            0x08 => line.extend_from_slice(b"\\b"),
+            _ => line.extend(byte.escape_ascii()),
+        }
+    }
+    line.push(b'"');
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_is_cut_only_beyond_the_limit() {
+        let long = vec![b'x'; SHOWN_LEN_MAX - 1];
+        for (last, end) in [("y", r#"x" "y""#), ("yz", r#"x" "y" "... (1 more bytes)""#)] {
+            let mut line = Vec::new();
+            push_words([&long[..], last.as_bytes()].into_iter(), &mut line);
+            assert!(line.ends_with(end.as_bytes()), "{last}");
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! The counts that other servers have reported, so that `INFO keyspace` waits for none of them.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use bitcask::KeyCounts;
+use resp::Arg;
+
+use super::requests::KEY_COUNTS;
+use crate::pubsub::exchange::Exchange;
+use crate::server::Shared;
+
+/// Each other server's last counts of the keys that it is the primary of, by database.
+#[derive(Debug, Default)]
+pub(crate) struct ReportedCounts(Mutex<BTreeMap<u128, Vec<KeyCounts>>>);
+
+pub(crate) fn counts_of(live: usize, expiring: usize) -> KeyCounts {
+    let mut counts = KeyCounts::default();
+    counts.live = live;
+    counts.expiring = expiring;
+    counts
+}
+
+fn parse<T: std::str::FromStr>(word: &[u8]) -> Option<T> {
+    str::from_utf8(word).ok()?.parse().ok()
+}
+
+impl ReportedCounts {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u128, Vec<KeyCounts>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps a report. Returns `None` if it is invalid.
+    pub(super) fn take_report(&self, words: &[Arg<'_>]) -> Option<()> {
+        let (server, numbers) = words.split_first()?;
+        let counts = numbers
+            .as_chunks()
+            .0
+            .iter()
+            .map(|[live, expiring]| Some(counts_of(parse(live)?, parse(expiring)?)));
+        self.lock().insert(parse(server)?, counts.collect::<Option<_>>()?);
+        Some(())
+    }
+}
+
+impl Exchange {
+    /// Tells the other servers how many keys of each database `server` is the primary of.
+    #[doc(hidden)]
+    pub fn report_key_counts(&self, server: u128, counts: &[KeyCounts]) {
+        let numbers = counts.iter().flat_map(|it| [it.live.to_string(), it.expiring.to_string()]);
+        let words = [server.to_string()].into_iter().chain(numbers);
+        let words: Vec<_> = words.map(|word| Arg::from(word.into_bytes())).collect();
+        self.ask_peers(KEY_COUNTS, &words);
+    }
+}
+
+impl Shared {
+    /// Adds the other servers' last counts to `sums`, by database.
+    #[doc(hidden)]
+    pub fn add_reported_key_counts(&self, sums: &mut [KeyCounts]) {
+        for report in self.key_counts.lock().values() {
+            for (sum, counts) in sums.iter_mut().zip(report) {
+                sum.live = sum.live.saturating_add(counts.live);
+                sum.expiring = sum.expiring.saturating_add(counts.expiring);
+            }
+        }
+    }
+
+    /// Forgets the counts of servers that are no longer primaries. Their successors count the keys.
+    #[doc(hidden)]
+    pub fn retain_key_counts(&self, is_primary: impl Fn(u128) -> bool) {
+        self.key_counts.lock().retain(|server, _| is_primary(*server));
+    }
+}

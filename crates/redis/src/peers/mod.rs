@@ -1,0 +1,16 @@
+//! What makes the servers of a cluster look like one Redis.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `requests` | what servers ask each other, besides pub/sub |
+//! | `master`, `sentinel` | decide which server Sentinel clients use; ask the servers, and announce a change |
+//! | `key_counts` | the other servers' counts for `INFO keyspace` |
+//!
+//! **Owns** this server's readiness, the master that it has named last, and the reported counts.
+//!
+//! **May call** `pubsub/` to reach servers and subscribers, and `commands/` and `script/` for answers.
+
+pub(crate) mod key_counts;
+pub(crate) mod master;
+pub(crate) mod requests;
+pub(crate) mod sentinel;

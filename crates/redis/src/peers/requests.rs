@@ -1,0 +1,99 @@
+//! What a server asks all others through the [`Exchange`], besides pub/sub. All need format level 5.
+//!
+//! | request | answer: an array of |
+//! |---|---|
+//! | `candidate` | the server as a [candidate](super::master::Candidate), once it takes clients |
+//! | `key-counts <server> { <keys> <expiring keys> } …` | nothing |
+//! | `receivers { <kind> <channel> } …` | how many subscribers a message would reach, for each channel |
+//! | `client-list <filter> …` | one text with the lines of its clients |
+//! | `client-kill <filter> …`, `client-unblock <id> [reason]`, `script-kill` | how many it has ended |
+
+use resp::{Arg, Reply, Writer};
+
+use crate::call::count;
+use crate::commands::client;
+use crate::pubsub::exchange::{Exchange, add_up, items_of};
+use crate::pubsub::subscriptions::Kind;
+use crate::script::kill_long_runs;
+use crate::server::Shared;
+
+pub(super) const CANDIDATE: &[u8] = b"candidate";
+pub(super) const KEY_COUNTS: &[u8] = b"key-counts";
+const RECEIVERS: &[u8] = b"receivers";
+pub(crate) const CLIENT_LIST: &[u8] = b"client-list";
+pub(crate) const CLIENT_KILL: &[u8] = b"client-kill";
+pub(crate) const CLIENT_UNBLOCK: &[u8] = b"client-unblock";
+pub(crate) const SCRIPT_KILL: &[u8] = b"script-kill";
+
+impl Exchange {
+    /// Returns the answers of the other servers that come in time.
+    pub(super) fn ask_peers(&self, name: &[u8], args: &[Arg<'_>]) -> Vec<Vec<u8>> {
+        let words: Vec<_> = [name].into_iter().chain(args.iter().map(|arg| &**arg)).collect();
+        let have_messages = false;
+        self.peers.broadcast(&words, have_messages)
+    }
+
+    /// Returns the sum of the numbers that the other servers answer.
+    pub(crate) fn sum_of_peers(&self, name: &[u8], args: &[Arg<'_>]) -> i64 {
+        add_up(vec![0], &self.ask_peers(name, args)).into_iter().sum()
+    }
+
+    /// Returns the texts that the other servers answer.
+    pub(crate) fn texts_of_peers(&self, name: &[u8], args: &[Arg<'_>]) -> Vec<String> {
+        let text_of = |answer: &Vec<u8>| match items_of(answer)[..] {
+            [Reply::Bulk(text)] => Some(String::from_utf8_lossy(text).into_owned()),
+            _ => None,
+        };
+        self.ask_peers(name, args).iter().filter_map(text_of).collect()
+    }
+
+    /// Returns how many subscribers of all servers a message would reach, for each channel.
+    pub(crate) fn receiver_counts(&self, channels: &[(Kind, Vec<u8>)]) -> Vec<i64> {
+        let registry = &self.shared.subscriptions;
+        let own = channels.iter().map(|(kind, name)| count(registry.receiver_count(*kind, name)));
+        let args = channels.iter().flat_map(|(kind, name)| [kind.prefix(), name]).map(Arg::from);
+        add_up(own.collect(), &self.ask_peers(RECEIVERS, &args.collect::<Vec<_>>()))
+    }
+}
+
+impl Shared {
+    /// Writes the answer to a request. Writes nothing and returns `None` if it has none.
+    pub(crate) fn answer_peer(
+        &self,
+        name: &[u8],
+        args: &[Arg<'_>],
+        out: &mut Writer<'_>,
+    ) -> Option<()> {
+        match name {
+            CANDIDATE => write_text(&self.sentinel.offer()?.to_text(), out),
+            KEY_COUNTS => {
+                self.key_counts.take_report(args)?;
+                out.array(0);
+            }
+            RECEIVERS => {
+                let counts = args.as_chunks().0.iter().map(|[kind, channel]| {
+                    Some(self.subscriptions.receiver_count(Kind::of_prefix(kind)?, channel))
+                });
+                write_counts(&counts.collect::<Option<Vec<_>>>()?, out);
+            }
+            CLIENT_LIST => write_text(&client::list_here(self, args).ok()?, out),
+            CLIENT_KILL => write_counts(&[client::kill_for_peer(self, args).ok()?], out),
+            CLIENT_UNBLOCK => write_counts(&[client::unblock_here(self, args).ok()?.into()], out),
+            SCRIPT_KILL => write_counts(&[kill_long_runs()], out),
+            _ => return None,
+        }
+        Some(())
+    }
+}
+
+fn write_text(text: &str, out: &mut Writer<'_>) {
+    out.array(1);
+    out.bulk(text);
+}
+
+fn write_counts(counts: &[usize], out: &mut Writer<'_>) {
+    out.array(counts.len());
+    for number in counts {
+        out.integer(count(*number));
+    }
+}

@@ -1,0 +1,227 @@
+//! Clients find another server when theirs is gone: by Sentinel, or behind HAProxy.
+
+use crate::redis::clients::install_clients;
+use crate::redis::replies::redis_address;
+use harness::binaries::{scratch, top};
+use harness::cluster::free_address;
+use harness::http::site_of;
+use harness::resp::Resp;
+use harness::secrets::Secrets;
+use harness::tool::Group;
+use harness::wait::DEADLINE;
+use harness::{Cluster, Launch, Server, Setup, eventually, eventually_some, has_command, skip};
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, PipeWriter, Write as _};
+use std::net::SocketAddr;
+use std::process::{Command, Stdio};
+use tempfile::TempDir;
+
+const ASK: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster";
+
+/// Jobs that each client sends at a time.
+const JOB_COUNT: usize = 10;
+
+fn in_words(address: SocketAddr) -> String {
+    format!("{} {}", address.ip(), address.port())
+}
+
+fn connect(cluster: &Cluster, server: &Server) -> Resp {
+    let Some(tls) = &cluster.config.tls else { return Resp::connect(server.address()) };
+    let mut client = Resp::open_encrypted(server.address(), tls).unwrap();
+    assert_eq!(client.last_of("AUTH root root-word"), "+OK");
+    client
+}
+
+/// Waits until all running servers name the same running server, and returns its index.
+fn master_of(cluster: &Cluster, address_of: fn(&Server) -> SocketAddr) -> usize {
+    eventually_some("all name one master", || {
+        let named: Vec<_> = cluster.running().map(|it| connect(cluster, it).last_of(ASK)).collect();
+        let is_named = |server| named.iter().all(|it| *it == in_words(address_of(server)));
+        cluster.servers.iter().position(|server| server.is_running() && is_named(server))
+    })
+}
+
+#[test]
+fn a_standalone_server_names_itself_under_each_of_its_names() {
+    let server = Server::start(&["--redis-port=0", "--sentinel-name=a", "--sentinel-name=b"]);
+    let address = redis_address(&server);
+    let mut client = Resp::connect(server.address());
+    for (request, reply) in [
+        ("SENTINEL GET-MASTER-ADDR-BY-NAME b", &*in_words(address)),
+        (ASK, "*-1"),
+        ("SENTINEL MASTER c", "-ERR No such master with that name"),
+        ("SENTINEL REPLICAS a", ""),
+        ("SENTINEL SENTINELS a", ""),
+        ("ROLE", "master :0"),
+        ("PUBLISH +switch-master x", "-ERR this channel is reserved for the servers"),
+    ] {
+        assert_eq!(client.last_of(request), reply, "{request}");
+    }
+    let both = ["a", "b"].map(|name| client.last_of(&format!("SENTINEL MASTER {name}")));
+    assert!(both[0].starts_with(&format!("name a ip 127.0.0.1 port {} ", address.port())));
+    assert_eq!(client.last_of("SENTINEL MASTERS"), both.join(" "));
+}
+
+#[test]
+fn a_killed_master_is_replaced_and_subscribers_hear_of_it_r72() {
+    let mut cluster = Setup::of(3).with_servers(&["--redis-port=0", "--sync=never"]).start();
+    let old = master_of(&cluster, redis_address);
+    let old_words = in_words(redis_address(&cluster.servers[old]));
+    let [mut client, mut listener] =
+        [cluster.servers[(old + 1) % 3].address(); 2].map(Resp::connect);
+    eventually("it lists the others", || {
+        client.last_of("SENTINEL SENTINELS mymaster").matches("flags sentinel").count() == 2
+    });
+    listener.last_of("SUBSCRIBE +switch-master");
+    // On a busy machine the master may have changed by now.
+    let is_still_named = client.last_of(ASK) == old_words;
+    cluster.servers[old].kill();
+    if is_still_named {
+        let start = format!("message +switch-master mymaster {old_words} 127.0.0.1 ");
+        eventually("the change is announced", || listener.gist().starts_with(&start));
+    }
+    assert_ne!(client.last_of(ASK), old_words);
+    let new = &cluster.servers[master_of(&cluster, redis_address)];
+    eventually("it takes writes", || Resp::connect(redis_address(new)).last_of("SET k v") == "+OK");
+}
+
+/// Returns the manual's configuration of HAProxy, with the addresses of a cluster.
+fn haproxy_config(cluster: &Cluster, address: SocketAddr) -> String {
+    let manual = fs::read_to_string(top().join("docs/OPERATIONS.md")).unwrap();
+    let block = manual.split("```").find_map(|block| block.strip_prefix("haproxy\n")).unwrap();
+    let mut config = block.replace("127.0.0.1:6379", &address.to_string());
+    for (server, host) in cluster.servers.iter().zip(5..) {
+        let own = format!("{} port {}", server.address(), site_of(server, "monitors").port());
+        config = config.replace(&format!("10.0.0.{host}:5153 port 9153"), &own);
+    }
+    assert!(!config.contains("10.0.0.") && !config.contains(":6379"), "{config}");
+    config
+}
+
+#[test]
+fn the_manuals_haproxy_takes_clients_away_from_a_server_that_hangs() {
+    if !has_command("haproxy") {
+        return skip("`haproxy` is needed");
+    }
+    let cluster = Setup::of(3).with_servers(&["--metrics-port=0", "--sync=never"]).start();
+    let home = TempDir::new_in(scratch()).unwrap();
+    let address = free_address();
+    fs::write(home.path().join("haproxy.cfg"), haproxy_config(&cluster, address)).unwrap();
+    let mut command = Command::new("haproxy");
+    command.env("PATH", std::env::var("PATH").unwrap() + ":/usr/sbin").current_dir(&home);
+    let _haproxy = Group::spawn(command.args(["-q", "-f", "haproxy.cfg"]));
+    let write = || {
+        let mut client = Resp::open(address, DEADLINE).ok()?;
+        let info = String::from_utf8(client.try_ask(&["INFO", "server"]).ok()?).unwrap();
+        let is_used = |it: &&Server| info.contains(&format!("tcp_port:{}\r", it.address().port()));
+        let server = cluster.running().find(is_used)?;
+        (client.try_ask(&["SET", "k", "v"]).ok()? == b"+OK\r\n").then_some((client, server))
+    };
+    let (mut client, server) = eventually_some("a write passes", write);
+    server.pause();
+    let error = client.try_ask(&["PING"]).unwrap_err();
+    assert_ne!(error.kind(), ErrorKind::WouldBlock, "the connection was left open");
+    eventually_some("another server takes writes", write);
+}
+
+/// A program of `clients/sentinel`, with its worker if it has one.
+struct Client {
+    name: &'static str,
+    programs: Vec<Group>,
+    input: PipeWriter,
+    sent_count: usize,
+    home: TempDir,
+}
+
+impl Client {
+    fn start(name: &'static str, cluster: &Cluster, secrets: Option<&Secrets>) -> Self {
+        let home = TempDir::new_in(scratch()).unwrap();
+        let output = File::create(home.path().join("output")).unwrap();
+        let start = |action: &str, input: Stdio| {
+            let mut command = Command::new(top().join("tests/clients/sentinel/run.sh"));
+            command.args([name, action]).args(cluster.addresses());
+            command.env("JOB_LOG", home.path().join("runs")).env_remove("TLS_CA");
+            command.envs(secrets.map(|secrets| ("TLS_CA", secrets.path("certs/ca.pem"))));
+            command.envs([("REDIS_USER", "jobs"), ("REDIS_PASSWORD", "jobs-word")]);
+            command.stdout(output.try_clone().unwrap()).stderr(output.try_clone().unwrap());
+            Group::spawn(command.stdin(input).current_dir(&home))
+        };
+        let (reader, input) = io::pipe().unwrap();
+        let mut programs = vec![start("send", reader.into())];
+        if ["celery", "sidekiq"].contains(&name) {
+            programs.push(start("work", Stdio::null()));
+        }
+        Self { name, programs, input, sent_count: 0, home }
+    }
+
+    fn send(&mut self) {
+        for _ in 0..JOB_COUNT {
+            writeln!(self.input, "{}", self.sent_count).unwrap();
+            self.sent_count += 1;
+        }
+    }
+
+    fn await_all_jobs(&mut self) {
+        eventually(&format!("{} jobs of {} run", self.sent_count, self.name), || {
+            assert!(self.programs.iter_mut().all(|it| it.ended().is_none()), "{} ended", self.name);
+            let runs = fs::read_to_string(self.home.path().join("runs")).unwrap_or_default();
+            let jobs = runs.lines().filter_map(|line| Some(line.split_once(' ')?.0));
+            jobs.collect::<BTreeSet<_>>().len() == self.sent_count
+        });
+    }
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let output = fs::read_to_string(self.home.path().join("output")).unwrap_or_default();
+            eprintln!("what {} said:\n{output}", self.name);
+        }
+    }
+}
+
+fn run_jobs(clients: &mut [Client]) {
+    clients.iter_mut().for_each(Client::send);
+    clients.iter_mut().for_each(Client::await_all_jobs);
+}
+
+#[test]
+#[ignore = "heavy: installs clients from their registries"]
+fn sentinel_clients_lose_no_job_in_a_rolling_restart_and_outlive_a_kill() {
+    if !["python3", "npm", "sidekiq"].into_iter().all(has_command) {
+        return skip("Sentinel clients need python3, npm and ruby-sidekiq");
+    }
+    if !install_clients() {
+        return;
+    }
+    let is_secured = std::env::var_os("RINGCASK_SENTINEL_TLS").is_some();
+    let secrets = is_secured.then(|| Secrets::new(&["jobs read write"]));
+    let mut setup = Setup::of(3).with_servers(&["--redis-mode=standalone", "--sync=never"]);
+    if let Some(secrets) = &secrets {
+        setup = setup.with_all(secrets.flags("TLS USERS SECRET")).with_clients(secrets.config());
+    }
+    for index in 0..3 {
+        setup = setup.with_launch(index, Launch::new(&[]).at(free_address()));
+    }
+    let mut cluster = setup.with_ecs(&["--rejoin-grace-ms=600000"]).start();
+    master_of(&cluster, Server::address);
+    let mut clients = ["celery", "ioredis", "redis_py", "sidekiq"]
+        .map(|name| Client::start(name, &cluster, secrets.as_ref()));
+    run_jobs(&mut clients);
+    for index in 0..3 {
+        // Celery is idle at the stop: on a busy machine it may not record a popped job in time.
+        clients[1..].iter_mut().for_each(Client::send);
+        assert!(cluster.servers[index].terminate().success());
+        run_jobs(&mut clients);
+        cluster.servers[index].start_again();
+        cluster.wait_until_level();
+    }
+    // The queues are empty now. A kill between a pop and its reply would lose that job.
+    let master = master_of(&cluster, Server::address);
+    cluster.servers[master].kill();
+    run_jobs(&mut clients);
+    let mut reader = connect(&cluster, cluster.running().next().unwrap());
+    let all = format!(":{}", clients[1].sent_count);
+    eventually("all writes are there", || reader.last_of("SINTERCARD 2 ioredis redis_py") == all);
+}

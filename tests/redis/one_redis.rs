@@ -1,0 +1,176 @@
+//! A cluster looks like one Redis: its mode, its counts, and the commands of operators.
+
+use harness::resp::Resp;
+use harness::secrets::{Secrets, until_logged};
+use harness::{Server, Setup, eventually};
+use std::collections::BTreeSet;
+
+fn field(client: &mut Resp, name: &str) -> String {
+    let info = client.words("INFO");
+    let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    value.unwrap_or_default().to_owned()
+}
+
+fn eval(client: &mut Resp, script: &str) -> String {
+    client.send(&["EVAL", script, "1", "k"]);
+    client.gist()
+}
+
+fn check_mode(client: &mut Resp, mode: &str) {
+    let is_cluster = mode == "cluster";
+    assert_eq!(field(client, "redis_mode"), mode);
+    assert_eq!(field(client, "cluster_enabled") == "1", is_cluster);
+    assert!(client.last_of("HELLO").contains(&format!("mode {mode} role master")));
+    let start = if is_cluster { ":0 :16383 127.0.0.1 " } else { "-ERR This instance has cluster" };
+    assert!(client.last_of("CLUSTER SLOTS").starts_with(start));
+}
+
+fn check_key_counts(clients: &mut [Resp]) {
+    for key in 0..20 {
+        let requests = format!("SELECT 3,SET {key} v EX 9000,SELECT 0,SET {key} v");
+        assert_eq!(clients[0].last_of(&requests), "+OK");
+    }
+    let all = "# Keyspace db0:keys=20,expires=0,avg_ttl=0 db3:keys=20,expires=20,avg_ttl=0 ";
+    for client in clients {
+        eventually("it counts all keys", || client.last_of("INFO keyspace") == all);
+    }
+}
+
+/// A server that answers late is left out, so this repeats what asks all servers.
+fn check_clients([admin, blocked, killed]: &mut [Resp; 3]) {
+    let ids = [&mut *admin, blocked, killed].map(|client| client.number("CLIENT ID").unwrap());
+    assert_eq!(BTreeSet::from(ids).len(), 3);
+    blocked.send(&["BLPOP", "nothing", "0"]);
+    eventually("all are listed", || {
+        let list = admin.words("CLIENT LIST");
+        list.contains("flags=b") && ids.iter().all(|id| list.contains(&format!("\nid={id} ")))
+    });
+    admin.words(&format!("CLIENT UNBLOCK {}", ids[1]));
+    assert_eq!(blocked.gist(), "*-1");
+    admin.words(&format!("CLIENT KILL ID {}", ids[2]));
+    eventually("it is disconnected", || killed.try_ask(&["PING"]).is_err());
+}
+
+fn check_script_counts([publisher, by_name, by_pattern]: &mut [Resp; 3]) {
+    by_name.last_of("SUBSCRIBE c1");
+    by_pattern.last_of("PSUBSCRIBE c[12]");
+    let script = "local sum = 0 redis.call('incr', 'runs')
+        for n = 1, 100 do sum = sum + redis.call('publish', 'c' .. n, 'm') end return sum";
+    let mut run_count = 0;
+    eventually("all subscribers are counted", || {
+        run_count += 1;
+        eval(publisher, script) == ":3"
+    });
+    assert_eq!(publisher.last_of("PUBLISH c1 end,GET runs"), run_count.to_string());
+    let heard = std::iter::repeat_with(|| by_name.gist()).take_while(|it| it == "message c1 m");
+    assert_eq!(heard.count(), run_count);
+    // Each run of this script has another channel.
+    let script = "return redis.call('publish', table.concat(redis.call('time')), 'm')";
+    assert_eq!(eval(publisher, script), ":0");
+}
+
+fn check_script_kill([admin, busy, _]: &mut [Resp; 3]) {
+    assert!(admin.last_of("SCRIPT KILL").starts_with("-NOTBUSY "));
+    let script = "redis.call('set', KEYS[1], 1) redis.call('set', 'undeclared', 1)
+        while true do pcall(function() while true do end end) end";
+    let reply = std::thread::scope(|scope| {
+        let running = scope.spawn(|| eval(busy, script));
+        eventually("it ends", || admin.last_of("SCRIPT KILL") == "+OK" || running.is_finished());
+        running.join().unwrap()
+    });
+    assert!(reply.starts_with("-ERR Script killed by user with SCRIPT KILL"), "{reply}");
+    assert_eq!(eval(busy, "return redis.call('exists', 'k', 'undeclared')"), ":0");
+}
+
+fn check_all(connect: impl Fn() -> [Resp; 3], mode: &str) {
+    check_mode(&mut connect()[0], mode);
+    check_key_counts(&mut connect());
+    check_clients(&mut connect());
+    check_script_counts(&mut connect());
+    check_script_kill(&mut connect());
+}
+
+#[test]
+fn counts_clients_and_scripts_are_those_of_all_servers_with_tls_and_users() {
+    let secrets = Secrets::new(&[]);
+    let setup = Setup::steady(3).with_all(secrets.flags("TLS USERS SECRET"));
+    let setup = setup.with_servers(&["--redis-mode=standalone", "--sync=never"]);
+    // With two copies, servers lack slots.
+    let cluster = setup.with_ecs(&["--replicas=2"]).with_clients(secrets.config()).start();
+    let connect = |index: usize| {
+        let tls = cluster.config.tls.as_ref().unwrap();
+        let mut client = Resp::open_encrypted(cluster.servers[index].address(), tls).unwrap();
+        assert_eq!(client.last_of("AUTH root root-word"), "+OK");
+        client
+    };
+    check_all(|| [0, 1, 2].map(connect), "standalone");
+    cluster.servers[1].pause();
+    assert!(field(&mut connect(0), "db3").starts_with("keys="), "INFO needs no other server");
+}
+
+#[test]
+fn a_standalone_server_has_the_same_commands_and_can_call_itself_a_cluster() {
+    let server = Server::start(&["--redis-mode=cluster", "--sync=never"]);
+    check_all(|| [server.address(); 3].map(Resp::connect), "cluster");
+}
+
+#[test]
+fn reads_count_as_hits_and_misses_until_the_statistics_are_reset() {
+    let server = Server::start(&["--sync=never"]);
+    let client = &mut Resp::connect(server.address());
+    for (requests, counts) in [
+        ("SET s 1,INCR s,HSET h f v,LPOP none", ["0", "0"]),
+        ("GET s,GET none,TTL s", ["2", "1"]),
+        ("HGET h other,LLEN none", ["1", "1"]),
+        ("MGET s none s,EXISTS h none", ["3", "2"]),
+        ("EVAL redis.call(unpack(ARGV)) 1 s get s", ["1", "0"]),
+    ] {
+        assert_eq!(client.last_of("CONFIG RESETSTAT"), "+OK");
+        for request in requests.split(',') {
+            client.words(request);
+        }
+        let found = ["keyspace_hits", "keyspace_misses"].map(|name| field(client, name));
+        assert_eq!(found, counts, "{requests}");
+    }
+    assert_eq!(field(client, "total_connections_received"), "0");
+    assert!(!client.words("INFO commandstats").contains("cmdstat_hset"));
+    assert!(field(client, "used_memory_peak").parse::<u64>().unwrap() > 1 << 20);
+}
+
+#[test]
+fn a_monitor_sees_commands_without_passwords_while_it_may_read_all_keys() {
+    let users = ["plain read", "part admin read=a", "one admin read db=0", "eye admin read"];
+    let secrets = Secrets::new(&users);
+    let server = secrets.server("USERS");
+    let [mut monitor, mut client] = [server.address(); 2].map(Resp::connect);
+    assert!(client.last_of("AUTH plain plain-word,SCRIPT KILL").starts_with("-NOPERM"));
+    for user in ["plain", "part", "one"] {
+        let reply = monitor.last_of(&format!("AUTH {user} {user}-word,MONITOR"));
+        assert!(reply.starts_with("-NOPERM"), "{user}: {reply}");
+    }
+    assert_eq!(monitor.last_of("AUTH eye eye-word,MONITOR"), "+OK");
+    client.last_of("AUTH root root-word,HELLO root-word,SLOWLOG LEN,MULTI,SELECT 2");
+    client.last_of("SET k \"é'\r\n,EXEC,CLIENT ID");
+    for (database, words) in [
+        (0, r#""AUTH" "(redacted)" "(redacted)""#),
+        (0, r#""HELLO" "(redacted)""#),
+        (0, r#""MULTI""#),
+        (0, r#""SELECT" "2""#),
+        (2, r#""SET" "k" "\"\xc3\xa9'\r\n""#),
+        (2, r#""EXEC""#),
+        (2, r#""client" "ID""#),
+    ] {
+        let line = monitor.gist();
+        let (time, rest) = line.split_once(' ').unwrap();
+        assert!(time.parse::<f64>().is_ok(), "{line}");
+        assert_eq!(rest, format!("[{database} {}] {words}", client.own_address()));
+    }
+    assert_eq!(monitor.last_of("RESET"), "+RESET");
+    client.last_of("GET unseen");
+    assert_eq!(monitor.last_of("AUTH eye eye-word,MONITOR"), "+OK");
+    until_logged(&server, "reloaded the", || {
+        secrets.edit_users(|text| text.replace("admin read\n", "admin read=a\n"));
+    });
+    client.last_of("GET secret");
+    assert!(monitor.try_reply().is_err());
+}
