@@ -44,7 +44,10 @@ impl Deliveries {
         for _ in 0..input.number()? {
             let id = Id::from_bytes(input.array()?);
             ensure(previous_id.replace(id) < Some(id), "pending entries with rising ids")?;
-            let numbers = [id.ms, id.sequence, input.time_ms()?, input.number()?];
+            let at_ms = input.time_ms()?;
+            // Redis shows the count as a signed number.
+            let count = input.number()?.min(i64::MAX.cast_unsigned());
+            let numbers = [id.ms, id.sequence, at_ms, count];
             all.records.write_all(numbers.map(u64::to_be_bytes).as_flattened())?;
             match all.blocks.last_mut() {
                 Some(block) if block.count < RECORDS_PER_BLOCK => {
