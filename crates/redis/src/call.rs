@@ -365,6 +365,15 @@ impl<'a> Call<'a> {
         self.source().len() + self.args_from(2).iter().map(|arg| arg.len()).sum::<usize>()
     }
 
+    /// Returns about how many elements of collections its arguments hold.
+    pub(crate) fn element_count(&self) -> usize {
+        match self.command.run {
+            Run::Collections(_) => self.args.len(),
+            _ if self.command.is(Flag::Unpacks) => self.arg(3).len(),
+            _ => 0,
+        }
+    }
+
     /// Returns the keys among the arguments. For a script, these are the keys that it declares.
     pub(crate) fn named_keys(&self) -> impl Iterator<Item = &[u8]> {
         let count = if self.is_script() { self.integer(2).unwrap_or(0) } else { 0 };

@@ -50,6 +50,8 @@ pub(crate) enum Flag {
     NeedsLevel5,
     /// Only a cluster has it.
     Cluster,
+    /// Argument 3 is a payload, each byte of which may be an element.
+    Unpacks,
     /// It deletes keys.
     Deletes,
     /// It moves an element between lists, which workers must be able to do on a full disk.

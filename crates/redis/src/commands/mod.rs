@@ -12,6 +12,7 @@ pub(crate) mod client;
 mod cluster;
 pub(crate) mod connection;
 mod copies;
+mod dumps;
 mod exec;
 mod expiry;
 mod hashes;
@@ -44,6 +45,7 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     cluster::COMMANDS,
     connection::COMMANDS,
     copies::COMMANDS,
+    dumps::COMMANDS,
     expiry::COMMANDS,
     hashes::COMMANDS,
     hyperloglog::COMMANDS,

@@ -457,9 +457,7 @@ impl<'a> Request<'a> {
                 return Ok(());
             }
         }
-        let on_collections =
-            self.calls().filter(|it| matches!(it.command.run, Run::Collections(_)));
-        if on_collections.map(|call| call.args.len()).sum::<usize>() > SHORT_ARG_COUNT_MAX
+        if self.calls().map(Call::element_count).sum::<usize>() > SHORT_ARG_COUNT_MAX
             && records.leave()
         {
             return Ok(());

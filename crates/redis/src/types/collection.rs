@@ -52,7 +52,7 @@ pub(crate) struct Collection<'d> {
     pages: Rc<Pages<'d>>,
     name: Vec<u8>,
     /// The key's own deadline. Its record may expire earlier, with the last field.
-    expires_at_ms: Option<u64>,
+    pub(super) expires_at_ms: Option<u64>,
     id: Option<PagesId>,
     /// What it was when it was opened. `None`: it replaces whatever the key has.
     opened: Option<Opened>,

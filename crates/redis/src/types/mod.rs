@@ -8,6 +8,7 @@
 //! | `members`, `scores` | hashes, sets and sorted sets |
 //! | `deadlines` | the expiry of hash fields |
 //! | `hyperloglog/` | a string that estimates a number of distinct elements |
+//! | `payload` | converts values for `DUMP` and `RESTORE` |
 //! | `stream/` | streams and their groups |
 //!
 //! **Owns** the stored form of all collections.
@@ -19,6 +20,7 @@ pub(crate) mod collection;
 mod deadlines;
 pub(crate) mod hyperloglog;
 pub(crate) mod members;
+pub(crate) mod payload;
 pub(crate) mod scores;
 mod source;
 pub(crate) mod stream;

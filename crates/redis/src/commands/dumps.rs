@@ -1,0 +1,144 @@
+//! `DUMP` and `RESTORE`: a value of any type as a payload in Redis's format.
+
+use rdb::{Element, PayloadReader};
+use resp::Writer;
+
+use crate::call::{Call, Failure, Outcome};
+use crate::command::Run::{Collections, Keys};
+use crate::command::{Command, command};
+use crate::execution::keyspace::Keyspace;
+use crate::flag::Flag::{DenyOom, ReadOnly, Write};
+use crate::flag::{Flag, Group};
+use crate::script::check_time;
+use crate::types::collection::{Database, Kind};
+use crate::types::payload::{self, BAD_FORMAT, Restored};
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("dump", 2, &[ReadOnly], (1, 1, 1), Collections(dump), Group::Generic.since("2.6.0"), "Returns a value in Redis's format").with(Flag::NeedsLevel5),
+    command("restore", -4, &[Write, DenyOom], (1, 1, 1), Keys(restore), Group::Generic.since("2.6.0"), "Stores a value that DUMP has returned").with_all(&[Flag::NeedsLevel5, Flag::Unpacks]).only_writes().confirms_its_change(),
+];
+
+/// How much longer than a value a packed node may be, which has other elements beside that value.
+const NODE_EXTRA_LEN: u64 = 1 << 20;
+
+/// A script's time is checked after so many elements.
+const ELEMENTS_PER_CHECK: u64 = 1024;
+
+/// The options of `RESTORE`.
+#[derive(Default)]
+struct Options {
+    may_replace: bool,
+    is_absolute: bool,
+}
+
+impl Options {
+    /// `IDLETIME` and `FREQ` exclude each other. They guide eviction, so they have no effect here.
+    fn parse(call: &Call<'_>) -> Outcome<Self> {
+        let mut options = Self::default();
+        let mut has_idle_time = false;
+        let mut has_frequency = false;
+        let mut index = 4;
+        while index < call.args.len() {
+            if call.is(index, "replace") {
+                options.may_replace = true;
+            } else if call.is(index, "absttl") {
+                options.is_absolute = true;
+            } else if call.is_option(index, "idletime") && !has_frequency {
+                has_idle_time = true;
+                index += 1;
+                if call.integer(index)? < 0 {
+                    return Err("ERR Invalid IDLETIME value, must be >= 0".into());
+                }
+            } else if call.is_option(index, "freq") && !has_idle_time {
+                has_frequency = true;
+                index += 1;
+                if u8::try_from(call.integer(index)?).is_err() {
+                    return Err("ERR Invalid FREQ value, must be >= 0 and <= 255".into());
+                }
+            } else {
+                return Err(Failure::SYNTAX);
+            }
+            index += 1;
+        }
+        Ok(options)
+    }
+
+    fn deadline_ms(&self, call: &Call<'_>) -> Outcome<Option<u64>> {
+        match u64::try_from(call.integer(2)?) {
+            Err(_) => Err("ERR Invalid TTL value, must be >= 0".into()),
+            Ok(0) => Ok(None),
+            Ok(ms) if self.is_absolute => Ok(Some(ms)),
+            Ok(ms) => Ok(Some(ms.saturating_add(call.cx.now_ms))),
+        }
+    }
+}
+
+fn dump(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    match payload::dump(db, call.key())? {
+        Some(payload) => out.bulk(payload),
+        None => out.null(),
+    }
+    Ok(())
+}
+
+fn restore(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    let options = Options::parse(call)?;
+    let name = call.cx.name(call.key());
+    let has_value = keyspace.has_value(&name, call.cx.now_ms)?;
+    if has_value && !options.may_replace {
+        return Err("BUSYKEY Target key name already exists.".into());
+    }
+    let expires_at_ms = options.deadline_ms(call)?;
+    let node_len_max = call.cx.value_len_max as u64 + NODE_EXTRA_LEN;
+    let mut reader = PayloadReader::open(call.arg(3), node_len_max)?;
+    if expires_at_ms.is_some_and(|ms| i64::try_from(ms).is_err()) {
+        return Err(call.invalid_expiry());
+    }
+    // A value that has expired is read all the same: a wrong payload must not delete the old one.
+    let is_live = expires_at_ms.is_none_or(|ms| ms > call.cx.now_ms);
+    if let Some(kind) = payload::kind_of(reader.kind()) {
+        Database::with(call.cx, keyspace, |db| {
+            let restored = read_collection(call, db, kind, &mut reader)?;
+            if is_live { restored.save(db, expires_at_ms) } else { Ok(()) }
+        })?;
+    } else {
+        let value = read_string(call, &mut reader)?;
+        if is_live {
+            keyspace.put(&name, Some((value, expires_at_ms)))?;
+        }
+    }
+    if !is_live && has_value {
+        keyspace.put(&name, None)?;
+    }
+    out.simple("OK");
+    Ok(())
+}
+
+fn read_string(call: &Call<'_>, reader: &mut PayloadReader<'_>) -> Outcome<Vec<u8>> {
+    let (Some(Element::Bytes(value)), None) = (reader.next_element()?, reader.next_element()?)
+    else {
+        return Err(BAD_FORMAT.into());
+    };
+    payload::check_len(&value, call.cx.value_len_max)?;
+    if names::is_head(&value) { Err(Failure::RESERVED_VALUE) } else { Ok(value) }
+}
+
+fn read_collection<'d>(
+    call: &Call<'_>,
+    db: &'d Database<'_>,
+    kind: Kind,
+    reader: &mut PayloadReader<'_>,
+) -> Outcome<Restored<'d>> {
+    let mut restored = Restored::new(db.create(call.key(), kind));
+    let mut count = 0_u64;
+    while let Some(element) = reader.next_element()? {
+        restored.add(element, call.cx.value_len_max)?;
+        db.check()?;
+        count += 1;
+        if call.cx.is_in_script && count.is_multiple_of(ELEMENTS_PER_CHECK) {
+            check_time()?;
+        }
+    }
+    if count == 0 { Err(BAD_FORMAT.into()) } else { Ok(restored) }
+}
