@@ -182,13 +182,23 @@ pub(crate) fn start_program(
     databases: &str,
 ) -> (Group, SocketAddr, tempfile::TempDir) {
     let folder = tempfile::TempDir::new_in(scratch()).expect("a folder can be made");
+    let (group, address) = start_program_in(program, databases, folder.path());
+    (group, address, folder)
+}
+
+/// Like [`start_program`], in a folder that may have a `dump.rdb`.
+pub(crate) fn start_program_in(
+    program: &Path,
+    databases: &str,
+    folder: &Path,
+) -> (Group, SocketAddr) {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()));
     let mut command = Command::new(program);
     command.args(["--port", &address.port().to_string(), "--bind", "127.0.0.1", "--save", ""]);
-    command.args(["--appendonly", "no", "--databases", databases, "--dir"]).arg(folder.path());
+    command.args(["--appendonly", "no", "--databases", databases, "--dir"]).arg(folder);
     let group = Group::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()));
     eventually("Redis listens", || TcpStream::connect(address).is_ok());
-    (group, address, folder)
+    (group, address)
 }
 
 /// Returns the port on which every connection is that of a Redis client.

@@ -192,9 +192,9 @@ pub(crate) enum OneShot {
         #[arg(value_name = "BACKUP")]
         folder: PathBuf,
     },
-    /// Store the entries of a file (`put` lines, CSV, TSV, JSON Lines), or all keys of a running Redis.
+    /// Store the entries of a file (`put` lines, CSV, TSV, JSON Lines, a Redis dump), or all keys of a running Redis.
     Import(ImportArgs),
-    /// Write all keys to a file as JSON Lines, or the strings of database 0 as `put` lines, CSV or TSV.
+    /// Write all keys to a file as JSON Lines or a Redis dump, or the strings of database 0 as `put` lines, CSV or TSV.
     Export(ExportArgs),
     /// Add a user to a file for `--users`, or change a user's password. Needs no server.
     ///

@@ -6,7 +6,7 @@
 //!                               ├▶ rdb_file ──▶ rdb_source ─┤
 //!                               └▶ json_lines ──▶ in_order ─┤
 //!   Redis ──▶ redis_keys ───────────────────────────────────┘
-//!                                         export ──▶ entry_writer ──▶ file
+//!                                         export ──▶ entry_writer, rdb_sink ──▶ file
 //! ```
 //!
 //! | format | an entry | bytes that are no text |
@@ -38,6 +38,7 @@ pub(crate) mod piece;
 pub(crate) mod piece_writer;
 mod put_lines;
 mod rdb_file;
+pub(crate) mod rdb_sink;
 pub(crate) mod rdb_source;
 pub(crate) mod reading;
 pub(crate) mod redis_address;

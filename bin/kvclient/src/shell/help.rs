@@ -110,7 +110,7 @@ The state is absent, present, or a version from `export --with-version`.
         summary: "write entries to a file",
         detail: "\
     --prefix <prefix>   only keys that begin with it
-    --format <format>   put, csv, tsv, or jsonl for all types and databases
+    --format <format>   put, csv, tsv; jsonl or rdb for all types and databases
     --with-ttl          keep times to live; not in the format put
     --with-version      add versions; not in the format put",
     },

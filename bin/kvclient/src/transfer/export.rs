@@ -5,6 +5,8 @@
 //! new state may appear. An entry that is not changed always appears, and appears twice only if its slot moved. A file gets its name
 //! only when it is complete and synced.
 //!
+//! A Redis dump is a snapshot, and has its own way: [`export_dump`].
+//!
 //! A scan returns neither ends nor versions. On request they are asked for key by key, and the value with them, so that both belong
 //! together.
 //!
@@ -14,7 +16,7 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
@@ -32,6 +34,7 @@ use crate::data::source::Source as _;
 use crate::exit_status::{Status, complain};
 use crate::part::Part;
 use crate::transfer::details::Details;
+use crate::transfer::export_dump;
 use crate::{progress, server_info, show};
 
 /// The arguments of `export`.
@@ -40,7 +43,7 @@ pub(crate) struct ExportArgs {
     /// Only entries whose key begins with this. All are read, so it takes as long.
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true)]
     prefix: OsString,
-    /// The format; only jsonl holds collections and databases 1 to 15 [default: put; with --with-ttl or --with-version by the file's name: .csv, .tsv, .jsonl].
+    /// The format; only jsonl and rdb hold collections and databases 1 to 15 [default: rdb for .rdb, else put; with --with-ttl or --with-version by the file's name: .csv, .tsv, .jsonl].
     #[arg(long, value_enum)]
     format: Option<Format>,
     /// Also write when each value with a time to live expires. Not in the format put.
@@ -64,6 +67,9 @@ const PAGE_COUNT_MAX: u32 = protocol::SCAN_COUNT_MAX;
 
 /// How many bytes are collected for one write.
 const WRITE_LEN: usize = 1024 * 1024;
+
+/// Why a format leaves out other keys.
+const ONLY_STRINGS: &str = "this format holds only the strings of database 0";
 
 impl ExportArgs {
     /// Returns whether it writes a plain file, and not to a pipe or a device.
@@ -116,11 +122,11 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Exported
     let extras = Extras { has_ends: args.with_ttl, has_versions: args.with_version };
     let named = Format::of(path);
     // Version 0.1.0 wrote `put` lines into every file, and scripts rely on that. It had no extras.
-    let usual = if extras == Extras::default() { Format::Put } else { named };
+    let is_plain = extras == Extras::default() && named != Format::Rdb;
+    let usual = if is_plain { Format::Put } else { named };
     let form =
         Form { prefix: args.prefix.as_bytes(), format: args.format.unwrap_or(usual), extras };
-    if form.format == Format::Put && form.extras != Extras::default() {
-        let why = "`put` lines have no place for expiry times and versions; choose --format csv, tsv or jsonl";
+    if let Some(why) = misuse(form, path) {
         return Ok(Exported::failed(Status::Usage, why.to_owned()));
     }
     let is_stdout = path == Path::new("-");
@@ -130,7 +136,7 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Exported
     } else {
         to_file(client, path, form)
     };
-    let Written { count, left_out } = match written {
+    let Written { count, left_out, notes } = match written {
         Ok(written) => written,
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Err(error),
         Err(error) => {
@@ -145,11 +151,33 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Exported
     let misnamed =
         format!("{name} gets `put` lines; add --format {} for what its name says", named.word());
     let mut remarks: Vec<String> = is_misnamed.then_some(misnamed).into_iter().collect();
-    remarks.extend((!args.with_ttl).then(|| note_of_ttls(client)).flatten());
+    remarks.extend(notes);
+    if !args.with_ttl && form.format != Format::Rdb {
+        remarks.extend(note_of_ttls(client));
+    }
     remarks.extend(left_out.iter().map(|part| format!("not exported: {part}")));
+    if left_out.iter().any(|part| part.ends_with(ONLY_STRINGS)) {
+        remarks.push(
+            "to get all keys, add --format jsonl --with-ttl, or export to dump.rdb".to_owned(),
+        );
+    }
     let status = if left_out.is_empty() { Status::Done } else { Status::Refused };
     let summary = Some(format!("exported {} to {name}", show::count(count, "record")));
     Ok(Exported { status, remarks, summary })
+}
+
+/// Returns why the options do not fit together.
+fn misuse(form: Form<'_>, path: &Path) -> Option<&'static str> {
+    match form.format {
+        Format::Put if form.extras != Extras::default() => Some(
+            "`put` lines have no place for expiry times and versions; choose --format csv, tsv or jsonl",
+        ),
+        Format::Rdb if form.extras.has_versions => Some("a Redis dump has no place for versions"),
+        Format::Rdb if path == Path::new("-") && io::stdout().is_terminal() => {
+            Some("a Redis dump is no text; name a file, or pipe it into a program")
+        }
+        _ => None,
+    }
 }
 
 /// Returns a note if an export without times to live drops any.
@@ -174,9 +202,10 @@ struct Form<'a> {
 
 /// How many keys were written, and which were left out.
 #[derive(Debug, Default)]
-struct Written {
-    count: u64,
-    left_out: Vec<String>,
+pub(super) struct Written {
+    pub(super) count: u64,
+    pub(super) left_out: Vec<String>,
+    pub(super) notes: Vec<String>,
 }
 
 fn to_file(client: &mut Client, path: &Path, form: Form<'_>) -> io::Result<Written> {
@@ -190,7 +219,10 @@ fn to_file(client: &mut Client, path: &Path, form: Form<'_>) -> io::Result<Writt
         return export(client, File::options().write(true).open(&path)?, form);
     }
     let (part, file) = Part::create_file(&path, 0o666)?;
-    let exported = export(client, &file, form)?;
+    let exported = match form.format {
+        Format::Rdb => export_dump::to_file(client, &file, form.prefix)?,
+        _ => export(client, &file, form)?,
+    };
     file.sync_all()?;
     part.finish()?;
     Ok(exported)
@@ -199,6 +231,9 @@ fn to_file(client: &mut Client, path: &Path, form: Form<'_>) -> io::Result<Writt
 /// Writes every record that can be read to `output`. The error is that of the output, or
 /// has the client's [`Error`] inside.
 fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result<Written> {
+    if form.format == Format::Rdb {
+        return export_dump::to_pipe(client, output, form.prefix);
+    }
     // The server's number of keys is good enough for the length of the progress bar.
     let info = client.info().map_err(io::Error::other)?;
     // The limits may have been lowered since a key was stored.
@@ -230,7 +265,7 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
         }
     }
     let left_out = left_out.iter().map(ToString::to_string).collect();
-    let mut written = Written { count, left_out };
+    let mut written = Written { count, left_out, notes: Vec::new() };
     if server_info::knows_collections(&info) {
         export_pieces(client, &mut output, form, &mut written, &progress)?;
     }
@@ -249,7 +284,7 @@ fn export_pieces(
     const REST: &str = "collections and databases 1 to 15";
     let wanted = match form.format {
         Format::Jsonl => Wanted::Pieces,
-        _ => Wanted::Types("only --format jsonl holds collections and databases 1 to 15"),
+        _ => Wanted::Types(ONLY_STRINGS),
     };
     let opened = RedisConnection::beside(client);
     let mut keys = match opened.and_then(|own| RedisKeys::of_own(own, wanted, form.prefix)) {

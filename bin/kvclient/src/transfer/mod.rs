@@ -2,9 +2,10 @@
 //!
 //! **Owns** the progress and the counts of one import or export.
 //!
-//! **May call** `data/` for files and for Redis, and the crate `client`.
+//! **May call** `data/` for files and for Redis, `whole/` for a consistent copy, and the crate `client`.
 
 pub(crate) mod details;
 pub(crate) mod dry_run;
 pub(crate) mod export;
+mod export_dump;
 pub(crate) mod import;

@@ -1,0 +1,111 @@
+//! Writes entries and pieces as a Redis dump (RDB).
+//!
+//! Redis refuses a dump that has a key or a member twice, so they must come from a consistent copy.
+//! A key whose last piece never comes is left out whole.
+
+use std::io::{self, Seek, Write};
+use std::str::FromStr;
+use std::time::Duration;
+
+use rdb::{Counters, Element, FileWriter, Group, Id, Key, Kind, Pending};
+
+use super::entry::{End, Entry};
+use super::piece::{Part, Piece, Row, parse_id, shown_key};
+
+/// A dump that is being written.
+pub(crate) struct RdbSink<W: Write> {
+    file: FileWriter<W>,
+    /// Pieces do not say when a consumer was last seen, so all get this time.
+    now_ms: u64,
+}
+
+impl<W: Write + Seek> RdbSink<W> {
+    pub(crate) fn new(file: W) -> io::Result<Self> {
+        Ok(Self { file: FileWriter::new(file)?, now_ms: End::after(Duration::ZERO).0 })
+    }
+
+    pub(crate) fn write(&mut self, Entry { key, value, end, .. }: Entry) -> io::Result<()> {
+        self.write_piece(Piece { rows: vec![vec![value]], ..Piece::new(0, key, end, Part::String) })
+    }
+
+    pub(crate) fn write_piece(&mut self, piece: Piece) -> io::Result<()> {
+        let Piece { database, key, part, .. } = piece;
+        if piece.number == 1 {
+            self.file.begin(kind_of(part));
+        }
+        for row in piece.rows {
+            let element = element_of(part, row, self.now_ms).ok_or_else(|| {
+                io::Error::other(format!("key {} has an invalid row", shown_key(database, &key)))
+            })?;
+            self.file.add(&element)?;
+        }
+        if piece.is_last {
+            let expires_at_ms = piece.end.map(|end| end.0);
+            self.file.end(&Key { database: database.into(), name: key, expires_at_ms })?;
+        }
+        Ok(())
+    }
+
+    /// Completes the dump, and returns which servers load it.
+    pub(crate) fn finish(self) -> io::Result<&'static str> {
+        let servers = self.file.loaded_by();
+        self.file.finish()?;
+        Ok(servers)
+    }
+}
+
+fn kind_of(part: Part) -> Kind {
+    match part {
+        Part::String => Kind::String,
+        Part::Hash => Kind::Hash,
+        Part::List => Kind::List,
+        Part::Set => Kind::Set,
+        Part::SortedSet => Kind::SortedSet,
+        Part::Groups | Part::Consumers | Part::Pending | Part::Stream | Part::LastId => {
+            Kind::Stream
+        }
+    }
+}
+
+fn element_of(part: Part, row: Row, now_ms: u64) -> Option<Element> {
+    let mut words = row.into_iter();
+    let first = words.next()?;
+    Some(match part {
+        Part::String | Part::List | Part::Set => Element::Bytes(first),
+        Part::SortedSet => Element::Scored { member: first, score: number(words.next())? },
+        Part::Hash => Element::Field {
+            name: first,
+            value: words.next()?,
+            expires_at_ms: number(words.next()),
+        },
+        Part::Groups => Element::Group(Group {
+            name: first,
+            last_id: id(&words.next()?)?,
+            read_count: number(words.next()),
+        }),
+        Part::Consumers => {
+            Element::Consumer { group: first, name: words.next()?, seen_at_ms: now_ms }
+        }
+        Part::Pending => Element::Pending(Pending {
+            group: first,
+            id: id(&words.next()?)?,
+            consumer: words.next()?,
+            delivered_at_ms: number(words.next())?,
+            delivery_count: number(words.next())?,
+        }),
+        Part::Stream => Element::Entry { id: id(&first)?, words: words.collect() },
+        Part::LastId => Element::Counters(Counters {
+            last_id: id(&first)?,
+            added_count: number(words.next()),
+            deleted_id: id(&words.next()?)?,
+        }),
+    })
+}
+
+fn number<T: FromStr>(word: Option<Vec<u8>>) -> Option<T> {
+    String::from_utf8(word?).ok()?.parse().ok()
+}
+
+fn id(word: &[u8]) -> Option<Id> {
+    parse_id(word).map(|(ms, sequence)| Id { ms, sequence })
+}

@@ -1,0 +1,48 @@
+//! Exports all keys as a Redis dump (RDB), from the consistent copy that a backup pulls.
+
+use std::fs::File;
+use std::io::{self, Seek as _, Write};
+
+use client::Client;
+
+use crate::data::entry::Found;
+use crate::data::rdb_sink::RdbSink;
+use crate::data::source::Source as _;
+use crate::progress;
+use crate::whole::pulled_copy::PulledCopy;
+
+use super::export::Written;
+
+/// Writes the keys that begin with `prefix` into an empty file.
+pub(super) fn to_file(client: &mut Client, file: &File, prefix: &[u8]) -> io::Result<Written> {
+    let mut copy = PulledCopy::open(client, prefix).map_err(io::Error::other)?;
+    let progress = progress::bar(progress::RECORDS, "exporting", Some(copy.key_count));
+    let mut sink = RdbSink::new(file)?;
+    loop {
+        match copy.next()? {
+            Found::Entry(entry) => sink.write(entry)?,
+            Found::Piece(piece) => sink.write_piece(piece)?,
+            Found::Nothing => {}
+            Found::Bad(why) | Found::Hopeless(why) => return Err(io::Error::other(why)),
+            Found::End => break,
+        }
+        progress.set_position(copy.position());
+    }
+    let mut notes = copy.notes();
+    notes.push(format!("note: loading this dump needs {}", sink.finish()?));
+    Ok(Written { count: copy.position(), left_out: copy.left_out(), notes })
+}
+
+/// Writes them to a pipe. The dump's header is written last, so it is made in a temporary file.
+pub(super) fn to_pipe(
+    client: &mut Client,
+    mut pipe: impl Write,
+    prefix: &[u8],
+) -> io::Result<Written> {
+    let mut file = tempfile::tempfile()?;
+    let written = to_file(client, &file, prefix)?;
+    file.rewind()?;
+    io::copy(&mut file, &mut pipe)?;
+    pipe.flush()?;
+    Ok(written)
+}

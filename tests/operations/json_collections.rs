@@ -1,0 +1,72 @@
+//! Collections in JSON Lines that are easy to misread are stored as they are meant, or not at all.
+
+use harness::binaries::binary;
+use harness::resp::Resp;
+use harness::{Ended, Server, folder, kvclient, run_fed};
+use std::process::Command;
+
+const FIRST: &str = r#"{"key":"k","list":["a"],"more":true,"expires_at":"2096-12-24T18:30:00Z"}"#;
+
+const TYPED: &str = r#"{"db":0,"key":"k","type":"list","value":["a","b"],"ttl":60}"#;
+
+fn import(server: &Server, options: &[&str], lines: &[&str]) -> Ended {
+    let mut command = Command::new(binary("kvclient"));
+    command.args(["-s", &server.address().to_string(), "import", "-"]).args(options);
+    run_fed(&mut command, lines.join("\n").as_bytes())
+}
+
+#[test]
+fn objects_types_databases_and_an_early_expiry_are_read_as_meant() {
+    let server = Server::start(&["--sync", "never"]);
+    let ask = |requests| Resp::connect(server.address()).last_of(requests);
+    let databases = [r#"{"key":"k","value":"zero"}"#, r#"{"database":1,"key":"k","value":"one"}"#];
+    let pieces = [FIRST, "", r#"{"key":"k","piece":2,"list":["b"]}"#];
+    for (lines, requests, reply, said) in [
+        (&pieces[..], "LRANGE k 0 -1", "a b", "expires_at"),
+        (&pieces, "PERSIST k", ":1", ""),
+        (&databases, "GET k", "zero", "--as-strings"),
+        (&databases, "SELECT 1,GET k", "one", ""),
+        (&[TYPED], "LRANGE k 0 -1", "a b", "ttl has no unit"),
+        (&[r#"{"key":"k","type":"list","db":"crm","value":"a"}"#], "GET k", "a", "db, type"),
+        (&[r#"{"key":"k","hash":{"name":"Ann"}}"#], "HGETALL k", "name Ann", ""),
+        (&[r#"{"key":"k","list":[{"class":"Mail"}]}"#], "LPOP k", r#"{"class":"Mail"}"#, ""),
+    ] {
+        let ended = import(&server, &[], lines).succeeded();
+        assert!(ended.stderr.contains(said), "{lines:?}: {ended:?}");
+        assert_eq!(ask(requests), reply, "{lines:?}");
+    }
+    import(&server, &["--as-strings"], &[TYPED]).succeeded();
+    assert_eq!(ask("GET k"), r#"["a","b"]"#);
+
+    let fields = r#"{"key":"h","hash":[["a","1",4000000000000],["b","2"]]}"#;
+    import(&server, &[], &[fields]).succeeded();
+    let export = ["export", "-", "--format", "jsonl", "--with-ttl", "--prefix", "h"];
+    assert_eq!(kvclient(&server, &export).succeeded().stdout, format!("{fields}\n"));
+
+    let home = folder();
+    let ended = kvclient(&server, &["export", home.path().join("x.jsonl").to_str().unwrap()]);
+    let advice = "to get all keys, add --format jsonl --with-ttl";
+    assert!(ended.code() == 1 && ended.stderr.contains(advice), "{ended:?}");
+}
+
+#[test]
+fn a_key_that_is_cut_or_invalid_leaves_the_old_one_and_fails_a_dry_run_too() {
+    let server = Server::start(&["--sync", "never", "--max-value-bytes", "2000"]);
+    let mut connection = Resp::connect(server.address());
+    connection.words("RPUSH k old");
+    let long = format!(r#"{{"key":"k","piece":2,"list":["{}"]}}"#, "x".repeat(2001));
+    let falling = r#"{"key":"k","stream":[["5-1","f","v"],["4-1","f","w"],["6-1","f","x"]]}"#;
+    for (lines, said) in [
+        (&[FIRST][..], "line 1: key k is not complete"),
+        (&[FIRST, &long], "line 1: the value has 2001 bytes"),
+        (&[falling], "line 1: the ids of a stream must rise, but 4-1 follows 5-1"),
+        (&[r#"{"key":"k","consumers":[["g","ann"]]}"#], "the stream has no group g"),
+        (&[r#"{"key":"k","db":16,"value":"v"}"#], "db is no number from 0 to 15"),
+    ] {
+        for options in [&[][..], &["--dry-run"]] {
+            let ended = import(&server, options, lines);
+            assert!(ended.code() == 1 && ended.stderr.contains(said), "{said}: {ended:?}");
+        }
+        assert_eq!(connection.last_of("LRANGE k 0 -1"), "old");
+    }
+}

@@ -1,0 +1,289 @@
+//! Dumps and payloads move between real servers and Ringcask, in both directions.
+
+use crate::redis::replies::{start_program, start_program_in};
+use harness::binaries::{binary, top};
+use harness::resp::Resp;
+use harness::{Server, Setup, eventually, folder, has_command, kvclient, peer, run, run_fed, skip};
+use resp::{Reply, read_reply};
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+
+const FLAGS: [&str; 2] = ["--sync", "never"];
+
+/// Stores each type in each of its encodings. With 16,378 bytes, a packed element is at the border
+/// between two forms of its length.
+const FILL: &str = r"
+local call = redis.call
+call('MSET', 'byte', -7, 'word', 70000, 'packed', ('ab'):rep(9000), '\255\0', '')
+call('SADD', 'integers', -1, 70000, '9223372036854775807')
+call('SADD', 'small set', 'a', 1)
+call('HSET', 'small hash', 'f', 'v', 1, -4000)
+call('ZADD', 'small zset', 1.5, 'a', '-inf', 'b', 3, 7, '5e-324', 'c')
+for n = 1, 1100 do
+    call('RPUSH', 'list', n * n * n * (n % 3 - 1))
+    call('SADD', 'set', 'm' .. n)
+    call('HSET', 'hash', 'f' .. n, n)
+    call('ZADD', 'zset', n / 7, 'm' .. n)
+end
+call('PEXPIREAT', 'byte', '4000000000000')
+call('PEXPIREAT', 'list', '4000000000000')
+call('SELECT', 15)
+call('SET', 'text', 'a')
+for n, len in ipairs({63, 64, 125, 126, 4095, 4096, 16377, 16378, 16379}) do
+    call('RPUSH', 'long list', ('x'):rep(len))
+    call('XADD', 'long stream', n, 'f', ('x'):rep(len))
+end
+for n = 1, 250 do call('XADD', 'stream', n * n * n .. '-' .. n % 5, 'f' .. n % 2, n) end
+call('XGROUP', 'CREATE', 'stream', 'workers', 0)
+call('XGROUP', 'CREATE', 'stream', 'late', '8-2')
+call('XGROUP', 'CREATECONSUMER', 'stream', 'workers', 'idle')
+call('XREADGROUP', 'GROUP', 'workers', 'ann', 'COUNT', 5, 'STREAMS', 'stream', '>')
+call('XCLAIM', 'stream', 'workers', 'bob', 0, '8-2', 'TIME', 1000, 'RETRYCOUNT', 7)
+call('XDEL', 'stream', '27-3')
+call('XGROUP', 'CREATE', 'empty', 'workers', '$', 'MKSTREAM')
+call('XADD', 'trimmed', 'MAXLEN', 0, '5-5', 'f', 'v')
+";
+
+const KEY_COUNT: usize = 18;
+
+const DATABASES: [&str; 2] = ["SELECT 0", "SELECT 15"];
+
+/// The fields of `XINFO STREAM` that are data, and not estimates or details of one server.
+const STREAM_FIELDS: [&str; 10] = [
+    "last-generated-id",
+    "max-deleted-entry-id",
+    "entries-added",
+    "entries",
+    "groups",
+    "name",
+    "last-delivered-id",
+    "entries-read",
+    "pending",
+    "consumers",
+];
+
+fn ask<T>(server: &mut Resp, words: &[&[u8]], take: impl FnOnce(&Reply<'_>) -> T) -> T {
+    let bytes = server.ask(words);
+    assert!(!bytes.starts_with(b"-"), "{}", bytes.escape_ascii());
+    take(&read_reply(&bytes).unwrap().unwrap().0)
+}
+
+fn words_in(reply: &Reply<'_>) -> Vec<Vec<u8>> {
+    match reply {
+        Reply::Array(items) => items.iter().flat_map(words_in).collect(),
+        Reply::Bulk(bytes) | Reply::Simple(bytes) => vec![bytes.to_vec()],
+        other => vec![format!("{other:?}").into()],
+    }
+}
+
+fn stream_words_in(reply: &Reply<'_>) -> Vec<Vec<u8>> {
+    let Reply::Array(items) = reply else { panic!("{reply:?}") };
+    let fields = items.chunks(2).flat_map(|pair| match pair {
+        [Reply::Bulk(b"groups" | b"consumers"), Reply::Array(all)] => {
+            all.iter().flat_map(stream_words_in).collect()
+        }
+        [Reply::Bulk(name), value] if STREAM_FIELDS.iter().any(|it| it.as_bytes() == *name) => {
+            words_in(value)
+        }
+        _ => Vec::new(),
+    });
+    fields.collect()
+}
+
+/// Returns a key's elements in a form that does not depend on the server.
+fn elements_of(server: &mut Resp, key: &[u8]) -> Vec<Vec<u8>> {
+    match &ask(server, &[b"TYPE", key], words_in)[0][..] {
+        b"string" => ask(server, &[b"GET", key], words_in),
+        b"list" => ask(server, &[b"LRANGE", key, b"0", b"-1"], words_in),
+        b"set" => {
+            let mut members = ask(server, &[b"SMEMBERS", key], words_in);
+            members.sort();
+            members
+        }
+        b"hash" => {
+            let mut words = ask(server, &[b"HGETALL", key], words_in);
+            words.as_chunks_mut::<2>().0.sort();
+            words
+        }
+        b"zset" => {
+            let mut words = ask(server, &[b"ZRANGE", key, b"0", b"-1", b"WITHSCORES"], words_in);
+            for score in words.iter_mut().skip(1).step_by(2) {
+                *score =
+                    str::from_utf8(score).unwrap().parse::<f64>().unwrap().to_be_bytes().into();
+            }
+            words
+        }
+        _ => ask(server, &[b"XINFO", b"STREAM", key, b"FULL", b"COUNT", b"0"], stream_words_in),
+    }
+}
+
+fn contents(address: SocketAddr) -> BTreeMap<String, Vec<Vec<u8>>> {
+    let mut server = Resp::connect(address);
+    eventually("the data is loaded", || server.number("DBSIZE").is_some());
+    let mut all = BTreeMap::new();
+    for database in DATABASES {
+        server.words(database);
+        for key in ask(&mut server, &[b"KEYS", b"*"], words_in) {
+            // An import sends the time that is left, so a deadline moves by its time on the way.
+            let hour = ask(&mut server, &[b"EXPIRETIME", &key], |reply| match reply {
+                Reply::Integer(seconds) => seconds / 3600,
+                other => panic!("{other:?}"),
+            });
+            let name = format!("{database} {} until {hour}", key.escape_ascii());
+            all.insert(name, elements_of(&mut server, &key));
+        }
+    }
+    all
+}
+
+#[track_caller]
+fn assert_holds(address: SocketAddr, expected: &BTreeMap<String, Vec<Vec<u8>>>) {
+    let found = contents(address);
+    assert_eq!(Vec::from_iter(found.keys()), Vec::from_iter(expected.keys()));
+    for (key, words) in found {
+        let difference = words.iter().zip(&expected[&key]).find(|(found, meant)| found != meant);
+        assert!(words == expected[&key], "{key}: {difference:?}");
+    }
+}
+
+/// Replaces all keys of one server by those of another, with `DUMP` and `RESTORE`.
+fn copy_by_payloads(from: SocketAddr, to: SocketAddr) {
+    let mut from = Resp::connect(from);
+    let mut to = Resp::connect(to);
+    for database in DATABASES {
+        from.words(database);
+        to.words(database);
+        for key in ask(&mut from, &[b"KEYS", b"*"], words_in) {
+            let payload = ask(&mut from, &[b"DUMP", &key], words_in).remove(0);
+            let deadline = ask(&mut from, &[b"PEXPIRETIME", &key], |reply| match reply {
+                Reply::Integer(ms) => ms.max(&0).to_string(),
+                other => panic!("{other:?}"),
+            });
+            to.ask(&[&b"SET"[..], &key, b"old"]);
+            let reply = to.ask(&[
+                &b"RESTORE"[..],
+                &key,
+                deadline.as_bytes(),
+                &payload,
+                b"ABSTTL",
+                b"REPLACE",
+            ]);
+            assert!(reply == b"+OK\r\n", "{}: {}", key.escape_ascii(), reply.escape_ascii());
+        }
+    }
+}
+
+fn move_in_and_out(program: &Path, ours: &Server) {
+    let (_process, theirs, home) = start_program(program, "16");
+    let mut source = Resp::connect(theirs);
+    assert_eq!(source.ask(&["EVAL", FILL, "0"]), b"$-1\r\n");
+    assert_eq!(source.last_of("CONFIG SET maxmemory-policy allkeys-lru,SAVE"), "+OK");
+    let expected = contents(theirs);
+    let file = home.path().join("dump.rdb");
+    let imported = kvclient(ours, &["import", file.to_str().unwrap()]).succeeded();
+    assert_eq!(imported.stdout, format!("stored {KEY_COUNT} records\n"));
+    assert_holds(ours.address(), &expected);
+
+    let new_home = folder();
+    let file = new_home.path().join("dump.rdb");
+    kvclient(ours, &["export", file.to_str().unwrap()]).succeeded();
+    let (_loader, loaded) = start_program_in(program, "16", new_home.path());
+    assert_holds(loaded, &expected);
+
+    copy_by_payloads(theirs, ours.address());
+    assert_holds(ours.address(), &expected);
+    // The server then checks each byte of a packed node.
+    source.words("CONFIG SET sanitize-dump-payload yes");
+    copy_by_payloads(ours.address(), theirs);
+    assert_holds(theirs, &expected);
+}
+
+#[test]
+fn all_keys_move_from_redis_7_into_a_cluster_and_back() {
+    if !has_command("redis-server") {
+        return skip("the source is Debian's package redis-server");
+    }
+    let cluster = Setup::steady(3).with_servers(&FLAGS).start();
+    move_in_and_out(Path::new("redis-server"), &cluster.servers[0]);
+}
+
+#[test]
+fn all_keys_move_from_redis_8_and_valkey_9_into_a_server_and_back() {
+    for program in ["redis8", "valkey9"].into_iter().filter_map(peer) {
+        move_in_and_out(&program, &Server::start(&FLAGS));
+    }
+}
+
+fn saved_by(server: &str) -> String {
+    format!("{}/tests/fuzz/corpus/rdb/{server}.rdb", top().display())
+}
+
+/// Returns a line of the shell in which `"$@"` is `kvclient` for a server.
+fn shell(server: &Server, line: &str) -> Command {
+    let mut command = Command::new("sh");
+    command.args(["-c", line, "sh"]).arg(binary("kvclient"));
+    command.args(["-s", &server.address().to_string()]);
+    command
+}
+
+#[test]
+fn fields_keep_their_deadlines_and_modules_and_functions_are_named() {
+    const DEADLINES: &str = "SELECT 9,HPEXPIRETIME expiring FIELDS 3 a b c";
+    let expected = ":4000000000007 :4000000000000 :-1";
+    let server = Server::start(&FLAGS);
+    for (name, said) in [
+        ("valkey-9.1", "not imported: the function library jobs"),
+        (
+            "redis-8.8",
+            "not imported: 1 key of type vectorset (the first is vectors in database 10)",
+        ),
+    ] {
+        let ended = kvclient(&server, &["import", &saved_by(name)]);
+        assert!(ended.code() == 1 && ended.stderr.contains(said), "{ended:?}");
+        assert!(!ended.stderr.contains("refused"), "{ended:?}");
+        assert_eq!(Resp::connect(server.address()).last_of(DEADLINES), expected);
+    }
+    let home = folder();
+    let mut export = shell(&server, r#""$@" export - --format rdb --prefix ex | cat > dump.rdb"#);
+    let ended = run(export.current_dir(home.path())).succeeded();
+    assert!(
+        ended.stderr.contains("exported 1 record") && ended.stderr.contains("Redis 7.4"),
+        "{ended:?}"
+    );
+    let Some(program) = peer("redis74") else { return };
+    let (_loader, loaded) = start_program_in(&program, "16", home.path());
+    eventually("the fields are loaded", || Resp::connect(loaded).last_of(DEADLINES) == expected);
+}
+
+#[test]
+fn a_cut_or_damaged_dump_stores_nothing_however_it_arrives() {
+    let server = Server::start(&FLAGS);
+    let home = folder();
+    let import = |line, bytes: &[u8]| run_fed(shell(&server, line).current_dir(home.path()), bytes);
+    let lines = [
+        r#"cat > dump.rdb && "$@" import dump.rdb"#,
+        r#"gzip > dump.rdb.gz && "$@" import dump.rdb.gz"#,
+        r#"gzip | "$@" import -"#,
+    ];
+    let whole = fs::read(saved_by("redis-6.2")).unwrap();
+    let mut changed = whole.clone();
+    changed[whole.windows(3).position(|it| it == b"bob").unwrap()] = b'r';
+    for (bytes, said) in [
+        (&whole[..whole.len() - 1], "is cut off"),
+        (&changed, "checksum does not match"),
+        (&[&whole[..], b"*1\r\n$5\r\nMULTI\r\n"].concat(), "(AOF)"),
+    ] {
+        for line in lines {
+            let ended = import(line, bytes);
+            assert!(ended.code() == 1 && ended.stderr.contains(said), "{line}: {ended:?}");
+        }
+    }
+    assert!(import(lines[0], b"").stderr.contains("is cut off"));
+    assert_eq!(Resp::connect(server.address()).number("DBSIZE"), Some(0));
+    for line in lines {
+        assert_eq!(import(line, &whole).succeeded().stdout, "stored 15 records\n");
+    }
+}
