@@ -211,7 +211,7 @@ fn an_import_that_ends_within_a_key_continues_at_its_first_piece() {
     let types = ["a", "q", "over"].map(|key| connection.ask(&["TYPE", key]));
     assert_eq!(types.concat(), b"+set\r\n+string\r\n+none\r\n");
     let backwards = import(&[r#"{"key":"s","stream":[["2-0","a","b"],["1-0","a","b"]]}"#], "1");
-    assert_refused(&backwards, &["line 1: ERR The ID specified in XADD", "stored 0 records"]);
+    assert_refused(&backwards, &["line 1: the ids of a stream must rise", "stored 0 records"]);
 }
 
 #[test]

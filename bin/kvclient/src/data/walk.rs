@@ -7,7 +7,7 @@
 //! A stream's groups are read before its pending entries, and its last id after its entries. So an entry
 //! that is delivered meanwhile is delivered again, not lost, and the last id is behind all entries.
 //!
-//! Each scan of a hash is followed by a request for the deadlines of the fields that it has found.
+//! Each scan of a hash is followed by requests for the deadlines of the fields that it has found.
 
 use std::collections::VecDeque;
 
@@ -26,11 +26,28 @@ const GONE: [&str; 3] = ["WRONGTYPE", "NOGROUP", "ERR no such key"];
 /// The errors of servers whose fields cannot expire: Redis before 7.4, and Ringcask below level 5.
 const NO_DEADLINES: [&str; 2] = ["ERR unknown command", "ERR this command needs Ringcask"];
 
+/// The most bytes of several fields in one request. A server with short values takes only 16 KiB.
+const FIELDS_LEN_MAX: usize = 8 * 1024;
+
 /// Fields of a hash whose deadlines are not known yet, and the cursor behind them.
 #[derive(Debug)]
 struct Scanned {
     rows: Vec<Row>,
     cursor: u64,
+    /// The earlier rows of the same scan, with their deadlines.
+    known: Vec<Row>,
+}
+
+impl Scanned {
+    /// Returns for how many rows the next request asks: at least one.
+    fn asked_count(&self) -> usize {
+        let mut len = 0;
+        let fits = |row: &&Row| {
+            len += row.first().map_or(0, Vec::len) + "$1234\r\n\r\n".len();
+            len <= FIELDS_LEN_MAX
+        };
+        self.rows.iter().take_while(fits).count().max(1)
+    }
 }
 
 /// A part that is still to be read.
@@ -99,11 +116,12 @@ impl Walk {
     /// Returns the request whose reply it needs before it has another piece.
     pub(crate) fn request(&self) -> Option<Vec<Vec<u8>>> {
         let Step { part, group, at } = self.steps.front().filter(|_| self.ready.len() < 2)?;
-        if let Some(Scanned { rows, .. }) = &self.scanned {
+        if let Some(scanned) = &self.scanned {
+            let rows = scanned.rows.iter().take(scanned.asked_count());
             let count = rows.len().to_string();
             let start =
                 ["HPEXPIRETIME".into(), self.next.key.clone(), "FIELDS".into(), count.into()];
-            let fields = rows.iter().filter_map(|row| row.first().cloned());
+            let fields = rows.filter_map(|row| row.first().cloned());
             return Some(start.into_iter().chain(fields).collect());
         }
         let (key, count) = (&*self.next.key, self.count.to_string().into_bytes());
@@ -137,17 +155,27 @@ impl Walk {
         let is_too_old = |why: &String| NO_DEADLINES.iter().any(|start| why.starts_with(start));
         let found = match scanned {
             None => rows_of(&step, reply, now),
-            Some(Scanned { rows, cursor }) if why.as_ref().is_some_and(is_too_old) => {
+            Some(Scanned { rows, cursor, known }) if why.as_ref().is_some_and(is_too_old) => {
                 self.skip_deadlines();
-                Some((rows, cursor))
+                Some(([known, rows].concat(), cursor))
             }
-            Some(Scanned { rows, cursor }) => {
-                with_deadlines(rows, reply).map(|rows| (rows, cursor))
+            Some(mut scanned) => {
+                let asked = scanned.rows.drain(..scanned.asked_count()).collect();
+                if let Some(rows) = with_deadlines(asked, reply) {
+                    scanned.known.extend(rows);
+                    if !scanned.rows.is_empty() {
+                        self.scanned = Some(scanned);
+                        return self.steps.push_front(step);
+                    }
+                    Some((scanned.known, scanned.cursor))
+                } else {
+                    None
+                }
             }
         };
         match found {
             Some((rows, cursor)) if needs_deadlines && !rows.is_empty() => {
-                self.scanned = Some(Scanned { rows, cursor });
+                self.scanned = Some(Scanned { rows, cursor, known: Vec::new() });
                 self.steps.push_front(step);
             }
             Some((rows, cursor)) => self.advance(step, rows, cursor),
