@@ -34,7 +34,7 @@ call('SELECT', 15)
 call('SET', 'text', 'a')
 for n, len in ipairs({63, 64, 125, 126, 4095, 4096, 16377, 16378, 16379}) do
     call('RPUSH', 'long list', ('x'):rep(len))
-    call('XADD', 'long stream', n, 'f', ('x'):rep(len))
+    call('XADD', 'lengths', n, 'f', ('x'):rep(len))
 end
 for n = 1, 250 do call('XADD', 'stream', n * n * n .. '-' .. n % 5, 'f' .. n % 2, n) end
 call('XGROUP', 'CREATE', 'stream', 'workers', 0)
@@ -176,12 +176,12 @@ fn copy_by_payloads(from: SocketAddr, to: SocketAddr) {
     }
 }
 
-fn move_in_and_out(program: &Path, ours: &Server) {
+fn move_in_and_out(name: &str, program: &Path, ours: &Server) {
     let (_process, theirs, home) = start_program(program, "16");
     let mut source = Resp::connect(theirs);
     assert_eq!(source.ask(&["EVAL", FILL, "0"]), b"$-1\r\n");
     assert_eq!(source.last_of("CONFIG SET maxmemory-policy allkeys-lru,SAVE"), "+OK");
-    let expected = contents(theirs);
+    let mut expected = contents(theirs);
     let file = home.path().join("dump.rdb");
     let imported = kvclient(ours, &["import", file.to_str().unwrap()]).succeeded();
     assert_eq!(imported.stdout, format!("stored {KEY_COUNT} records\n"));
@@ -189,12 +189,22 @@ fn move_in_and_out(program: &Path, ours: &Server) {
 
     let new_home = folder();
     let file = new_home.path().join("dump.rdb");
-    kvclient(ours, &["export", file.to_str().unwrap()]).succeeded();
+    let refused = kvclient(ours, &["export", file.to_str().unwrap()]);
+    assert!(refused.code() == 1 && refused.stderr.contains("16378 bytes"), "{refused:?}");
+    assert!(!file.exists());
+    kvclient(ours, &["export", file.to_str().unwrap(), "--load-into", name]).succeeded();
     let (_loader, loaded) = start_program_in(program, "16", new_home.path());
     assert_holds(loaded, &expected);
 
     copy_by_payloads(theirs, ours.address());
     assert_holds(ours.address(), &expected);
+    if name != "redis7" {
+        // `DUMP` writes the length of 16,378 bytes as Redis 7 does.
+        for address in [theirs, ours.address()] {
+            assert_eq!(Resp::connect(address).last_of("SELECT 15,XDEL lengths 8"), ":1");
+        }
+        expected = contents(theirs);
+    }
     // The server then checks each byte of a packed node.
     source.words("CONFIG SET sanitize-dump-payload yes");
     copy_by_payloads(ours.address(), theirs);
@@ -207,13 +217,14 @@ fn all_keys_move_from_redis_7_into_a_cluster_and_back() {
         return skip("the source is Debian's package redis-server");
     }
     let cluster = Setup::steady(3).with_servers(&FLAGS).start();
-    move_in_and_out(Path::new("redis-server"), &cluster.servers[0]);
+    move_in_and_out("redis7", Path::new("redis-server"), &cluster.servers[0]);
 }
 
 #[test]
 fn all_keys_move_from_redis_8_and_valkey_9_into_a_server_and_back() {
-    for program in ["redis8", "valkey9"].into_iter().filter_map(peer) {
-        move_in_and_out(&program, &Server::start(&FLAGS));
+    for name in ["redis8", "valkey9"] {
+        let Some(program) = peer(name) else { continue };
+        move_in_and_out(name, &program, &Server::start(&FLAGS));
     }
 }
 

@@ -46,4 +46,5 @@ pub use read::file::{FileReader, HEADER_LEN, STRING_LEN_MAX, is_file};
 pub use read::payload::PayloadReader;
 pub use spool::Spool;
 pub use write::file::FileWriter;
+pub use write::length_form::LengthForm;
 pub use write::payload::PayloadWriter;

@@ -7,21 +7,41 @@ use std::io::{self, Seek, Write};
 use std::str::FromStr;
 use std::time::Duration;
 
-use rdb::{Counters, Element, FileWriter, Group, Id, Key, Kind, Pending};
+use rdb::{Counters, Element, FileWriter, Group, Id, Key, Kind, LengthForm, Pending};
 
 use super::entry::{End, Entry};
 use super::piece::{Part, Piece, Row, parse_id, shown_key};
 
+/// The server that will load a dump.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Loader {
+    /// Redis 7.4 or older.
+    Redis7,
+    /// Redis 8.8 or later.
+    Redis8,
+    /// Valkey 9.1 or later.
+    Valkey9,
+}
+
 /// A dump that is being written.
 pub(crate) struct RdbSink<W: Write> {
     file: FileWriter<W>,
+    loader: Option<Loader>,
     /// Pieces do not say when a consumer was last seen, so all get this time.
     now_ms: u64,
 }
 
 impl<W: Write + Seek> RdbSink<W> {
-    pub(crate) fn new(file: W) -> io::Result<Self> {
-        Ok(Self { file: FileWriter::new(file)?, now_ms: End::after(Duration::ZERO).0 })
+    pub(crate) fn new(file: W, loader: Option<Loader>) -> io::Result<Self> {
+        let form = match loader {
+            None | Some(Loader::Redis7) => LengthForm::Padded,
+            Some(Loader::Redis8 | Loader::Valkey9) => LengthForm::Shortest,
+        };
+        Ok(Self {
+            file: FileWriter::new(file, form)?,
+            loader,
+            now_ms: End::after(Duration::ZERO).0,
+        })
     }
 
     pub(crate) fn write(&mut self, Entry { key, value, end, .. }: Entry) -> io::Result<()> {
@@ -30,6 +50,16 @@ impl<W: Write + Seek> RdbSink<W> {
 
     pub(crate) fn write_piece(&mut self, piece: Piece) -> io::Result<()> {
         let Piece { database, key, part, .. } = piece;
+        if part == Part::Stream
+            && self.loader.is_none()
+            && let Some(word) = piece.rows.iter().flatten().find(|it| LengthForm::matters_for(it))
+        {
+            return Err(io::Error::other(format!(
+                "the stream {} has a value of {} bytes, a length that versions of Redis encode differently; add --load-into redis7, redis8 or valkey9",
+                shown_key(database, &key),
+                word.len()
+            )));
+        }
         if piece.number == 1 {
             self.file.begin(kind_of(part));
         }

@@ -28,6 +28,7 @@ use crate::answer::{self, Answer};
 use crate::data::entry::{Entry, Found};
 use crate::data::entry_writer::{EntryWriter, Extras};
 use crate::data::format::Format;
+use crate::data::rdb_sink::Loader;
 use crate::data::redis_connection::RedisConnection;
 use crate::data::redis_keys::{RedisKeys, Wanted};
 use crate::data::source::Source as _;
@@ -52,6 +53,9 @@ pub(crate) struct ExportArgs {
     /// Also write the version of each value. Not in the format put.
     #[arg(long)]
     with_version: bool,
+    /// The server that will load a Redis dump. The export asks for it if its streams need that.
+    #[arg(long, value_enum, value_name = "SERVER")]
+    load_into: Option<Loader>,
     /// The file, or - for standard output. Replaced when the export is complete.
     file: PathBuf,
 }
@@ -124,8 +128,12 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Exported
     // Version 0.1.0 wrote `put` lines into every file, and scripts rely on that. It had no extras.
     let is_plain = extras == Extras::default() && named != Format::Rdb;
     let usual = if is_plain { Format::Put } else { named };
-    let form =
-        Form { prefix: args.prefix.as_bytes(), format: args.format.unwrap_or(usual), extras };
+    let form = Form {
+        prefix: args.prefix.as_bytes(),
+        loader: args.load_into,
+        format: args.format.unwrap_or(usual),
+        extras,
+    };
     if let Some(why) = misuse(form, path) {
         return Ok(Exported::failed(Status::Usage, why.to_owned()));
     }
@@ -194,8 +202,9 @@ fn note_of_ttls(client: &mut Client) -> Option<String> {
 
 /// What is written.
 #[derive(Clone, Copy, Debug)]
-struct Form<'a> {
-    prefix: &'a [u8],
+pub(super) struct Form<'a> {
+    pub(super) prefix: &'a [u8],
+    pub(super) loader: Option<Loader>,
     format: Format,
     extras: Extras,
 }
@@ -220,7 +229,7 @@ fn to_file(client: &mut Client, path: &Path, form: Form<'_>) -> io::Result<Writt
     }
     let (part, file) = Part::create_file(&path, 0o666)?;
     let exported = match form.format {
-        Format::Rdb => export_dump::to_file(client, &file, form.prefix)?,
+        Format::Rdb => export_dump::to_file(client, &file, form)?,
         _ => export(client, &file, form)?,
     };
     file.sync_all()?;
@@ -232,7 +241,7 @@ fn to_file(client: &mut Client, path: &Path, form: Form<'_>) -> io::Result<Writt
 /// has the client's [`Error`] inside.
 fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result<Written> {
     if form.format == Format::Rdb {
-        return export_dump::to_pipe(client, output, form.prefix);
+        return export_dump::to_pipe(client, output, form);
     }
     // The server's number of keys is good enough for the length of the progress bar.
     let info = client.info().map_err(io::Error::other)?;

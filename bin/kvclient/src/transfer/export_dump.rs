@@ -11,13 +11,13 @@ use crate::data::source::Source as _;
 use crate::progress;
 use crate::whole::pulled_copy::PulledCopy;
 
-use super::export::Written;
+use super::export::{Form, Written};
 
-/// Writes the keys that begin with `prefix` into an empty file.
-pub(super) fn to_file(client: &mut Client, file: &File, prefix: &[u8]) -> io::Result<Written> {
-    let mut copy = PulledCopy::open(client, prefix).map_err(io::Error::other)?;
+/// Writes the keys into an empty file.
+pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::Result<Written> {
+    let mut copy = PulledCopy::open(client, form.prefix).map_err(io::Error::other)?;
     let progress = progress::bar(progress::RECORDS, "exporting", Some(copy.key_count));
-    let mut sink = RdbSink::new(file)?;
+    let mut sink = RdbSink::new(file, form.loader)?;
     loop {
         match copy.next()? {
             Found::Entry(entry) => sink.write(entry)?,
@@ -37,10 +37,10 @@ pub(super) fn to_file(client: &mut Client, file: &File, prefix: &[u8]) -> io::Re
 pub(super) fn to_pipe(
     client: &mut Client,
     mut pipe: impl Write,
-    prefix: &[u8],
+    form: Form<'_>,
 ) -> io::Result<Written> {
     let mut file = tempfile::tempfile()?;
-    let written = to_file(client, &file, prefix)?;
+    let written = to_file(client, &file, form)?;
     file.rewind()?;
     io::copy(&mut file, &mut pipe)?;
     pipe.flush()?;

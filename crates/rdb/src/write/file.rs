@@ -5,6 +5,7 @@
 
 use std::io::{self, BufWriter, Seek, Write};
 
+use super::length_form::LengthForm;
 use super::output::Output as _;
 use super::value::ValueWriter;
 use crate::codes::{CRC, Checksum, opcode, version};
@@ -19,6 +20,7 @@ const WRITE_LEN: usize = 256 * 1024;
 pub struct FileWriter<W: Write> {
     out: BufWriter<Summed<W>>,
     version: u16,
+    form: LengthForm,
     database: Option<u64>,
     value: Option<ValueWriter>,
 }
@@ -38,7 +40,7 @@ impl<W: Write + Seek> FileWriter<W> {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn new(mut file: W) -> Result<Self> {
+    pub fn new(mut file: W, form: LengthForm) -> Result<Self> {
         file.write_all(&header(version::PLAIN))?;
         let versions = [version::PLAIN, version::STREAM_COUNTERS, version::FIELD_EXPIRY];
         let checksums = versions.map(|version| {
@@ -47,12 +49,12 @@ impl<W: Write + Seek> FileWriter<W> {
             (version, checksum)
         });
         let out = BufWriter::with_capacity(WRITE_LEN, Summed { file, checksums });
-        Ok(Self { out, version: version::PLAIN, database: None, value: None })
+        Ok(Self { out, version: version::PLAIN, form, database: None, value: None })
     }
 
     /// Begins a value. One that has not been ended is dropped.
     pub fn begin(&mut self, kind: Kind) {
-        self.value = Some(ValueWriter::new(kind, Storage::Disk));
+        self.value = Some(ValueWriter::new(kind, Storage::Disk, self.form));
     }
 
     /// Adds an element to the value. No member or field may come twice.

@@ -10,6 +10,7 @@
 
 pub(crate) mod file;
 mod groups;
+pub(crate) mod length_form;
 mod output;
 pub(crate) mod payload;
 mod stream;

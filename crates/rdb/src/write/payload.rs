@@ -1,18 +1,19 @@
 //! Writes a payload of `DUMP`.
 
+use super::length_form::LengthForm;
 use super::value::ValueWriter;
 use crate::codes::CRC;
 use crate::element::{Element, Kind};
 use crate::error::Result;
 use crate::spool::Storage;
 
-/// Writes a payload.
+/// Writes a payload, with [`LengthForm::Padded`].
 pub struct PayloadWriter(ValueWriter);
 
 impl PayloadWriter {
     /// Begins a value.
     pub fn new(kind: Kind) -> Self {
-        Self(ValueWriter::new(kind, Storage::Memory))
+        Self(ValueWriter::new(kind, Storage::Memory, LengthForm::Padded))
     }
 
     /// Adds an element, by the rules of [`FileWriter::add`](crate::FileWriter::add).

@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use super::groups::Groups;
+use super::length_form::LengthForm;
 use super::output::Output as _;
 use super::stream_node::Node;
 use crate::element::{Counters, Element, Id};
@@ -11,6 +12,7 @@ use crate::spool::{Spool, Storage};
 
 #[derive(Default)]
 pub(super) struct StreamWriter {
+    form: LengthForm,
     full_nodes: Spool,
     node_count: u64,
     node: Option<Node>,
@@ -22,8 +24,13 @@ pub(super) struct StreamWriter {
 }
 
 impl StreamWriter {
-    pub(super) fn new(storage: Storage) -> Self {
-        Self { full_nodes: Spool::new(storage), groups: Groups::new(storage), ..Self::default() }
+    pub(super) fn new(storage: Storage, form: LengthForm) -> Self {
+        Self {
+            form,
+            full_nodes: Spool::new(storage),
+            groups: Groups::new(storage),
+            ..Self::default()
+        }
     }
 
     pub(super) fn add(&mut self, element: &Element) -> Result<()> {
@@ -53,7 +60,7 @@ impl StreamWriter {
         if self.node.is_none() {
             self.node_count += 1;
         }
-        self.node.get_or_insert_with(|| Node::new(id, words)).add(id, words);
+        self.node.get_or_insert_with(|| Node::new(id, words, self.form)).add(id, words);
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 
+use super::length_form::LengthForm;
 use super::output::Output as _;
 use crate::codes::entry_flag;
 use crate::element::Id;
@@ -25,13 +26,14 @@ pub(super) struct Node {
 struct Words {
     bytes: Vec<u8>,
     count: usize,
+    form: LengthForm,
 }
 
 impl Node {
     /// Returns an empty node that suits this entry.
-    pub(super) fn new(base: Id, words: &[Vec<u8>]) -> Self {
+    pub(super) fn new(base: Id, words: &[Vec<u8>], form: LengthForm) -> Self {
         let fields = words.iter().step_by(2).cloned().collect();
-        Self { base, fields, entry_count: 0, entries: Words::default() }
+        Self { base, fields, entry_count: 0, entries: Words { form, ..Words::default() } }
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -56,7 +58,7 @@ impl Node {
     }
 
     pub(super) fn finish(self, out: &mut dyn Write) -> io::Result<()> {
-        let mut head = Words::default();
+        let mut head = Words { form: self.entries.form, ..Words::default() };
         head.size(self.entry_count);
         head.size(0);
         head.size(self.fields.len());
@@ -103,18 +105,6 @@ impl Words {
         self.count += 1;
         self.bytes.extend_from_slice(tag);
         self.bytes.extend_from_slice(bytes);
-        let len = tag.len() + bytes.len();
-        // Redis expects a leading zero before the highest length that two, three or four bytes hold.
-        let byte_count = match len {
-            ..=0x7f => 1,
-            0x80..0x3fff => 2,
-            0x3fff..0x1f_ffff => 3,
-            0x1f_ffff..0xfff_ffff => 4,
-            _ => 5,
-        };
-        for index in (0..byte_count).rev() {
-            let [bits, ..] = (len >> (7 * index)).to_le_bytes();
-            self.bytes.push(if index == byte_count - 1 { bits } else { bits | 0x80 });
-        }
+        self.form.write(tag.len() + bytes.len(), &mut self.bytes);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufReader, Write};
 
+use super::length_form::LengthForm;
 use super::output::Output as _;
 use super::stream::StreamWriter;
 use crate::codes::{encoding, version};
@@ -21,8 +22,8 @@ pub(super) struct ValueWriter {
 }
 
 impl ValueWriter {
-    pub(super) fn new(kind: Kind, storage: Storage) -> Self {
-        let stream = StreamWriter::new(storage);
+    pub(super) fn new(kind: Kind, storage: Storage, form: LengthForm) -> Self {
+        let stream = StreamWriter::new(storage, form);
         Self { kind, count: 0, body: Spool::new(storage), earliest_ms: None, stream }
     }
 

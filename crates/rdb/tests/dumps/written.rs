@@ -2,7 +2,7 @@
 
 use std::io::Cursor;
 
-use rdb::{Counters, Element, FileWriter, Group, Id, Item, Key, Kind, Pending};
+use rdb::{Counters, Element, FileWriter, Group, Id, Item, Key, Kind, LengthForm, Pending};
 
 use crate::read;
 
@@ -10,7 +10,7 @@ use crate::read;
 fn round_trip(kind: Kind, elements: &[Element]) -> (String, Vec<Element>) {
     let key = Key { database: 3, name: b"k".into(), expires_at_ms: Some(7) };
     let mut bytes = Vec::new();
-    let mut file = FileWriter::new(Cursor::new(&mut bytes)).unwrap();
+    let mut file = FileWriter::new(Cursor::new(&mut bytes), LengthForm::Padded).unwrap();
     file.begin(kind);
     elements.iter().for_each(|element| file.add(element).unwrap());
     file.end(&key).unwrap();
