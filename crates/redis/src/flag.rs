@@ -68,6 +68,8 @@ pub(crate) enum Flag {
     AnyKeys,
     /// It chooses the database.
     Selects,
+    /// It makes its transaction fail if any command does.
+    AbortsOnError,
     /// It guards the next transaction.
     Watches,
     /// It gives the server the script in argument 1.

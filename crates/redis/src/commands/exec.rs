@@ -46,6 +46,7 @@ impl Execution {
         let step = match call.command.run {
             // This step needs a transaction, which a cluster of a lower format level may not have.
             _ if call.command.is(Flag::ShowsTime) && call.cx.has_collections => Step::Time,
+            _ if call.command.is(Flag::AbortsOnError) => Step::AbortOnError,
             Run::Session(_) if call.command.is(Flag::AllKeys) => Step::Call(call),
             Run::Session(_) => self.defer(call),
             Run::Plain(_) => {

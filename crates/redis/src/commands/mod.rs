@@ -5,6 +5,7 @@
 //! **May call** `types/` for collections, `execution/` for other keys, and `connection/`,
 //! `blocking/`, `peers/`, `pubsub/`, `script/` and `survey/` for the commands about them.
 
+pub(crate) mod abort_on_error;
 pub(crate) mod all_keys;
 mod arguments;
 mod bits;

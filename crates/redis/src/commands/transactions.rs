@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use resp::{Reply, Writer, read_reply};
 
+use super::abort_on_error;
 use super::exec::Execution;
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::Run::{Keys, Session};
@@ -17,6 +18,7 @@ use crate::flag::{Flag, Group, Origin};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
+    command("abortonerror", 1, &[NoScript, Loading, Stale, Fast], (0, 0, 0), Session(abort_on_error::refuse), Group::Transactions.since("7.4.0"), "Lets a transaction fail whole if one of its commands does").with_all(&[Flag::AbortsOnError, Flag::NoWait]),
     command("discard", 1, &[NoScript, Loading, Stale, Fast, AllowBusy], (0, 0, 0), Session(discard), Group::Transactions.since("2.0.0"), "Drops a transaction").with_all(&[Flag::Unqueued, Flag::NoWait]),
     command("exec", 1, &[NoScript, Loading, Stale, SkipSlowlog], (0, 0, 0), Session(exec), Group::Transactions.since("1.2.0"), "Executes a transaction").with_all(&[Flag::Unqueued, Flag::NoWait, Flag::EndsMulti]),
     command("multi", 1, &[NoScript, Loading, Stale, Fast, AllowBusy], (0, 0, 0), Session(multi), Group::Transactions.since("1.2.0"), "Begins a transaction").with_all(&[Flag::Unqueued, Flag::NoWait]),
@@ -102,6 +104,12 @@ impl Queue {
         let has_survey = call.command.surveyed.is_some() && call.cx.has_collections;
         if call.command.is(Flag::NoMulti) || call.command.is(Flag::AllKeys) && !has_survey {
             return Err(format!("ERR {} is not supported in a transaction", call.command.name));
+        }
+        if call.command.is(Flag::AbortsOnError) {
+            call.cx.check_level_5().map_err(|Failure(text)| text)?;
+            if !calls.is_empty() {
+                return Err(abort_on_error::MISPLACED.to_owned());
+            }
         }
         if len > CALLS_LEN_MAX {
             let mebibytes = CALLS_LEN_MAX >> 20;

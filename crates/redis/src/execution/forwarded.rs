@@ -96,7 +96,7 @@ impl<'a> Request<'a> {
         let Some(transaction) = &self.transaction else { return push(&self.call, args) };
         transaction.steps.iter().for_each(|step| match step {
             Step::Call(call) => push(call, args),
-            Step::Time => unreachable!("such a transaction is not forwarded"),
+            Step::Time | Step::AbortOnError => unreachable!("such a transaction is not forwarded"),
             Step::Answered(reply) => args.extend([number(0), reply[..].into()]),
         });
     }

@@ -14,6 +14,7 @@ use resp::{Arg, Writer, parse_integer};
 
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::{Command, Merge, Run};
+use crate::commands::abort_on_error::check_replies;
 use crate::connection::permissions::{
     check_database, check_key, check_restrictions, has_denials_for,
 };
@@ -76,6 +77,8 @@ pub(crate) enum Step<'a> {
     Answered(Vec<u8>),
     /// `TIME`, which shows the time of the run.
     Time,
+    /// `ABORTONERROR`, which is the first step.
+    AbortOnError,
 }
 
 impl Version {
@@ -172,7 +175,8 @@ impl<'a> Request<'a> {
     /// names, and all commands, so the user must have permission for that.
     #[must_use]
     pub fn may_be_forwarded(&self) -> bool {
-        if self.survey.is_some() || self.steps().any(|step| matches!(step, Step::Time)) {
+        let is_local = |step| matches!(step, &Step::Time | &Step::AbortOnError);
+        if self.survey.is_some() || self.steps().any(is_local) {
             return false;
         }
         let Scope::Any(Some(login)) = &self.scope else { return true };
@@ -346,6 +350,7 @@ impl<'a> Request<'a> {
             Step::Call(call) => Step::Call(call.to_owned()),
             Step::Answered(reply) => Step::Answered(reply.clone()),
             Step::Time => Step::Time,
+            Step::AbortOnError => Step::AbortOnError,
         };
         let transaction = self.transaction.as_deref().map(|Transaction { watched, steps }| {
             Box::new(Transaction {
@@ -523,6 +528,7 @@ impl<'a> Request<'a> {
             }
             overlay.end_savepoint(out.get(begin) == Some(&b'-'));
         };
+        let reply_start = out.len();
         match &self.transaction {
             None => run(&self.call.at(time), out),
             Some(transaction) => {
@@ -531,6 +537,7 @@ impl<'a> Request<'a> {
                     Step::Call(call) if call.is_script() => run(&call.at(time.take()), out),
                     Step::Call(call) => run(&call.at(time), out),
                     Step::Time => write_time(time.take().shown_us, &mut Writer::new(out, protocol)),
+                    Step::AbortOnError => Writer::new(out, protocol).simple("OK"),
                     Step::Answered(reply) => out.extend_from_slice(reply),
                 });
             }
@@ -552,6 +559,7 @@ impl<'a> Request<'a> {
         }
         let emitted = overlay.take_notices();
         overlay.reduce_page_changes(self.call.cx)?;
+        check_replies(self.steps().next(), out.get(reply_start..).unwrap_or_default())?;
         if drains.is_drain() {
             overlay.source.records.mark_as_drain();
         }
