@@ -40,6 +40,10 @@ const SCRIPT: &[(&str, &str)] = &[
         "stored 3 records",
     ),
     ("ttl a:2", "3"),
+    (
+        "compare REDIS --redis-tls-ca certs/ca.pem --redis-tls-cert certs/client.pem --redis-tls-key certs/client.key",
+        "0 differences",
+    ),
     ("bench --keys 10 --load --ops 20 -c 2", "ops/s"),
     ("cluster status", "have their 3 copies"),
     ("cluster members", "alive"),

@@ -12,6 +12,7 @@ mod encryption;
 mod every_command;
 mod json_collections;
 mod monitoring;
+pub(crate) mod moving;
 mod packages;
 mod page;
 mod programs;

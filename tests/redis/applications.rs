@@ -5,12 +5,14 @@
 //! `all`, or names with commas between them, such as `celery,rq/own`. `RINGCASK_BINARIES` names a
 //! folder with other programs than those of this build, such as optimized ones.
 
+use crate::operations::moving::Redis;
 use crate::redis::clients::install_clients;
 use harness::binaries::scratch;
 use harness::cluster::free_address;
 use harness::resp::Resp;
 use harness::tool::Group;
 use harness::{Launch, Setup, has_command, skip};
+use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, PipeWriter, Write as _};
@@ -336,5 +338,62 @@ fn queues_work_with_a_backlog_on_three_servers() {
         let mut program = Group::spawn(command.stdin(Stdio::null()).stdout(io::stderr()));
         wait_at_most(BACKLOG_TIMEOUT, "all phases end", || program.ended().is_some());
         assert!(program.ended().unwrap().success(), "{drawn} failed");
+    }
+}
+
+/// Keys that move with a queue. All expire, so the finishing step rewrites each.
+const MOVED_KEY_COUNT: usize = 10_000;
+/// Jobs that run in each stage of a move, and jobs that wait at each switch.
+const STAGE_JOB_COUNT: usize = 30;
+
+impl Workload {
+    /// Runs some jobs. Then it stops the worker as a deployment does, and leaves jobs in the queue.
+    fn run_and_stop(&mut self) {
+        self.give(self.given_count + STAGE_JOB_COUNT);
+        wait_until("the jobs run", || self.queue.times("runs").len() == self.given_count);
+        self.worker.signal(Signal::TERM);
+        wait_until("the worker ends", || self.worker.ended().is_some());
+        self.give(self.given_count + STAGE_JOB_COUNT);
+        wait_until("jobs wait", || self.queue.times("send.out").len() == self.given_count);
+        self.producer.kill();
+    }
+
+    fn start_at(&mut self, address: SocketAddr) {
+        self.worker = self.queue.start("work", &[address], Stdio::null());
+        (self.producer, self.input) = self.queue.start_producer("send", address);
+    }
+}
+
+#[test]
+#[ignore = "heavy: installs applications from their registries"]
+fn queues_move_from_redis_to_three_servers_and_back_and_run_every_job_once() {
+    for name in draw(&["bullmq", "sidekiq"], 1) {
+        let Some(mut redis) = Redis::start("") else { return };
+        redis.fill(MOVED_KEY_COUNT, 100);
+        let cluster = with_binaries(Setup::steady(3)).start();
+        let target = cluster.servers[0].address();
+        let mut workload = Workload::start(name, [redis.address; 2], false);
+        workload.job_count = 6 * STAGE_JOB_COUNT;
+        workload.run_until(1);
+        let follower = redis.follow(target);
+        workload.run_and_stop();
+        let stopped_at = Instant::now();
+        redis.kvclient(target, "import --finish").ends(0, "finished");
+        writeln!(io::stderr(), "{name}: producers paused for {:?}", stopped_at.elapsed()).unwrap();
+        workload.start_at(target);
+        follower.ends(0, "stopped");
+        workload.run_and_stop();
+
+        let home = harness::folder();
+        let dump = home.path().join("dump.rdb");
+        harness::kvclient(
+            &cluster.servers[0],
+            &["--timeout", "180", "export", dump.to_str().unwrap()],
+        )
+        .succeeded();
+        let back = Redis::of("redis-server".as_ref(), "", home);
+        back.kvclient(target, "compare").ends(0, ": 0 differences");
+        workload.start_at(back.address);
+        assert_eq!(workload.finish(), Times::new(), "jobs of {name} ran twice");
     }
 }

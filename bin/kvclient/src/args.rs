@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 
 use crate::cluster::ClusterArgs;
+use crate::compare::CompareArgs;
 use crate::keys::parse_database;
 use crate::server_address::{join, parse_server};
 use crate::transfer::export::ExportArgs;
@@ -196,6 +197,8 @@ pub(crate) enum OneShot {
     Import(ImportArgs),
     /// Write all keys to a file as JSON Lines or a Redis dump, or the strings of database 0 as `put` lines, CSV or TSV.
     Export(ExportArgs),
+    /// Name the keys that differ from those of a running Redis. The exit code is 0 only if none does.
+    Compare(CompareArgs),
     /// Add a user to a file for `--users`, or change a user's password. Needs no server.
     ///
     /// It asks for the password, or reads it from standard input. To change only rights or to remove a user, edit the file.

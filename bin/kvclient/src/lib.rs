@@ -5,6 +5,7 @@
 //!   kvclient (terminal)     prompt ─┐                  ├──▶ client ──▶ server
 //!   echo … | kvclient       pipe ───┴▶ command ──▶ ask ┘
 //!   kvclient import, export       data ◀── import, export ──▶ client
+//!   kvclient import --follow, compare      follow, compare ──▶ data
 //!   kvclient cluster …                     cluster ──▶ client ──▶ ECS
 //!   kvclient bench …                       bench ──▶ the program kvbench
 //!   kvclient local …                       local ──▶ the programs ecs and kvserver
@@ -23,8 +24,10 @@ mod args;
 mod ask;
 mod bench;
 mod cluster;
+mod compare;
 mod data;
 mod exit_status;
+mod follow;
 mod keys;
 mod lines;
 mod local;

@@ -16,7 +16,10 @@ use crate::answer::Answer;
 use crate::args::OneShot;
 use crate::ask::Ask;
 use crate::cluster::{self, Verb};
+use crate::compare::{self, audit};
+use crate::data::redis_address::Redis;
 use crate::exit_status::{Status, complain};
+use crate::follow;
 use crate::session::Session;
 use crate::shell::contents;
 use crate::signals::Signals;
@@ -111,8 +114,17 @@ fn run_with_files(
                 session.client().is_ok_and(|client| server_info::adopt_limits(client).is_ok());
             import::show(&args, session.config(), is_known)
         }
-        OneShot::Import(args) => Signals::take_all(interrupt)?
-            .finish(|| with_client(session, |client| import::run(client, &args))),
+        OneShot::Import(args) if args.moving.is_given() => with_client(session, |client| {
+            Ok(follow::run(client, &args.file, &args.redis, &args.moving))
+        }),
+        OneShot::Import(args) => Signals::take_all(interrupt)?.finish(|| {
+            let redis = Redis::parse(&args.file, &args.redis, session.config().timeout);
+            with_client(session, |client| match redis {
+                Ok(redis) => audit::around(client, &redis, |client| import::run(client, &args)),
+                Err(_) => import::run(client, &args),
+            })
+        }),
+        OneShot::Compare(args) => with_client(session, |client| Ok(compare::run(client, &args))),
         OneShot::Export(args) => {
             let mut work = || with_client(session, |client| Ok(export::run(client, &args)?.tell()));
             // A pipe may block for ever, and leaves nothing to clean up.

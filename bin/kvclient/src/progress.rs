@@ -13,6 +13,9 @@ pub(crate) const BYTES_SO_FAR: &str = "{msg} {spinner} {bytes}  {bytes_per_sec}"
 pub(crate) const RECORDS: &str =
     "{msg} [{bar:24}] {human_pos}/{human_len} records  {per_sec}  {eta} left";
 
+/// A count of keys whose total is not known.
+pub(crate) const KEYS_SO_FAR: &str = "{msg} {spinner} {human_pos} keys  {per_sec}";
+
 /// A sign for work without measurable progress.
 pub(crate) const WAIT: &str = "{msg} {spinner} {elapsed}";
 

@@ -18,6 +18,7 @@ function work() {
     // An abandoned job is found when its lock of 30 seconds has expired. By default that is checked only every 30 seconds.
     const worker = new Worker('jobs', perform, { connection, stalledInterval: 5000 });
     worker.on('error', (error) => console.error(error.message));
+    process.once('SIGTERM', () => worker.close().then(() => process.exit()));
 }
 
 async function send(wantsResults) {

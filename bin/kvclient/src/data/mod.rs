@@ -43,6 +43,7 @@ pub(crate) mod rdb_source;
 pub(crate) mod reading;
 pub(crate) mod redis_address;
 pub(crate) mod redis_connection;
+pub(crate) mod redis_databases;
 pub(crate) mod redis_keys;
 pub(crate) mod redis_values;
 mod rows;
@@ -60,7 +61,7 @@ use input::Input;
 use json_lines::JsonLines;
 use put_lines::PutLines;
 use reading::Reading;
-use redis_address::RedisAddress;
+use redis_address::{Redis, RedisAddress};
 use redis_keys::RedisKeys;
 use source::Source;
 
@@ -77,13 +78,18 @@ type Opened = Result<(Box<dyn Source>, Amount), String>;
 
 /// Opens the file `path`, standard input if it is `-`, or the Redis at that address.
 pub(crate) fn open(path: &Path, reading: Reading) -> io::Result<Opened> {
-    match RedisAddress::parse(path) {
-        Some(Ok(address)) => {
-            let (source, count) = RedisKeys::open(&address, &reading)?;
+    if RedisAddress::parse(path).is_none() {
+        if reading.redis.map_db.is_some() {
+            return Ok(Err("--map-db needs the address of a Redis".to_owned()));
+        }
+        return open_file(path, reading);
+    }
+    match Redis::parse(path, &reading.redis, reading.timeout) {
+        Ok(redis) => {
+            let (source, count) = RedisKeys::open(&redis, reading.limits.value_len_max)?;
             Ok(Ok((Box::new(source), Amount::Keys(count))))
         }
-        Some(Err(why)) => Ok(Err(why)),
-        None => open_file(path, reading),
+        Err(why) => Ok(Err(why)),
     }
 }
 

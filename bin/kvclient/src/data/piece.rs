@@ -10,7 +10,7 @@ pub(crate) use redis::pieces::{Column, Part, Row};
 
 use crate::show;
 
-use super::entry::End;
+use super::entry::{End, Entry};
 
 /// The most rows of a piece. With [`LEN_GOAL`], one request stays far below a cluster's limits.
 pub(crate) const ROW_COUNT_MAX: usize = 1000;
@@ -59,6 +59,12 @@ impl Piece {
     pub(crate) fn check(&self, limits: Limits) -> Result<(), String> {
         let longest = self.rows.iter().flatten().map(Vec::len).max().unwrap_or(0);
         check_lengths(&self.key, longest, limits)
+    }
+}
+
+impl From<Entry> for Piece {
+    fn from(Entry { key, value, end, .. }: Entry) -> Self {
+        Self { rows: vec![vec![value]], ..Self::new(0, key, end, Part::String) }
     }
 }
 

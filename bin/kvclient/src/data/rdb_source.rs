@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 
-use names::DATABASE_COUNT;
 use protocol::Limits;
 use rdb::{Element, FileReader, Item, Key, Kind};
 
@@ -15,6 +14,7 @@ use crate::show;
 use super::entry::{End, Entry, Found, Place};
 use super::held_key::HeldKey;
 use super::piece::{Part, Row, Tally};
+use super::redis_databases::DatabaseMap;
 use super::source::Source;
 
 /// A dump that is being read.
@@ -24,8 +24,8 @@ pub(crate) struct RdbSource<R> {
     /// The key whose pieces are being given out.
     held: Option<HeldKey>,
     place: Place,
-    /// The database that a primary's commands have selected when they go on after this dump.
-    pub(crate) stream_database: Option<u64>,
+    /// The databases that are wanted.
+    pub(crate) databases: DatabaseMap,
     foreign_keys: Tally,
     /// The number of keys in each database that Ringcask lacks.
     high_databases: BTreeMap<u64, u64>,
@@ -41,7 +41,7 @@ impl<R: Read> RdbSource<R> {
             limits,
             held: None,
             place: Place::Key(0, Vec::new()),
-            stream_database: None,
+            databases: DatabaseMap::default(),
             foreign_keys: Tally::default(),
             high_databases: BTreeMap::new(),
             left_out: BTreeSet::new(),
@@ -51,11 +51,11 @@ impl<R: Read> RdbSource<R> {
 
     /// Returns the database that a key gets, or counts the key as left out.
     fn database_of(&mut self, key: &Key) -> Option<u8> {
-        let database = u8::try_from(key.database).ok().filter(|number| *number < DATABASE_COUNT);
-        if database.is_none() {
+        let target = self.databases.target_of(key.database.try_into().unwrap_or(u32::MAX));
+        if target.is_err() {
             *self.high_databases.entry(key.database).or_default() += 1;
         }
-        database
+        target.unwrap_or(None)
     }
 
     /// Reads a key's value. Returns an entry or a refusal, and holds any other key.
@@ -98,15 +98,10 @@ impl<R: Read> RdbSource<R> {
             }
             // The modules that come with Redis 8 save a state even if nobody uses them.
             Item::ModuleState(name) => self.note(&format!("the state of the module {name} was skipped")),
-            Item::Property(name, value) => match (name.as_slice(), value.as_slice()) {
-                (b"repl-stream-db", number) => {
-                    self.stream_database = String::from_utf8_lossy(number).parse().ok();
-                }
-                (b"aof-base", b"1") => self.note(
-                    "this is the base of a Redis log (AOF); it lacks the writes in the log's other files",
-                ),
-                _ => {}
-            },
+            Item::Property(name, value) if name == b"aof-base" && value == b"1" => self.note(
+                "this is the base of a Redis log (AOF); it lacks the writes in the log's other files",
+            ),
+            Item::Property(..) => {}
         }
         Ok(None)
     }

@@ -7,7 +7,7 @@ use encoding_rs::Encoding;
 use protocol::Limits;
 
 use super::format::Format;
-use super::redis_address::RedisTls;
+use super::redis_address::RedisOptions;
 
 /// The options of `import` about the form of a file.
 #[derive(Clone, Debug, clap::Args)]
@@ -56,7 +56,7 @@ impl Form {
 #[derive(Clone, Debug)]
 pub(crate) struct Reading {
     pub(crate) form: Form,
-    pub(crate) redis_tls: RedisTls,
+    pub(crate) redis: RedisOptions,
     /// The first line that is imported.
     pub(crate) from_line: u64,
     /// How long a Redis may take for an answer.

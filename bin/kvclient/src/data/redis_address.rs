@@ -10,6 +10,7 @@ use percent_encoding::percent_decode_str;
 use crate::server_address::parse_server;
 
 use super::redis_connection::RedisConnection;
+use super::redis_databases::DatabaseMap;
 
 /// The port of Redis.
 const PORT: u16 = 6379;
@@ -21,9 +22,12 @@ const PASSWORD: &str = "REDISCLI_AUTH";
 const AUTHORITIES: [&str; 2] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 
-/// The certificates for `rediss://`. Those of `--tls-ca` are for the Ringcask servers.
+/// The options for a Redis. The certificates of `--tls-ca` are for the Ringcask servers.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub(crate) struct RedisTls {
+pub(crate) struct RedisOptions {
+    /// For a Redis: read only these databases, and give them these numbers, such as 0:0,20:1.
+    #[arg(long, value_name = "FROM:TO[,FROM:TO...]")]
+    pub(crate) map_db: Option<DatabaseMap>,
     /// For rediss://: PEM file with the authorities to trust [default: SSL_CERT_FILE, or those of the system].
     #[arg(long, value_name = "FILE")]
     redis_tls_ca: Option<PathBuf>,
@@ -35,8 +39,8 @@ pub(crate) struct RedisTls {
     redis_tls_key: Option<PathBuf>,
 }
 
-impl RedisTls {
-    fn load(&self) -> io::Result<Tls> {
+impl RedisOptions {
+    fn load_tls(&self) -> io::Result<Tls> {
         let of_system = || AUTHORITIES.iter().map(PathBuf::from).find(|path| path.exists());
         let named =
             self.redis_tls_ca.clone().or_else(|| std::env::var_os("SSL_CERT_FILE").map(Into::into));
@@ -47,15 +51,50 @@ impl RedisTls {
     }
 }
 
+/// A Redis as the command line names it.
+#[derive(Clone, Debug)]
+pub(crate) struct Redis {
+    address: RedisAddress,
+    options: RedisOptions,
+    pub(crate) databases: DatabaseMap,
+    /// How long it may take for a reply.
+    pub(crate) timeout: Duration,
+}
+
+impl Redis {
+    /// Parses its address. An error never repeats a part of that.
+    pub(crate) fn parse(
+        path: &Path,
+        options: &RedisOptions,
+        timeout: Duration,
+    ) -> Result<Self, String> {
+        let address = RedisAddress::parse(path)
+            .ok_or("this needs the address of a Redis: redis://HOST:PORT")??;
+        let databases = match (address.database, options.map_db.clone()) {
+            (Some(_), Some(_)) => {
+                return Err("with --map-db, the address has no database".to_owned());
+            }
+            (Some(number), None) => DatabaseMap::only(number),
+            (None, map) => map.unwrap_or_default(),
+        };
+        Ok(Self { address, options: options.clone(), databases, timeout })
+    }
+
+    /// Connects, and logs in.
+    pub(crate) fn connect(&self) -> io::Result<RedisConnection> {
+        self.address.connect(&self.options, self.timeout)
+    }
+}
+
 /// A parsed address.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RedisAddress {
     server: String,
     has_tls: bool,
     user: String,
     password: Option<Vec<u8>>,
     /// The database, if the address names one.
-    pub(crate) database: Option<u32>,
+    database: Option<u32>,
 }
 
 impl RedisAddress {
@@ -90,8 +129,8 @@ impl RedisAddress {
     }
 
     /// Connects, logs in and selects the database.
-    pub(crate) fn connect(&self, tls: &RedisTls, timeout: Duration) -> io::Result<RedisConnection> {
-        let tls = self.has_tls.then(|| tls.load()).transpose()?;
+    fn connect(&self, options: &RedisOptions, timeout: Duration) -> io::Result<RedisConnection> {
+        let tls = self.has_tls.then(|| options.load_tls()).transpose()?;
         let of_variable = || Some(std::env::var_os(PASSWORD)?.into_encoded_bytes());
         let password = self.password.clone().or_else(of_variable);
         let credentials =
@@ -111,12 +150,13 @@ impl RedisAddress {
             ConnectionReset | UnexpectedEof if !self.has_tls => {
                 "if it requires TLS, write rediss://"
             }
+            io::ErrorKind::ConnectionRefused => "is the Redis running?",
             _ if error.to_string().starts_with("NOAUTH") => {
                 &format!("put the password into {PASSWORD}")
             }
             _ => return error,
         };
-        io::Error::other(format!("{error}; {advice}"))
+        io::Error::new(error.kind(), format!("{error}; {advice}"))
     }
 }
 

@@ -1,12 +1,13 @@
 //! A connection to a server that speaks Redis's protocol.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Write as _};
 use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
 use client::{Client, Config, Credentials, Tls};
 use names::DATABASE_COUNT;
 use resp::{Reply, read_reply, write_request};
+use rustix::net::RecvFlags;
 use tls::Socket;
 
 /// How many bytes are read at once.
@@ -16,7 +17,34 @@ const READ_LEN: usize = 256 * 1024;
 const SCAN_COUNT: &[u8] = b"1000";
 
 /// The next cursor of a scan, or `None` at its end, and the keys of this step.
-type Scanned = (Option<Vec<u8>>, Vec<Vec<u8>>);
+pub(crate) type Scanned = (Option<Vec<u8>>, Vec<Vec<u8>>);
+
+/// How errors begin that may be over at the next try. The last leaves the outcome open.
+const TRANSIENT: [&str; 9] = [
+    "TRYAGAIN",
+    "LOADING",
+    "BUSY ",
+    "NOMASTERLINK",
+    "NOREPLICAS",
+    "OOM",
+    redis::TOO_MANY_CLIENTS,
+    redis::NOT_EXECUTED,
+    "ERR the command may or may not",
+];
+
+/// The reply to `INFO`.
+#[derive(Debug)]
+pub(crate) struct Info(pub(crate) String);
+
+impl Info {
+    pub(crate) fn field(&self, name: &str) -> Option<&str> {
+        self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+    }
+
+    pub(crate) fn number(&self, name: &str) -> Option<u64> {
+        self.field(name)?.parse().ok()
+    }
+}
 
 /// A connection.
 #[derive(Debug)]
@@ -49,7 +77,8 @@ impl RedisConnection {
                 [Some(&b"AUTH"[..]), user, Some(password)].into_iter().flatten().collect();
             // The error of an unknown command repeats its arguments.
             connection.call(&words, |_| Some(())).map_err(|error| {
-                io::Error::other(error.to_string().split(", with args").next().unwrap_or_default())
+                let text = error.to_string();
+                io::Error::new(error.kind(), text.split(", with args").next().unwrap_or_default())
             })?;
         }
         Ok(connection)
@@ -87,6 +116,36 @@ impl RedisConnection {
             None => take(reply).ok_or_else(|| refused(None)),
             why => Err(refused(why)),
         })?
+    }
+
+    /// Sends a command for each key of a database, and returns what `take` makes of the replies,
+    /// which must be short. After an error the connection is of no use.
+    pub(crate) fn ask_each<T>(
+        &mut self,
+        database: u32,
+        command: &[u8],
+        keys: &[Vec<u8>],
+        take: impl Fn(&Reply<'_>) -> Option<T>,
+    ) -> io::Result<Vec<T>> {
+        self.select(database)?;
+        for key in keys {
+            self.add(&[command, key]);
+        }
+        self.send()?;
+        let read = |_| self.reply(|reply| take(reply).ok_or_else(|| refused(error_of(reply))))?;
+        keys.iter().map(read).collect()
+    }
+
+    pub(crate) fn info(&mut self) -> io::Result<Info> {
+        self.call(&[b"INFO"], |reply| match reply {
+            Reply::Bulk(text) => Some(Info(String::from_utf8_lossy(text).into_owned())),
+            _ => None,
+        })
+    }
+
+    /// Returns the socket of a connection whose replies have all been read.
+    pub(crate) fn into_socket(self) -> Socket {
+        self.stream
     }
 
     /// Selects a database. Sends nothing if it is the present one: an old Redis Cluster refuses even `SELECT 0`.
@@ -157,11 +216,8 @@ impl RedisConnection {
             }
             self.replies.drain(..self.at);
             self.at = 0;
-            let len = self.replies.len();
-            self.replies.resize(len.saturating_add(READ_LEN), 0);
-            let read = self.stream.read(self.replies.get_mut(len..).unwrap_or_default());
-            self.replies.truncate(len.saturating_add(*read.as_ref().unwrap_or(&0)));
-            match read {
+            self.replies.reserve(READ_LEN);
+            match self.stream.recv_append(&mut self.replies, RecvFlags::empty()) {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     return Err(io::ErrorKind::TimedOut.into());
@@ -187,6 +243,19 @@ fn connect(address: &str, timeout: Duration) -> io::Result<TcpStream> {
 /// Returns the pattern for keys that begin with `prefix`.
 pub(crate) fn prefix_pattern(prefix: &[u8]) -> Vec<u8> {
     prefix.iter().flat_map(|byte| [b'\\', *byte]).chain(*b"*").collect()
+}
+
+/// Returns a reply that is a number.
+pub(crate) fn integer(reply: &Reply<'_>) -> Option<i64> {
+    if let Reply::Integer(number) = reply { Some(*number) } else { None }
+}
+
+/// Returns whether another try may succeed: the connection failed, or the server cannot serve now.
+pub(crate) fn is_transient(error: &io::Error) -> bool {
+    match error.kind() {
+        io::ErrorKind::Other => TRANSIENT.iter().any(|start| error.to_string().starts_with(start)),
+        kind => kind != io::ErrorKind::InvalidData,
+    }
 }
 
 /// Returns the text of a reply that is an error.

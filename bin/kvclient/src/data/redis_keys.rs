@@ -11,16 +11,13 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-use names::DATABASE_COUNT;
 use resp::Reply;
-
-use crate::show;
 
 use super::entry::{End, Entry, Found, Place};
 use super::piece::{Part, Piece, Tally};
-use super::reading::Reading;
-use super::redis_address::RedisAddress;
+use super::redis_address::Redis;
 use super::redis_connection::{RedisConnection, error_of, prefix_pattern, refused};
+use super::redis_databases::Survey;
 use super::redis_values::{Held, REQUESTS_LEN_MAX, ValueReader};
 use super::source::Source;
 use super::walk::Walk;
@@ -81,21 +78,48 @@ impl RedisKeys {
         }
     }
 
-    /// Connects to a Redis. Also returns how many keys will be read. If the address has a database,
-    /// only that is read, as database 0.
-    pub(crate) fn open(address: &RedisAddress, reading: &Reading) -> io::Result<(Self, u64)> {
-        let mut connection = address.connect(&reading.redis_tls, reading.timeout)?;
-        let sizes = match address.database {
-            Some(number) => vec![(number, connection.key_count()?)],
-            None => connection.key_counts()?,
-        };
-        let len_max = reading.limits.value_len_max;
+    /// Connects to a Redis. Also returns how many keys will be read.
+    pub(crate) fn open(redis: &Redis, value_len_max: usize) -> io::Result<(Self, u64)> {
+        let mut connection = redis.connect()?;
+        let Survey { key_counts, left_out, notes, doubt } =
+            Survey::of(&mut connection, &redis.databases)?;
         // One byte more than is allowed shows that a value is too long.
-        let values = ValueReader::new(connection, false, len_max.to_string());
-        let mut keys = Self::new(values, Wanted::All, b"", len_max);
-        keys.plan(&sizes);
-        keys.look_around(&sizes, address.database.is_some());
-        Ok((keys, sizes.iter().map(|(_, count)| count).sum()))
+        let values =
+            ValueReader::new(connection, false, value_len_max.to_string()).without_transactions();
+        let mut databases = redis.databases.pairs();
+        databases.retain(|(number, _)| key_counts.get(number).is_some_and(|count| *count > 0));
+        let keys = Self {
+            databases: databases.into(),
+            left_out,
+            notes: doubt.into_iter().chain(notes).collect(),
+            ..Self::new(values, Wanted::All, b"", value_len_max)
+        };
+        Ok((keys, key_counts.values().sum()))
+    }
+
+    /// Returns a reader that scans nothing, and reads the keys of each [`demand`](Self::demand).
+    pub(crate) fn on_demand(mut connection: RedisConnection) -> Self {
+        // Redis has this command since 7.0.
+        let has_own_clock = connection.call(&[b"PEXPIRETIME", b"-"], |_| Some(())).is_ok();
+        let values =
+            ValueReader::new(connection, has_own_clock, "-1".to_owned()).without_transactions();
+        Self::new(values, Wanted::All, b"", usize::MAX)
+    }
+
+    /// Makes it read these keys next. The earlier ones must have been read to their end.
+    pub(crate) fn demand(
+        &mut self,
+        database: u32,
+        keys: impl Iterator<Item = Vec<u8>>,
+    ) -> io::Result<()> {
+        self.keys.extend(keys);
+        self.database = database.try_into().unwrap_or(u8::MAX);
+        self.connection().select(database)
+    }
+
+    /// Returns its connection, which others may use between demands.
+    pub(crate) fn connection(&mut self) -> &mut RedisConnection {
+        &mut self.values.connection
     }
 
     /// Returns the keys of a Ringcask server that begin with `prefix`.
@@ -115,43 +139,6 @@ impl RedisKeys {
     fn plan(&mut self, sizes: &[(u32, u64)]) {
         let all = sizes.iter().zip(0..).filter(|((_, count), _)| *count > 0);
         self.databases = all.map(|((number, _), own)| (*number, own)).collect();
-    }
-
-    /// Finds out what the Redis has besides the databases that are `read`.
-    fn look_around(&mut self, read: &[(u32, u64)], is_chosen: bool) {
-        let info = self.values.connection.call(&[b"INFO"], |reply| match reply {
-            Reply::Bulk(text) => Some(String::from_utf8_lossy(text).into_owned()),
-            _ => None,
-        });
-        let info = info.unwrap_or_else(|error| {
-            let count = show::count(read.len(), "database");
-            self.notes.push(format!(
-                "of the Redis {count} could be read, and it does not tell whether it has others: {error}"
-            ));
-            String::new()
-        });
-        let others = info.lines().filter_map(|line| {
-            let (number, rest) = line.strip_prefix("db")?.split_once(":keys=")?;
-            let number = number.parse::<u32>().ok().filter(|it| read.iter().all(|(own, _)| own != it))?;
-            let keys = show::count(rest.split(',').next()?.parse::<u64>().ok()?, "key");
-            let why = match number >= u32::from(DATABASE_COUNT) {
-                _ if is_chosen => "",
-                true => ", and Ringcask has databases 0 to 15",
-                false => ", which this user cannot select",
-            };
-            Some(format!(
-                "{keys} in database {number}{why}; /{number} at the end of the address reads that one into database 0"
-            ))
-        });
-        match is_chosen {
-            true => self.notes.extend(others.map(|other| format!("not imported: {other}"))),
-            false => self.left_out.extend(others),
-        }
-        if info.contains("cluster_enabled:1") && !info.contains("ringcask_version:") {
-            self.notes.push(
-                "this is one node of a Redis Cluster; import each of its primaries".to_owned(),
-            );
-        }
     }
 
     /// Takes one step towards the next values: asks for them, scans, or selects the next database.

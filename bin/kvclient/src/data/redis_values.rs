@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use resp::Reply;
 
 use super::entry::End;
-use super::redis_connection::{RedisConnection, error_of, refused};
+use super::redis_connection::{RedisConnection, error_of, integer, refused};
 
 /// The bytes of requests that are sent before replies are read: as many as sockets hold.
 pub(crate) const REQUESTS_LEN_MAX: usize = 32 * 1024;
@@ -38,6 +38,7 @@ pub(crate) struct ValueReader {
     pub(crate) connection: RedisConnection,
     /// Whether expiry times are those of the server's clock. Otherwise they count from this machine's.
     has_own_clock: bool,
+    has_transactions: bool,
     /// The index of the last byte that is wanted of a value.
     last: String,
     asked: VecDeque<Vec<u8>>,
@@ -51,7 +52,21 @@ impl ValueReader {
         // The first time, any value may be long.
         let longest_len = REPLIES_LEN_MAX;
         let (asked, asked_at) = (VecDeque::new(), Instant::now());
-        Self { connection, has_own_clock, last, asked, asked_at, longest_len }
+        Self {
+            connection,
+            has_own_clock,
+            has_transactions: true,
+            last,
+            asked,
+            asked_at,
+            longest_len,
+        }
+    }
+
+    /// Returns it for a Redis, which refuses `MULTI` to a read-only user and above its `maxmemory`.
+    /// A key may then change between its three requests.
+    pub(crate) fn without_transactions(self) -> Self {
+        Self { has_transactions: false, ..self }
     }
 
     /// Asks for the first of `keys`, as many as can be sent together, and removes them.
@@ -61,11 +76,15 @@ impl ValueReader {
         self.asked_at = Instant::now();
         let end_command: &[u8] = if self.has_own_clock { b"PEXPIRETIME" } else { b"PTTL" };
         while let Some(key) = keys.pop_front() {
-            self.connection.add(&[b"MULTI"]);
+            if self.has_transactions {
+                self.connection.add(&[b"MULTI"]);
+            }
             self.connection.add(&[b"TYPE", &key]);
             self.connection.add(&[b"GETRANGE", &key, b"0", self.last.as_bytes()]);
-            self.connection.add(&[end_command, &key]);
-            let len = self.connection.add(&[b"EXEC"]);
+            let mut len = self.connection.add(&[end_command, &key]);
+            if self.has_transactions {
+                len = self.connection.add(&[b"EXEC"]);
+            }
             self.asked.push_back(key);
             if len >= REQUESTS_LEN_MAX || self.asked.len() >= count_max {
                 break;
@@ -85,32 +104,55 @@ impl ValueReader {
     }
 
     fn read(&mut self) -> io::Result<Held> {
-        let mut refusal = None;
-        // The replies to MULTI and to the three commands, which only say that they are queued.
-        for _ in 0..4 {
-            let refused = self.connection.reply(error_of)?;
-            refusal = refusal.or(refused);
-        }
-        let (has_own_clock, asked_at) = (self.has_own_clock, self.asked_at);
-        let end = |ms: &i64| {
-            let ms = u64::try_from(*ms).ok()?;
-            // A time to live was told some time ago.
-            let left = Duration::from_millis(ms).saturating_sub(asked_at.elapsed());
-            Some(if has_own_clock { End(ms) } else { End::after(left) })
+        let connection = &mut self.connection;
+        let (name, value, ms) = if self.has_transactions {
+            read_transaction(connection)?
+        } else {
+            (connection.reply(word)?, connection.reply(word)?, connection.reply(number)?)
         };
-        let held = self.connection.reply(|reply| match reply {
-            Reply::Array(items) => match items.as_slice() {
-                [Reply::Simple(b"none"), ..] => Ok(Held::Nothing),
-                [Reply::Simple(b"string"), Reply::Bulk(value), Reply::Integer(ms)] => {
-                    Ok(Held::Text(value.to_vec(), end(ms)))
-                }
-                [Reply::Simple(other), _, Reply::Integer(ms)] if *other != b"string" => {
-                    Ok(Held::Other(String::from_utf8_lossy(other).into_owned(), end(ms)))
-                }
-                items => Err(items.iter().find_map(error_of)),
-            },
-            other => Err(error_of(other)),
-        })?;
-        held.map_err(|why| refused(refusal.or(why)))
+        let name = name?;
+        let ms = ms?;
+        let end = u64::try_from(ms).ok().map(|ms| {
+            // A time to live was told some time ago.
+            let left = Duration::from_millis(ms).saturating_sub(self.asked_at.elapsed());
+            if self.has_own_clock { End(ms) } else { End::after(left) }
+        });
+        Ok(match name.as_slice() {
+            // It has expired since `TYPE`, and must not be stored without its time to live.
+            _ if ms == -2 => Held::Nothing,
+            b"none" => Held::Nothing,
+            b"string" => Held::Text(value?, end),
+            other => Held::Other(String::from_utf8_lossy(other).into_owned(), end),
+        })
     }
+}
+
+/// The replies with a key's type, value and expiry.
+type Replies = (io::Result<Vec<u8>>, io::Result<Vec<u8>>, io::Result<i64>);
+
+fn read_transaction(connection: &mut RedisConnection) -> io::Result<Replies> {
+    let mut refusal = None;
+    // The replies to MULTI and to the three commands, which only say that they are queued.
+    for _ in 0..4 {
+        refusal = refusal.or(connection.reply(error_of)?);
+    }
+    connection.reply(|reply| {
+        if let Reply::Array(items) = reply
+            && let [name, value, ms] = items.as_slice()
+        {
+            return Ok((word(name), word(value), number(ms)));
+        }
+        Err(refused(refusal.or(error_of(reply))))
+    })?
+}
+
+fn word(reply: &Reply<'_>) -> io::Result<Vec<u8>> {
+    match reply {
+        Reply::Simple(bytes) | Reply::Bulk(bytes) => Ok(bytes.to_vec()),
+        other => Err(refused(error_of(other))),
+    }
+}
+
+fn number(reply: &Reply<'_>) -> io::Result<i64> {
+    integer(reply).ok_or_else(|| refused(error_of(reply)))
 }

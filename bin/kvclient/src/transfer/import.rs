@@ -28,10 +28,11 @@ use crate::data::entry::{Entry, Found, Place};
 use crate::data::piece::{Piece, Tally};
 use crate::data::piece_writer::{Existing, PieceWriter, Written};
 use crate::data::reading::{Form, Reading};
-use crate::data::redis_address::{RedisTls, shown};
+use crate::data::redis_address::{RedisOptions, shown};
 use crate::data::source::Source;
 use crate::data::{self, Amount};
 use crate::exit_status::{Status, complain};
+use crate::follow::FollowArgs;
 use crate::transfer::dry_run;
 use crate::{progress, server_info, show};
 
@@ -51,9 +52,11 @@ pub(crate) struct ImportArgs {
     from_line: u64,
     /// The file, - for standard input, or `redis[s]://[USER:PASSWORD@]HOST[:PORT][/DATABASE]` for the keys of a running Redis.
     #[arg(value_name = "FILE")]
-    file: PathBuf,
+    pub(crate) file: PathBuf,
     #[command(flatten)]
-    redis_tls: RedisTls,
+    pub(crate) redis: RedisOptions,
+    #[command(flatten)]
+    pub(crate) moving: FollowArgs,
 }
 
 /// Shows what an import would store. `has_limits` says whether those in `config` are a server's.
@@ -152,7 +155,7 @@ pub(crate) fn store(
 fn open(args: &ImportArgs, config: &client::Config) -> Option<(Box<dyn Source>, Amount)> {
     let reading = Reading {
         form: args.form.clone(),
-        redis_tls: args.redis_tls.clone(),
+        redis: args.redis.clone(),
         from_line: args.from_line,
         timeout: config.timeout,
         limits: config.limits,

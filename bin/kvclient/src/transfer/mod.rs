@@ -2,7 +2,8 @@
 //!
 //! **Owns** the progress and the counts of one import or export.
 //!
-//! **May call** `data/` for files and for Redis, `whole/` for a consistent copy, and the crate `client`.
+//! **May call** `data/` for files and for Redis, `whole/` for a consistent copy, `follow/` for its
+//! options, and the crate `client`.
 
 pub(crate) mod details;
 pub(crate) mod dry_run;

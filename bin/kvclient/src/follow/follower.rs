@@ -1,0 +1,131 @@
+//! `import --follow`: makes the first copy or continues at the checkpoint, and applies changes.
+
+use std::time::{Duration, Instant};
+
+use crate::data::redis_address::Redis;
+use crate::show;
+
+use super::batches::Unit;
+use super::checkpoint::Phase;
+use super::link::{self, Link};
+use super::stream::Stream;
+use super::target::Target;
+use super::{FollowArgs, Stop, first_copy, say};
+
+/// How often an idle follower looks whether the move has been finished.
+const IDLE_PAUSE: Duration = Duration::from_millis(200);
+
+/// The shortest time between two lines that show the lag.
+const REPORT_PAUSE: Duration = Duration::from_secs(1);
+
+/// Follows the Redis until the move is finished.
+pub(super) fn run(redis: &Redis, target: &mut Target, args: &FollowArgs) -> Result<(), Stop> {
+    let start_offset = link::offset_of(redis)?;
+    let mut stream = match target.checkpoint.clone() {
+        Some(stored) if stored.phase == Phase::Finishing && !args.start_over => {
+            return Err("this move is partly finished; run --finish again".into());
+        }
+        Some(stored) if stored.phase == Phase::Following && !args.start_over => {
+            let link = Link::resume(redis, &stored.replication_id, stored.position.offset)?;
+            let stream = Stream::start(redis, link, stored.position.database)?;
+            // The last batch of a follower that was killed may still be on its way.
+            target.take_over(|_| {})?;
+            say(&format!("continuing at offset {}", target.offset()));
+            stream
+        }
+        _ => first_copy::run(redis, target, args)?,
+    };
+    let goal_offset = link::offset_of(redis).unwrap_or(start_offset);
+    match follow(&mut stream, target, goal_offset) {
+        Err(Stop::Superseded(None)) => {
+            say("stopped: the move is finished, or its checkpoint was deleted")
+        }
+        Err(Stop::Superseded(Some(stored))) if stored.phase == Phase::Finishing => {
+            say("stopped: the move is being finished");
+        }
+        other => return other,
+    }
+    Ok(())
+}
+
+/// Applies changes until something stops it. It has not caught up before `goal_offset`.
+fn follow(stream: &mut Stream, target: &mut Target, goal_offset: u64) -> Result<(), Stop> {
+    let mut report = Report::default();
+    loop {
+        let offset_before = target.offset();
+        let collected = collect(stream, target);
+        // What came before a failure is applied all the same.
+        target.flush()?;
+        let is_drained = collected?;
+        let offset = target.offset();
+        if offset == offset_before {
+            let stored = target.read_checkpoint()?;
+            if stored != target.checkpoint {
+                return Err(Stop::Superseded(stored));
+            }
+        }
+        let mut state = stream.state();
+        state.applied_offset = offset;
+        let id = state.replication_id.clone();
+        let lag = state.received_offset.max(goal_offset).saturating_sub(offset);
+        let lag = state.is_connected.then_some(lag);
+        drop(state);
+        if target.checkpoint.as_ref().is_some_and(|stored| stored.replication_id != id) {
+            target.update(|checkpoint| checkpoint.replication_id.clone_from(&id))?;
+        }
+        if is_drained && lag.is_some() && offset >= goal_offset {
+            report.catch_up();
+        }
+        report.show_lag(lag);
+    }
+}
+
+/// Gives changes to the target until a batch is full. Returns `true` if they have run out before.
+fn collect(stream: &mut Stream, target: &mut Target) -> Result<bool, Stop> {
+    let mut wait = IDLE_PAUSE;
+    while let Some(change) = stream.next(std::mem::take(&mut wait))? {
+        // Another follower has applied it between this one's `PSYNC` and its taking over.
+        if change.end.offset <= target.offset() {
+            continue;
+        }
+        // The checkpoint passes a flush only after its last delete.
+        for database in change.flushed {
+            target.clear(database)?;
+        }
+        if target.push(Unit { commands: change.commands, end: Some(change.end) })? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// What the user has been told.
+#[derive(Default)]
+struct Report {
+    has_caught_up: bool,
+    line: String,
+    shown_at: Option<Instant>,
+}
+
+impl Report {
+    fn catch_up(&mut self) {
+        if !std::mem::replace(&mut self.has_caught_up, true) {
+            say("caught up; to switch, stop the writers and run this import with --finish");
+        }
+    }
+
+    fn show_lag(&mut self, lag: Option<u64>) {
+        if self.shown_at.is_some_and(|at| at.elapsed() < REPORT_PAUSE) {
+            return;
+        }
+        let line = match lag {
+            Some(len) => format!("lag: {}", show::count(len, "byte")),
+            None => "lag: not known, because the Redis is not connected".to_owned(),
+        };
+        if line != self.line {
+            say(&line);
+            self.line = line;
+            self.shown_at = Some(Instant::now());
+        }
+    }
+}

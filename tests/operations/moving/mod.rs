@@ -1,0 +1,169 @@
+//! Moving from a real Redis: `import --follow`, `--finish`, `compare`, and what an import by `SCAN`
+//! reports.
+
+mod following;
+mod interruptions;
+mod relay;
+mod scans;
+
+use harness::binaries::binary;
+use harness::cluster::free_address;
+use harness::resp::Resp;
+use harness::tool::Group;
+use harness::wait::DEADLINE;
+use harness::{Ended, Server, eventually, eventually_some, folder, has_command, run, skip};
+use std::fs::{self, File};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use tempfile::TempDir;
+
+/// A program that runs beside the test, with all its output in one file.
+pub(crate) struct Running {
+    group: Group,
+    home: TempDir,
+}
+
+impl Running {
+    pub(crate) fn start(command: &mut Command) -> Self {
+        let home = folder();
+        let file = File::create(home.path().join("out")).unwrap();
+        command.stdin(Stdio::null()).stdout(file.try_clone().unwrap()).stderr(file);
+        Self { group: Group::spawn(command), home }
+    }
+
+    fn output(&self) -> String {
+        fs::read_to_string(self.home.path().join("out")).unwrap()
+    }
+
+    /// Waits until it has printed `text`.
+    pub(crate) fn says(mut self, text: &str) -> Self {
+        eventually(text, || self.group.ended().is_some() || self.output().contains(text));
+        assert!(self.output().contains(text), "{text}: {}", self.output());
+        self
+    }
+
+    pub(crate) fn ends(mut self, code: i32, text: &str) {
+        let status = eventually_some("the program ends", || self.group.ended());
+        assert_eq!(status.code(), Some(code), "{}", self.output());
+        self.says(text);
+    }
+}
+
+/// A real Redis, with a connection.
+pub(crate) struct Redis {
+    pub(crate) address: SocketAddr,
+    connection: Resp,
+    _process: Running,
+    _home: TempDir,
+}
+
+impl Redis {
+    /// Starts Debian's, or reports the test as skipped.
+    pub(crate) fn start(flags: &str) -> Option<Self> {
+        if !has_command("redis-server") {
+            skip("the source is Debian's package redis-server");
+            return None;
+        }
+        Some(Self::of("redis-server".as_ref(), flags, folder()))
+    }
+
+    pub(crate) fn of(program: &Path, flags: &str, home: TempDir) -> Self {
+        let address = free_address();
+        let mut command = Command::new(program);
+        command.args(["--bind", &address.ip().to_string(), "--port", &address.port().to_string()]);
+        command.args(["--save", "", "--repl-diskless-sync-delay", "0", "--hz", "50"]);
+        command.args(flags.split_whitespace()).current_dir(&home);
+        let process = Running::start(&mut command).says("Ready to accept");
+        Self { address, connection: Resp::connect(address), _process: process, _home: home }
+    }
+
+    /// Executes requests that are separated by commas.
+    pub(crate) fn write(&mut self, requests: &str) {
+        for request in requests.split(',') {
+            let reply = self.connection.words(request.trim());
+            assert!(!reply.starts_with('-'), "{request}: {reply}");
+        }
+    }
+
+    /// Stores so many keys that expire in a day.
+    pub(crate) fn fill(&mut self, count: usize, value_len: usize) {
+        let script = format!(
+            "for n = 1, {count} do redis.call('SETEX', n, 86400, ('v'):rep({value_len})) end"
+        );
+        assert_eq!(self.connection.ask(&["EVAL", &script, "0"]), b"$-1\r\n");
+    }
+
+    /// Starts `kvclient` with these words and its own address.
+    pub(crate) fn kvclient(&self, target: SocketAddr, words: &str) -> Running {
+        Running::start(&mut kvclient(target, &format!("{words} redis://{}", self.address)))
+    }
+
+    pub(crate) fn follow(&self, target: SocketAddr) -> Running {
+        self.kvclient(target, "import --follow").says("caught up")
+    }
+
+    /// Waits until a follower has acknowledged all writes of the connection.
+    fn wait_for_follower(&mut self, follower: &mut Running) {
+        eventually("the follower has all changes", || {
+            assert!(follower.group.ended().is_none(), "{}", follower.output());
+            self.connection.number("WAIT 1 200") > Some(0)
+        });
+    }
+
+    /// Finishes the move, and checks that both sides are the same.
+    fn finish(&self, target: SocketAddr) {
+        self.kvclient(target, "import --finish").ends(0, "finished");
+        self.kvclient(target, "compare --ttl-tolerance 1ms").ends(0, ": 0 differences");
+    }
+}
+
+fn kvclient(target: SocketAddr, words: &str) -> Command {
+    let mut command = Command::new(binary("kvclient"));
+    command.args(["-s", &target.to_string(), "--timeout", &DEADLINE.as_secs().to_string()]);
+    command.args(words.split(' '));
+    command
+}
+
+fn standalone() -> Server {
+    Server::start(&["--sync", "never"])
+}
+
+/// Returns the last reply to requests that are separated by commas.
+fn ask(address: SocketAddr, requests: &str) -> String {
+    Resp::connect(address).last_of(requests)
+}
+
+#[test]
+fn every_command_of_the_page_about_moving_works_as_it_is_typed() {
+    let Some(mut redis) = Redis::start("") else { return };
+    redis.write("SET city Bern EX 86400, RPUSH jobs a b");
+    let server = standalone();
+    let back = free_address();
+    let home = folder();
+    let page = include_str!("../../../docs/MOVING.md");
+    let mut running = Vec::new();
+    for line in page.lines().filter_map(|line| line.strip_prefix("$ ")) {
+        let typed = line
+            .replace("127.0.0.1:6380", &back.to_string())
+            .replace("127.0.0.1 --port 6380", &format!("{} --port {}", back.ip(), back.port()))
+            .replace("redis://127.0.0.1:6379", &format!("redis://{}", redis.address));
+        let (program, words) = typed.split_once(' ').unwrap();
+        let mut command = Command::new(program);
+        command.args(words.split(' '));
+        if program == "kvclient" {
+            command = kvclient(server.address(), words);
+        }
+        command.current_dir(&home);
+        if program == "redis-server" {
+            running.push(Running::start(&mut command).says("Ready to accept"));
+        } else if words.ends_with("--follow") {
+            running.push(Running::start(&mut command).says("caught up").says("lag: 0 bytes"));
+            redis.write("RPUSH jobs c");
+        } else {
+            let Ended { stdout, .. } = run(&mut command).succeeded();
+            assert!(!stdout.starts_with("ERR"), "{line}: {stdout}");
+        }
+    }
+    assert_eq!(ask(back, "LRANGE jobs 0 -1"), "a b c");
+}

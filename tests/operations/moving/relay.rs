@@ -1,0 +1,97 @@
+//! A relay that can hold back one request, so that a test decides what happens before it arrives.
+
+use harness::eventually_some;
+use std::io::{self, Read as _, Write as _};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+use std::thread::{self, JoinHandle};
+
+/// A request that the server has not got whole.
+pub(super) struct Held {
+    client: TcpStream,
+    server: TcpStream,
+    rest: Vec<u8>,
+    replies: JoinHandle<()>,
+}
+
+impl Held {
+    /// Closes the client's connection.
+    pub(super) fn cut(&self) {
+        self.client.shutdown(Shutdown::Both).unwrap_or_default();
+    }
+
+    /// Lets the server execute it. The client loses its connection, and gets no reply.
+    pub(super) fn deliver(mut self) {
+        self.cut();
+        self.server.write_all(&self.rest).unwrap();
+        self.server.shutdown(Shutdown::Write).unwrap();
+        self.replies.join().unwrap();
+    }
+
+    /// Lets the connection go on.
+    pub(super) fn release(mut self) {
+        self.server.write_all(&self.rest).unwrap();
+        thread::spawn(move || io::copy(&mut self.client, &mut self.server));
+    }
+}
+
+#[derive(Default)]
+struct State {
+    /// A word of the request to hold, and its last word.
+    wanted: Option<[String; 2]>,
+    held: Option<Held>,
+}
+
+pub(super) struct Relay {
+    pub(super) address: SocketAddr,
+    state: Arc<Mutex<State>>,
+}
+
+impl Relay {
+    pub(super) fn to(server: SocketAddr) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let relay = Self { address: listener.local_addr().unwrap(), state: Arc::default() };
+        let state = Arc::clone(&relay.state);
+        thread::spawn(move || {
+            for client in listener.incoming().flatten() {
+                let state = Arc::clone(&state);
+                thread::spawn(move || forward(client, TcpStream::connect(server)?, &state));
+            }
+        });
+        relay
+    }
+
+    /// Runs `cause`, and holds the first request that ends with `last` after `word` was sent.
+    pub(super) fn hold<T>(&self, word: &str, last: &str, cause: impl FnOnce() -> T) -> (Held, T) {
+        self.state.lock().unwrap().wanted = Some([word, last].map(|it| format!("\n{it}\r\n")));
+        let result = cause();
+        (eventually_some(word, || self.state.lock().unwrap().held.take()), result)
+    }
+}
+
+fn forward(mut client: TcpStream, mut server: TcpStream, state: &Mutex<State>) -> io::Result<()> {
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
+    let mut from = server.try_clone()?;
+    let mut to = client.try_clone()?;
+    let replies = thread::spawn(move || {
+        io::copy(&mut from, &mut to).unwrap_or_default();
+        io::copy(&mut from, &mut io::sink()).unwrap_or_default();
+    });
+    let mut sent = String::new();
+    let mut buffer = vec![0; 1 << 16];
+    while let Ok(len @ 1..) = client.read(&mut buffer) {
+        let mut state = state.lock().unwrap();
+        if let Some([word, last]) = &state.wanted {
+            sent += &String::from_utf8_lossy(&buffer[..len]);
+            if sent.ends_with(last) && sent.contains(word) {
+                let held = Held { client, server, rest: buffer[..len].to_vec(), replies };
+                *state = State { wanted: None, held: Some(held) };
+                return Ok(());
+            }
+        }
+        drop(state);
+        server.write_all(&buffer[..len])?;
+    }
+    server.shutdown(Shutdown::Both)
+}
