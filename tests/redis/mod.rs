@@ -4,6 +4,7 @@ mod applications;
 mod blocking;
 mod clients;
 mod collections;
+mod events;
 mod failover;
 mod full_disks;
 mod groups;

@@ -26,6 +26,7 @@
 //! | `router/` | one connection's commands, on their way to their primaries |
 //! | `txn/` | the coordinator of a transaction, its steps and its records |
 //! | `group_commit/` | requests that share keys, and run as one transaction |
+//! | `feed/` | the events of keyspace notifications, on their way to all servers |
 //! | `coordinator/` | the decisions of the ECS |
 //! | `gossip/` | hints between servers |
 //! | `map/` | the map and its changes |
@@ -48,6 +49,8 @@ mod clocks;
 mod config;
 pub mod coordinator;
 mod event;
+#[doc(hidden)]
+pub mod feed;
 pub mod gossip;
 #[doc(hidden)]
 pub mod group_commit;
@@ -95,8 +98,8 @@ pub use message::{
 pub use mutant::is_planted;
 #[cfg(feature = "mutants")]
 pub use mutants::{
-    COLLECTION_MUTANTS, ELASTIC_MUTANTS, GOSSIP_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS,
-    MUTANTS, Planted, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    COLLECTION_MUTANTS, ELASTIC_MUTANTS, FEED_MUTANTS, GOSSIP_MUTANTS, GROUP_COMMIT_MUTANTS,
+    GROUP_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
 pub use server::{Identity, Role, Server, SlotStatus, TransactionCounts, Waits};

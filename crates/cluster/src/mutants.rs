@@ -313,6 +313,19 @@ pub const GROUP_COMMIT_MUTANTS: &[(&str, &str)] = &[
     ("a lost write offered to a group", "R68"),
 ];
 
+/// Every defect of the feed of events that can be planted, with the rule that it breaks.
+#[doc(hidden)]
+pub const FEED_MUTANTS: &[(&str, &str)] = &[
+    ("an event sent before its commit", "R70"),
+    ("a lost frame unnoticed", "R70"),
+    ("a dead primary's events not missed", "R70"),
+    ("a replaced primary admits no gap", "R70"),
+    ("a hand-over before its events are sent", "R70"),
+    ("changes without an announcement leave no gap", "R70"),
+    ("a setting acknowledged before all primaries have it", "R70"),
+    ("a value expired without a second look", "R71"),
+];
+
 /// A defect that is active in this thread until this value is dropped.
 #[derive(Debug)]
 pub struct Planted {
@@ -334,6 +347,7 @@ impl Planted {
             GROUP_MUTANTS,
             GROUP_COMMIT_MUTANTS,
             ELASTIC_MUTANTS,
+            FEED_MUTANTS,
             STANDALONE_MUTANTS,
         ];
         Self {

@@ -16,6 +16,7 @@
 use names::{Cut, PagesId, Subtree};
 
 use crate::event::{Refusal, Reply};
+use crate::feed::Announcement;
 use crate::types::SlotId;
 use crate::update::{Compute, NewState, Records};
 
@@ -83,7 +84,10 @@ impl Sweep {
             Owner::Live { .. } => return Ok(false),
             Owner::Expired if mutant!("a sweep leaves an expired head") => {}
             // Otherwise a copy with a slower clock has a head without pages.
-            Owner::Expired => records.write(slot, &name, NewState::Absent),
+            Owner::Expired => {
+                records.write(slot, &name, NewState::Absent);
+                records.announce(slot, Announcement::of_expiry(self.now_ms));
+            }
             Owner::Gone => {}
         }
         let is_last =

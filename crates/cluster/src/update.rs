@@ -11,6 +11,7 @@ use std::sync::Arc;
 use names::PagesId;
 
 use crate::event::Refusal;
+use crate::feed::Announcement;
 use crate::storage_types::Entry;
 use crate::types::{Lsn, Record, SlotId};
 
@@ -101,6 +102,17 @@ pub trait Records {
     /// Why the key cannot be read or written now. The update does not wait for a lock.
     fn peek(&mut self, _slot: SlotId, _key: &[u8]) -> Result<Option<Record>, Refusal> {
         Err(Refusal::NotResponsible)
+    }
+
+    /// Gives the events of the changes in a slot. Call it at most once for each slot.
+    #[doc(hidden)]
+    fn announce(&mut self, _slot: SlotId, _announcement: Announcement) {}
+
+    /// Returns whether a key's value has expired, and nobody is about to change it. Only a primary
+    /// knows. It reads no value.
+    #[doc(hidden)]
+    fn may_expire(&mut self, _slot: SlotId, _key: &[u8], _now_ms: u64) -> bool {
+        false
     }
 
     /// Returns the slot's commit point. Whatever is written from now on gets a higher lsn.

@@ -16,6 +16,7 @@
 //! | `peer/` | the connections with other servers |
 //! | `ecs/` | the connections to the ECS, and the ECS of a standalone server |
 //! | `storage/` | the storage engine, syncs, metadata and backups |
+//! | `feed/` | keyspace notifications: their setting, their way to all servers, and expiry |
 //! | `metrics/` | counts and times, and what operators can ask |
 //!
 //! A [`Node`] holds them together. `clock` is the clock of leases, and [`wall_clock`] the time of day.
@@ -26,6 +27,7 @@ extern crate mutant;
 
 mod clock;
 mod ecs;
+mod feed;
 mod host;
 mod metrics;
 mod node;
@@ -41,6 +43,8 @@ pub use ecs::address::EcsAddress;
 pub use ecs::standalone;
 #[doc(inline)]
 pub use ecs::standalone::highest_epoch;
+pub use feed::Subscribers;
+pub use feed::setting::SettingError;
 pub use host::lifecycle::End;
 pub use host::start::Start;
 pub use host::threads::Threads;

@@ -11,6 +11,7 @@ use cluster::{Permits, ServerId, SlotId};
 use hashring::{Ring, Token};
 
 use crate::ecs::connection::EcsConnector;
+use crate::feed::Notifications;
 use crate::host::Host;
 use crate::metrics::ranges::RangeCache;
 use crate::peer::Peers;
@@ -41,6 +42,7 @@ pub struct Node {
     /// `None` for a standalone server.
     pub(crate) ecs: Option<Arc<EcsConnector>>,
     pub(crate) disk: Disk,
+    pub(crate) notifications: Notifications,
     pub(crate) ranges: RangeCache,
 }
 

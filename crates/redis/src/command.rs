@@ -7,6 +7,7 @@ use resp::Writer;
 
 use crate::call::{Call, Outcome};
 use crate::connection::session::Context;
+use crate::events::log::{self, KeyEvents};
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
 use crate::flag::{Flag, Group, Origin};
@@ -107,6 +108,8 @@ pub struct Command {
     pub(crate) names_database: Option<fn(&Call<'_>, usize) -> bool>,
     pub(crate) blocks: Option<Blocks>,
     pub(crate) pins: Option<Pins>,
+    /// Names the events of a key that it has changed.
+    pub(crate) events: fn(&mut KeyEvents<'_>),
     pub(crate) surveyed: Option<Surveyed>,
     /// The kind of channel in argument 1, if it publishes argument 2.
     pub(crate) publishes: Option<Kind>,
@@ -149,6 +152,7 @@ pub(crate) const fn command(
         names_database: None,
         blocks: None,
         pins: None,
+        events: log::by_name,
         surveyed: None,
         publishes: None,
     };
@@ -218,6 +222,20 @@ impl Command {
 
     pub(crate) const fn blocks(self, blocks: Blocks) -> Self {
         Self { blocks: Some(blocks), ..self }
+    }
+
+    pub(crate) const fn events(self, events: fn(&mut KeyEvents<'_>)) -> Self {
+        Self { events, ..self }
+    }
+
+    /// Says that it replaces a key with its result, so an empty one only deletes the key.
+    pub(crate) const fn stores(self) -> Self {
+        self.events(|events| events.replaced(events.call.command.name))
+    }
+
+    /// Says that Redis has no event for its changes.
+    pub(crate) const fn without_event(self) -> Self {
+        self.events(|_| {})
     }
 
     pub(crate) const fn pins(self, pins: Pins) -> Self {

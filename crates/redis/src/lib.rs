@@ -17,6 +17,7 @@
 //! | `types/` | lists, hashes, sets, sorted sets and streams as records; the tree in their pages |
 //! | `script/` | Lua |
 //! | `survey/` | `SCAN`, `INFO` and their like inside a script or a transaction |
+//! | `events/` | keyspace notifications |
 //! | `pubsub/`, `blocking/` | messages; clients that wait |
 //! | `peers/` | the master for Sentinel clients; counts and clients of all servers |
 //! | `command`, `flag`, `table`, `call` | what a row is; its flags; all rows; a command with its arguments |
@@ -37,6 +38,7 @@ mod commands;
 mod connection;
 #[doc(hidden)]
 pub mod copy_reads;
+mod events;
 mod execution;
 mod flag;
 mod glob;
@@ -60,6 +62,7 @@ pub use connection::clients::Endpoints;
 pub use connection::permissions::NO_LOGIN;
 pub use connection::session::{Accepted, Session};
 pub use connection::stats::Meter;
+pub use events::KeyEvent;
 pub use execution::change::{Current, Written};
 pub use execution::keyspace::{REPLY_LEN_MAX, Records, Version};
 pub use execution::request::Request;

@@ -171,6 +171,21 @@ pub trait Server {
         false
     }
 
+    /// Returns whether `notify-keyspace-events` has a letter.
+    #[doc(hidden)]
+    fn has_event_letter(&self, _letter: u8) -> bool {
+        false
+    }
+
+    /// Changes that setting for all servers.
+    ///
+    /// # Errors
+    /// It cannot be stored, or not all servers confirm it.
+    #[doc(hidden)]
+    fn set_event_letters(&mut self, _letters: &[u8]) -> Outcome<()> {
+        Err("ERR this server has no keyspace notifications".into())
+    }
+
     /// Returns the way to the subscribers of all servers.
     fn exchange(&self) -> &Exchange;
 

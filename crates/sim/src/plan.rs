@@ -167,6 +167,8 @@ pub struct Plan {
     pub drill: Option<Drill>,
     /// Whether those requests may form groups, and come from more connections at fewer servers.
     pub has_crowds: bool,
+    /// Whether keyspace notifications are switched on.
+    pub has_events: bool,
     /// What slows the cluster down or sets its servers apart.
     pub strain: Strain,
     /// Whether the story is told in full.
@@ -246,6 +248,7 @@ impl Plan {
             has_reserves: false,
             drill: None,
             has_crowds: false,
+            has_events: false,
             strain,
             is_traced: false,
             look_every: 64,

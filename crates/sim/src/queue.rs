@@ -82,6 +82,8 @@ pub enum What {
     Pipeline { index: usize },
     /// Something of transactions happens at a server.
     Transactions(usize, crate::workloads::transactions::Happening),
+    /// Something of the feed of events happens at a server.
+    Feed(usize, crate::hosts::feed::Happening),
     /// A process dies in its next step.
     Dies { node: usize, boot: u32 },
     /// A server is put onto the ring.

@@ -55,6 +55,8 @@ pub struct Report {
     pub transactions: u64,
     /// Requests that were executed in a group of two or more.
     pub members: u64,
+    /// Events that subscribers have heard.
+    pub events: u64,
     /// Attempts refused.
     pub refused: u64,
     /// Attempts that ended unknown or with a lost connection.
@@ -81,6 +83,7 @@ impl Report {
         self.routed += other.routed;
         self.transactions += other.transactions;
         self.members += other.members;
+        self.events += other.events;
         self.refused += other.refused;
         self.unknown += other.unknown;
         self.excused += other.excused;

@@ -101,7 +101,8 @@ impl World {
         // A slot that nobody can copy any more takes up a learner's place now and then: the others wait for it.
         let is_any_excused = self.truth.iter().any(|truth| truth.is_excused);
         let late = if is_any_excused { self.plan.heal_max } else { 0 };
-        match self.unfinished() {
+        let missing_event = || if self.is_reading { self.missing_event() } else { None };
+        match self.unfinished().or_else(missing_event) {
             None if self.is_reading => self.is_done = true,
             None if self.are_transactions_settled() => self.read_all(),
             None => {}
@@ -163,6 +164,7 @@ impl World {
         self.check_end();
         self.check_pipelines();
         self.check_transactions();
+        self.check_subscriptions();
         let has_queues = self.plan.has_lists && self.plan.drill.is_none() && !self.plan.has_crowds;
         if self.violation.is_none() && self.plan.has_transactions && has_queues {
             crate::workloads::queues::run(self.plan.seed)

@@ -23,6 +23,7 @@ use crate::faults::restarts::Restarter;
 use crate::faults::schedule::Faults;
 use crate::hosts::asks::Attempt;
 use crate::hosts::ecs::EcsHost;
+use crate::hosts::feed::Feeds;
 use crate::hosts::gossip::Letter;
 use crate::hosts::group::{Group, Happening, SIZE_MAX};
 use crate::hosts::links::Asked;
@@ -96,6 +97,8 @@ pub struct World {
     /// The connections that send transactions.
     pub transactions: Transactions,
     pub coordinators: BTreeMap<usize, crate::workloads::transactions::Coordinator>,
+    /// The feeds of events, and their subscribers.
+    pub feeds: Feeds,
     /// The writers of the load.
     pub crowd: Crowd,
     /// The restarts.
@@ -173,6 +176,7 @@ impl World {
             clearings: vec![Clearings::default(); usize::from(plan.slots)],
             transactions: Transactions::new(plan),
             coordinators: BTreeMap::new(),
+            feeds: Feeds::new(plan),
             crowd: Crowd::default(),
             restarter: Restarter::new(plan.rng(41)),
             probes: Probes::default(),
@@ -259,6 +263,7 @@ impl World {
             | What::EcsConnect { node, .. }
             | What::Group(Happening::LinkClosed { node, .. })
             | What::Transactions(node, _)
+            | What::Feed(node, _)
             | What::TellMap { node, .. } => Some(node),
             What::Group(
                 Happening::Tick { machine, .. }
@@ -349,6 +354,7 @@ impl World {
             What::Pipeline { index } => self.tick_pipeline(index),
             What::Clear { slot } => self.clear(slot),
             What::Transactions(_, happening) => self.happen_to_transactions(happening),
+            What::Feed(node, happening) => self.happen_to_feed(node, happening),
             What::Restart => self.next_restart(),
             What::Terminate { node } => self.terminate(node),
             What::Stopping { node, boot } => self.continue_stop(node, boot),

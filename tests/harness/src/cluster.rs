@@ -213,7 +213,7 @@ impl Cluster {
     }
 
     /// Sends a line to one of its processes, with the settings of its clients.
-    fn ask(&self, process: &Server, line: &str) -> String {
+    pub fn ask(&self, process: &Server, line: &str) -> String {
         let timeout = super::wait::DEADLINE;
         let config = Config {
             timeout,

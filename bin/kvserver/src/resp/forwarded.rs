@@ -144,7 +144,8 @@ impl ForwardedSession {
         }
         let reply = match Broadcast::read(&args) {
             Some(Broadcast { has_gap, hints, words }) => {
-                self.common.redis.hear(has_gap, hints, words)
+                let answer = self.common.redis.hear(has_gap, hints, words);
+                self.node.hear_feed(words).unwrap_or(answer)
             }
             None => error("ERR a server has sent a request without a tag"),
         };

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bitcask::Found;
+use cluster::feed::{Announcer, Classes};
 use cluster::group_commit::Member;
 use cluster::router::{self, Access};
 use cluster::txn::{KEY_COUNT_MAX, Limits, Plan};
@@ -33,6 +34,8 @@ pub(super) struct Job<'a> {
     is_retry: bool,
     /// Whether a disk is full. Only an update can then overwrite a value (R65).
     meets_full_disk: bool,
+    /// The events that its runs announce.
+    event_classes: Classes,
     /// The time that its transaction has fixed. At a primary each run takes its own.
     fixed_time: Option<RunTime>,
     /// Where the replies end, in its window's `texts`, that come before its own.
@@ -73,6 +76,7 @@ impl<'a> Job<'a> {
             command,
             is_retry: false,
             meets_full_disk: node.knows_of_full_disk(),
+            event_classes: node.event_classes(),
             fixed_time: None,
             text_end: 0,
             is_silent: false,
@@ -88,6 +92,7 @@ impl<'a> Job<'a> {
             command,
             is_retry: false,
             meets_full_disk,
+            event_classes: self.event_classes,
             fixed_time: None,
             text_end,
             is_silent,
@@ -238,8 +243,10 @@ impl Compute for Job<'_> {
         let present = || run_time::take(wall_clock::now_us(), self.request.shown_time_count());
         let time = self.fixed_time.unwrap_or_else(present);
         let must_check_expiry = self.fixed_time.is_none() && !self.request.is_simple();
-        let mut stored = Stored { records, now_ms: time.now_ms, must_check_expiry };
+        let announcer = Announcer::new(self.event_classes, time.now_ms);
+        let mut stored = Stored { records, now_ms: time.now_ms, must_check_expiry, announcer };
         let notices = self.request.run_at(time, &mut stored, &mut reply);
+        stored.announcer.finish(stored.records);
         // Its messages and hints travel with the reply, because the client's server sends them.
         notices.around(reply)
     }

@@ -11,7 +11,7 @@
 //! | `server`, `questions` | what commands such as `SCAN` need from this server, and from the others |
 //! | `forwarded`, `in_flight` | execute the requests that other servers forward |
 //! | `link_requests`, `link_replies`, `legacy_refusals` | their form, and that of their replies |
-//! | `messages` | how messages and hints reach subscribers and other servers |
+//! | `messages`, `events` | how messages, hints and events reach subscribers and other servers |
 //! | `watchers`, `key_counts` | keep Sentinel's answers and `INFO keyspace` recent |
 //! | `scheduling` | the priority of clients' threads |
 //! | `service` | the port `--redis-port` |
@@ -23,6 +23,7 @@
 
 mod collector;
 mod connection;
+mod events;
 mod forwarded;
 mod in_flight;
 mod job;
@@ -45,6 +46,7 @@ mod stored;
 mod watchers;
 mod window;
 
+pub(crate) use events::EventSubscribers;
 pub(crate) use forwarded::ForwardedSession;
 pub(crate) use service::RedisService;
 pub(crate) use session::RespSession;

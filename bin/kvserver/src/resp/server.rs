@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::time::Instant;
 
 use cluster::SlotId;
+use cluster::feed::Classes;
 use names::token_of;
 use node::request_counts::{Kind, note_blocked};
 use redis::{Exchange, Facts, KeyPage, Member, Request, RunTime};
@@ -147,6 +148,17 @@ impl redis::Server for Window<'_, '_> {
 
     fn is_syncing_each_write(&self) -> bool {
         self.connection.common.facts.sync == bitcask::SyncPolicy::Always
+    }
+
+    fn has_event_letter(&self, letter: u8) -> bool {
+        self.connection.node.notification_setting().letters.has(letter)
+    }
+
+    fn set_event_letters(&mut self, letters: &[u8]) -> redis::Outcome<()> {
+        self.wait_count += 1;
+        let changed =
+            self.connection.node.change_notifications(Classes::of(letters.iter().copied()));
+        changed.map_err(|error| format!("ERR {error}").into())
     }
 
     fn exchange(&self) -> &Exchange {

@@ -1,8 +1,9 @@
 //! The state machine's records, as the commands of one run see them: all expire by its time (R40).
 
+use cluster::feed::{Announcer, Event};
 use cluster::{Entry, NewState, Records, Refusal, SlotId};
 use node::wall_clock;
-use redis::{Current, Failure, Version, Written};
+use redis::{Current, Failure, KeyEvent, Version, Written};
 
 use super::replies::refusal_text;
 
@@ -13,6 +14,7 @@ pub(super) struct Stored<'a> {
     pub(super) now_ms: u64,
     /// Whether it may take long, and no vote will check for values that have expired meanwhile.
     pub(super) must_check_expiry: bool,
+    pub(super) announcer: Announcer,
 }
 
 fn failure(refusal: Refusal) -> Failure {
@@ -69,6 +71,25 @@ impl redis::Records for Stored<'_> {
             None => NewState::Absent,
         };
         self.records.write(slot, key, state);
+        self.announcer.note_change(slot);
+    }
+
+    fn wants_events(&self) -> bool {
+        !self.announcer.classes().is_empty()
+    }
+
+    fn wants_class(&self, class: u8) -> bool {
+        self.announcer.classes().has(class)
+    }
+
+    fn announce(&mut self, KeyEvent { class, what, name }: KeyEvent<'_>) {
+        if self.wants_class(class) {
+            self.announcer.push(self.records.slot_of(name), Event { class, what, name });
+        }
+    }
+
+    fn lose_events(&mut self) {
+        self.announcer.give_up();
     }
 
     fn mark_as_drain(&mut self) {

@@ -176,6 +176,14 @@ impl Store {
         alive.map(|(key, _)| key.to_vec()).collect()
     }
 
+    /// Returns up to `count_max` keys of the slot, of any database, whose values have expired by
+    /// `now_ms` and are still stored. It reads no file.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expired_keys(&self, slot: SlotId, now_ms: u64, count_max: usize) -> Vec<Vec<u8>> {
+        self.engine.keydir.lock(slot).table.expired_keys(now_ms, count_max)
+    }
+
     /// Counts the unreserved keys of these slots whose values have not expired. It reads no file, but
     /// looks at all keys of a slot that has expired ones.
     pub fn key_counts(&self, slots: impl IntoIterator<Item = SlotId>) -> KeyCounts {

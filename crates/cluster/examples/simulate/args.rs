@@ -76,6 +76,10 @@ pub struct Args {
     #[arg(long = "crowds", global = true, conflicts_with = "has_clearings")]
     pub has_crowds: bool,
 
+    /// Switch keyspace notifications on, in short seeds with dense faults
+    #[arg(long = "events", global = true, conflicts_with = "is_standalone")]
+    pub has_events: bool,
+
     /// Run a standalone server in place of a cluster, on the engine itself
     #[arg(long = "standalone", global = true, conflicts_with_all = [
         "storage", "is_elastic", "has_group", "has_restarts", "has_pairs", "has_clearings", "has_transactions",

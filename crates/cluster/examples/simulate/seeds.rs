@@ -5,8 +5,8 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use cluster::{
-    COLLECTION_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS,
-    TRANSACTION_MUTANTS,
+    COLLECTION_MUTANTS, FEED_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted,
+    STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -83,6 +83,7 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
     let plan = match (args.is_elastic, args.has_group) {
         (true, _) => Plan::elastic(seed),
         (_, true) => Plan::with_group(seed),
+        _ if args.has_events => return Plan { storage, ..Plan::with_events(seed) },
         _ if args.has_restarts => Plan::restarted(seed),
         _ if args.has_transactions || args.has_lists => Plan::new(seed),
         _ if args.has_crowds => return Plan { storage, ..Plan::with_crowds(seed) },
@@ -109,6 +110,7 @@ fn known_mutant(name: &str) -> Result<&'static str, String> {
         COLLECTION_MUTANTS,
         STANDALONE_MUTANTS,
         GROUP_COMMIT_MUTANTS,
+        FEED_MUTANTS,
     ];
     let known = known.into_iter().flatten().map(|(known, _)| *known);
     known.clone().find(|known| *known == name).ok_or_else(|| {
@@ -180,12 +182,13 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let transactions = if args.has_transactions { " --transactions" } else { "" };
     let lists = if args.has_lists { " --lists" } else { "" };
     let crowds = if args.has_crowds { " --crowds" } else { "" };
+    let events = if args.has_events { " --events" } else { "" };
     let restarts = if args.has_restarts { " --restarts" } else { "" };
     let ecs = if args.has_group { " --ecs" } else { "" };
     let standalone = if args.is_standalone { " --standalone" } else { "" };
     let elastic = if args.is_elastic { " --elastic" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
     ));
 }
 
@@ -235,6 +238,7 @@ impl Sum {
             ("… outcome unknown", format!("{:.2} %", share(all.info, begun))),
             ("commands of pipelines", all.routed.to_string()),
             ("transactions", all.transactions.to_string()),
+            ("events heard", all.events.to_string()),
             ("requests that shared a group", all.members.to_string()),
             ("reads by permits", all.permitted.to_string()),
             ("changes of members a run", format!("{:.1}", all.changes as f64 / runs)),

@@ -9,6 +9,7 @@ use names::PagesId;
 
 use super::member::{MemberRun, Seat};
 use crate::event::Refusal;
+use crate::feed::Announcement;
 use crate::rules::pages::stands_for_itself;
 use crate::storage_types::Entry;
 use crate::types::{Bytes, Lsn, SlotId};
@@ -63,6 +64,9 @@ pub(super) struct Overlay<'a> {
     stored: &'a mut dyn Records,
     limits: Limits,
     changes: BTreeMap<Vec<u8>, Change>,
+    announcements: BTreeMap<SlotId, Announcement>,
+    /// Whether a member has changed keys without announcing it, because it had an older setting.
+    has_unannounced: bool,
     /// Bytes of the changes and the replies.
     len: usize,
 }
@@ -73,6 +77,7 @@ struct MemberRecords<'o, 'a> {
     declared: &'o [Bytes],
     run: MemberRun,
     changes: Vec<(Vec<u8>, Change)>,
+    announcements: Vec<(SlotId, Announcement)>,
     access_count: usize,
     accessed_len: usize,
     verdict: Verdict,
@@ -86,7 +91,14 @@ impl Change {
 
 impl<'a> Overlay<'a> {
     pub(super) fn new(stored: &'a mut dyn Records, limits: Limits) -> Self {
-        Self { stored, limits, changes: BTreeMap::new(), len: 0 }
+        Self {
+            stored,
+            limits,
+            changes: BTreeMap::new(),
+            announcements: BTreeMap::new(),
+            has_unannounced: false,
+            len: 0,
+        }
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -100,6 +112,7 @@ impl<'a> Overlay<'a> {
             declared: &seat.footprint.declared,
             run: MemberRun::default(),
             changes: Vec::new(),
+            announcements: Vec::new(),
             access_count: 0,
             accessed_len: 0,
             verdict: Verdict::Stays,
@@ -108,11 +121,18 @@ impl<'a> Overlay<'a> {
         if reply.len() > records.overlay.limits.reply_len {
             records.leave();
         }
-        let MemberRecords { run, changes, verdict, .. } = records;
+        let MemberRecords { run, changes, announcements, verdict, .. } = records;
         seat.last_run = MemberRun { reply, has_written: !changes.is_empty(), ..run };
         if verdict == Verdict::Stays || mutant!("a member that leaves is not undone") {
             self.len += seat.last_run.reply.len();
+            self.has_unannounced |= announcements.is_empty() && !changes.is_empty();
             self.keep(changes);
+            for (slot, later) in announcements {
+                self.announcements
+                    .entry(slot)
+                    .and_modify(|all| all.append(&later))
+                    .or_insert(later);
+            }
         } else if mutant!("a member that leaves undoes the others") {
             self.changes.clear();
         }
@@ -133,6 +153,11 @@ impl<'a> Overlay<'a> {
     pub(super) fn write(self) {
         for (key, Change { slot, state }) in self.changes {
             self.stored.write(slot, &key, state);
+        }
+        if !self.has_unannounced {
+            for (slot, announcement) in self.announcements {
+                self.stored.announce(slot, announcement);
+            }
         }
     }
 }
@@ -226,6 +251,10 @@ impl Records for MemberRecords<'_, '_> {
             self.note_if_undeclared(slot, key);
             self.changes.push((key.to_vec(), change));
         }
+    }
+
+    fn announce(&mut self, slot: SlotId, announcement: Announcement) {
+        self.announcements.push((slot, announcement));
     }
 
     fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {

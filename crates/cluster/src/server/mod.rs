@@ -10,6 +10,7 @@
 //! | `liveness/` | leases, heartbeats and failure detection |
 //! | `membership/` | maps, requests to the ECS, changes of members, and the stop |
 //! | `txn/` | locks, votes and commits of transactions |
+//! | `events` | the events of writes, until they are sent |
 //! | `disk` | what is durable, and whether the disk has failed |
 //! | `peer`, `slot_set` | another server; a set of slots |
 //! | `slot_status` | the state of a slot, for tests and people |
@@ -20,9 +21,11 @@
 //! **Owns** all state of a server but its records, which the host keeps in a
 //! [`Storage`](crate::Storage).
 //!
-//! **May call** `map/` and `rules/`; `txn/` for the steps and records of transactions.
+//! **May call** `map/` and `rules/`; `txn/` for the steps and records of transactions; `feed/` for
+//! events.
 
 mod disk;
+mod events;
 mod liveness;
 mod membership;
 mod peer;

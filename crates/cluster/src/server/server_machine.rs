@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::disk::Disk;
+use super::events::EventLog;
 use super::liveness::Liveness;
 use super::membership::Membership;
 use super::peer::Peer;
@@ -79,6 +80,7 @@ pub struct Server {
 
     // The state of each mechanism. Only its own module sees inside.
     pub(super) disk: Disk,
+    pub(super) events: EventLog,
     pub(super) liveness: Liveness,
     pub(super) membership: Membership,
     pub(super) replication: Replication,
@@ -114,6 +116,7 @@ impl Server {
             ticked_at: None,
             serials: Serials::default(),
             disk: Disk::default(),
+            events: EventLog::default(),
             liveness: Liveness::default(),
             membership: Membership::default(),
             replication: Replication::default(),

@@ -17,6 +17,7 @@ use super::staging::{self, Batch};
 use super::steps::{CHANGES_LEN_MAX, Commit, Edit, Name, Step};
 use super::vote_parts;
 use crate::event::{Refusal, Reply};
+use crate::feed::Announcement;
 use crate::router::Outcome;
 use crate::types::{Bytes, SlotId};
 
@@ -30,6 +31,8 @@ const READ_KEY_HEAD_LEN: usize = 3;
 #[derive(Debug, Default)]
 pub(super) struct Share {
     edits: Vec<Edit>,
+    /// It counts for no limit, so notifications make no request fail.
+    announcement: Option<Announcement>,
     /// Its keys there, and the bytes of its changes.
     weight: Weight,
     /// The same for each part of its vote.
@@ -43,7 +46,8 @@ fn len_of(edits: &[Edit]) -> usize {
 impl Transaction {
     /// Takes the run that counts: all its guesses were right.
     pub(super) fn conclude(&mut self, results: Results, cx: &mut Context<'_>) {
-        let Results { reply, edits, purpose, heads, refusal, fits_votes, .. } = results;
+        let Results { reply, edits, announcements, purpose, heads, refusal, fits_votes, .. } =
+            results;
         if let Some(refusal) = refusal {
             return self.refuse(refusal, cx);
         }
@@ -62,6 +66,11 @@ impl Transaction {
         }
         for (slot, edit) in edits {
             shares.entry(slot).or_default().edits.push(edit);
+        }
+        for (slot, announcement) in announcements {
+            if let Some(share) = shares.get_mut(&slot).filter(|share| !share.edits.is_empty()) {
+                share.announcement = Some(announcement);
+            }
         }
         for (slot, share) in shares {
             if len_of(&share.edits) > self.limits.piece_len && self.setting != Setting::OldCluster {
@@ -211,7 +220,11 @@ impl Transaction {
             if slot != home {
                 others.push(slot);
             }
-            let own = std::mem::take(&mut share.edits);
+            let mut own = std::mem::take(&mut share.edits);
+            let announcement = share.announcement.take();
+            if slot == home || !has_parts {
+                own.extend(announcement.as_ref().map(Announcement::to_edit));
+            }
             if slot == home || !self.attempt.has_votes {
                 edits.extend(own.into_iter().map(|edit| (slot, edit)));
                 continue;
@@ -225,7 +238,8 @@ impl Transaction {
                 cast(own, share.weight);
                 continue;
             }
-            for part in vote_parts::split(own, &self.limits) {
+            for mut part in vote_parts::split(own, &self.limits) {
+                part.extend(announcement.as_ref().map(|whole| whole.about(&part).to_edit()));
                 let weight =
                     Weight { count: share.weight.count.max(part.len()), len: len_of(&part) };
                 cast(part, weight);

@@ -52,7 +52,12 @@ wire!(struct Vote { name, home, read, edits });
 impl Vote {
     /// Returns the keys that it reads or writes.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        self.read.iter().chain(self.edits.iter().map(|edit| &edit.key))
+        self.read.iter().chain(self.records().map(|edit| &edit.key))
+    }
+
+    /// Returns its changes without their announcement.
+    pub(crate) fn records(&self) -> impl Iterator<Item = &Edit> + Clone {
+        self.edits.iter().filter(|edit| edit.is_record())
     }
 
     pub(crate) fn writes(&self, key: &[u8]) -> bool {

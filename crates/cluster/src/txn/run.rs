@@ -21,6 +21,7 @@ use super::page_cache::PageCache;
 use super::steps::{Answer, Edit, Found, Read};
 use super::vote_parts;
 use crate::event::Refusal;
+use crate::feed::Announcement;
 use crate::rules::pages::stands_for_itself;
 use crate::storage_types::Entry;
 use crate::types::{Bytes, SlotId};
@@ -80,6 +81,7 @@ pub(super) struct Results {
     pub(super) keys: Keys,
     pub(super) reply: Vec<u8>,
     pub(super) edits: Vec<(SlotId, Edit)>,
+    pub(super) announcements: Vec<(SlotId, Announcement)>,
     pub(super) purpose: Purpose,
     /// The stored collections that it has met, each with the index of its head among the keys.
     pub(super) heads: BTreeMap<PagesId, usize>,
@@ -409,6 +411,10 @@ impl Records for Run<'_> {
             run.results.edits.push((slot, edit));
             run.count(0)
         });
+    }
+
+    fn announce(&mut self, slot: SlotId, announcement: Announcement) {
+        self.results.announcements.push((slot, announcement));
     }
 
     fn mark_as_drain(&mut self) {

@@ -181,6 +181,11 @@ impl Edit {
     /// What a change takes besides its key and value.
     pub(crate) const HEAD_LEN: usize = 64;
 
+    /// Returns whether it becomes a record. The carrier of an announcement does not.
+    pub(crate) fn is_record(&self) -> bool {
+        !crate::feed::is_announcement(&self.key)
+    }
+
     /// Returns its bytes, as [`CHANGES_LEN_MAX`] counts them.
     #[must_use]
     pub fn byte_len(&self) -> usize {

@@ -25,7 +25,7 @@ pub fn committed_edits<E>(
         for commit in places(vote.home, commit_key) {
             // A commit record begins with the name of its attempt.
             if Name::take(&mut &commit?[..]) == Some(vote.name) {
-                edits.append(&mut vote.edits);
+                edits.extend(vote.edits.drain(..).filter(Edit::is_record));
             }
         }
     }

@@ -64,6 +64,6 @@ pub(super) fn split(mut edits: Vec<Edit>, limits: &Limits) -> Vec<Vec<Edit>> {
 
 /// Returns what sorts stored parts back into that order. Their places do not tell it.
 pub(crate) fn rank(part: &[Edit]) -> impl Ord + use<> {
-    let kinds = part.iter().map(kind_of);
+    let kinds = part.iter().filter(|edit| edit.is_record()).map(kind_of);
     (kinds.clone().min(), kinds.max())
 }

@@ -45,6 +45,8 @@ impl Node {
             clock::sleep(BEGIN_CHECK_EVERY);
         }
         self.await_stored_votes();
+        // The first frame after a start counts as a gap, so it must come before any subscriber.
+        self.send_events();
     }
 
     /// Waits while the votes that the last run has left open are being resolved (R69). Clients
@@ -95,6 +97,10 @@ impl Node {
         self.handle(Event::Drained);
         while !self.inspect(|core| core.machine.has_stopped()) {
             clock::sleep(STOP_CHECK_EVERY);
+        }
+        if !self.is_standalone() {
+            // Without a frame after its last hand-over, the others would take its end for a gap.
+            self.send_events();
         }
     }
 

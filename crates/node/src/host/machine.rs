@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use bitcask::SyncPolicy;
+use cluster::feed::{Collected, Setting};
 use cluster::lines::{write_message, write_message_unescaped};
 use cluster::{
     Action, Bytes, Delta, Event, Link, Map, Message, OpId, ReadTicket, Refusal, Reply, Server,
@@ -122,6 +123,20 @@ impl Core {
         self.machine.pause_votes(until);
     }
 
+    pub(crate) fn set_notifications(&mut self, setting: Setting) {
+        self.machine.set_notifications(setting);
+    }
+
+    /// Returns the events for the next frame, and the position that a standalone server must sync
+    /// before anybody hears of them.
+    pub(crate) fn take_events(&mut self) -> (Collected, u64) {
+        (self.machine.take_events(), self.next_sync_position())
+    }
+
+    pub(crate) fn note_events_sent(&mut self) {
+        self.machine.note_events_sent();
+    }
+
     /// Tells the storage and the state machine that the disk has failed.
     pub(crate) fn fail_storage(&mut self) {
         self.storage.fail();
@@ -163,6 +178,7 @@ impl Core {
     pub(super) fn end(&mut self) -> Effects {
         self.storage.flush();
         if self.storage.take_loss() && !mutant!("a write acknowledged that found no room") {
+            self.machine.lose_events();
             self.effects.answers.give_up();
         }
         if let Some(error) = self.storage.take_failure() {
@@ -174,6 +190,7 @@ impl Core {
                 // The sync that this turn's replies would wait for will not come.
                 self.effects.answers.give_up();
             }
+            self.machine.lose_events();
             self.effects.failure = Some(error);
             self.step(Event::StorageFailed);
         }

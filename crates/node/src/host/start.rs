@@ -21,6 +21,7 @@ use crate::ecs::connection::{EcsConnections, EcsConnector};
 use crate::ecs::outage::EcsOutage;
 use crate::ecs::standalone::{self, StandaloneEcs};
 use crate::ecs::welcome::ask_welcome;
+use crate::feed::{self, Notifications};
 use crate::host::Host;
 use crate::host::accept_watch::AcceptWatch;
 use crate::host::inbox::Inbox;
@@ -111,6 +112,7 @@ impl Start {
         ends: Sender<End>,
     ) -> Result<(Arc<Node>, Threads), MetadataError> {
         let is_standalone = metadata.is_none();
+        let setting = feed::setting::load(&self.dir)?;
         let identity = self.begin(metadata.as_mut(), recovery)?;
         let id = identity.server;
         let welcome = metadata.as_ref().map_or_else(standalone::welcome, Metadata::welcome);
@@ -129,7 +131,8 @@ impl Start {
             NodeStorage::new(store, map.slot_count(), is_standalone, unsynced_replies.clone());
         let config = if is_standalone { standalone::config(self.config) } else { self.config };
         let heartbeat_every = config.beacon_every;
-        let machine = Server::new(config, identity, map, &storage);
+        let mut machine = Server::new(config, identity, map, &storage);
+        machine.set_notifications(setting);
         let (heartbeats, renewals) = HeartbeatState::new(machine.terms(), heartbeat_every);
         let heartbeats = Arc::new(heartbeats);
         let (keeper, deltas) = unbounded();
@@ -162,6 +165,7 @@ impl Start {
             peers: Peers::new(heartbeats),
             ecs: self.ecs_address.map(EcsConnector::new),
             disk: Disk::new(metadata, unsynced_replies),
+            notifications: Notifications::new(self.dir, setting),
             ranges: RangeCache::default(),
         });
         let accept_watch = AcceptWatch::new(self.connections);

@@ -56,7 +56,12 @@ impl Node {
 
     /// Returns the result of `inspect` for the state machine, which it cannot change.
     pub(crate) fn inspect<T>(&self, inspect: impl FnOnce(&Core) -> T) -> T {
-        let found = inspect(&self.lock());
+        self.with_core(|core| inspect(core))
+    }
+
+    /// Does `work` under the lock. It must not step the state machine.
+    pub(crate) fn with_core<T>(&self, work: impl FnOnce(&mut Core) -> T) -> T {
+        let found = work(&mut self.lock());
         self.host.inbox.wake_helper();
         found
     }
@@ -68,12 +73,7 @@ impl Node {
 
     /// Like [`inspect_stored`](Self::inspect_stored), for reads of values, which use the storage's buffer.
     pub(crate) fn read_stored<T>(&self, read: impl FnOnce(&Server, &mut NodeStorage) -> T) -> T {
-        let found = {
-            let core = &mut *self.lock();
-            read(&core.machine, &mut core.storage)
-        };
-        self.host.inbox.wake_helper();
-        found
+        self.with_core(|core| read(&core.machine, &mut core.storage))
     }
 
     /// Reports a finished sync, and lets in the writes that have waited for it.

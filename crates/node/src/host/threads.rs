@@ -9,6 +9,7 @@
 //! | `hints` | tells other servers of keys that their blocked clients may wait for |
 //! | `pages` | reads the records that learners lack, so that no connection waits for them |
 //! | `sweep` | deletes the pages of collections that are gone |
+//! | `feed`, `expire` | send the events of keyspace notifications; delete expired values for them |
 //! | `clients` | serves the inbox when clients' threads are busy |
 //! | `sync` | syncs while others wait (`--sync always`) |
 
@@ -18,6 +19,7 @@ use std::thread::{self, JoinHandle};
 use cluster::{Delta, Event, PageTicket};
 use crossbeam_channel::{Receiver, Sender, bounded};
 
+use crate::feed::expirer;
 use crate::host::accept_watch::AcceptWatch;
 use crate::host::ticker;
 use crate::node::Node;
@@ -60,10 +62,12 @@ impl Threads {
         all.spawn("tick", move |node, stopped| {
             ticker::run(node, accept_watch, &renewals, stopped)
         })?;
-        // A simulated server has no peers.
+        // A simulated server has no peers and no subscribers.
         if !simulation::is_on() {
             all.spawn("heartbeats", |node, stopped| node.send_heartbeats(stopped))?;
             all.spawn("pages", move |node, stopped| read_pages(node, &page_tickets, stopped))?;
+            all.spawn("feed", Node::run_feed)?;
+            all.spawn("expire", expirer::run)?;
         }
         if !node.is_standalone() {
             all.spawn("keep", move |node, stopped| persist_maps(node, &deltas, stopped))?;

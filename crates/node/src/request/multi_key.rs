@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use cluster::feed::{Announcer, Classes, Event};
 use cluster::router::{self, Access};
 use cluster::txn::{Limits, Plan};
 use cluster::{Compute, Current, NewState, Records, Refusal, Reply, SlotId, Update};
@@ -41,6 +42,7 @@ struct Job<'a> {
     request: MultiKey<'a>,
     slot: SlotId,
     now_ms: u64,
+    event_classes: Classes,
 }
 
 /// Takes a request's reply, when it is as durable as `--sync` says.
@@ -84,7 +86,12 @@ impl MultiKey<'_> {
             keys.retain(|key| seen.insert(key.clone()));
         }
         let slot = node.slot_of(Token::of_key(self.keys().next().unwrap_or_default()));
-        let mut job = Job { request: self, slot, now_ms: wall_clock::now_ms() };
+        let mut job = Job {
+            request: self,
+            slot,
+            now_ms: wall_clock::now_ms(),
+            event_classes: node.event_classes(),
+        };
         let mut receiver = Receiver { node, replies, is_synced: true, reply: None };
         pipeline.run(std::slice::from_mut(&mut job), &mut receiver);
         let Some(reply) = receiver.reply else { return };
@@ -138,6 +145,7 @@ fn version(records: &mut dyn Records, key: &[u8], now_ms: u64) -> Result<Option<
 fn transact(
     transaction: &Transaction<'_>,
     now_ms: u64,
+    event_classes: Classes,
     records: &mut dyn Records,
     out: &mut Vec<u8>,
 ) -> Result<(), Refusal> {
@@ -148,6 +156,7 @@ fn transact(
             return Ok(());
         }
     }
+    let mut announcer = Announcer::new(event_classes, now_ms);
     let mut changed = BTreeSet::new();
     // Only the last change of a key counts.
     for Change { key, value, ttl_ms, .. } in transaction.changes.iter().rev() {
@@ -158,10 +167,18 @@ fn transact(
         let state = match value {
             Some(value) => NewState::Value { value: value.to_vec(), expires_at_ms },
             None if version(records, key, now_ms)?.is_some() => NewState::Absent,
-            None => NewState::Same,
+            None => continue,
         };
-        records.write(records.slot_of(key), key, state);
+        let slot = records.slot_of(key);
+        if event_classes.has(Classes::NEW) && version(records, key, now_ms)?.is_none() {
+            announcer.push(slot, Event::created(key));
+        }
+        for event in Event::of_write(key, value.as_deref(), expires_at_ms) {
+            announcer.push(slot, event);
+        }
+        records.write(slot, key, state);
     }
+    announcer.finish(records);
     MultiKeyReply::TxnSuccess.encode_into(out);
     Ok(())
 }
@@ -274,7 +291,9 @@ impl Compute for Job<'_> {
     fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
         let mut reply = Vec::new();
         let ran = match &self.request {
-            MultiKey::Transaction(it) => transact(it, self.now_ms, records, &mut reply),
+            MultiKey::Transaction(it) => {
+                transact(it, self.now_ms, self.event_classes, records, &mut reply)
+            }
             MultiKey::Snapshot(it) => read(it, records, &mut reply),
         };
         // After an error the request is refused, whatever it replies.

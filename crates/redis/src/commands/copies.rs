@@ -6,6 +6,7 @@ use resp::Writer;
 use crate::call::{Call, Failure, Outcome, check_name_len};
 use crate::command::Run::Keys;
 use crate::command::{Command, KeyUse, command};
+use crate::events::log::KeyEvents;
 use crate::execution::change::Change;
 use crate::execution::keyspace::Keyspace;
 use crate::flag::Flag::{DenyOom, Fast, Write};
@@ -14,10 +15,10 @@ use crate::types::collection::Database;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("copy", -3, &[Write, DenyOom], (1, 2, 1), Keys(copy), Group::Generic.since("6.2.0"), "Copies a value to another key").names_database(|call, index| index > 3 && call.is(index - 1, "db")).key_use(|_, index| if index == 0 { KeyUse::Read } else { KeyUse::Write }).counts_its_change(),
-    command("move", 3, &[Write, Fast], (1, 1, 1), Keys(move_key), Group::Generic.since("1.0.0"), "Moves a key to another database").names_database(|_, index| index == 2).counts_its_change(),
-    command("rename", 3, &[Write], (1, 2, 1), Keys(rename), Group::Generic.since("1.0.0"), "Gives a value another key").key_use(rename_key_use).confirms_its_change(),
-    command("renamenx", 3, &[Write, Fast], (1, 2, 1), Keys(renamenx), Group::Generic.since("1.0.0"), "Gives a value another key that has none").key_use(rename_key_use).counts_its_change(),
+    command("copy", -3, &[Write, DenyOom], (1, 2, 1), Keys(copy), Group::Generic.since("6.2.0"), "Copies a value to another key").names_database(|call, index| index > 3 && call.is(index - 1, "db")).key_use(|_, index| if index == 0 { KeyUse::Read } else { KeyUse::Write }).counts_its_change().events(|it| it.arrived("copy_to")),
+    command("move", 3, &[Write, Fast], (1, 1, 1), Keys(move_key), Group::Generic.since("1.0.0"), "Moves a key to another database").names_database(|_, index| index == 2).counts_its_change().events(move_events),
+    command("rename", 3, &[Write], (1, 2, 1), Keys(rename), Group::Generic.since("1.0.0"), "Gives a value another key").key_use(rename_key_use).confirms_its_change().events(rename_events),
+    command("renamenx", 3, &[Write, Fast], (1, 2, 1), Keys(renamenx), Group::Generic.since("1.0.0"), "Gives a value another key that has none").key_use(rename_key_use).counts_its_change().events(rename_events),
 ];
 
 const SAME: &str = "ERR source and destination objects are the same";
@@ -109,4 +110,12 @@ fn copy(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> O
     }
     let transfer = Transfer { from, to, may_replace, is_moved: false };
     transfer.run(call, keyspace).map(|is_done| out.integer(is_done.into()))
+}
+
+fn rename_events(events: &mut KeyEvents<'_>) {
+    if events.key.is_gone { events.own("rename_from") } else { events.arrived("rename_to") }
+}
+
+fn move_events(events: &mut KeyEvents<'_>) {
+    events.own(if events.key.is_gone { "move_from" } else { "move_to" });
 }

@@ -12,10 +12,10 @@ use crate::flag::Group;
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
     command("expire", -3, &[Write, Fast], (1, 1, 1), One(expire), Group::Generic.since("1.0.0"), "Sets a time to live in seconds").only_writes().counts_its_change(),
-    command("expireat", -3, &[Write, Fast], (1, 1, 1), One(expireat), Group::Generic.since("1.2.0"), "Sets the time at which a key expires, in seconds").only_writes().counts_its_change(),
+    command("expireat", -3, &[Write, Fast], (1, 1, 1), One(expireat), Group::Generic.since("1.2.0"), "Sets the time at which a key expires, in seconds").only_writes().counts_its_change().events(|it| it.replaced("expire")),
     command("persist", 2, &[Write, Fast], (1, 1, 1), One(persist), Group::Generic.since("2.2.0"), "Lets a key live for ever").only_writes().counts_its_change(),
-    command("pexpire", -3, &[Write, Fast], (1, 1, 1), One(pexpire), Group::Generic.since("2.6.0"), "Sets a time to live in milliseconds").only_writes().counts_its_change(),
-    command("pexpireat", -3, &[Write, Fast], (1, 1, 1), One(pexpireat), Group::Generic.since("2.6.0"), "Sets the time at which a key expires, in milliseconds").only_writes().counts_its_change(),
+    command("pexpire", -3, &[Write, Fast], (1, 1, 1), One(pexpire), Group::Generic.since("2.6.0"), "Sets a time to live in milliseconds").only_writes().counts_its_change().events(|it| it.replaced("expire")),
+    command("pexpireat", -3, &[Write, Fast], (1, 1, 1), One(pexpireat), Group::Generic.since("2.6.0"), "Sets the time at which a key expires, in milliseconds").only_writes().counts_its_change().events(|it| it.replaced("expire")),
     command("expiretime", 2, &[ReadOnly, Fast], (1, 1, 1), One(expiretime), Group::Generic.since("7.0.0"), "Returns when a key expires, in seconds"),
     command("pexpiretime", 2, &[ReadOnly, Fast], (1, 1, 1), One(pexpiretime), Group::Generic.since("7.0.0"), "Returns when a key expires, in milliseconds"),
     command("pttl", 2, &[ReadOnly, Fast], (1, 1, 1), One(pttl), Group::Generic.since("2.6.0"), "Returns the time to live in milliseconds"),

@@ -25,11 +25,11 @@ pub(super) static COMMANDS: &[Command] = &[
     command("hkeys", 2, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| all(call, db, out, (true, false))), Group::Hash.since("2.0.0"), "Returns all fields"),
     command("hlen", 2, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| members::len(call, db, out, Hash)), Group::Hash.since("2.0.0"), "Counts the fields of a hash"),
     command("hmget", -3, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| members::get_many(call, db, out, Hash)), Group::Hash.since("2.0.0"), "Returns the values of some fields"),
-    command("hmset", -4, &[Write, DenyOom, Fast], (1, 1, 1), Collections(hmset), Group::Hash.since("2.0.0"), "Sets fields").only_writes().confirms_its_change(),
+    command("hmset", -4, &[Write, DenyOom, Fast], (1, 1, 1), Collections(hmset), Group::Hash.since("2.0.0"), "Sets fields").only_writes().confirms_its_change().events(|it| it.edited("hset")),
     command("hrandfield", -2, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| random::members(call, db, out, Hash)), Group::Hash.since("6.2.0"), "Returns random fields"),
     command("hscan", -3, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| scan(call, db, out, Hash)), Group::Hash.since("2.8.0"), "Returns some fields and values, and a cursor for the next"),
     command("hset", -4, &[Write, DenyOom, Fast], (1, 1, 1), Collections(hset), Group::Hash.since("2.0.0"), "Sets fields, and counts the new ones").only_writes(),
-    command("hsetnx", 4, &[Write, DenyOom, Fast], (1, 1, 1), Collections(hsetnx), Group::Hash.since("2.0.0"), "Sets a field unless it exists").only_writes().counts_its_change(),
+    command("hsetnx", 4, &[Write, DenyOom, Fast], (1, 1, 1), Collections(hsetnx), Group::Hash.since("2.0.0"), "Sets a field unless it exists").only_writes().counts_its_change().events(|it| it.edited("hset")),
     command("hstrlen", 3, &[ReadOnly, Fast], (1, 1, 1), Collections(hstrlen), Group::Hash.since("3.2.0"), "Returns the length of a field's value"),
     command("hvals", 2, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| all(call, db, out, (false, true))), Group::Hash.since("2.0.0"), "Returns the values of all fields"),
 ];

@@ -3,7 +3,7 @@
 //! **Owns** the arguments, replies and error texts of commands.
 //!
 //! **May call** `types/` for collections, `execution/` for other keys, and `connection/`,
-//! `blocking/`, `peers/`, `pubsub/`, `script/` and `survey/` for the commands about them.
+//! `blocking/`, `events/`, `peers/`, `pubsub/`, `script/` and `survey/` for the commands about them.
 
 pub(crate) mod abort_on_error;
 pub(crate) mod all_keys;
@@ -11,6 +11,7 @@ mod arguments;
 mod bits;
 pub(crate) mod client;
 mod cluster;
+mod config;
 pub(crate) mod connection;
 mod copies;
 mod dumps;
@@ -44,6 +45,7 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     bits::COMMANDS,
     client::COMMANDS,
     cluster::COMMANDS,
+    config::COMMANDS,
     connection::COMMANDS,
     copies::COMMANDS,
     dumps::COMMANDS,

@@ -18,8 +18,8 @@ pub(super) static COMMANDS: &[Command] = &[
     command("del", -2, &[Write], (1, -1, 1), Keys(del), Group::Generic.since("1.0.0"), "Deletes keys").only_writes().with_all(&[Flag::Blind, Flag::Deletes]).per_key(&keys::DEL, Merge::Sum),
     command("exists", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(exists), Group::Generic.since("1.0.0"), "Counts the given keys that have a value").with(Flag::Blind).per_key(&keys::EXISTS, Merge::Sum),
     command("mget", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(mget), Group::String.since("1.0.0"), "Returns the values of keys").per_key(&strings::GET, Merge::Array),
-    command("mset", -3, &[Write, DenyOom], (1, -1, 2), Keys(mset), Group::String.since("1.0.1"), "Stores several values").only_writes().with(Flag::Blind).confirms_its_change(),
-    command("msetnx", -3, &[Write, DenyOom], (1, -1, 2), Keys(msetnx), Group::String.since("1.0.1"), "Stores several values if none of the keys has one").only_writes().with(Flag::Blind).counts_its_change(),
+    command("mset", -3, &[Write, DenyOom], (1, -1, 2), Keys(mset), Group::String.since("1.0.1"), "Stores several values").only_writes().with(Flag::Blind).confirms_its_change().events(|it| it.replaced("set")),
+    command("msetnx", -3, &[Write, DenyOom], (1, -1, 2), Keys(msetnx), Group::String.since("1.0.1"), "Stores several values if none of the keys has one").only_writes().with(Flag::Blind).counts_its_change().events(|it| it.replaced("set")),
     command("touch", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(exists), Group::Generic.since("3.2.1"), "Counts the given keys that have a value").with(Flag::Blind).per_key(&keys::TOUCH, Merge::Sum),
     command("unlink", -2, &[Write, Fast], (1, -1, 1), Keys(del), Group::Generic.since("4.0.0"), "Deletes keys").only_writes().with_all(&[Flag::Blind, Flag::Deletes]).per_key(&keys::UNLINK, Merge::Sum),
 ];

@@ -12,9 +12,9 @@ use crate::flag::Group;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("decr", 2, &[Write, DenyOom, Fast], (1, 1, 1), One(decr), Group::String.since("1.0.0"), "Subtracts 1 from a number"),
-    command("decrby", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(decrby), Group::String.since("1.0.0"), "Subtracts from a number"),
-    command("incr", 2, &[Write, DenyOom, Fast], (1, 1, 1), One(incr), Group::String.since("1.0.0"), "Adds 1 to a number"),
+    command("decr", 2, &[Write, DenyOom, Fast], (1, 1, 1), One(decr), Group::String.since("1.0.0"), "Subtracts 1 from a number").events(|it| it.replaced("incrby")),
+    command("decrby", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(decrby), Group::String.since("1.0.0"), "Subtracts from a number").events(|it| it.replaced("incrby")),
+    command("incr", 2, &[Write, DenyOom, Fast], (1, 1, 1), One(incr), Group::String.since("1.0.0"), "Adds 1 to a number").events(|it| it.replaced("incrby")),
     command("incrby", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(incrby), Group::String.since("1.0.0"), "Adds to a number"),
     command("incrbyfloat", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(incrbyfloat), Group::String.since("2.6.0"), "Adds to a decimal number"),
 ];

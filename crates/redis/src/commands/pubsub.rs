@@ -8,6 +8,7 @@ use crate::command::Run::{Keys, Session};
 use crate::command::{Command, Surveyed, command};
 use crate::connection::permissions::check_channel;
 use crate::connection::session::Context;
+use crate::events::channels::is_for_events;
 use crate::execution::keyspace::Keyspace;
 use crate::flag::Flag::{Fast, Loading, NoScript, PubSub, Stale};
 use crate::flag::{Flag, Group};
@@ -118,9 +119,13 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
     let names = call.args_from(1);
     for name in names {
         call.cx.check_channel(name)?;
-        // All channels that match a pattern begin with what comes before its first special byte.
-        let prefix = name.split(|byte| kind == Pattern && b"*?[\\".contains(byte)).next();
-        check_channel(&cx.session.login, Need::Read(prefix.unwrap_or_default()))?;
+        // Each event is checked against the permissions for its key.
+        let need = if is_for_events(kind, name) {
+            Need::ReadSome
+        } else {
+            Need::Read(kind.literal_part(name))
+        };
+        check_channel(&cx.session.login, need)?;
     }
     let old_count = cx.session.subscriptions.as_ref().map_or(0, |own| own.names(kind).len());
     if old_count + names.len() > SUBSCRIPTION_COUNT_MAX {

@@ -9,17 +9,14 @@ use crate::command::{Command, command};
 use crate::connection::permissions::check_database;
 use crate::connection::session::Context;
 use crate::connection::stats::Totals;
-use crate::connection::stats::{SLOW, SLOW_COUNT_MAX};
 use crate::connection::{hits, monitors};
 use crate::execution::run_time::write_time;
 use crate::flag::Flag::{Admin, Fast, Loading, NoScript, Stale};
 use crate::flag::{Flag, Group};
-use crate::glob;
 use crate::pubsub::subscriptions::Kind;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("config|get", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(config), Group::Server.since("2.0.0"), "Returns settings"),
     command("info", -1, &[Loading, Stale], (0, 0, 0), Session(info), Group::Server.since("1.0.0"), "Describes the server").surveyed(|view, call, _, out| view.reply_or(call, out, |out| out.verbatim(""))),
     command("lastsave", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(lastsave), Group::Server.since("1.0.0"), "Returns the time of the last write to disk"),
     command("config|resetstat", 2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(resetstat), Group::Server.since("2.0.0"), "Resets the statistics of INFO"),
@@ -155,40 +152,6 @@ fn fields(section: &str, cx: &Context<'_>) -> Vec<(&'static str, String)> {
         ],
         _ => vec![("cluster_enabled", u8::from(shared.appearance.is_cluster_mode).to_string())],
     }
-}
-
-fn config(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let facts = cx.server.facts();
-    let settings = [
-        ("appendonly", "yes".to_owned()),
-        ("databases", names::DATABASE_COUNT.to_string()),
-        ("maxclients", facts.connection_count_max.to_string()),
-        ("maxmemory", "0".to_owned()),
-        ("maxmemory-policy", "noeviction".to_owned()),
-        ("port", facts.port.to_string()),
-        ("proto-max-bulk-len", call.cx.value_len_max.to_string()),
-        ("save", String::new()),
-        ("slowlog-log-slower-than", SLOW.as_micros().to_string()),
-        ("slowlog-max-len", SLOW_COUNT_MAX.to_string()),
-    ];
-    let mut found = std::collections::BTreeMap::new();
-    for pattern in call.args_from(1) {
-        let lower = pattern.to_ascii_lowercase();
-        for (name, value) in &settings {
-            if name.as_bytes() == lower {
-                // Redis repeats a whole name as it was given.
-                found.insert(pattern.to_vec(), value);
-            } else if glob::matches(&lower, name.as_bytes()) {
-                found.insert(name.as_bytes().to_vec(), value);
-            }
-        }
-    }
-    out.map(found.len());
-    for (name, value) in found {
-        out.bulk(name);
-        out.bulk(value);
-    }
-    Ok(())
 }
 
 fn time(call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {

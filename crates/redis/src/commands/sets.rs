@@ -9,6 +9,7 @@ use super::members::{self, counts_one, random, scan::scan};
 use crate::call::{Call, Outcome, count};
 use crate::command::Run::Collections;
 use crate::command::{Command, KeyUse, command};
+use crate::events::log::KeyEvents;
 use crate::flag::Flag::{DenyOom, Fast, MovableKeys, ReadOnly, Write};
 use crate::flag::Group;
 use crate::types::collection::Database;
@@ -21,20 +22,20 @@ pub(super) static COMMANDS: &[Command] = &[
     command("sadd", -3, &[Write, DenyOom, Fast], (1, 1, 1), Collections(sadd), Group::Set.since("1.0.0"), "Adds members to a set").only_writes().repeated(counts_one),
     command("scard", 2, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| members::len(call, db, out, Set)), Group::Set.since("1.0.0"), "Counts the members of a set"),
     command("sdiff", -2, &[ReadOnly], (1, -1, 1), Collections(|call, db, out| of_sets(call, db, out, (Difference, Reply))), Group::Set.since("1.0.0"), "Returns the members that only the first set has"),
-    command("sdiffstore", -3, &[Write, DenyOom], (1, -1, 1), Collections(|call, db, out| of_sets(call, db, out, (Difference, Store))), Group::Set.since("1.0.0"), "Stores the members that only the first set has").key_use(store_use),
+    command("sdiffstore", -3, &[Write, DenyOom], (1, -1, 1), Collections(|call, db, out| of_sets(call, db, out, (Difference, Store))), Group::Set.since("1.0.0"), "Stores the members that only the first set has").key_use(store_use).stores(),
     command("sinter", -2, &[ReadOnly], (1, -1, 1), Collections(|call, db, out| of_sets(call, db, out, (Intersection, Reply))), Group::Set.since("1.0.0"), "Returns the members that all sets have"),
     command("sintercard", -3, &[ReadOnly, MovableKeys], (0, 0, 0), Collections(|call, db, out| of_sets(call, db, out, (Intersection, Count))), Group::Set.since("7.0.0"), "Counts the members that all sets have").more_keys(|call| call.counted_keys(1)),
-    command("sinterstore", -3, &[Write, DenyOom], (1, -1, 1), Collections(|call, db, out| of_sets(call, db, out, (Intersection, Store))), Group::Set.since("1.0.0"), "Stores the members that all sets have").key_use(store_use),
+    command("sinterstore", -3, &[Write, DenyOom], (1, -1, 1), Collections(|call, db, out| of_sets(call, db, out, (Intersection, Store))), Group::Set.since("1.0.0"), "Stores the members that all sets have").key_use(store_use).stores(),
     command("sismember", 3, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| members::get(call, db, out, Set)), Group::Set.since("1.0.0"), "Returns whether a set has a member"),
     command("smembers", 2, &[ReadOnly], (1, 1, 1), Collections(smembers), Group::Set.since("1.0.0"), "Returns all members of a set"),
     command("smismember", -3, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| members::get_many(call, db, out, Set)), Group::Set.since("6.2.0"), "Returns which of some members a set has"),
-    command("smove", 4, &[Write, Fast], (1, 2, 1), Collections(smove), Group::Set.since("1.0.0"), "Moves a member to another set").key_use(|_, index| if index == 0 { KeyUse::Both } else { KeyUse::Write }).counts_its_change(),
+    command("smove", 4, &[Write, Fast], (1, 2, 1), Collections(smove), Group::Set.since("1.0.0"), "Moves a member to another set").key_use(|_, index| if index == 0 { KeyUse::Both } else { KeyUse::Write }).counts_its_change().events(smove_events),
     command("spop", -2, &[Write, Fast], (1, 1, 1), Collections(random::spop), Group::Set.since("1.0.0"), "Removes and returns random members"),
     command("srandmember", -2, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| random::members(call, db, out, Set)), Group::Set.since("1.0.0"), "Returns random members of a set"),
     command("srem", -3, &[Write, Fast], (1, 1, 1), Collections(|call, db, out| members::remove(call, db, out, Set)), Group::Set.since("1.0.0"), "Removes members from a set").only_writes().repeated(counts_one),
     command("sscan", -3, &[ReadOnly], (1, 1, 1), Collections(|call, db, out| scan(call, db, out, Set)), Group::Set.since("2.8.0"), "Returns some members, and a cursor for the next"),
     command("sunion", -2, &[ReadOnly], (1, -1, 1), Collections(|call, db, out| of_sets(call, db, out, (Union, Reply))), Group::Set.since("1.0.0"), "Returns the members that any set has"),
-    command("sunionstore", -3, &[Write, DenyOom], (1, -1, 1), Collections(|call, db, out| of_sets(call, db, out, (Union, Store))), Group::Set.since("1.0.0"), "Stores the members that any set has").key_use(store_use),
+    command("sunionstore", -3, &[Write, DenyOom], (1, -1, 1), Collections(|call, db, out| of_sets(call, db, out, (Union, Store))), Group::Set.since("1.0.0"), "Stores the members that any set has").key_use(store_use).stores(),
 ];
 
 fn sadd(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
@@ -64,4 +65,8 @@ fn smove(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()
     }
     out.integer(is_moved.into());
     [source, target].into_iter().try_for_each(|set| db.save(set))
+}
+
+fn smove_events(events: &mut KeyEvents<'_>) {
+    events.edited(if events.is_arg(1) { "srem" } else { "sadd" });
 }

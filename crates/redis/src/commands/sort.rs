@@ -9,6 +9,8 @@ use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Collections;
 use crate::command::{Command, KeyUse, command};
 use crate::commands::members::score_text;
+use crate::events::letters::{GENERIC, LIST};
+use crate::events::log::KeyEvents;
 use crate::execution::keyspace::REPLY_LEN_MAX;
 use crate::flag::Flag::{DenyOom, MovableKeys, ReadOnly, Write};
 use crate::flag::{Flag, Group};
@@ -18,7 +20,7 @@ use crate::types::tree::Order;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("sort", -2, &[Write, DenyOom, MovableKeys], (1, 1, 1), Collections(sort), Group::Generic.since("1.0.0"), "Sorts the elements of a list, a set or a sorted set, and may store them").with(Flag::AnyKeys).more_keys(target).key_use(|_, index| if index == 0 { KeyUse::Read } else { KeyUse::Write }),
+    command("sort", -2, &[Write, DenyOom, MovableKeys], (1, 1, 1), Collections(sort), Group::Generic.since("1.0.0"), "Sorts the elements of a list, a set or a sorted set, and may store them").with(Flag::AnyKeys).more_keys(target).key_use(|_, index| if index == 0 { KeyUse::Read } else { KeyUse::Write }).events(store_events),
     command("sort_ro", -2, &[ReadOnly, MovableKeys], (1, 1, 1), Collections(sort), Group::Generic.since("7.0.0"), "Sorts the elements of a list, a set or a sorted set").with(Flag::AnyKeys),
 ];
 
@@ -196,4 +198,8 @@ fn sort(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()>
         }
     }
     target.map_or(Ok(()), |list| db.save(list))
+}
+
+fn store_events(events: &mut KeyEvents<'_>) {
+    if events.key.is_gone { events.add(GENERIC, "del") } else { events.add(LIST, "sortstore") }
 }

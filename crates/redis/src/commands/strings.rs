@@ -6,6 +6,8 @@ use super::expiry::{ExpiryOption, Unit};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::One;
 use crate::command::{Command, KeyUse, command};
+use crate::events::letters::GENERIC;
+use crate::events::log::KeyEvents;
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
 use crate::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
@@ -16,13 +18,13 @@ pub(super) static COMMANDS: &[Command] = &[
     command("append", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(append), Group::String.since("2.0.0"), "Adds bytes to the end of a value"),
     command("get", 2, &[ReadOnly, Fast], (1, 1, 1), One(get), Group::String.since("1.0.0"), "Returns the value of a key"),
     command("getdel", 2, &[Write, Fast], (1, 1, 1), One(getdel), Group::String.since("6.2.0"), "Returns the value of a key and deletes it"),
-    command("getex", -2, &[Write, Fast], (1, 1, 1), One(getex), Group::String.since("6.2.0"), "Returns the value of a key and changes its time to live"),
+    command("getex", -2, &[Write, Fast], (1, 1, 1), One(getex), Group::String.since("6.2.0"), "Returns the value of a key and changes its time to live").events(getex_events),
     command("getrange", 4, &[ReadOnly], (1, 1, 1), One(getrange), Group::String.since("2.4.0"), "Returns a part of a value"),
-    command("getset", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(getset), Group::String.since("1.0.0"), "Stores a value and returns the old one"),
-    command("psetex", 4, &[Write, DenyOom], (1, 1, 1), One(psetex), Group::String.since("2.6.0"), "Stores a value with a time to live in milliseconds").only_writes().put(|call| timed_put(call, Unit::Milliseconds)).confirms_its_change().with(Flag::AnyType),
-    command("set", -3, &[Write, DenyOom], (1, 1, 1), One(set), Group::String.since("1.0.0"), "Stores a value").key_use(set_key_use).put(set_as_put).repeated(|call| (!has_get(call)).then_some(b"+OK\r\n")).with(Flag::AnyType),
-    command("setex", 4, &[Write, DenyOom], (1, 1, 1), One(setex), Group::String.since("2.0.0"), "Stores a value with a time to live in seconds").only_writes().put(|call| timed_put(call, Unit::Seconds)).confirms_its_change().with(Flag::AnyType),
-    command("setnx", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(setnx), Group::String.since("1.0.0"), "Stores a value if the key has none").only_writes().with_all(&[Flag::Blind, Flag::AnyType]).counts_its_change(),
+    command("getset", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(getset), Group::String.since("1.0.0"), "Stores a value and returns the old one").events(|it| it.replaced("set")),
+    command("psetex", 4, &[Write, DenyOom], (1, 1, 1), One(psetex), Group::String.since("2.6.0"), "Stores a value with a time to live in milliseconds").only_writes().put(|call| timed_put(call, Unit::Milliseconds)).confirms_its_change().with(Flag::AnyType).events(setex_events),
+    command("set", -3, &[Write, DenyOom], (1, 1, 1), One(set), Group::String.since("1.0.0"), "Stores a value").key_use(set_key_use).put(set_as_put).repeated(|call| (!has_get(call)).then_some(b"+OK\r\n")).with(Flag::AnyType).events(set_events),
+    command("setex", 4, &[Write, DenyOom], (1, 1, 1), One(setex), Group::String.since("2.0.0"), "Stores a value with a time to live in seconds").only_writes().put(|call| timed_put(call, Unit::Seconds)).confirms_its_change().with(Flag::AnyType).events(setex_events),
+    command("setnx", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(setnx), Group::String.since("1.0.0"), "Stores a value if the key has none").only_writes().with_all(&[Flag::Blind, Flag::AnyType]).counts_its_change().events(|it| it.replaced("set")),
     command("setrange", 4, &[Write, DenyOom], (1, 1, 1), One(setrange), Group::String.since("2.2.0"), "Overwrites a part of a value").grows_to(|call| call.at_least(2, 0, "").unwrap_or(0)),
     command("strlen", 2, &[ReadOnly, Fast], (1, 1, 1), One(strlen), Group::String.since("2.2.0"), "Returns the length of a value"),
     command("substr", 4, &[ReadOnly], (1, 1, 1), One(getrange), Group::String.since("1.0.0"), "Returns a part of a value"),
@@ -264,4 +266,26 @@ pub(super) fn look_at_string<T>(
         Change::Same
     })?;
     seen.ok_or(Failure::WRONG_TYPE)
+}
+
+fn set_events(events: &mut KeyEvents<'_>) {
+    events.replaced("set");
+    let is_kept = Options::parse(events.call.args_from(3), true).is_ok_and(|it| it.is_keepttl);
+    if events.key.has_expiry && !is_kept {
+        events.add(GENERIC, "expire");
+    }
+}
+
+fn setex_events(events: &mut KeyEvents<'_>) {
+    events.own("set");
+    events.add(GENERIC, "expire");
+}
+
+fn getex_events(events: &mut KeyEvents<'_>) {
+    let what = match events.key {
+        key if key.is_gone => "del",
+        key if key.has_expiry => "expire",
+        _ => "persist",
+    };
+    events.add(GENERIC, what);
 }

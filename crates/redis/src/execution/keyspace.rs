@@ -6,6 +6,8 @@ use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome};
 use crate::command::Run;
+use crate::events::KeyEvent;
+use crate::events::log::EventLog;
 use crate::execution::change::{Change, Current, Written};
 use crate::flag::Flag;
 use crate::pubsub::envelope::Notice;
@@ -58,6 +60,26 @@ pub trait Records {
     /// Says that the changes work a backlog off, so that a full disk takes them (R65).
     #[doc(hidden)]
     fn mark_as_drain(&mut self) {}
+
+    /// Returns whether keyspace notifications are on.
+    #[doc(hidden)]
+    fn wants_events(&self) -> bool {
+        false
+    }
+
+    /// Returns whether they are for the class with this letter.
+    #[doc(hidden)]
+    fn wants_class(&self, _class: u8) -> bool {
+        self.wants_events()
+    }
+
+    /// Takes the next event of the changes.
+    #[doc(hidden)]
+    fn announce(&mut self, _event: KeyEvent<'_>) {}
+
+    /// Says that the changes have too many events to announce.
+    #[doc(hidden)]
+    fn lose_events(&mut self) {}
 
     /// Returns a version that every later write of the key will exceed, although it has no value now.
     fn mark(&self, _key: &[u8]) -> u64 {
@@ -116,6 +138,9 @@ pub(crate) trait Keyspace {
     /// Says how much memory a part of the request needs now. It fails if the request is refused as
     /// a whole, for this reason or an earlier one.
     fn reserve(&mut self, part: Use, len: usize) -> Outcome<()>;
+
+    /// Returns the run's events, if keyspace notifications are on.
+    fn event_log(&mut self) -> Option<&mut EventLog>;
 
     /// Adds a notice. It is undone like a change.
     fn emit(&mut self, notice: Notice);
@@ -186,6 +211,10 @@ impl<C: Fn(&[u8]) -> Outcome<()>> Keyspace for Guarded<'_, C> {
         self.keyspace.reserve(part, len)
     }
 
+    fn event_log(&mut self) -> Option<&mut EventLog> {
+        self.keyspace.event_log()
+    }
+
     fn emit(&mut self, notice: Notice) {
         self.keyspace.emit(notice);
     }
@@ -238,6 +267,9 @@ pub(crate) fn execute(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Ve
             Err(format!("ERR {} is not supported in scripts", call.command.name).into())
         }
     });
+    if let Some(log) = keyspace.event_log() {
+        log.end_command(call);
+    }
     if let Err(Failure(text)) = done.inspect_err(|failure| keyspace.note_failure(failure)) {
         out.truncate(begin);
         Writer::new(out, call.cx.protocol).error(text.as_bytes());

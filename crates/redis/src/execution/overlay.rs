@@ -10,7 +10,9 @@ use hashring::SlotId;
 use names::{PagesId, is_page};
 use resp::Writer;
 
-use crate::call::{Call, Failure, Outcome};
+use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::events::letters::NEW;
+use crate::events::log::{ChangedKey, EventLog};
 use crate::execution::change::{Change, Current, Edit, Written};
 use crate::execution::keyspace::{Keyspace, Look, Use};
 use crate::execution::memory::Memory;
@@ -37,6 +39,9 @@ pub(crate) struct Overlay<'a> {
     pub(super) new_ids: BTreeSet<PagesId>,
     memory: Memory,
     notices: Vec<Notice>,
+    /// The events so far, if notifications are on, and the time by which a key counts as new.
+    pub(super) event_log: Option<Box<EventLog>>,
+    pub(super) now_ms: u64,
     savepoint: Option<Savepoint>,
     /// Why none of the changes may be written.
     pub(crate) refusal: Option<Failure>,
@@ -50,6 +55,7 @@ pub(crate) struct Overlay<'a> {
 struct Savepoint {
     len: usize,
     notice_count: usize,
+    event_count: usize,
     /// Bytes of the changes that were changed again. The way back keeps at most these.
     replaced_len: usize,
     undos: BTreeMap<Vec<u8>, Undo>,
@@ -89,6 +95,8 @@ impl<'a> Overlay<'a> {
             new_ids: BTreeSet::new(),
             memory: Memory::default(),
             notices: Vec::new(),
+            event_log: None,
+            now_ms: 0,
             savepoint: None,
             refusal: None,
             view: None,
@@ -96,14 +104,19 @@ impl<'a> Overlay<'a> {
         }
     }
 
-    /// Takes the notices.
-    pub(crate) fn take_notices(&mut self) -> Vec<Notice> {
-        std::mem::take(&mut self.notices)
-    }
-
-    /// Returns the changes.
-    pub(crate) fn into_changes(self) -> BTreeMap<Vec<u8>, Written> {
-        self.changes
+    /// Gives the changes and their events to the records, and returns the notices.
+    pub(super) fn write(mut self, cx: CallContext) -> Outcome<Vec<Notice>> {
+        // Copying a collection to fit a limit is nothing that others must hear of.
+        let notices = std::mem::take(&mut self.notices);
+        let event_log = self.event_log.take();
+        self.reduce_page_changes(cx)?;
+        for (key, written) in self.changes {
+            self.source.records.write(&key, written);
+        }
+        if let Some(log) = event_log {
+            log.finish(self.source.records);
+        }
+        Ok(notices)
     }
 
     /// Returns the bytes of a key's change.
@@ -175,6 +188,27 @@ impl<'a> Overlay<'a> {
         }
     }
 
+    /// Returns whether a key that is about to get a value must be announced as new.
+    fn is_new(&mut self, key: &[u8]) -> Outcome<bool> {
+        if self.event_log.is_none() || is_page(key) || !self.source.records.wants_class(NEW) {
+            return Ok(false);
+        }
+        Ok(!self.has_value(key, self.now_ms)?)
+    }
+
+    /// Tells the event log of a key's change.
+    fn log_change(&mut self, key: &[u8], is_new: bool) {
+        let Some(log) = self.event_log.as_mut().filter(|_| !is_page(key)) else { return };
+        let written = self.changes.get(key).and_then(Option::as_ref);
+        log.note_change(ChangedKey {
+            name: key.to_vec(),
+            is_new,
+            is_gone: written.is_none(),
+            has_expiry: written.is_some_and(|(_, expires_at_ms)| expires_at_ms.is_some()),
+            side_event: None,
+        });
+    }
+
     /// Tells the view of the keys that have changed since the last call.
     fn report_changes(&mut self, view: &mut View<'_>, now_ms: u64) -> Outcome<()> {
         while let Some(name) = self.unreported.pop_first() {
@@ -193,7 +227,9 @@ impl<'a> Overlay<'a> {
 
     fn replace(&mut self, key: &[u8], written: Written) -> Outcome<()> {
         self.note_change(key);
+        let is_new = written.is_some() && self.is_new(key)?;
         let old = self.changes.insert(key.to_vec(), written);
+        self.log_change(key, is_new);
         self.recount_slot(key, old.as_ref().map_or(0, |old| change_len(key, old)));
         if let Some(undo) = open_undo(&mut self.savepoint, key) {
             undo.replaced = Some(old);
@@ -221,6 +257,8 @@ impl<'a> Overlay<'a> {
             None => {}
         }
         edit.apply(written);
+        let is_new = false;
+        self.log_change(key, is_new);
         self.recount_slot(key, old_len);
         self.check_slot(key)
     }
@@ -282,6 +320,8 @@ impl Keyspace for Overlay<'_> {
         self.recount(self.len_of(from) + self.len_of(to), new_len)?;
         self.note_change(from);
         let old = self.changes.insert(from.to_vec(), None);
+        let is_new = false;
+        self.log_change(from, is_new);
         self.recount_slot(from, old.as_ref().map_or(0, |old| change_len(from, old)));
         if let Some(undo) = open_undo(&mut self.savepoint, from) {
             undo.replaced = Some(old.clone());
@@ -307,6 +347,10 @@ impl Keyspace for Overlay<'_> {
         }
         self.memory.set(part, len);
         self.reserve_with(self.len)
+    }
+
+    fn event_log(&mut self) -> Option<&mut EventLog> {
+        self.event_log.as_deref_mut()
     }
 
     fn emit(&mut self, notice: Notice) {
@@ -341,19 +385,23 @@ impl Keyspace for Overlay<'_> {
         self.savepoint = Some(Savepoint {
             len: self.len,
             notice_count,
+            event_count: self.event_log.as_ref().map_or(0, |log| log.count()),
             replaced_len: 0,
             undos: BTreeMap::new(),
         });
     }
 
     fn end_savepoint(&mut self, is_undone: bool) {
-        let Some(Savepoint { len, notice_count, undos, .. }) =
+        let Some(Savepoint { len, notice_count, event_count, undos, .. }) =
             self.savepoint.take().filter(|_| is_undone)
         else {
             return;
         };
         self.len = len;
         self.notices.truncate(notice_count);
+        if let Some(log) = &mut self.event_log {
+            log.truncate(event_count);
+        }
         if len == 0 || !undos.is_empty() {
             self.slot_lens = None;
         }

@@ -391,7 +391,9 @@ impl<'a> Request<'a> {
         let mut notices = Notices::default();
         let (begin, CallContext { protocol, .. }) = (out.len(), self.call.cx);
         let ran = match self.call.command.run {
-            Run::One(_) if !self.is_blind() => self.run_simple(time, records, out),
+            Run::One(_) if !self.is_blind() && !records.wants_events() => {
+                self.run_simple(time, records, out)
+            }
             _ if self.calls().any(Call::is_script) => {
                 share_time(|| self.run_steps(time, records, out, &mut notices))
             }
@@ -478,8 +480,11 @@ impl<'a> Request<'a> {
         self.run_on_overlay(time, records, out, notices)
     }
 
-    fn overlay_on<'r>(&self, records: &'r mut dyn Records) -> Overlay<'r> {
+    fn overlay_on<'r>(&self, records: &'r mut dyn Records, now_ms: u64) -> Overlay<'r> {
+        let event_log = records.wants_events().then(Box::default);
         let mut overlay = Overlay::new(ReadCache::new(records), CHANGES_LEN_MAX);
+        overlay.event_log = event_log;
+        overlay.now_ms = now_ms;
         if self.call.cx.has_backlogs {
             overlay.slot_len_max = self.call.cx.slot_len_max;
         }
@@ -499,7 +504,7 @@ impl<'a> Request<'a> {
         let has_script = self.calls().any(Call::is_script);
         let may_stray = self.calls().any(|call| call.command.is(Flag::AnyKeys));
         let declared = if is_declared && may_stray { self.distinct_keys() } else { Vec::new() };
-        let mut overlay = self.overlay_on(records);
+        let mut overlay = self.overlay_on(records, time.now_ms);
         overlay.view = self.survey.as_deref().map(View::new);
         let has_strayed = Cell::new(false);
         let drains = DrainCheck::default();
@@ -557,14 +562,11 @@ impl<'a> Request<'a> {
             // The cluster's format level has no transactions.
             return Err(Failure::NOT_ONE_SLOT);
         }
-        let emitted = overlay.take_notices();
-        overlay.reduce_page_changes(self.call.cx)?;
         check_replies(self.steps().next(), out.get(reply_start..).unwrap_or_default())?;
         if drains.is_drain() {
             overlay.source.records.mark_as_drain();
         }
-        notices.0 = emitted;
-        overlay.into_changes().into_iter().for_each(|(key, written)| records.write(&key, written));
+        notices.0 = overlay.write(self.call.cx)?;
         Ok(())
     }
 

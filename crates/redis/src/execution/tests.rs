@@ -115,7 +115,7 @@ fn a_value_that_is_edited_many_times_is_not_copied_each_time() {
         let mut stored = Stored(&value, &read_len);
         let mut overlay = Overlay::new(ReadCache::new(&mut stored), usize::MAX);
         calls.iter().for_each(|call| execute(call, &mut overlay, &mut Vec::new()));
-        let new = overlay.into_changes().remove(&b"k"[..]).flatten().unwrap().0;
+        let new = overlay.changes.remove(&b"k"[..]).flatten().unwrap().0;
         assert_eq!(new.len(), VALUE_LEN + ROUND_COUNT * "tail".len(), "{form}");
         assert!(new.starts_with(b"vvvvvvvpatchv") && new.ends_with(b"tailtail"), "{form}");
         // It is copied at the first edit, and may move when it grows.
@@ -183,7 +183,7 @@ fn what_follows_a_savepoint_is_undone_without_a_trace_or_kept_whole() {
             }
             overlay.end_savepoint(is_undone);
             after.iter().for_each(|call| execute(call, &mut overlay, &mut replies));
-            (overlay.into_changes(), replies)
+            (overlay.changes, replies)
         };
         assert_eq!(run(true), run(false), "seed {seed}");
     }
@@ -207,7 +207,7 @@ fn a_script_whose_reply_would_pass_the_limit_is_undone() {
         let source = format!("redis.call('del', 'k') {end}");
         execute(&call_of(["eval", &source, "0"]), &mut overlay, &mut out);
         let is_refused = out[REPLY_LEN_MAX - 3..].starts_with(b"-ERR a reply has at most");
-        assert_eq!((is_refused, overlay.into_changes().is_empty()), (!fits, !fits), "{end}");
+        assert_eq!((is_refused, overlay.changes.is_empty()), (!fits, !fits), "{end}");
     }
 }
 

@@ -113,7 +113,7 @@ impl Shared {
     /// messages all subscribers are disconnected, so that none waits for one of them (R56).
     pub fn hear(&self, has_gap: bool, hints: &[Arg<'_>], words: &[Arg<'_>]) -> Vec<u8> {
         let has_gap = has_gap && !mutant!("subscribers kept after a gap");
-        if has_gap && let count @ 1.. = self.subscriptions.disconnect_all() {
+        if has_gap && let count @ 1.. = self.subscriptions.disconnect(|_, _| true) {
             log::warn!(
                 "disconnected {count} subscribers, because messages of another server were lost"
             );

@@ -13,6 +13,9 @@ use resp::{Protocol, Writer};
 use crate::call::count;
 use crate::glob;
 
+/// More than the bytes around a word of a message.
+const WORD_HEAD_LEN: usize = 16;
+
 /// The way to a client for messages that are no replies.
 pub trait Outlet: fmt::Debug + Send + Sync {
     /// Queues a message, or closes the connection if the client is too slow. It never waits.
@@ -45,6 +48,12 @@ impl Kind {
         }
     }
 
+    /// Returns what all channels begin with that a subscription of this name gets.
+    pub(crate) fn literal_part(self, name: &[u8]) -> &[u8] {
+        let is_special = |byte: &u8| self == Self::Pattern && b"*?[\\".contains(byte);
+        name.split(is_special).next().unwrap_or_default()
+    }
+
     pub(crate) fn of_prefix(prefix: &[u8]) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.prefix() == prefix)
     }
@@ -52,14 +61,14 @@ impl Kind {
 
 /// One value for each [`Kind`].
 #[derive(Debug, Default)]
-struct ByKind<T> {
+pub(crate) struct ByKind<T> {
     channels: T,
     patterns: T,
     shards: T,
 }
 
 impl<T> ByKind<T> {
-    fn get(&self, kind: Kind) -> &T {
+    pub(crate) fn get(&self, kind: Kind) -> &T {
         match kind {
             Kind::Channel => &self.channels,
             Kind::Pattern => &self.patterns,
@@ -86,8 +95,8 @@ pub(crate) struct Message<'a> {
 
 /// A connection that gets messages.
 #[derive(Debug)]
-struct Subscriber {
-    outlet: Box<dyn Outlet>,
+pub(crate) struct Subscriber {
+    pub(crate) outlet: Box<dyn Outlet>,
     client: Mutex<(Protocol, Login)>,
 }
 
@@ -96,16 +105,27 @@ impl Subscriber {
         self.client.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns its protocol, if its user may still read the channel.
-    fn protocol_for(&self, channel: &[u8]) -> Option<Protocol> {
+    /// Returns its protocol, and what its user's present permissions say about a message.
+    fn admission(&self, admit: Admit<'_>) -> (Protocol, Admission) {
         let (protocol, login) = &mut *self.client();
         login.refresh();
-        login.may_read(channel).then_some(*protocol)
+        (*protocol, admit(login))
     }
 }
 
+/// What a subscriber's permissions say about a message.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Admission {
+    Hears,
+    Skips,
+    /// It may no longer have its subscription, and is disconnected.
+    Goes,
+}
+
+type Admit<'a> = &'a dyn Fn(&Login) -> Admission;
+
 /// Subscribers by the numbers of their connections.
-type Subscribers = BTreeMap<i64, Arc<Subscriber>>;
+pub(crate) type Subscribers = BTreeMap<i64, Arc<Subscriber>>;
 
 type Names = ByKind<BTreeMap<Vec<u8>, Subscribers>>;
 
@@ -114,7 +134,7 @@ type Names = ByKind<BTreeMap<Vec<u8>, Subscribers>>;
 pub(crate) struct Registry(RwLock<Names>);
 
 impl Registry {
-    fn read(&self) -> RwLockReadGuard<'_, Names> {
+    pub(crate) fn read(&self) -> RwLockReadGuard<'_, Names> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -128,12 +148,16 @@ impl Registry {
         let deliver = |&Message { kind, channel, payload }| {
             let names = self.read();
             let head = [kind.prefix(), b"message"].concat();
+            let admit = &|login: &Login| {
+                if login.may_read(channel) { Admission::Hears } else { Admission::Goes }
+            };
             let named = names.get(kind).get(channel);
             let mut sum =
-                named.map_or(0, |all| queue(all, &[&head, channel, payload], &mut reached));
+                named.map_or(0, |all| queue(all, &[&head, channel, payload], admit, &mut reached));
             for (pattern, all) in names.patterns.iter().take_while(|_| kind == Kind::Channel) {
                 if glob::matches(pattern, channel) {
-                    sum += queue(all, &[b"pmessage", pattern, channel, payload], &mut reached);
+                    sum +=
+                        queue(all, &[b"pmessage", pattern, channel, payload], admit, &mut reached);
                 }
             }
             sum
@@ -143,11 +167,14 @@ impl Registry {
         counts
     }
 
-    /// Disconnects all subscribers, and returns how many there were.
-    pub(crate) fn disconnect_all(&self) -> usize {
-        let (names, mut all) = (self.read(), Subscribers::new());
-        for subscribers in Kind::ALL.iter().flat_map(|kind| names.get(*kind).values()) {
-            all.extend(subscribers.iter().map(|(id, it)| (*id, Arc::clone(it))));
+    /// Disconnects the subscribers of some names, and returns how many there were.
+    pub(crate) fn disconnect(&self, is_concerned: fn(Kind, &[u8]) -> bool) -> usize {
+        let names = self.read();
+        let mut all = Subscribers::new();
+        for kind in Kind::ALL {
+            for (_, subscribers) in names.get(kind).iter().filter(|it| is_concerned(kind, it.0)) {
+                all.extend(subscribers.iter().map(|(id, it)| (*id, Arc::clone(it))));
+            }
         }
         drop(names);
         all.values().for_each(|subscriber| subscriber.outlet.close());
@@ -180,18 +207,27 @@ impl Registry {
     }
 }
 
-/// Queues a message, whose words end with channel and payload. Returns for how many subscribers.
-fn queue(subscribers: &Subscribers, words: &[&[u8]], reached: &mut Subscribers) -> i64 {
-    let [.., channel, _] = words else { unreachable!("a message has a channel") };
+/// Queues a message. Returns for how many subscribers.
+pub(crate) fn queue(
+    subscribers: &Subscribers,
+    words: &[&[u8]],
+    admit: Admit<'_>,
+    reached: &mut Subscribers,
+) -> i64 {
     let (mut in_resp2, mut in_resp3, mut sum) = (None, None, 0);
     for (id, subscriber) in subscribers {
-        let Some(protocol) = subscriber.protocol_for(channel) else {
-            subscriber.outlet.close();
-            continue;
+        let protocol = match subscriber.admission(admit) {
+            (protocol, Admission::Hears) => protocol,
+            (_, Admission::Skips) => continue,
+            (_, Admission::Goes) => {
+                subscriber.outlet.close();
+                continue;
+            }
         };
         let written = if protocol == Protocol::Resp2 { &mut in_resp2 } else { &mut in_resp3 };
         let bytes = written.get_or_insert_with(|| {
-            let mut bytes = Vec::new();
+            let mut bytes =
+                Vec::with_capacity(words.iter().map(|it| it.len() + WORD_HEAD_LEN).sum());
             let mut out = Writer::new(&mut bytes, protocol);
             out.push(words.len());
             words.iter().for_each(|word| out.bulk(word));

@@ -49,6 +49,8 @@ pub(crate) struct Collection<'d> {
     pub(crate) meta: Vec<u8>,
     pub(crate) kind: Kind,
     pub(super) deadlines: Deadlines,
+    /// The event of something that the command has done besides its own work.
+    pub(crate) side_event: Option<&'static str>,
     pages: Rc<Pages<'d>>,
     name: Vec<u8>,
     /// The key's own deadline. Its record may expire earlier, with the last field.
@@ -226,6 +228,7 @@ impl<'k> Database<'k> {
             expires_at_ms,
             id,
             opened: None,
+            side_event: None,
         };
         collection.set_time(self.cx.now_ms, expiry);
         collection
@@ -246,6 +249,7 @@ impl<'k> Database<'k> {
         }
         let expiry = collection.field_expiry(collection.expires_at_ms);
         self.access.check()?;
+        let side_event = collection.side_event;
         let (exists, is_ready) = (collection.exists(), collection.is_ready());
         let Collection { main, second, meta, kind, pages, name, expires_at_ms, id: old_id, .. } =
             collection;
@@ -264,6 +268,9 @@ impl<'k> Database<'k> {
             Head { kind, id, last_page, page_count, meta, roots: [main.root, second.root], expiry };
         let expires_at_ms = expiry.map_or(expires_at_ms, FieldExpiry::record_ms);
         keyspace.put(&name, exists.then(|| (head.to_bytes(), expires_at_ms)))?;
+        if let Some(log) = keyspace.event_log() {
+            log.note_side_event(side_event);
+        }
         if exists && is_ready && !mutant!("a push without a hint") {
             keyspace.emit(Notice::Ready(name));
         }

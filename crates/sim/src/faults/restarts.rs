@@ -182,6 +182,7 @@ impl World {
         } else if host.machine.as_ref().is_some_and(cluster::Server::has_stopped) {
             self.check_roles(node);
             self.note_stopped(node);
+            self.send_events(node);
             self.end_gossip(node);
             let after = self.restarter.rng.u64(20 * MS..2 * SECOND);
             self.crash(node, Crash::Kill, Some(after));

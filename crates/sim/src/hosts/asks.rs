@@ -23,6 +23,8 @@ pub enum Owner {
     Pair,
     /// Who clears slots.
     Clearer,
+    /// The thread of a server that deletes expired values.
+    Expirer(usize),
     /// A writer of the load.
     Bulk(usize),
     /// The router of a connection at a server.
@@ -156,7 +158,7 @@ impl World {
     fn client_node(&self, owner: Owner) -> usize {
         match owner {
             Owner::Client(client) => self.servers.len() + 1 + client,
-            Owner::Router { node, .. } | Owner::Transactions(node) => node,
+            Owner::Router { node, .. } | Owner::Transactions(node) | Owner::Expirer(node) => node,
             Owner::Clearer | Owner::Probe | Owner::Pair | Owner::Bulk(_) => {
                 self.servers.len() + 1 + self.clients.len()
             }
@@ -283,6 +285,7 @@ impl World {
             Owner::Router { index, .. } => self.tried(index, attempt, Some(reply)),
             Owner::Clearer => self.clearing_answered(self.attempts[attempt].slot, number, &reply),
             Owner::Transactions(node) => self.note_end(node, attempt, reply),
+            Owner::Expirer(_) => {}
             Owner::Probe => self.probed(attempt, &reply),
             Owner::Pair => self.pair_counted(self.attempts[attempt].slot, number, &reply),
         }

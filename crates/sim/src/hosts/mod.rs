@@ -6,6 +6,7 @@
 //! | `disk`, `engine`, `watch` | its storage: a model, or the shipped engine; a check of what permits cover |
 //! | `reserve` | what the model still takes when it is full |
 //! | `network`, `links`, `heartbeats`, `gossip` | its connections with other servers |
+//! | `feed` | its feed of events, and a subscriber |
 //! | `asks`, `connection` | its connections with clients |
 //! | `ecs`, `group/` | a bare coordinator, or the nodes of a replicated ECS |
 //!
@@ -19,6 +20,7 @@ pub mod connection;
 pub mod disk;
 pub mod ecs;
 pub mod engine;
+pub mod feed;
 pub mod gather;
 pub mod gossip;
 pub mod group;

@@ -239,6 +239,7 @@ impl World {
         self.queue.push(self.now, What::GossipTick { node, boot });
         self.queue.push(at, What::EcsConnect { node, boot });
         self.begin_heartbeats(node);
+        self.begin_feed(node);
         self.check_start(node);
     }
 
@@ -416,6 +417,7 @@ impl World {
             StopReason::Failed => self.crash(node, Crash::Power, Some(again)),
             StopReason::Asked => self.begin_drain(node),
             StopReason::Left => {
+                self.send_events(node);
                 self.end_gossip(node);
                 self.crash(node, Crash::Kill, None);
                 self.servers[node].state = State::Out;

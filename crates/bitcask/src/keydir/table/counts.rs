@@ -117,6 +117,30 @@ impl Table {
         }
     }
 
+    /// Returns up to `count_max` keys of any database whose values have expired. It looks only at
+    /// the databases that may have some.
+    pub(crate) fn expired_keys(&mut self, now_ms: u64, count_max: usize) -> Vec<Vec<u8>> {
+        let mut keys = Vec::new();
+        for database in (0..=u8::MAX).take(self.counts.databases.len()) {
+            let known = self.counts.database(database);
+            if known.expiring_count == 0 || now_ms < known.unexpired_until_ms {
+                continue;
+            }
+            let mut earliest_ms = u64::MAX;
+            for (key, until_ms) in self.lives(database) {
+                if keys.len() == count_max {
+                    return keys;
+                }
+                if until_ms <= now_ms {
+                    keys.push(key.to_vec());
+                }
+                earliest_ms = earliest_ms.min(until_ms);
+            }
+            self.counts.database_mut(database).unexpired_until_ms = earliest_ms;
+        }
+        keys
+    }
+
     /// Returns how many keys of all databases have a value.
     pub(crate) fn key_count(&self) -> usize {
         self.counts.databases.iter().map(|database| database.value_count).sum()

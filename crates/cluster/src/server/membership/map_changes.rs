@@ -91,6 +91,7 @@ impl Server {
             self.touched.extend(self.all_slots());
             self.membership.unsettled.extend(self.all_slots());
         }
+        self.note_primaries();
         self.connect_by_map(cx);
     }
 
@@ -101,6 +102,7 @@ impl Server {
         for slot in self.all_slots() {
             self.take_role(slot, cx);
         }
+        self.note_primaries();
         self.connect_by_map(cx);
     }
 

@@ -148,9 +148,9 @@ impl Server {
         }
     }
 
-    /// Requests the hand-over when no record is pending.
+    /// Requests the hand-over when no record is pending, and no event is unsent.
     pub(crate) fn hand_over_when_drained(&mut self, slot: SlotId, to: ServerId) {
-        let is_ready = self.membership.ecs.is_ready();
+        let is_ready = self.membership.ecs.is_ready() && !self.events.delays_hand_over(slot);
         let Some(replica) = self.replica_mut(slot) else { return };
         let epoch = replica.epoch();
         let is_drained = replica.pending.is_empty();

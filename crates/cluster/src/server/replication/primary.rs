@@ -123,6 +123,7 @@ impl Server {
         let Some(upto) = replica.committable(durable) else { return };
         let has_batch =
             replica.primary().is_some_and(|primary| primary.last_batch > replica.commit);
+        self.events.commit(slot, upto);
         if has_batch {
             whole_groups::before_publishing(&self.permits, slot);
         }

@@ -36,6 +36,7 @@ impl Server {
     /// Becomes a slot's learner or replica, or gives up its role.
     fn begin_following(&mut self, slot: SlotId, listed: &Slot, cx: &mut Context<'_>) {
         self.drop_waiters(slot, cx);
+        self.end_events_of_term(slot, listed.term);
         if !mutant!("locks kept in a new term") {
             self.drop_locks(slot, cx);
         }
@@ -65,6 +66,8 @@ impl Server {
         if !mutant!("locks kept in a new term") {
             self.drop_locks(slot, cx);
         }
+        self.end_events_of_term(slot, listed.term);
+        self.events.note_new_term(self.map.version());
         let followers = self.new_followers(listed, cx.now);
         if let Some(last) = self.replica(slot).and_then(|replica| replica.pending.end()) {
             self.disk.await_sync(slot, last);

@@ -81,6 +81,9 @@ impl Server {
                 }
             }
         }
+        for (slot, events) in &ran.events {
+            self.events.add(*slot, events);
+        }
         Some(Reply::Updated { reply: ran.reply.into(), has_written: !ran.changes.is_empty() })
     }
 
@@ -180,6 +183,9 @@ impl Server {
         self.claim_for_update(slot, &asked.key, asked.request(), &ran, cx.storage)?;
         let records = self.request_records(slot, asked, compute, &ran, cx.storage);
         let lsn = self.propose_batch(slot, proposals_of(&asked.key, ran.changes, records), cx)?;
+        for (slot, events) in ran.events {
+            self.events.hold(slot, lsn, events);
+        }
         let reply = Reply::Updated { reply: ran.reply.into(), has_written: true };
         self.reply_after_commit(slot, lsn, asked.op, reply);
         Ok(Begun::Waits)

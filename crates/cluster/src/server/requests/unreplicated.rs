@@ -46,11 +46,13 @@ impl Server {
         if !has_room || self.is_locked(slot, write.key, Intent::Write) {
             return None;
         }
+        let events = self.events_of_write(slot, write, storage);
         let replica = self.replica_alone(slot, write.request_id(), storage)?;
         let live = storage.newest(slot, write.key).filter(|newest| newest.is_live);
         match write.effect(live.map(|newest| newest.lsn)) {
             Effect::Writes(outcome) => {
                 let lsn = replica.commit_write(write, outcome, storage)?;
+                self.events.add(slot, &events);
                 outcome.reply(lsn)
             }
             Effect::Reports(reply) => Some(reply),
@@ -68,8 +70,10 @@ impl Server {
         if storage.is_full() || self.is_locked(slot, write.key, Intent::Write) {
             return None;
         }
+        let events = self.events_of_write(slot, write, storage);
         let replica = self.replica_alone(slot, write.request_id(), storage)?;
         let lsn = replica.commit_write(write, Outcome::Replaced, storage)?;
+        self.events.add(slot, &events);
         Outcome::Replaced.reply(lsn)
     }
 

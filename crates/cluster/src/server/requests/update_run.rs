@@ -1,13 +1,14 @@
 //! Runs an update on the newest records, pending ones included, and collects its changes. Nothing
 //! is written here.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use names::{is_page, token_of};
 use smallvec::SmallVec;
 
 use super::full_disks::ChangeSize;
 use crate::event::{Outcome, Refusal};
+use crate::feed::{Announcement, Events};
 use crate::map::level::Level;
 use crate::server::replication::{Newest, Replica};
 use crate::server::server_machine::Server;
@@ -46,6 +47,8 @@ pub(super) struct Ran {
     pub(super) changes: Changes,
     pub(super) purpose: Purpose,
     pub(super) reply: Vec<u8>,
+    /// The events of its changes, by slot.
+    pub(super) events: Vec<(SlotId, Events)>,
     /// The newest pending record that it has read.
     pub(super) pending: Option<Lsn>,
     /// The locked key that it has met. The run then counts for nothing.
@@ -60,6 +63,7 @@ struct Run<'a> {
     own_slot: SlotId,
     own_key: &'a [u8],
     ran: Ran,
+    announcements: BTreeMap<SlotId, Announcement>,
     refusal: Option<Refusal>,
     /// The keys whose values count against [`READ_LEN_MAX`], and the bytes of these.
     counted: BTreeSet<Bytes>,
@@ -155,6 +159,20 @@ impl Run<'_> {
             Some(record) => Ok(Some(record)),
             // It exists and cannot be read (R4).
             None => self.refuse(Refusal::Broken),
+        }
+    }
+
+    /// Finds the events of its changes.
+    fn find_events(&mut self) {
+        let mut names = BTreeMap::<SlotId, Vec<&[u8]>>::new();
+        for change in &self.ran.changes {
+            names.entry(change.slot).or_default().push(change.as_write(self.own_key).key);
+        }
+        for (slot, names) in names {
+            let announcement = self.announcements.get(&slot);
+            let events =
+                self.server.events_of_changes(slot, names.into_iter(), announcement, self.storage);
+            self.ran.events.push((slot, events));
         }
     }
 
@@ -256,6 +274,16 @@ impl Records for Run<'_> {
         }
     }
 
+    fn announce(&mut self, slot: SlotId, announcement: Announcement) {
+        self.announcements.insert(slot, announcement);
+    }
+
+    fn may_expire(&mut self, slot: SlotId, key: &[u8], now_ms: u64) -> bool {
+        !self.server.is_locked(slot, key, Intent::Write)
+            && (self.server.has_expired(slot, key, now_ms, self.storage)
+                || mutant!("a value expired without a second look"))
+    }
+
     fn commit_point(&self, slot: SlotId) -> Lsn {
         self.server.replica(slot).map(Replica::commit_point).unwrap_or_default()
     }
@@ -284,6 +312,7 @@ impl Server {
             own_slot: slot,
             own_key: key,
             ran: Ran::default(),
+            announcements: BTreeMap::new(),
             refusal: None,
             counted: BTreeSet::new(),
             counted_len: 0,
@@ -298,6 +327,9 @@ impl Server {
         }
         if self.config.is_standalone && run.ran.changes.len() > 1 && run.ran.is_large_commit(key) {
             run.leave();
+        }
+        if self.has_notifications() && run.refusal.is_none() {
+            run.find_events();
         }
         match run.refusal {
             // A transaction reads in pieces, and stages new collections.

@@ -76,12 +76,14 @@ impl Server {
         };
         let request = write.request_id().map(|request| request.entry(outcome));
         let expires_at_ms = write.expires_at_ms;
+        let events = self.events_of_write(slot, &write, cx.storage);
         let value = match asked.ask {
             Ask::Put { value, .. } => Some(value),
             Ask::Get | Ask::Delete { .. } | Ask::Update { .. } | Ask::Step(_) => None,
         };
         let lsn =
             self.propose(slot, Proposal { key: asked.key, value, expires_at_ms, request }, cx)?;
+        self.events.hold(slot, lsn, events);
         let reply = outcome.reply(lsn).unwrap_or(Reply::Unknown);
         self.reply_after_commit(slot, lsn, asked.op, reply);
         Ok(Begun::Waits)

@@ -78,12 +78,13 @@ impl Server {
         storage: &mut dyn Storage,
     ) -> Result<(), Refusal> {
         let has_record = !commit.others.is_empty() && self.has_votes_for(commit);
-        if !has_record && commit.edits.iter().all(|(_, edit)| edit.value.is_none()) {
+        let edits = commit.edits.iter().filter(|(_, edit)| edit.is_record());
+        if !has_record && edits.clone().all(|(_, edit)| edit.value.is_none()) {
             return Ok(());
         }
         let record_len = Edit::HEAD_LEN + size_of_val(&commit.others[..]);
         let reply_len = commit.reply.as_ref().map_or(0, |(reply, _)| reply.len());
-        let sizes = commit.edits.iter().map(|(slot, edit)| ChangeSize::of(*slot, edit));
+        let sizes = edits.map(|(slot, edit)| ChangeSize::of(*slot, edit));
         self.claim_space(home, sizes, record_len + reply_len, purpose, storage)
     }
 

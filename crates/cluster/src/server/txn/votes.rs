@@ -51,7 +51,7 @@ impl Server {
         }
         // The changes are written twice: in the vote, and when it is resolved.
         let record = vote.to_bytes();
-        let sizes = vote.edits.iter().map(|edit| ChangeSize::of(slot, edit));
+        let sizes = vote.records().map(|edit| ChangeSize::of(slot, edit));
         self.claim_space(slot, sizes, Edit::HEAD_LEN + record.len(), purpose, cx.storage)?;
         let lsn = self.write_step(slot, vec![place_record(vote_key(place), record)], cx)?;
         let mut open = OpenVote::new(vote, place, cx.now, cx.now + ASK_EVERY);
@@ -92,7 +92,7 @@ impl Server {
         let (Some(holder), Some(replica)) = (holder, self.replica(slot)) else {
             return mutant!("an attempt goes on without its locks");
         };
-        for edit in edits.filter(|edit| pages::stands_for_itself(&edit.key)) {
+        for edit in edits.filter(|edit| edit.is_record() && pages::stands_for_itself(&edit.key)) {
             let Some(&seen) = holder.keys.get(&edit.key) else { return false };
             if seen == Seen::Existence && edit.value.is_none() && holder.is_long() {
                 continue;

@@ -5,6 +5,7 @@ use resp::Writer;
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Wait;
 use crate::commands::arguments::{MultiPop, NOT_POSITIVE};
+use crate::events::log::KeyEvents;
 use crate::types::collection::{Collection, Database, Kind};
 use crate::types::tree::Order;
 
@@ -160,4 +161,29 @@ pub(super) fn blmove_wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
 
 pub(super) fn blmpop_wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
     MultiPop::parse(call, 2, END_NAMES).and(call.wait_in_seconds(1))
+}
+
+pub(super) fn lmpop_events(events: &mut KeyEvents<'_>, index: usize) {
+    let is_left = MultiPop::parse(events.call, index, END_NAMES).is_ok_and(|pop| pop.is_front);
+    events.edited(if is_left { "lpop" } else { "rpop" });
+}
+
+pub(super) fn lmove_events(events: &mut KeyEvents<'_>) {
+    if let (Ok(from), Ok(to)) = (End::parse(events.call, 3), End::parse(events.call, 4)) {
+        move_events(events, from, to);
+    }
+}
+
+pub(super) fn rpoplpush_events(events: &mut KeyEvents<'_>) {
+    move_events(events, End::Right, End::Left);
+}
+
+/// A list that is rotated has both events. Redis announces the push first.
+fn move_events(events: &mut KeyEvents<'_>, from: End, to: End) {
+    if events.is_arg(2) {
+        events.own(if to == End::Left { "lpush" } else { "rpush" });
+    }
+    if events.is_arg(1) {
+        events.edited(if from == End::Left { "lpop" } else { "rpop" });
+    }
 }

@@ -8,6 +8,7 @@ use crate::command::{KeyUse, Wait};
 use crate::commands::arguments::{MultiPop, NOT_POSITIVE};
 use crate::commands::members::Layout;
 use crate::commands::members::score_text;
+use crate::events::log::KeyEvents;
 use crate::types::collection::{Collection, Database, Kind};
 use crate::types::tree::Order;
 
@@ -188,4 +189,13 @@ pub(super) fn bpop_wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
 
 pub(super) fn bzmpop_wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
     MultiPop::parse(call, 2, END_NAMES).and(call.wait_in_seconds(1))
+}
+
+pub(super) fn zadd_events(events: &mut KeyEvents<'_>) {
+    events.own(if Options::of(events.call).is_increment { "zincr" } else { "zadd" });
+}
+
+pub(super) fn zmpop_events(events: &mut KeyEvents<'_>, index: usize) {
+    let is_min = MultiPop::parse(events.call, index, END_NAMES).is_ok_and(|pop| pop.is_front);
+    events.edited(if is_min { "zpopmin" } else { "zpopmax" });
 }

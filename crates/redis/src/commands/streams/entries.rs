@@ -153,7 +153,9 @@ pub(super) fn xadd(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> 
     }
     stream.trees.main.put(&id.to_bytes(), &value);
     (stream.exists, stream.last_id, stream.added_count) = (true, id, stream.added_count + 1);
-    options.trim(&mut stream);
+    if options.trim(&mut stream) > 0 {
+        stream.trees.side_event = Some("xtrim");
+    }
     id.write(out);
     stream.save(db)
 }

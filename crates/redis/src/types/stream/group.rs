@@ -146,7 +146,11 @@ impl Stream<'_> {
         check_name(name)?;
         let mut value = Vec::new();
         put_number(now_ms, &mut value);
+        let old_count = self.trees.second.len();
         self.trees.second.put(&group.key(CONSUMER, name), &value);
+        if self.trees.second.len() > old_count {
+            self.trees.side_event = Some("xgroup-createconsumer");
+        }
         Ok(())
     }
 

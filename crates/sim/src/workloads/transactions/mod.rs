@@ -11,6 +11,7 @@
 //! | `lists`, `list_checks` | the shipped commands for lists as the requests; what must hold of them |
 //! | `drills` | given commands in place of drawn ones, with a given fault |
 //! | `members`, `groups`, `group_checks` | the requests in groups; their host; what must hold of them |
+//! | `event_checks` | what must hold of their keyspace notifications |
 //! | `sweeps` | the host of the sweep |
 //!
 //! Connections send their pipelines at about the same moments, so that few requests meet often. Beside
@@ -24,6 +25,7 @@
 mod checks;
 mod coordinators;
 pub mod drills;
+mod event_checks;
 mod group_checks;
 mod groups;
 mod jobs;
@@ -170,8 +172,13 @@ impl Transactions {
         // Among the many slots of a standalone server, only the tagged keys of lists share one.
         let has_tags = plan.has_lists || plan.is_standalone;
         let draw = if has_tags { Workload::of_lists } else { Workload::new };
+        let mut workload = draw(plan.slots, &mut rng);
+        workload.has_events = plan.has_events;
+        if plan.seed % 4 == 1 {
+            workload.unannounced = Some(plan.rng(71).usize(..100));
+        }
         Self {
-            workload: Arc::new(draw(plan.slots, &mut rng)),
+            workload: Arc::new(workload),
             requests: Vec::new(),
             sent: Vec::new(),
             repeats: Vec::new(),

@@ -6,6 +6,7 @@
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 
+use cluster::feed::{Announcer, Classes, Event};
 use cluster::router::{Access, Command};
 use cluster::txn::Plan;
 use cluster::{Bytes, Compute, Lsn, NewState, Records, Refusal, SlotId};
@@ -117,6 +118,10 @@ pub struct Workload {
     pub long_pushes: Vec<usize>,
     /// What the next member of a group shows as its time.
     pub shown_time: AtomicUsize,
+    /// Whether runs announce their changes, and the request that does not, as if its server had
+    /// missed the setting.
+    pub has_events: bool,
+    pub unannounced: Option<usize>,
 }
 
 /// Each try would tell the whole log.
@@ -321,10 +326,16 @@ impl Compute for Program {
         let value = self.workload.log(run.clone());
         let put = |key| (key, NewState::Value { value: value.clone(), expires_at_ms });
         let delete = run.delete.map(|key| (key, NewState::Absent));
+        let is_announced =
+            self.workload.has_events && self.workload.unannounced != Some(run.request);
+        let classes = if is_announced { Classes::ALL } else { Classes::default() };
+        let mut announcer = Announcer::new(classes, self.now_ms);
         for (key, state) in run.puts.into_iter().map(put).chain(delete) {
             let (slot, name) = &self.workload.keys[key];
             records.write(*slot, name, state);
+            announcer.push(*slot, Event { class: Classes::GENERIC, what: &value, name });
         }
+        announcer.finish(records);
         value
     }
 

@@ -1,0 +1,69 @@
+//! What a server sends to all servers, itself included, while notifications are on.
+
+use super::event::Events;
+use super::setting::Setting;
+use crate::txn::codec::{Wire, wire};
+use crate::types::{Incarnation, ServerId, Version};
+
+/// One run of a server.
+pub type Source = (ServerId, Incarnation);
+
+/// What a server has collected since its last frame.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Collected {
+    pub(crate) source: Source,
+    /// The map whose roles it has taken. Its terms that have ended by then get no more events.
+    pub(crate) map_version: Version,
+    /// The primaries of the maps that it has had meanwhile, each with the last of these maps.
+    pub(crate) primaries: Vec<(Source, Version)>,
+    /// The events that it has committed.
+    pub events: Events,
+}
+
+wire!(struct Collected { source, map_version, primaries, events });
+
+/// A piece of a server's feed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Frame {
+    /// The sender's setting.
+    pub setting: Setting,
+    /// How many frames with news the sender has made before it, and with it. The others only show
+    /// life, so their loss leaves no gap.
+    pub(super) count_before: u64,
+    pub(super) count_after: u64,
+    /// Its content.
+    pub collected: Collected,
+}
+
+wire!(struct Frame { setting, count_before, count_after, collected });
+
+impl Wire for Version {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.0.put(out);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        u64::take(input).map(Self)
+    }
+}
+
+impl Wire for Incarnation {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.0.put(out);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        u64::take(input).map(Self)
+    }
+}
+
+impl Wire for ServerId {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.0.to_be_bytes());
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        let bytes = input.split_off(..size_of::<u128>())?.try_into().ok()?;
+        Some(Self(u128::from_be_bytes(bytes)))
+    }
+}

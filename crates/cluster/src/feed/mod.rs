@@ -1,0 +1,38 @@
+//! The feed of changes behind keyspace notifications (R70, R71).
+//!
+//! ```text
+//! an update ─ Announcement ─▶ its slot's primary ─ after the commit: Frame ─▶ every server's Feed
+//!                                                                 subscribers ◀─ events, or a gap
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `event` | events, their classes and their bytes |
+//! | `announcement` | takes an update's events to the primary |
+//! | `setting` | which classes the cluster announces |
+//! | `frame` | what a server sends to all |
+//! | `machine`, `sources` | numbers this server's frames; finds the gaps in those of all servers |
+//! | `expiry` | the update that deletes expired values |
+//!
+//! The primary's side is in `server/events.rs`.
+//!
+//! **Owns** the setting, and what was heard from each server.
+//!
+//! **May call** `map/`, and `txn/` for its encoding.
+
+mod announcement;
+mod event;
+mod expiry;
+mod frame;
+mod machine;
+mod setting;
+mod sources;
+
+pub(crate) use announcement::is_announcement;
+pub use announcement::{Announcement, Announcer};
+pub use event::{Classes, Event, Events};
+pub use expiry::Expiry;
+pub use frame::{Collected, Frame, Source};
+pub use machine::Feed;
+pub use setting::Setting;
+pub use sources::Verdict;

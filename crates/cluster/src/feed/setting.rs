@@ -1,0 +1,50 @@
+//! Which classes of events a cluster announces.
+//!
+//! Each server stores the setting, and the newer of two wins wherever they meet. So a change needs
+//! no ECS, and a standalone server keeps it the same way.
+
+use super::event::Classes;
+use crate::map::Map;
+use crate::txn::codec::wire;
+use crate::types::{ServerId, Version};
+
+/// A value of `notify-keyspace-events`. A newer one compares as greater.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Setting {
+    /// When it was made, in milliseconds since 1970, or just after the one before it.
+    pub made_at_ms: u64,
+    /// The map at that time. A primary of a later map may have written without it.
+    pub map_version: Version,
+    /// Its letters, with `K` and `E` for the two kinds of channels.
+    pub letters: Classes,
+}
+
+wire!(struct Setting { made_at_ms, map_version, letters });
+
+impl Setting {
+    /// Returns the classes that are announced: none without a kind of channel.
+    #[must_use]
+    pub fn classes(self) -> Classes {
+        let channels = Classes::of(*b"KE").0;
+        Classes(if self.letters.0 & channels == 0 { 0 } else { self.letters.0 & !channels })
+    }
+
+    /// Returns a setting with these letters that is no older.
+    #[must_use]
+    pub fn changed_to(self, letters: Classes, map: &Map, now_ms: u64) -> Self {
+        if letters == self.letters {
+            return self;
+        }
+        let made_at_ms = now_ms.max(self.made_at_ms.saturating_add(1));
+        Self { made_at_ms, map_version: map.version(), letters }
+    }
+
+    /// Returns whether its change may be acknowledged, because these servers have it.
+    #[must_use]
+    pub fn is_in_force(self, map: &Map, holders: &[ServerId]) -> bool {
+        let mut primaries = map.slots().filter_map(|(_, slot)| slot.primary_id());
+        map.version() >= self.map_version
+            && (primaries.all(|id| holders.contains(&id))
+                || mutant!("a setting acknowledged before all primaries have it"))
+    }
+}

@@ -1,0 +1,235 @@
+//! A primary's side of the [feed](crate::feed): finds the events of each write, and keeps them until
+//! it is committed (R70).
+//!
+//! Events are found before the write is appended, because `expired` and `new` depend on the record
+//! that it replaces.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::replication::Phase;
+use super::server_machine::Server;
+use super::slot_set::SlotSet;
+use crate::feed::{Announcement, Classes, Collected, Event, Events, Setting, Source};
+use crate::storage::Storage;
+use crate::types::{Epoch, Lsn, SlotId, Version};
+use crate::write::Write;
+
+/// The events that this server has not sent yet.
+#[derive(Debug, Default)]
+pub(super) struct EventLog {
+    classes: Classes,
+    /// The events of pending records.
+    pending: BTreeMap<SlotId, VecDeque<(Lsn, Events)>>,
+    committed: Events,
+    /// The slots of the committed events, and of those that the host is sending.
+    committed_slots: SlotSet,
+    sending_slots: SlotSet,
+    /// The slots whose hand-over waits for that.
+    waiting_slots: SlotSet,
+    /// The map whose roles were taken last, and the last in which this server became a primary.
+    map_version: Version,
+    begun_version: Version,
+    /// The primaries since the host last took events, each with its last map.
+    primaries: BTreeMap<Source, Version>,
+}
+
+impl EventLog {
+    /// Takes the events of a write that is committed.
+    #[inline]
+    pub(super) fn add(&mut self, slot: SlotId, events: &Events) {
+        if !events.is_empty() {
+            self.committed.append(events);
+            self.committed_slots.insert(slot);
+        }
+    }
+
+    /// Takes those of a pending one.
+    #[inline]
+    pub(super) fn hold(&mut self, slot: SlotId, lsn: Lsn, events: Events) {
+        if events.is_empty() {
+            return;
+        }
+        if mutant!("an event sent before its commit") {
+            return self.add(slot, &events);
+        }
+        self.pending.entry(slot).or_default().push_back((lsn, events));
+    }
+
+    /// Notes that a slot's records are committed up to an lsn.
+    pub(super) fn commit(&mut self, slot: SlotId, upto: Lsn) {
+        let Some(pending) = self.pending.get_mut(&slot) else { return };
+        let count = pending.partition_point(|(lsn, _)| *lsn <= upto);
+        for (_, events) in pending.drain(..count) {
+            self.committed.append(&events);
+            self.committed_slots.insert(slot);
+        }
+        if pending.is_empty() {
+            self.pending.remove(&slot);
+        }
+    }
+
+    /// Returns whether a slot's hand-over must wait, so that the next primary's events do not
+    /// overtake those of this one.
+    pub(super) fn delays_hand_over(&mut self, slot: SlotId) -> bool {
+        let has_unsent = self.committed_slots.contains(slot) || self.sending_slots.contains(slot);
+        if has_unsent {
+            self.waiting_slots.insert(slot);
+        }
+        has_unsent && !mutant!("a hand-over before its events are sent")
+    }
+
+    pub(super) fn note_new_term(&mut self, map_version: Version) {
+        self.begun_version = map_version;
+    }
+}
+
+impl Server {
+    /// Announces the classes of a newer setting from now on.
+    #[doc(hidden)]
+    pub fn set_notifications(&mut self, setting: Setting) {
+        let log = &mut self.events;
+        let has_lacked = !log.classes.covers(setting.classes());
+        log.classes = setting.classes();
+        // The change was acknowledged without this server, which may have written since.
+        if has_lacked && log.begun_version > setting.map_version {
+            log.committed.lose();
+        }
+        if log.classes.is_empty() {
+            let EventLog { map_version, begun_version, .. } = *log;
+            *log = EventLog { map_version, begun_version, ..EventLog::default() };
+        }
+        self.note_primaries();
+    }
+
+    /// Returns what belongs into the next frame. The host must report when that is
+    /// [sent](Self::note_events_sent).
+    #[doc(hidden)]
+    pub fn take_events(&mut self) -> Collected {
+        let source = (self.me(), self.incarnation());
+        let log = &mut self.events;
+        let map_version = log.map_version;
+        let primaries = log.primaries.iter().map(|(source, version)| (*source, *version)).collect();
+        log.primaries.retain(|_, version| *version == map_version);
+        log.sending_slots = std::mem::take(&mut log.committed_slots);
+        Collected { source, map_version, primaries, events: std::mem::take(&mut log.committed) }
+    }
+
+    /// Notes that all servers have the last frame, or are no longer waited for.
+    #[doc(hidden)]
+    pub fn note_events_sent(&mut self) {
+        self.events.sending_slots = SlotSet::default();
+        self.touched.extend(std::mem::take(&mut self.events.waiting_slots).iter());
+    }
+
+    /// Replaces the events that are not sent yet with a gap, because some of them may be untrue or
+    /// missing.
+    #[doc(hidden)]
+    pub fn lose_events(&mut self) {
+        if !self.events.classes.is_empty() {
+            self.events.committed.lose();
+        }
+    }
+
+    /// Notes the primaries of the present map, whose roles this server has taken.
+    pub(super) fn note_primaries(&mut self) {
+        if !self.membership.is_registered() {
+            return;
+        }
+        let version = self.version();
+        self.events.map_version = version;
+        if !self.events.classes.is_empty() {
+            let primaries = self.map.slots().filter_map(|(_, slot)| slot.primary);
+            self.events.primaries.extend(primaries.map(|source| (source, version)));
+        }
+    }
+
+    /// Ends this server's term in a slot, if it has one. Without a hand-over that leaves a gap: the
+    /// next primary commits the pending records, and does not have their events.
+    pub(super) fn end_events_of_term(&mut self, slot: SlotId, next_term: Epoch) {
+        let Some(replica) = self.replica(slot) else { return };
+        let Some(primary) = replica.primary() else { return };
+        let is_handed_over = matches!(primary.phase(), Phase::HandingOver { .. })
+            && primary.moves.awaits_outcome()
+            && replica.pending.is_empty()
+            && next_term == replica.epoch().next();
+        self.events.pending.remove(&slot);
+        if !is_handed_over && !mutant!("a replaced primary admits no gap") {
+            self.lose_events();
+        }
+    }
+
+    /// Returns whether any class is announced.
+    #[inline]
+    pub(super) fn has_notifications(&self) -> bool {
+        !self.events.classes.is_empty()
+    }
+
+    /// Returns the events that a put or a delete has if it is written now.
+    #[inline]
+    pub(super) fn events_of_write(
+        &self,
+        slot: SlotId,
+        write: &Write<'_>,
+        storage: &dyn Storage,
+    ) -> Events {
+        let classes = self.events.classes;
+        let mut events = Events::default();
+        if classes.is_empty() {
+            return events;
+        }
+        let newest = self.replica(slot).and_then(|replica| replica.newest(write.key, storage));
+        if newest.is_none_or(|newest| !newest.is_live) {
+            if newest.is_some() && self.has_expired(slot, write.key, u64::MAX, storage) {
+                events.push(Event::expired(write.key), classes);
+            }
+            events.push(Event::created(write.key), classes);
+        }
+        for event in Event::of_write(write.key, write.value, write.expires_at_ms) {
+            events.push(event, classes);
+        }
+        events
+    }
+
+    /// Returns the events that changes of these records have if they are written now.
+    pub(super) fn events_of_changes<'n>(
+        &self,
+        slot: SlotId,
+        names: impl Iterator<Item = &'n [u8]>,
+        announcement: Option<&Announcement>,
+        storage: &dyn Storage,
+    ) -> Events {
+        let classes = self.events.classes;
+        let mut events = Events::default();
+        let mut keys = names.filter(|name| names::key_in(name).is_some()).peekable();
+        if classes.is_empty() || keys.peek().is_none() {
+            return events;
+        }
+        let Some(announcement) = announcement.filter(|it| it.classes.covers(classes)) else {
+            // It has run at a server with an older setting.
+            if !mutant!("changes without an announcement leave no gap") {
+                events.lose();
+            }
+            return events;
+        };
+        if classes.has(Classes::EXPIRED) {
+            for key in keys.filter(|key| self.has_expired(slot, key, announcement.now_ms, storage))
+            {
+                events.push(Event::expired(key), classes);
+            }
+        }
+        events.append(&announcement.events);
+        events
+    }
+
+    /// Returns whether a key's newest record is a committed value that has expired by `now_ms`.
+    pub(super) fn has_expired(
+        &self,
+        slot: SlotId,
+        key: &[u8],
+        now_ms: u64,
+        storage: &dyn Storage,
+    ) -> bool {
+        self.replica(slot).is_some_and(|replica| !replica.pending.is_dirty(key))
+            && storage.expires_at_ms(slot, key).is_some_and(|at_ms| at_ms <= now_ms)
+    }
+}

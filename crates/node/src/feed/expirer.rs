@@ -1,0 +1,97 @@
+//! Deletes expired values while `expired` is announced (R71).
+//!
+//! One thread goes round the slots whose primary this server is, and finds such values in the
+//! keydir. That is only a hint: each [`Expiry`] looks again. The next round finds what is left.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::feed::{Classes, Expiry};
+use cluster::{SlotId, Update};
+use crossbeam_channel::{Receiver, RecvTimeoutError};
+
+use crate::node::Node;
+use crate::request::batch::Batch;
+use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
+use crate::storage::adapter::engine_slot;
+use crate::storage::sweeper::sweep_pause;
+use crate::wall_clock;
+
+/// The pause between two rounds. A round walks over each slot in which a value has expired.
+const ROUND_PAUSE: Duration = Duration::from_millis(250);
+
+/// Most keys of one slot in a round. That bounds the memory of their names.
+const LISTED_COUNT_MAX: usize = 1 << 17;
+
+/// About so many keys share a step and a sync. They hold the lock for a few milliseconds.
+const STEP_COUNT: usize = 2048;
+
+impl Program for Expiry {
+    fn to_update(&self, _: bool) -> Update {
+        Update(Arc::new(self.clone()))
+    }
+}
+
+/// The thread's state. A method that returns `None` was interrupted, because the server stops.
+struct Expirer<'a> {
+    node: &'a Arc<Node>,
+    stopped: &'a Receiver<()>,
+    /// The updates of the next step, and how many keys they have.
+    updates: Vec<(SlotId, Expiry)>,
+    key_count: usize,
+}
+
+/// Deletes expired values until the server stops.
+pub(crate) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
+    let mut expirer = Expirer { node, stopped, updates: Vec::new(), key_count: 0 };
+    while expirer.pause(ROUND_PAUSE).and_then(|()| expirer.round()).is_some() {}
+}
+
+impl Expirer<'_> {
+    fn pause(&self, time: Duration) -> Option<()> {
+        (self.stopped.recv_timeout(time) == Err(RecvTimeoutError::Timeout)).then_some(())
+    }
+
+    fn round(&mut self) -> Option<()> {
+        let node = self.node;
+        if !node.event_classes().has(Classes::EXPIRED) {
+            return Some(());
+        }
+        let map = node.map();
+        for (slot, _) in map.slots().filter(|(_, slot)| slot.primary_id() == Some(node.id)) {
+            // A tombstone is final, so a clock that has jumped forward must not decide (R29).
+            let now_ms = wall_clock::merge_ms();
+            let names = node.store.expired_keys(engine_slot(slot), now_ms, LISTED_COUNT_MAX);
+            for some in names.chunks(STEP_COUNT) {
+                self.key_count += some.len();
+                self.updates.push((slot, Expiry { names: some.to_vec(), now_ms }));
+                if self.key_count >= STEP_COUNT || self.updates.len() == BATCH_COUNT_MAX {
+                    self.execute()?;
+                }
+            }
+        }
+        self.execute()
+    }
+
+    /// Executes the collected updates, and waits until they have ended.
+    fn execute(&mut self) -> Option<()> {
+        let updates = std::mem::take(&mut self.updates);
+        let key_count = std::mem::take(&mut self.key_count);
+        if updates.is_empty() {
+            return Some(());
+        }
+        let batch = Batch::unordered(updates.len());
+        let operations = updates.iter().enumerate().map(|(index, (slot, program))| {
+            let key = program.names.first().map_or(&[][..], Vec::as_slice);
+            let task = Task::Run { key, program, request: None, is_retry: false };
+            Operation { index, slot: *slot, task }
+        });
+        self.node.submit(operations, &batch);
+        while !batch.wait(ROUND_PAUSE) {
+            self.pause(Duration::ZERO)?;
+        }
+        // Tombstones must not take the space that merges need (R8).
+        let store = &self.node.store;
+        self.pause(if store.is_scarce() { sweep_pause(store, key_count) } else { Duration::ZERO })
+    }
+}

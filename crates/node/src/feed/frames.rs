@@ -1,0 +1,121 @@
+//! Sends this server's events to all servers, and takes theirs. These words are broadcast:
+//!
+//! | words | the answer |
+//! |---|---|
+//! | `feed <frame>` | the receiver's id and setting |
+//! | `setting <setting>` | the same |
+
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use cluster::ServerId;
+use cluster::feed::{Feed, Frame, Setting, Verdict};
+use cluster::txn::Wire as _;
+use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
+use resp::{Arg, Protocol, Reply, Writer, read_reply};
+
+use crate::clock;
+use crate::node::Node;
+
+const FRAME: &[u8] = b"feed";
+pub(super) const SETTING: &[u8] = b"setting";
+
+/// The pause between two looks at the setting while notifications are off.
+const IDLE_PAUSE: Duration = Duration::from_millis(100);
+
+impl Node {
+    /// The loop of the thread `feed`.
+    pub(crate) fn run_feed(self: &Arc<Self>, stopped: &Receiver<()>) {
+        let pause = || if self.event_classes().is_empty() { IDLE_PAUSE } else { Feed::ROUND };
+        while stopped.recv_timeout(pause()) == Err(RecvTimeoutError::Timeout) {
+            self.send_events();
+        }
+    }
+
+    /// Makes one round, if notifications are on.
+    pub(crate) fn send_events(self: &Arc<Self>) {
+        if self.event_classes().is_empty() {
+            return;
+        }
+        let _round = self.notifications.round.lock().unwrap_or_else(PoisonError::into_inner);
+        let (mut collected, position) = self.with_core(|core| core.take_events());
+        if !collected.events.is_empty() && !self.await_sync_or_end(position) {
+            collected.events.lose();
+        }
+        let mut feed = self.notifications.feed();
+        let frame = feed.frame_of(clock::now(), collected);
+        if feed.find_silence(clock::now())
+            && let Some(subscribers) = self.notifications.subscribers.get()
+        {
+            subscribers.disconnect();
+        }
+        drop(feed);
+        let Some(frame) = frame else { return };
+        self.hear_frame(&frame);
+        if !self.is_standalone() {
+            self.tell_all(FRAME, &frame.to_bytes());
+            self.with_core(|core| core.note_events_sent());
+        }
+    }
+
+    /// Waits for a standalone server's sync, and returns whether that has succeeded. A full disk may
+    /// put it off until the server ends.
+    fn await_sync_or_end(&self, position: u64) -> bool {
+        let (sender, synced) = bounded(1);
+        self.when_synced(Some(position), move |is_synced| _ = sender.send(is_synced));
+        loop {
+            match synced.recv_timeout(IDLE_PAUSE) {
+                Err(RecvTimeoutError::Timeout) if !self.is_ending() => {}
+                outcome => return outcome == Ok(true),
+            }
+        }
+    }
+
+    /// Broadcasts words, and returns the settings of the servers that answer. It adopts a newer one.
+    pub(super) fn tell_all(
+        self: &Arc<Self>,
+        verb: &[u8],
+        bytes: &[u8],
+    ) -> Vec<(ServerId, Setting)> {
+        // Frames are counted, so their loss concerns no other subscribers.
+        let have_messages = false;
+        let mut answers = Vec::new();
+        for reply in self.broadcast(&[verb, bytes], have_messages) {
+            if let Ok(Some((Reply::Bulk(bytes), _))) = read_reply(&reply)
+                && let Some((id, setting)) = <(ServerId, Setting)>::from_bytes(bytes)
+            {
+                self.adopt_setting(setting);
+                answers.push((id, setting));
+            }
+        }
+        answers
+    }
+
+    /// Takes the words of a broadcast and returns the answer, if they belong to the feed.
+    #[doc(hidden)]
+    pub fn hear_feed(&self, words: &[Arg<'_>]) -> Option<Vec<u8>> {
+        let [verb, bytes] = words else { return None };
+        match &**verb {
+            FRAME => self.hear_frame(&Frame::from_bytes(bytes)?),
+            SETTING => self.adopt_setting(Setting::from_bytes(bytes)?),
+            _ => return None,
+        }
+        let mut answer = Vec::new();
+        let own = (self.id, self.notification_setting());
+        Writer::new(&mut answer, Protocol::Resp2).bulk(own.to_bytes());
+        Some(answer)
+    }
+
+    fn hear_frame(&self, frame: &Frame) {
+        self.adopt_setting(frame.setting);
+        // The lock keeps the order of frames that arrive on an old and a new link.
+        let mut feed = self.notifications.feed();
+        let verdict = feed.hear(frame);
+        let Some(subscribers) = self.notifications.subscribers.get() else { return };
+        match verdict {
+            Verdict::Deliver => subscribers.deliver(&frame.collected.events, frame.setting.letters),
+            Verdict::Gap => subscribers.disconnect(),
+            Verdict::Late => {}
+        }
+    }
+}

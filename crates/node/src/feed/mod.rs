@@ -1,0 +1,79 @@
+//! The host of the [feed](cluster::feed) behind keyspace notifications.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `frames` | sends this server's events to all servers, and takes theirs |
+//! | `setting` | changes, spreads and stores the setting |
+//! | `expirer` | deletes expired values, so that they are announced |
+//!
+//! Its locks are taken in this order: the round, the feed, the server's state machine.
+//!
+//! **Owns** the feed's state machine, and the file `notifications`.
+//!
+//! **May call** `host/` for the events, `peer/` to broadcast, and `storage/` and `request/` to write.
+
+pub(crate) mod expirer;
+mod frames;
+pub(crate) mod setting;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+use cluster::feed::{Classes, Events, Feed, Setting};
+
+use crate::node::Node;
+
+/// This server's subscribers of events.
+#[doc(hidden)]
+pub trait Subscribers: fmt::Debug + Send + Sync {
+    /// Gives them events, on the kinds of channels among the setting's `letters`. It never waits.
+    fn deliver(&self, events: &Events, letters: Classes);
+
+    /// Disconnects them, because events may be lost.
+    fn disconnect(&self);
+}
+
+/// What a server keeps for notifications, outside its state machine's lock.
+#[derive(Debug)]
+pub(crate) struct Notifications {
+    feed: Mutex<Feed>,
+    /// The setting's classes, for the path of every request.
+    classes: AtomicU64,
+    /// Held during a round, so that frames leave in order.
+    round: Mutex<()>,
+    subscribers: OnceLock<Box<dyn Subscribers>>,
+    /// The data folder.
+    dir: PathBuf,
+}
+
+impl Notifications {
+    pub(crate) fn new(dir: PathBuf, setting: Setting) -> Self {
+        Self {
+            feed: Mutex::new(Feed::new(setting)),
+            classes: AtomicU64::new(setting.classes().0),
+            round: Mutex::default(),
+            subscribers: OnceLock::new(),
+            dir,
+        }
+    }
+
+    fn feed(&self) -> MutexGuard<'_, Feed> {
+        self.feed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[doc(hidden)]
+impl Node {
+    /// Says who gets the events. Only the first call counts.
+    pub fn set_subscribers(&self, subscribers: impl Subscribers + 'static) {
+        self.notifications.subscribers.get_or_init(|| Box::new(subscribers));
+    }
+
+    /// Returns the classes of events that updates must announce.
+    #[inline]
+    pub fn event_classes(&self) -> Classes {
+        Classes(self.notifications.classes.load(Ordering::Acquire))
+    }
+}

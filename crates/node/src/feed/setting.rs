@@ -1,0 +1,131 @@
+//! Changes, spreads and stores the [`Setting`].
+//!
+//! The file `notifications` in the data folder has one checksummed line: `RCNOTE1`, the setting's
+//! time, its map's version, and the bits of its letters. Without the file notifications are off.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use cluster::Version;
+use cluster::feed::{Classes, Feed, Setting};
+use cluster::router::Router;
+use cluster::txn::Wire as _;
+
+use super::frames::SETTING;
+use crate::metrics::sync_times::timed;
+use crate::node::Node;
+use crate::storage::metadata::{MetadataError, with_freed_space};
+use crate::{clock, wall_clock};
+
+const FILE_NAME: &str = "notifications";
+const FORMAT: &str = "RCNOTE1";
+
+/// The pause before the servers are asked again whether they have a setting.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// Why a change of the setting is not acknowledged.
+#[doc(hidden)]
+#[derive(Debug, thiserror::Error)]
+pub enum SettingError {
+    /// Nothing has changed.
+    #[error("the setting was not changed: {0}")]
+    NotStored(#[from] MetadataError),
+    /// Some servers have it, and the others get it when they are reached.
+    #[error("not all servers have confirmed the setting, and it may still take effect")]
+    NotConfirmed,
+}
+
+/// Returns the setting in a data folder.
+pub(crate) fn load(dir: &Path) -> Result<Setting, MetadataError> {
+    let path = dir.join(FILE_NAME);
+    if !path.exists() {
+        return Ok(Setting::default());
+    }
+    let found = journal::read_snapshot(&path)?.first().and_then(|line| parse(line));
+    found.ok_or_else(|| MetadataError::Damaged {
+        path,
+        line: 1,
+        what: format!("it is no {FORMAT}"),
+    })
+}
+
+fn parse(line: &str) -> Option<Setting> {
+    let mut words = line.strip_prefix(FORMAT)?.strip_prefix(' ')?.split(' ');
+    let mut number = || words.next()?.parse().ok();
+    Some(Setting {
+        made_at_ms: number()?,
+        map_version: Version(number()?),
+        letters: Classes(number()?),
+    })
+}
+
+#[doc(hidden)]
+impl Node {
+    /// Returns the newest setting that this server knows.
+    pub fn notification_setting(&self) -> Setting {
+        self.notifications.feed().setting()
+    }
+
+    /// Changes the cluster's setting, and waits until all primaries have it.
+    ///
+    /// # Errors
+    /// [`SettingError`].
+    pub fn change_notifications(self: &Arc<Self>, letters: Classes) -> Result<(), SettingError> {
+        let begun_at = clock::now();
+        loop {
+            let map = self.map();
+            let mut feed = self.notifications.feed();
+            let setting = feed.setting().changed_to(letters, &map, wall_clock::now_ms());
+            if setting != feed.setting() {
+                self.store_setting(setting)?;
+                self.apply_setting(&mut feed, setting);
+            }
+            drop(feed);
+            let answers = self.tell_all(SETTING, &setting.to_bytes());
+            let others = answers.iter().filter(|(_, theirs)| *theirs == setting).map(|(id, _)| *id);
+            let holders: Vec<_> = others.chain([self.id]).collect();
+            if setting == self.notification_setting() && setting.is_in_force(&map, &holders) {
+                return Ok(());
+            }
+            if self.has_timed_out(begun_at, Router::RETRY_MAX) {
+                return Err(SettingError::NotConfirmed);
+            }
+            clock::sleep(RETRY_PAUSE);
+        }
+    }
+
+    /// Takes another server's setting, if it is newer.
+    pub(super) fn adopt_setting(&self, setting: Setting) {
+        let mut feed = self.notifications.feed();
+        if self.apply_setting(&mut feed, setting)
+            && let Err(error) = self.store_setting(setting)
+        {
+            // After a restart the other servers bring it again.
+            log::warn!("cannot store the setting of keyspace notifications: {error}");
+        }
+    }
+
+    /// Goes by a setting if it is newer, and returns whether it is.
+    fn apply_setting(&self, feed: &mut Feed, setting: Setting) -> bool {
+        let is_newer = feed.adopt(setting, self.borrow_map().version());
+        if is_newer {
+            self.notifications.classes.store(setting.classes().0, Ordering::Release);
+            self.with_core(|core| core.set_notifications(setting));
+        }
+        is_newer
+    }
+
+    fn store_setting(&self, setting: Setting) -> Result<(), MetadataError> {
+        let Setting { made_at_ms, map_version, letters } = setting;
+        let mut line = Vec::new();
+        journal::write_line(
+            &mut line,
+            &format!("{FORMAT} {made_at_ms} {map_version} {}", letters.0),
+        );
+        with_freed_space(&self.store, || {
+            Ok(journal::replace_file(&self.notifications.dir, FILE_NAME, &line, timed)?)
+        })
+    }
+}

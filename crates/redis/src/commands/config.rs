@@ -1,0 +1,100 @@
+//! `CONFIG GET` and `CONFIG SET`. Only keyspace notifications can be changed while a server runs.
+
+use resp::Writer;
+
+use crate::call::{Call, Failure, Outcome};
+use crate::command::Run::Session;
+use crate::command::{Command, command};
+use crate::connection::session::Context;
+use crate::connection::stats::{SLOW, SLOW_COUNT_MAX};
+use crate::events::letters;
+use crate::flag::Flag::{Admin, Loading, NoScript, Stale};
+use crate::flag::Group;
+use crate::glob;
+
+#[rustfmt::skip]
+pub(super) static COMMANDS: &[Command] = &[
+    command("config|get", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(get), Group::Server.since("2.0.0"), "Returns settings"),
+    command("config|set", -4, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(set), Group::Server.since("2.0.0"), "Switches keyspace notifications on or off"),
+];
+
+const NOTIFICATIONS: &str = "notify-keyspace-events";
+
+/// Redis's settings for which `kvserver` has a flag.
+const FLAGS: [(&str, &str); 15] = [
+    ("aclfile", "--users"),
+    ("appendfsync", "--sync"),
+    ("bind", "--address"),
+    ("busy-reply-threshold", "--max-script-ms"),
+    ("client-query-buffer-limit", "--buffer-bytes"),
+    ("dir", "--dir"),
+    ("loglevel", "--log-level"),
+    ("lua-time-limit", "--max-script-ms"),
+    ("maxclients", "--max-connections"),
+    ("port", "--redis-port"),
+    ("proto-max-bulk-len", "--max-value-bytes"),
+    ("requirepass", "--users"),
+    ("timeout", "--idle-timeout-s"),
+    ("tls-cert-file", "--tls-cert"),
+    ("tls-key-file", "--tls-key"),
+];
+
+fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let facts = cx.server.facts();
+    let settings = [
+        ("appendonly", "yes".to_owned()),
+        ("databases", names::DATABASE_COUNT.to_string()),
+        ("maxclients", facts.connection_count_max.to_string()),
+        ("maxmemory", "0".to_owned()),
+        ("maxmemory-policy", "noeviction".to_owned()),
+        (NOTIFICATIONS, letters::show(|letter| cx.server.has_event_letter(letter))),
+        ("port", facts.port.to_string()),
+        ("proto-max-bulk-len", call.cx.value_len_max.to_string()),
+        ("save", String::new()),
+        ("slowlog-log-slower-than", SLOW.as_micros().to_string()),
+        ("slowlog-max-len", SLOW_COUNT_MAX.to_string()),
+    ];
+    let mut found = std::collections::BTreeMap::new();
+    for pattern in call.args_from(1) {
+        let lower = pattern.to_ascii_lowercase();
+        for (name, value) in &settings {
+            if name.as_bytes() == lower {
+                // Redis repeats a whole name as it was given.
+                found.insert(pattern.to_vec(), value);
+            } else if glob::matches(&lower, name.as_bytes()) {
+                found.insert(name.as_bytes().to_vec(), value);
+            }
+        }
+    }
+    out.map(found.len());
+    for (name, value) in found {
+        out.bulk(name);
+        out.bulk(value);
+    }
+    Ok(())
+}
+
+fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let (pairs, []) = call.args_from(1).as_chunks() else { return Err(Failure::SYNTAX) };
+    let is_other = |name: &[u8]| !name.eq_ignore_ascii_case(NOTIFICATIONS.as_bytes());
+    if let Some([name, _]) = pairs.iter().find(|[name, _]| is_other(name)) {
+        return Err(unchangeable(&name.to_ascii_lowercase().escape_ascii().to_string()));
+    }
+    let [[_, value]] = pairs else { return Err(failed(NOTIFICATIONS, "duplicate parameter")) };
+    let letters = letters::parse(value).map_err(|why| failed(NOTIFICATIONS, why))?;
+    call.cx.check_level_5()?;
+    cx.server.set_event_letters(&letters)?;
+    out.simple("OK");
+    Ok(())
+}
+
+fn unchangeable(name: &str) -> Failure {
+    match FLAGS.iter().find(|(known, _)| *known == name) {
+        Some((_, flag)) => failed(name, &format!("start kvserver with {flag} instead")),
+        None => failed(name, &format!("only {NOTIFICATIONS} can be set")),
+    }
+}
+
+fn failed(name: &str, why: &str) -> Failure {
+    format!("ERR CONFIG SET failed (possibly related to argument '{name:.128}') - {why}").into()
+}

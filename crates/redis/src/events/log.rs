@@ -1,0 +1,148 @@
+//! Finds the events of a request's commands.
+//!
+//! The overlay notes which keys a command changes. When the command has ended, its row names the
+//! events of each. So a command that changes nothing has none.
+
+use super::KeyEvent;
+use super::letters::{self, GENERIC, NEW};
+use crate::call::Call;
+use crate::command::Run;
+use crate::execution::keyspace::Records;
+
+/// A request's events become a gap when they take this much memory. No subscriber could take them.
+const LEN_MAX: usize = 64 << 20;
+
+/// The events of a run so far.
+#[derive(Debug, Default)]
+pub(crate) struct EventLog {
+    events: Vec<Logged>,
+    len: usize,
+    /// The keys that the running command has changed.
+    changed: Vec<ChangedKey>,
+}
+
+#[derive(Debug)]
+struct Logged {
+    class: u8,
+    what: &'static str,
+    name: Vec<u8>,
+}
+
+/// A key that a command has changed.
+#[derive(Debug)]
+pub(crate) struct ChangedKey {
+    pub(crate) name: Vec<u8>,
+    /// Whether it had no value. That is only looked up while `new` is announced.
+    pub(crate) is_new: bool,
+    pub(crate) is_gone: bool,
+    pub(crate) has_expiry: bool,
+    /// The event of something that the command has done besides its own work.
+    pub(crate) side_event: Option<&'static str>,
+}
+
+/// What a row names the events of a changed key with.
+pub(crate) struct KeyEvents<'e> {
+    pub(crate) call: &'e Call<'e>,
+    pub(crate) key: &'e ChangedKey,
+    log: &'e mut EventLog,
+}
+
+impl EventLog {
+    pub(crate) fn note_change(&mut self, key: ChangedKey) {
+        self.changed.push(key);
+    }
+
+    /// Gives the key that was changed last a [side event](ChangedKey::side_event).
+    pub(crate) fn note_side_event(&mut self, what: Option<&'static str>) {
+        if let Some(key) = self.changed.last_mut() {
+            key.side_event = what;
+        }
+    }
+
+    /// Adds the events of a command that has ended.
+    pub(crate) fn end_command(&mut self, call: &Call<'_>) {
+        for key in std::mem::take(&mut self.changed) {
+            let mut events = KeyEvents { call, key: &key, log: self };
+            if key.is_new {
+                events.add(NEW, "new");
+            }
+            (call.command.events)(&mut events);
+            if let Some(what) = key.side_event {
+                events.own(what);
+            }
+        }
+    }
+
+    pub(crate) fn push(&mut self, class: u8, what: &'static str, name: &[u8]) {
+        self.len += size_of::<Logged>() + name.len();
+        if self.len <= LEN_MAX {
+            self.events.push(Logged { class, what, name: name.to_vec() });
+        }
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.events.len()
+    }
+
+    /// Forgets all events but the first, because their changes are undone.
+    pub(crate) fn truncate(&mut self, count: usize) {
+        self.events.truncate(count);
+    }
+
+    /// Gives the events to the records, which have all changes.
+    pub(crate) fn finish(self, records: &mut dyn Records) {
+        if self.len > LEN_MAX {
+            return records.lose_events();
+        }
+        for Logged { class, what, name } in &self.events {
+            records.announce(KeyEvent { class: *class, what: what.as_bytes(), name });
+        }
+    }
+}
+
+impl KeyEvents<'_> {
+    /// Adds an event.
+    pub(crate) fn add(&mut self, class: u8, what: &'static str) {
+        self.log.push(class, what, &self.key.name);
+    }
+
+    /// Adds one in the class of the command's group.
+    pub(crate) fn own(&mut self, what: &'static str) {
+        self.add(letters::class_of(self.call.command.origin.group), what);
+    }
+
+    /// Adds those of a change to some elements. `del` follows if none is left.
+    pub(crate) fn edited(&mut self, what: &'static str) {
+        self.own(what);
+        if self.key.is_gone {
+            self.add(GENERIC, "del");
+        }
+    }
+
+    /// Adds that of a whole new value, or `del` if there is none.
+    pub(crate) fn replaced(&mut self, what: &'static str) {
+        if self.key.is_gone { self.add(GENERIC, "del") } else { self.own(what) }
+    }
+
+    /// Adds those of a value that comes from elsewhere. Redis calls it new also if it replaces one.
+    pub(crate) fn arrived(&mut self, what: &'static str) {
+        if !self.key.is_new && !self.key.is_gone {
+            self.add(NEW, "new");
+        }
+        self.replaced(what);
+    }
+
+    /// Returns whether the key is the one in an argument.
+    pub(crate) fn is_arg(&self, index: usize) -> bool {
+        *self.call.cx.name(self.call.arg(index)) == *self.key.name
+    }
+}
+
+/// The events of most commands: their own name.
+pub(crate) fn by_name(events: &mut KeyEvents<'_>) {
+    let command = events.call.command;
+    match command.run {
+        Run::Collections(_) => events.edited(command.name),
+        _ => events.replaced(command.name),
+    }
+}

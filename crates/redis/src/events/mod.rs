@@ -1,0 +1,27 @@
+//! Keyspace notifications, at both ends of the servers' feed (R70).
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `letters` | parses and shows `notify-keyspace-events` |
+//! | `log` | finds the events of a request's commands |
+//! | `channels` | turns events into messages, and tells which subscriptions get them |
+//!
+//! **Owns** the names of events and of their channels.
+//!
+//! **May call** `pubsub/` to reach subscribers.
+
+pub(crate) mod channels;
+pub(crate) mod letters;
+pub(crate) mod log;
+
+/// Something that has happened to a key.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct KeyEvent<'a> {
+    /// The letter of its class.
+    pub class: u8,
+    /// What has happened, such as `lpush`.
+    pub what: &'a [u8],
+    /// The key's [name](names).
+    pub name: &'a [u8],
+}

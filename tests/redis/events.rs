@@ -1,0 +1,214 @@
+//! Keyspace notifications among servers, over restarts and failures, and with users. The
+//! differential test has the events of each command.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use harness::resp::Resp;
+use harness::secrets::Secrets;
+use harness::shim::Shim;
+use harness::{Cluster, Server, Setup, eventually, figure};
+
+const NO_SYNC: [&str; 2] = ["--sync", "never"];
+const GET: &str = "CONFIG GET notify-keyspace-events";
+
+fn ask(server: &Server, requests: &str) -> String {
+    Resp::connect(server.address()).last_of(requests)
+}
+
+fn switch(server: &Server, letters: &str) {
+    let request = format!("CONFIG SET notify-keyspace-events {letters}");
+    eventually("the setting is confirmed", || ask(server, &request) == "+OK");
+}
+
+fn subscriber(server: &Server, requests: &str) -> Resp {
+    let mut client = Resp::connect(server.address());
+    let reply = client.last_of(requests);
+    assert!(reply.contains("subscribe"), "{reply}");
+    client
+}
+
+/// Returns a cluster whose servers all have its last map, so that a new setting leaves no gap.
+fn settled(setup: Setup) -> Cluster {
+    let cluster = setup.with_servers(&NO_SYNC).start();
+    eventually("all have the map", || {
+        let version = cluster.status().version.0;
+        cluster
+            .running()
+            .all(|server| figure(&cluster.ask(server, "info"), "map_version") == version)
+    });
+    cluster
+}
+
+/// Asserts that the next messages of the keyspace are the events of these keys, each in its order.
+fn assert_hears(subscriber: &mut Resp, expected: &[(&str, &str)]) {
+    let expected: BTreeMap<_, Vec<_>> = expected
+        .iter()
+        .map(|(key, events)| ((*key).to_owned(), events.split(' ').map(str::to_owned).collect()))
+        .collect();
+    let mut heard = BTreeMap::<_, Vec<_>>::new();
+    for _ in expected.values().flatten() {
+        let message = subscriber.gist();
+        let (key, event) = message.rsplit_once('@').unwrap().1.split_once(' ').unwrap();
+        heard.entry(key.replace("__", "")).or_default().push(event.to_owned());
+    }
+    assert_eq!(heard, expected);
+}
+
+#[test]
+fn a_subscriber_at_any_server_hears_each_write_once_whichever_way_it_takes_r70() {
+    let standalone = Server::start(&[]);
+    let cluster = settled(Setup::steady(4));
+    for servers in [std::slice::from_ref(&standalone), &cluster.servers] {
+        switch(&servers[0], "KAn");
+        let mut all: Vec<_> =
+            servers.iter().map(|it| subscriber(it, "PSUBSCRIBE __key*__:*")).collect();
+        let requests = [
+            "SET a 1 EX 900,INCR a,SETNX a 2,LPUSH a x",
+            "MULTI,RPUSH l x,RENAME a b,LPOP l,EXEC",
+            "EVAL redis.call('sadd','s',1) 0",
+            "SELECT 3,HSET h f v,MOVE h 0",
+        ];
+        for (requests, server) in requests.iter().zip(servers.iter().cycle()) {
+            match requests.strip_prefix("EVAL") {
+                Some(_) => Resp::connect(server.address()).words(requests),
+                None => ask(server, requests),
+            };
+        }
+        for line in ["put p 1", "delete p", "txn put t 1 put u 1"] {
+            eventually(line, || servers.iter().any(|server| server.ask(line).contains("_success")));
+        }
+        // These form groups.
+        thread::scope(|scope| {
+            for server in servers.iter().cycle().take(12) {
+                scope.spawn(|| ask(server, &["MULTI,LPUSH q x,INCR n,EXEC"; 5].join(",")));
+            }
+        });
+        for subscriber in &mut all {
+            assert_hears(
+                subscriber,
+                &[
+                    ("0:a", "new set expire incrby rename_from"),
+                    ("0:b", "new rename_to"),
+                    ("0:l", "new rpush lpop del"),
+                    ("0:s", "new sadd"),
+                    ("3:h", "new hset move_from"),
+                    ("0:h", "new move_to"),
+                    ("0:p", "new set del"),
+                    ("0:t", "new set"),
+                    ("0:u", "new set"),
+                    ("0:q", &format!("new{}", " lpush".repeat(60))),
+                    ("0:n", &format!("new{}", " incrby".repeat(60))),
+                ],
+            );
+            assert_eq!(subscriber.last_of("PING"), "pong ");
+        }
+    }
+}
+
+#[test]
+fn keys_that_expire_together_are_each_announced_once_without_a_read_r71() {
+    const COUNT: usize = 3000;
+    let standalone = Server::start(&NO_SYNC);
+    let cluster = settled(Setup::steady(3));
+    for server in [&standalone, &cluster.servers[0]] {
+        switch(server, "Ex");
+        let mut listener = subscriber(server, "SUBSCRIBE __keyevent@1__:expired");
+        // More than one step takes, in one slot; and a collection, for which the sweep competes.
+        let mut keys: BTreeSet<_> = (0..COUNT).map(|n| format!("{{one}}{n}")).collect();
+        keys.extend((0..100).map(|n| n.to_string()));
+        let sets: Vec<_> = keys.iter().map(|key| format!("SET {key} v PX 500")).collect();
+        ask(server, &format!("SELECT 1,SET stays v EX 900,{}", sets.join(",")));
+        ask(server, &format!("SELECT 1,RPUSH list{},PEXPIRE list 1", " element".repeat(500)));
+        keys.insert("list".into());
+        while !keys.is_empty() {
+            let message = listener.gist();
+            assert!(keys.remove(message.rsplit(' ').next().unwrap()), "{message}");
+        }
+        // A write may come before the round that would find the value.
+        for write in ["SET k new", "INCR k", "MSET k 1 other 1"] {
+            ask(server, "SELECT 1,SET k old PX 1");
+            eventually("it has expired", || ask(server, "SELECT 1,EXISTS k") == ":0");
+            ask(server, &format!("SELECT 1,{write}"));
+            assert_eq!(listener.gist(), "message __keyevent@1__:expired k");
+        }
+        assert_eq!(listener.last_of("PING"), "pong ");
+        assert_eq!(ask(server, "SELECT 1,DBSIZE"), ":3");
+    }
+}
+
+#[test]
+fn a_dead_primary_disconnects_only_the_subscribers_of_events_and_learns_the_setting_later_r70() {
+    let mut cluster = settled(Setup::of(3));
+    switch(&cluster.servers[0], "E$");
+    let mut of_events = subscriber(&cluster.servers[0], "SUBSCRIBE __keyevent@0__:set");
+    let mut other = subscriber(&cluster.servers[0], "PSUBSCRIBE news*");
+    cluster.servers[1].kill();
+    assert!(of_events.next_frame(|_| None).is_ok_and(|frame| frame.is_none()));
+    assert_eq!(other.last_of("PING"), "pong ");
+
+    switch(&cluster.servers[2], "Kg");
+    cluster.servers[1].start_again();
+    eventually("it has the setting", || ask(&cluster.servers[1], GET).ends_with(" gK"));
+}
+
+#[test]
+fn a_standalone_server_keeps_the_setting_and_announces_only_what_is_synced_r70() {
+    let shim = Shim::new();
+    let mut server = shim.launch().start();
+    switch(&server, "KA");
+    server.kill();
+    server.start_again();
+    assert_eq!(ask(&server, GET), "notify-keyspace-events AK");
+    let mut listener = subscriber(&server, "PSUBSCRIBE __keyspace@0__:*");
+    shim.delay_syncs(500);
+    let sent_at = Instant::now();
+    let mut client = Resp::connect(server.address());
+    client.send(&["SET", "k", "v"]);
+    assert_hears(&mut listener, &[("0:k", "set")]);
+    assert!(sent_at.elapsed() >= Duration::from_millis(500));
+    shim.delay_syncs(0);
+
+    // So many keys are voted on in parts (R69).
+    let pairs: String = (0..17_000).map(|n| format!(" {n} v")).collect();
+    assert_eq!(ask(&server, &format!("MSET{pairs}")), "+OK");
+    assert_eq!((0..17_000).map(|_| listener.gist()).collect::<BTreeSet<_>>().len(), 17_000);
+}
+
+#[test]
+fn a_user_hears_only_of_its_own_keys_and_databases_in_a_cluster_with_tls() {
+    let secrets = Secrets::new(&["shop read=cart: db=1"]);
+    let setup = Setup::steady(2).with_all(secrets.flags("TLS USERS SECRET"));
+    let cluster = settled(setup.with_clients(secrets.config()));
+    let tls = tls::Connector::new(secrets.path("certs/ca.pem"), None).unwrap();
+    let login = |server: &Server, user: &str| {
+        let mut client = Resp::open_encrypted(server.address(), &tls).unwrap();
+        assert_eq!(client.last_of(&format!("AUTH {user} {user}-word")), "+OK");
+        client
+    };
+    let mut root = login(&cluster.servers[0], "root");
+    let mut shop = login(&cluster.servers[1], "shop");
+    let request = "CONFIG SET notify-keyspace-events E$";
+    assert!(shop.last_of(request).starts_with("-NOPERM"));
+    eventually("the setting is confirmed", || root.last_of(request) == "+OK");
+    assert_eq!(shop.last_of("PSUBSCRIBE __keyevent@*"), "psubscribe __keyevent@* :1");
+    // One tag keeps the events in order.
+    root.last_of("SELECT 2,SET cart:{a} v,SELECT 1,SET secret:{a} v,SET cart:{a} v");
+    assert_eq!(shop.gist(), "pmessage __keyevent@* __keyevent@1__:set cart:{a}");
+}
+
+#[test]
+fn other_settings_are_refused_with_their_flag() {
+    let server = Server::start(&NO_SYNC);
+    for (pairs, why) in [
+        ("appendfsync no", "start kvserver with --sync instead"),
+        ("notify-keyspace-events KA hz 5", "'hz') - only notify-keyspace-events can be set"),
+        ("notify-keyspace-events KQ", "Invalid event class"),
+        ("notify-keyspace-events Km", "'m' is not supported"),
+    ] {
+        let reply = ask(&server, &format!("CONFIG SET {pairs}"));
+        assert!(reply.starts_with("-ERR CONFIG SET failed") && reply.contains(why), "{reply}");
+    }
+    assert_eq!(ask(&server, GET), "notify-keyspace-events ");
+}
