@@ -223,7 +223,7 @@ fn the_tarball_starts_a_cluster_where_it_is_unpacked() {
 #[test]
 fn the_commands_of_the_readme_and_the_manual_work_as_they_stand() {
     let script = include_str!("../packages/operations.sh");
-    for name in ["README.md", "docs/OPERATIONS.md", "docs/REDIS.md"] {
+    for name in ["README.md", "docs/OPERATIONS.md", "docs/REDIS.md", "docs/REFERENCE.md"] {
         let text = fs::read_to_string(top().join(name)).unwrap().replace("\\\n", "");
         let in_blocks = text.split("```").skip(1).step_by(2).flat_map(str::lines);
         let in_sentences = text.split('`').filter(|words| words.starts_with("kvclient "));

@@ -1,4 +1,4 @@
-# The commands of README.md, docs/OPERATIONS.md and docs/REDIS.md, in an order in which they make sense. tests/operations/packages.rs checks
+# The commands of README.md, docs/OPERATIONS.md, docs/REDIS.md and docs/REFERENCE.md, in an order in which they make sense. tests/operations/packages.rs checks
 # that none is missing here. The addresses are those of this script's own network.
 # shellcheck shell=bash
 tar -xzf /mnt/*.tar.gz --strip-components 1

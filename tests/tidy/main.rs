@@ -136,7 +136,7 @@ fn each_promise_and_rule_that_a_comment_cites_is_defined() {
 
 #[test]
 fn every_line_that_a_server_logs_is_explained_to_its_operator() {
-    let document = read("docs/OPERATIONS.md");
+    let document = read("docs/REFERENCE.md");
     let packages = ["kvserver", "ecs", "access", "journal", "net", "node", "process", "redis"];
     let is_servers =
         |source: &&Source| source.path.split('/').nth(1).is_some_and(|it| packages.contains(&it));
