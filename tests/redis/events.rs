@@ -139,6 +139,37 @@ fn keys_that_expire_together_are_each_announced_once_without_a_read_r71() {
 }
 
 #[test]
+fn expired_fields_are_removed_and_announced_without_a_read_r73() {
+    let standalone = Server::start(&NO_SYNC);
+    let cluster = settled(Setup::steady(3));
+    for server in [&standalone, &cluster.servers[0]] {
+        // More fields than one request removes, while notifications are off.
+        let fields: Vec<_> = (0..1000).map(|n| format!("f{n}")).collect();
+        ask(server, &format!("SELECT 1,HSET large {} v stays v", fields.join(" v ")));
+        let usage = || ask(server, "SELECT 1,MEMORY USAGE large")[1..].parse::<u64>().unwrap();
+        assert!(usage() > 10_000);
+        ask(server, &format!("SELECT 1,HPEXPIRE large 1 FIELDS 1000 {}", fields.join(" ")));
+        eventually("the pages are gone", || usage() < 1000);
+        assert_eq!(ask(server, "SELECT 1,HKEYS large"), "stays");
+
+        switch(server, "KA");
+        let mut listener = subscriber(server, "PSUBSCRIBE __keyspace@0__:*");
+        ask(server, "HSET some a 1 b 2,HPEXPIRE some 1 FIELDS 1 a");
+        ask(server, "HSET all a 1,HPEXPIRE all 1 FIELDS 1 a");
+        ask(server, "HSET key a 1,HEXPIRE key 900 FIELDS 1 a,PEXPIRE key 1");
+        assert_hears(
+            &mut listener,
+            &[
+                ("0:some", "hset hexpire hexpired"),
+                ("0:all", "hset hexpire hexpired del"),
+                ("0:key", "hset hexpire expire expired"),
+            ],
+        );
+        assert_eq!(listener.last_of("PING"), "pong ");
+    }
+}
+
+#[test]
 fn a_dead_primary_disconnects_only_the_subscribers_of_events_and_learns_the_setting_later_r70() {
     let mut cluster = settled(Setup::of(3));
     switch(&cluster.servers[0], "E$");

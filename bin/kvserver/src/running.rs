@@ -26,7 +26,7 @@ use crate::first_line::MainService;
 use crate::idle_timeouts::IdleTimeouts;
 use crate::info::sync_name;
 use crate::monitoring::Monitoring;
-use crate::resp::{EventSubscribers, RedisService, Watchers};
+use crate::resp::{EventSubscribers, FieldRemover, RedisService, Watchers};
 use crate::server_facts::ServerFacts;
 use crate::timed_service::TimedService;
 use node::latencies::Latencies;
@@ -292,6 +292,7 @@ fn start_node(
     };
     let (node, threads) = start.run(metadata, recovery, ends).map_err(Error::Metadata)?;
     node.set_subscribers(EventSubscribers(Arc::clone(&common.redis)));
+    node.set_field_remover(FieldRemover(common.call_context));
     if args.bootstrap.is_none() {
         node.begin_standalone();
     }

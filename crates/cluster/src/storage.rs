@@ -129,6 +129,11 @@ pub trait Storage {
     fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
         self.read(slot, key)?.current()?.expires_at_ms
     }
+    /// Returns whether a key's newest published value is a hash that expires with its last field.
+    #[doc(hidden)]
+    fn ends_with_last_field(&self, _slot: SlotId, _key: &[u8]) -> bool {
+        false
+    }
     /// Returns the newest published record of a key, even if it is a tombstone; `None` if there is none or it cannot be read.
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record>;
     /// Gives `look` the newest published value of a key that has not expired. Returns `false` if there is one that cannot be read.

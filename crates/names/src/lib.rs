@@ -9,9 +9,10 @@
 //! | `a`, an id 16 | the *anchor* of these pages: its value is their owner's name, or a cut (R64) | the same |
 //!
 //! A collection's key has its *head* as value. A head begins with the same prefix, which no string may. Its
-//! type (1 byte) and the id of its pages follow. The id is zero if it has none.
+//! type (1 byte) and the id of its pages follow. The id is zero if it has no anchor.
 
 mod cut;
+mod field_expiry;
 
 use std::borrow::Cow;
 
@@ -20,6 +21,7 @@ use hashring::{SlotId, Token};
 
 #[doc(hidden)]
 pub use cut::{Cut, Subtree};
+pub use field_expiry::FieldExpiry;
 
 /// The number of databases.
 pub const DATABASE_COUNT: u8 = 16;
@@ -104,7 +106,7 @@ impl PagesId {
         Some(Self(u128::from_be_bytes(*id)))
     }
 
-    /// Returns the id in a value, if that is the head of a collection with pages.
+    /// Returns the id in a value, if that is the head of a collection with an anchor.
     #[must_use]
     pub fn in_head(value: &[u8]) -> Option<Self> {
         let id = value.strip_prefix(&PREFIX)?.get(1..)?.first_chunk()?;

@@ -70,6 +70,7 @@ pub use storage::backups::{Cut, CutProgress};
 pub use storage::copies;
 pub use storage::descriptors;
 pub use storage::disk_watch::DiskWatch;
+pub use storage::expiring_fields::RemoveFields;
 pub use storage::held_copy::{HeldCopy, Pass};
 pub use storage::metadata::{Metadata, MetadataError};
 pub use storage::metadata_updates::StoppedNode;

@@ -68,6 +68,8 @@ pub use execution::keyspace::{REPLY_LEN_MAX, Records, Version};
 pub use execution::request::Request;
 pub use execution::run_time::RunTime;
 #[doc(hidden)]
+pub use names::FieldExpiry;
+#[doc(hidden)]
 pub use peers::sentinel::Sentinel;
 pub use pubsub::envelope::Notices;
 pub use pubsub::exchange::{Exchange, Peers};
@@ -76,5 +78,3 @@ pub use script::{SHORT_RUN_MAX, suspend_scripts};
 pub use server::{Appearance, CURSOR_END, Facts, KeyPage, Member, Server, Shared};
 #[doc(hidden)]
 pub use types::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX;
-#[doc(hidden)]
-pub use types::tree::FieldExpiry;

@@ -15,7 +15,7 @@ use redis::{CallContext, Failure, Request};
 use resp::{Arg, Limits, RequestReader};
 
 use super::in_flight::{Expected, InFlight};
-use super::job::Job;
+use super::job::{Job, set_level};
 use super::link_requests::Tag;
 use super::questions::{Answer, answer_question};
 use super::replies::error;
@@ -129,9 +129,7 @@ impl ForwardedSession {
         }
         let mut cx = self.common.call_context;
         cx.now_ms = now_ms();
-        cx.has_collections = map.has_collections();
-        cx.has_backlogs = map.level() >= cluster::Level::BACKLOGS;
-        cx.has_level_5 = map.level() >= cluster::Level::EVENTS;
+        set_level(&mut cx, &map);
         Some(cx)
     }
 

@@ -8,11 +8,11 @@ use cluster::feed::{Announcer, Classes};
 use cluster::group_commit::Member;
 use cluster::router::{self, Access};
 use cluster::txn::{KEY_COUNT_MAX, Limits, Plan};
-use cluster::{Compute, Records, SlotId, Update};
+use cluster::{Compute, Level, Map, Records, SlotId, Update};
 use names::token_of;
 use net::LARGE_REPLY_LEN;
 use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, Task, wall_clock};
-use redis::{Current, Notices, Request, RunTime};
+use redis::{CallContext, Current, Notices, Request, RunTime};
 
 use super::link_replies::read_outcome;
 use super::link_requests::write_request;
@@ -44,6 +44,13 @@ pub(super) struct Job<'a> {
     pub(super) is_silent: bool,
     /// Its client, if it is the try of a blocking command.
     pub(super) blocked_client: Option<EndWatch>,
+}
+
+/// Tells commands what the cluster's format level allows (R48).
+pub(super) fn set_level(cx: &mut CallContext, map: &Map) {
+    cx.has_collections = map.has_collections();
+    cx.has_backlogs = map.level() >= Level::BACKLOGS;
+    cx.has_level_5 = map.level() >= Level::EVENTS;
 }
 
 impl<'a> Job<'a> {

@@ -13,6 +13,7 @@
 //! | `link_requests`, `link_replies`, `legacy_refusals` | their form, and that of their replies |
 //! | `messages`, `events` | how messages, hints and events reach subscribers and other servers |
 //! | `watchers`, `key_counts` | keep Sentinel's answers and `INFO keyspace` recent |
+//! | `field_remover` | removes the expired fields of hashes |
 //! | `scheduling` | the priority of clients' threads |
 //! | `service` | the port `--redis-port` |
 //!
@@ -24,6 +25,7 @@
 mod collector;
 mod connection;
 mod events;
+mod field_remover;
 mod forwarded;
 mod in_flight;
 mod job;
@@ -47,6 +49,7 @@ mod watchers;
 mod window;
 
 pub(crate) use events::EventSubscribers;
+pub(crate) use field_remover::FieldRemover;
 pub(crate) use forwarded::ForwardedSession;
 pub(crate) use service::RedisService;
 pub(crate) use session::RespSession;

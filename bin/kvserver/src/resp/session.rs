@@ -13,6 +13,7 @@ use redis::{Accepted, Endpoints, NO_LOGIN, TOO_MANY_CLIENTS};
 use resp::{Arg, Limits, RequestReader};
 
 use super::connection::Connection;
+use super::job::set_level;
 use super::replies::error;
 use super::window::Window;
 use crate::context::ServerContext;
@@ -161,10 +162,7 @@ impl net::Session for RespSession {
                 replies.buffer().extend(error(NO_MAP));
                 return Next::Close;
             }
-            let map = self.connection.node.map();
-            self.session.cx.has_collections = map.has_collections();
-            self.session.cx.has_backlogs = map.level() >= cluster::Level::BACKLOGS;
-            self.session.cx.has_level_5 = map.level() >= cluster::Level::EVENTS;
+            set_level(&mut self.session.cx, &self.connection.node.map());
         }
         let mut rest = input;
         let next = self.execute_commands(&mut rest, replies);

@@ -213,6 +213,13 @@ impl Store {
         SlotId::all().map(|slot| self.engine.keydir.lock(slot).table.page_count()).sum()
     }
 
+    /// Returns whether the slot has any [anchor](crate::reserved::ANCHOR).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_anchors(&self, slot: SlotId) -> bool {
+        self.engine.keydir.lock(slot).table.has_anchors()
+    }
+
     /// Returns the ids of the slot's [anchors](crate::reserved::ANCHOR). It looks at no other entry.
     #[doc(hidden)]
     #[must_use]

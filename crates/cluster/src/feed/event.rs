@@ -16,6 +16,8 @@ impl Classes {
     pub const STRING: u8 = b'$';
     /// That of `expired`.
     pub const EXPIRED: u8 = b'x';
+    /// That of `hexpired`.
+    pub const HASH: u8 = b'h';
     /// That of `new`.
     pub const NEW: u8 = b'n';
 
@@ -72,6 +74,14 @@ pub struct Event<'a> {
 impl<'a> Event<'a> {
     pub(crate) fn expired(name: &'a [u8]) -> Self {
         Self { class: Classes::EXPIRED, what: b"expired", name }
+    }
+
+    /// Returns the events of a hash whose last field has expired.
+    pub(crate) fn of_last_field(name: &'a [u8]) -> [Self; 2] {
+        [
+            Self { class: Classes::HASH, what: b"hexpired", name },
+            Self { class: Classes::GENERIC, what: b"del", name },
+        ]
     }
 
     /// Returns the event of a key that had no value.

@@ -180,7 +180,7 @@ impl Server {
         let newest = self.replica(slot).and_then(|replica| replica.newest(write.key, storage));
         if newest.is_none_or(|newest| !newest.is_live) {
             if newest.is_some() && self.has_expired(slot, write.key, u64::MAX, storage) {
-                events.push(Event::expired(write.key), classes);
+                self.push_expiry(slot, write.key, storage, &mut events);
             }
             events.push(Event::created(write.key), classes);
         }
@@ -211,14 +211,25 @@ impl Server {
             }
             return events;
         };
-        if classes.has(Classes::EXPIRED) {
+        if [Classes::EXPIRED, Classes::HASH, Classes::GENERIC].iter().any(|it| classes.has(*it)) {
             for key in keys.filter(|key| self.has_expired(slot, key, announcement.now_ms, storage))
             {
-                events.push(Event::expired(key), classes);
+                self.push_expiry(slot, key, storage, &mut events);
             }
         }
         events.append(&announcement.events);
         events
+    }
+
+    /// Adds the events of a key whose value has expired.
+    fn push_expiry(&self, slot: SlotId, key: &[u8], storage: &dyn Storage, events: &mut Events) {
+        if storage.ends_with_last_field(slot, key) {
+            for event in Event::of_last_field(key) {
+                events.push(event, self.events.classes);
+            }
+        } else {
+            events.push(Event::expired(key), self.events.classes);
+        }
     }
 
     /// Returns whether a key's newest record is a committed value that has expired by `now_ms`.

@@ -14,6 +14,7 @@ use crate::node::Node;
 use crate::request::batch::Batch;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 use crate::storage::adapter::engine_slot;
+use crate::storage::expiring_fields::ends_with_last_field;
 use crate::storage::sweeper::sweep_pause;
 use crate::wall_clock;
 
@@ -63,6 +64,10 @@ impl Expirer<'_> {
             let now_ms = wall_clock::merge_ms();
             let names = node.store.expired_keys(engine_slot(slot), now_ms, LISTED_COUNT_MAX);
             for some in names.chunks(STEP_COUNT) {
+                // The step asks the same under the lock, where it must not wait for the disk.
+                for name in some {
+                    ends_with_last_field(&node.store, slot, name);
+                }
                 self.key_count += some.len();
                 self.updates.push((slot, Expiry { names: some.to_vec(), now_ms }));
                 if self.key_count >= STEP_COUNT || self.updates.len() == BATCH_COUNT_MAX {

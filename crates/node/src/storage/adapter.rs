@@ -33,6 +33,7 @@ use cluster::{
     Storage,
 };
 
+use crate::storage::expiring_fields::ends_with_last_field;
 use crate::storage::immediate_commits::ImmediateCommits;
 use crate::storage::pending_pages::PendingPages;
 use crate::storage::unsynced_replies::UnsyncedReplies;
@@ -663,6 +664,11 @@ impl Storage for NodeStorage {
     fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
         self.flush_commits_of(engine_slot(slot));
         self.store.expires_at_ms(engine_slot(slot), key)
+    }
+
+    fn ends_with_last_field(&self, slot: SlotId, key: &[u8]) -> bool {
+        self.flush_commits_of(engine_slot(slot));
+        ends_with_last_field(&self.store, slot, key)
     }
 
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {

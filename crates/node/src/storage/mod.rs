@@ -7,7 +7,7 @@
 //! | `metadata`, `metadata_updates` | store the map, the cluster's number, and how a run ended |
 //! | `backups` | copies the store, by itself or as part of a cluster's backup |
 //! | `held_copy`, `copies` | read a backup that a client pulls, and prepare any copy for reading |
-//! | `sweeper` | deletes the pages of collections that are gone |
+//! | `sweeper`, `expiring_fields` | delete the pages of collections that are gone, and expired fields |
 //! | `disk_watch`, `descriptors` | watch the free space, and reserve file descriptors |
 //!
 //! **Owns** the records that are not written yet, the order of syncs, and the folder `cluster`.
@@ -20,6 +20,7 @@ pub(crate) mod backups;
 pub mod copies;
 pub mod descriptors;
 pub(crate) mod disk_watch;
+pub(crate) mod expiring_fields;
 pub(crate) mod held_copy;
 pub(crate) mod immediate_commits;
 pub(crate) mod metadata;
@@ -30,8 +31,9 @@ pub(crate) mod sync;
 pub(crate) mod unsynced_replies;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
+use crate::storage::expiring_fields::RemoveFields;
 use crate::storage::metadata::Metadata;
 use crate::storage::sync::Syncer;
 use crate::storage::unsynced_replies::UnsyncedReplies;
@@ -47,6 +49,7 @@ pub(crate) struct Disk {
     /// Whether the server takes part in a cluster's backup.
     is_cutting: AtomicBool,
     swept_count: AtomicU64,
+    field_remover: OnceLock<Box<dyn RemoveFields>>,
 }
 
 impl Disk {
@@ -60,6 +63,7 @@ impl Disk {
             metadata: metadata.map(|metadata| Arc::new(Mutex::new(metadata))),
             is_cutting: AtomicBool::new(false),
             swept_count: AtomicU64::new(0),
+            field_remover: OnceLock::new(),
         }
     }
 

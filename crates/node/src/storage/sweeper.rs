@@ -1,4 +1,5 @@
 //! Finds the collections that are gone and the cuts of trims, and has their pages deleted (R54, R64).
+//! It also finds the hashes with expired fields, and has those removed (R73).
 //!
 //! One thread goes round the slots whose primary this server is, and looks at their anchors without
 //! the state machine's lock. What it sees is only a hint: each [`Sweep`] decides for itself. Whatever
@@ -15,7 +16,7 @@ use std::time::Duration;
 use bitcask::Store;
 use cluster::{CutSweep, Epoch, Lsn, Owner, Reply, SlotId, Sweep, Update};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
-use names::{Cut, PagesId};
+use names::{Cut, FieldExpiry, PagesId};
 
 use crate::node::Node;
 use crate::request::batch::{Batch, Outcome};
@@ -48,11 +49,19 @@ const PAUSE_MIN: Duration = Duration::from_millis(10);
 /// Most pages that one step of the state machine deletes, so that clients do not wait for it.
 const PAGE_COUNT_MAX: usize = 200;
 
+/// Most expired fields that one request removes from a hash, so that its clients hardly wait.
+const FIELD_COUNT_MAX: u16 = 256;
+
+/// Most such requests for one hash in a round, so that the others get their turn.
+const REMOVAL_COUNT_MAX: usize = 128;
+
 /// A collection that was seen alive.
 struct Live {
     owner: Vec<u8>,
     version: Lsn,
     until_ms: u64,
+    /// The earliest deadline of its fields.
+    first_field_ms: Option<u64>,
 }
 
 /// What an anchor seems to stand for.
@@ -76,6 +85,8 @@ struct Sweeper<'a> {
     stopped: &'a Receiver<()>,
     owed_pause: Duration,
     live: BTreeMap<SlotId, BTreeMap<PagesId, Live>>,
+    /// The hashes that seem to have expired fields.
+    due_hashes: Vec<Vec<u8>>,
 }
 
 impl Program for Sweep {
@@ -92,7 +103,13 @@ impl Program for CutSweep {
 
 /// Sweeps until the server stops.
 pub(crate) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
-    let mut sweeper = Sweeper { node, stopped, owed_pause: Duration::ZERO, live: BTreeMap::new() };
+    let mut sweeper = Sweeper {
+        node,
+        stopped,
+        owed_pause: Duration::ZERO,
+        live: BTreeMap::new(),
+        due_hashes: Vec::new(),
+    };
     while sweeper.pause(ROUND_PAUSE).and_then(|()| sweeper.round()).is_some() {}
 }
 
@@ -142,6 +159,26 @@ impl Sweeper<'_> {
             let gone = suspects.into_iter().filter(|id| !kept.contains(id));
             self.delete_pages(slot, epoch, gone.map(|id| (id, Vec::new())).collect())?;
         }
+        self.remove_expired_fields()
+    }
+
+    /// Has the expired fields of this round's hashes removed, a batch of hashes at a time.
+    fn remove_expired_fields(&mut self) -> Option<()> {
+        let node = self.node;
+        let due_hashes = std::mem::take(&mut self.due_hashes);
+        let Some(remover) = node.disk.field_remover.get() else { return Some(()) };
+        for batch in due_hashes.chunks(BATCH_COUNT_MAX) {
+            let mut names = batch.to_vec();
+            for _ in 0..REMOVAL_COUNT_MAX {
+                let hash_count = names.len();
+                names = remover.remove(node, &names, FIELD_COUNT_MAX);
+                let field_count = hash_count + names.len() * usize::from(FIELD_COUNT_MAX);
+                self.pause(sweep_pause(&node.store, field_count))?;
+                if names.is_empty() {
+                    break;
+                }
+            }
+        }
         Some(())
     }
 
@@ -164,7 +201,13 @@ impl Sweeper<'_> {
                 None => (self.read_owner(slot, id), READ_PAUSE),
             };
             match found {
-                Ok(Anchored::Live(live)) => _ = self.live.entry(slot).or_default().insert(id, live),
+                Ok(Anchored::Live(live)) => {
+                    // A removal is final, so a clock that has jumped forward must not decide (R29).
+                    if live.first_field_ms.is_some_and(|at_ms| at_ms <= wall_clock::merge_ms()) {
+                        self.due_hashes.push(live.owner.clone());
+                    }
+                    self.live.entry(slot).or_default().insert(id, live);
+                }
                 Ok(Anchored::Cut) => garbage.cuts.push(id),
                 Ok(Anchored::Gone) => {
                     garbage.suspects.push(id);
@@ -189,7 +232,11 @@ impl Sweeper<'_> {
         }
         let Some(head) = read(&owner)? else { return Ok(Anchored::Gone) };
         Ok(match Owner::of(id, head.value.as_deref(), head.expires_at_ms, wall_clock::now_ms()) {
-            Owner::Live { until_ms } => Anchored::Live(Live { owner, version: head.lsn, until_ms }),
+            Owner::Live { until_ms } => {
+                let expiry = head.value.as_deref().and_then(FieldExpiry::in_head);
+                let first_field_ms = expiry.map(|expiry| expiry.first_ms);
+                Anchored::Live(Live { owner, version: head.lsn, until_ms, first_field_ms })
+            }
             Owner::Expired | Owner::Gone => Anchored::Gone,
         })
     }

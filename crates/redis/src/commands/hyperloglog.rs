@@ -15,7 +15,7 @@ use crate::types::hyperloglog::{HyperLogLog, REGISTER_COUNT, estimate};
 pub(super) static COMMANDS: &[Command] = &[
     command("pfadd", -2, &[Write, DenyOom, Fast], (1, 1, 1), One(pfadd), Group::HyperLogLog.since("2.8.9"), "Adds elements to a HyperLogLog").with(NeedsLevel5).only_writes().counts_its_change(),
     command("pfcount", -2, &[ReadOnly], (1, -1, 1), Keys(pfcount), Group::HyperLogLog.since("2.8.9"), "Estimates how many distinct elements some HyperLogLogs have").with(NeedsLevel5),
-    command("pfmerge", -2, &[Write, DenyOom], (1, -1, 1), Keys(pfmerge), Group::HyperLogLog.since("2.8.9"), "Adds other HyperLogLogs to the first").with(NeedsLevel5).key_use(|_, index| if index == 0 { KeyUse::Both } else { KeyUse::Read }).confirms_its_change(),
+    command("pfmerge", -2, &[Write, DenyOom], (1, -1, 1), Keys(pfmerge), Group::HyperLogLog.since("2.8.9"), "Adds other HyperLogLogs to the first").with(NeedsLevel5).key_use(|_, index| if index == 0 { KeyUse::Both } else { KeyUse::Read }).confirms_its_change().events(|it| it.replaced("pfadd")),
 ];
 
 /// A key's HyperLogLog, which is empty if the key has no value.

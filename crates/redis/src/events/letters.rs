@@ -3,6 +3,7 @@
 use crate::flag::Group;
 
 pub(crate) const GENERIC: u8 = b'g';
+pub(crate) const HASH: u8 = b'h';
 pub(crate) const LIST: u8 = b'l';
 pub(crate) const NEW: u8 = b'n';
 pub(crate) const KEYSPACE: u8 = b'K';
@@ -18,7 +19,7 @@ pub(super) fn class_of(group: Group) -> u8 {
         Group::Generic => GENERIC,
         Group::List => LIST,
         Group::Set => b's',
-        Group::Hash => b'h',
+        Group::Hash => HASH,
         Group::SortedSet => b'z',
         Group::Stream => b't',
         _ => b'$',

@@ -4,7 +4,7 @@
 //! events of each. So a command that changes nothing has none.
 
 use super::KeyEvent;
-use super::letters::{self, GENERIC, NEW};
+use super::letters::{self, GENERIC, HASH, NEW};
 use crate::call::Call;
 use crate::command::Run;
 use crate::execution::keyspace::Records;
@@ -38,6 +38,8 @@ pub(crate) struct ChangedKey {
     pub(crate) has_expiry: bool,
     /// The event of something that the command has done besides its own work.
     pub(crate) side_event: Option<&'static str>,
+    /// Whether it is a hash from which the command has also removed expired fields.
+    pub(crate) has_expired_fields: bool,
 }
 
 /// What a row names the events of a changed key with.
@@ -52,11 +54,9 @@ impl EventLog {
         self.changed.push(key);
     }
 
-    /// Gives the key that was changed last a [side event](ChangedKey::side_event).
-    pub(crate) fn note_side_event(&mut self, what: Option<&'static str>) {
-        if let Some(key) = self.changed.last_mut() {
-            key.side_event = what;
-        }
+    /// Returns the key that the running command has changed last.
+    pub(crate) fn last_change(&mut self) -> Option<&mut ChangedKey> {
+        self.changed.last_mut()
     }
 
     /// Adds the events of a command that has ended.
@@ -65,6 +65,9 @@ impl EventLog {
             let mut events = KeyEvents { call, key: &key, log: self };
             if key.is_new {
                 events.add(NEW, "new");
+            }
+            if key.has_expired_fields {
+                events.add(HASH, "hexpired");
             }
             (call.command.events)(&mut events);
             if let Some(what) = key.side_event {

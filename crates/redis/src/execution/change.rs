@@ -4,9 +4,8 @@
 //! changes one value many times copies it once.
 
 use bitcask::reserved::PREFIX;
+use names::FieldExpiry;
 use names::is_head;
-
-use crate::types::tree::FieldExpiry;
 
 /// The present value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

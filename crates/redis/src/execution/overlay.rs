@@ -206,6 +206,7 @@ impl<'a> Overlay<'a> {
             is_gone: written.is_none(),
             has_expiry: written.is_some_and(|(_, expires_at_ms)| expires_at_ms.is_some()),
             side_event: None,
+            has_expired_fields: false,
         });
     }
 

@@ -8,17 +8,18 @@
 
 use std::rc::Rc;
 
-use names::{Cut, PagesId, Subtree, is_head, token_of};
+use names::{Cut, FieldExpiry, PagesId, Subtree, is_head, token_of};
 
 use crate::call::{CallContext, Failure, Outcome};
 use crate::connection::hits;
+use crate::events::log::EventLog;
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
 use crate::pubsub::envelope::Notice;
 use crate::types::deadlines::Deadlines;
 use crate::types::source::{Access, DAMAGED};
-use crate::types::tree::{FieldExpiry, Pages, Tree};
 pub(crate) use crate::types::tree::{Head, Kind};
+use crate::types::tree::{Pages, Tree};
 
 /// Most bytes of a leaf, and so of a collection without pages. A change writes the whole leaf.
 pub(crate) const LEAF_LEN_MAX: usize = 1024;
@@ -250,11 +251,14 @@ impl<'k> Database<'k> {
         let expiry = collection.field_expiry(collection.expires_at_ms);
         self.access.check()?;
         let side_event = collection.side_event;
+        let has_expired_fields = collection.deadlines.has_removed_expired;
         let (exists, is_ready) = (collection.exists(), collection.is_ready());
         let Collection { main, second, meta, kind, pages, name, expires_at_ms, id: old_id, .. } =
             collection;
         let id = if exists || pages.count.get() == 0 {
-            self.save_pages(&name, old_id, &pages)?
+            // The sweep finds expired fields by their hash's anchor (R73).
+            let needs_anchor = pages.count.get() > 0 || exists && expiry.is_some();
+            self.save_pages(&name, old_id, &pages, needs_anchor)?
         } else {
             None
         };
@@ -268,8 +272,9 @@ impl<'k> Database<'k> {
             Head { kind, id, last_page, page_count, meta, roots: [main.root, second.root], expiry };
         let expires_at_ms = expiry.map_or(expires_at_ms, FieldExpiry::record_ms);
         keyspace.put(&name, exists.then(|| (head.to_bytes(), expires_at_ms)))?;
-        if let Some(log) = keyspace.event_log() {
-            log.note_side_event(side_event);
+        if let Some(key) = keyspace.event_log().and_then(EventLog::last_change) {
+            key.side_event = side_event;
+            key.has_expired_fields = has_expired_fields;
         }
         if exists && is_ready && !mutant!("a push without a hint") {
             keyspace.emit(Notice::Ready(name));
@@ -277,18 +282,18 @@ impl<'k> Database<'k> {
         Ok(())
     }
 
-    /// Stores the changed pages of the collection `name`. Returns their id, unless none is left.
+    /// Stores the changed pages of the collection `name`. Returns their id, if it needs an anchor.
     fn save_pages(
         &self,
         name: &[u8],
         old_id: Option<PagesId>,
         pages: &Pages<'_>,
+        needs_anchor: bool,
     ) -> Outcome<Option<PagesId>> {
         let changes = pages.take_changes();
         let cut_off = pages.cut_off.take();
-        let has_pages = pages.count.get() > 0;
         let is_large = changes.len() > DELETED_COUNT_MAX || !cut_off.is_empty();
-        if !has_pages && (old_id.is_none() || is_large) {
+        if !needs_anchor && (old_id.is_none() || is_large) {
             return Ok(None);
         }
         let keyspace = &mut **self.access.keyspace.borrow_mut();
@@ -297,7 +302,7 @@ impl<'k> Database<'k> {
             keyspace.put(&id.page(number), node.map(|node| (node.to_bytes(), None)))?;
         }
         put_cuts(keyspace, id, &cut_off)?;
-        if !has_pages {
+        if !needs_anchor {
             keyspace.put(&id.anchor(), None)?;
             return Ok(None);
         }

@@ -7,13 +7,14 @@
 //! | 0, the deadline in 6 bytes, the [hashed] field | none |
 //! | 1, the hashed field | the deadline |
 //!
-//! An expired field stays in both trees until a write removes it, and reads skip it. Such fields
-//! come first in the second tree, so one search counts them. While the head says that there are
-//! none, no read of a value looks at that tree.
+//! An expired field stays in both trees until a write or the sweep removes it, and reads skip it.
+//! Such fields come first in the second tree, so one search counts them. While the head says that
+//! there are none, no read of a value looks at that tree.
+
+use names::FieldExpiry;
 
 use super::collection::{Collection, Kind};
 use super::members::{ORDER_LEN, hashed, number_in, order_of, parts};
-use super::tree::FieldExpiry;
 
 const BY_DEADLINE: u8 = 0;
 const BY_FIELD: u8 = 1;
@@ -35,6 +36,8 @@ pub(super) struct Deadlines {
     set_count: usize,
     /// Whether this command has had its turn at removing expired fields.
     was_swept: bool,
+    /// Whether it has removed one.
+    pub(super) has_removed_expired: bool,
 }
 
 fn by_deadline(at_ms: u64, field: &[u8]) -> Vec<u8> {
@@ -126,6 +129,7 @@ impl Collection<'_> {
     pub(super) fn discard_expired(&mut self, field: &[u8]) -> usize {
         self.clear_deadline(field);
         self.deadlines.expired_count -= 1;
+        self.deadlines.has_removed_expired = true;
         let value = self.key_of(field).and_then(|key| self.main.remove(&key));
         field.len() + value.map_or(0, |value| value.len())
     }

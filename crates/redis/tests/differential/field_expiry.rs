@@ -165,7 +165,8 @@ fn no_command_pays_for_all_expired_fields_r73() {
     assert_eq!(local.remove_expired(95), ":4900\r\n");
     assert!(local.costs.write_count <= 40, "{:?}", local.costs);
     assert_eq!(local.remove_expired(u16::MAX), ":0\r\n");
-    assert_eq!(names::PagesId::in_head(&local.records[&b"h"[..]].0), None, "it needs no pages");
+    let id = names::PagesId::in_head(&local.records[&b"h"[..]].0).unwrap();
+    assert!(local.records.keys().all(|name| !name.starts_with(&id.page(0))), "it needs no pages");
     assert_eq!(FieldExpiry::in_head(&local.records[&b"h"[..]].0).unwrap().first_ms, 105);
 }
 

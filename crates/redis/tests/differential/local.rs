@@ -6,10 +6,11 @@ use std::time::{Duration, UNIX_EPOCH};
 use bitcask::reserved::PREFIX;
 use hashring::SlotId;
 use names::{Cut, PagesId};
-use redis::{CallContext, Current, Failure, Outcome, Records, Request, Version, Written};
+use redis::{CallContext, Current, Failure, KeyEvent, Outcome, Records, Request, Version, Written};
 use resp::{Protocol, Writer};
 
 use super::compare::Side;
+use super::events::Heard;
 use super::remote::Value;
 
 const LIMITS: protocol::Limits = protocol::Limits { key_len_max: 1024, value_len_max: 16 << 20 };
@@ -25,6 +26,8 @@ pub(crate) struct Local {
     pub(crate) is_clock_stopped: bool,
     /// Most memory that a request gets.
     pub(crate) memory_len_max: usize,
+    /// What requests have announced, if notifications are on.
+    pub(crate) heard: Option<Heard>,
 }
 
 /// What requests have asked of the records.
@@ -57,6 +60,7 @@ impl Local {
             is_counting_waits: false,
             is_clock_stopped: false,
             memory_len_max: usize::MAX,
+            heard: None,
         }
     }
 
@@ -224,6 +228,14 @@ impl Records for Local {
         } else {
             SlotId::of_key(key)
         }
+    }
+
+    fn wants_events(&self) -> bool {
+        self.heard.is_some()
+    }
+
+    fn announce(&mut self, event: KeyEvent<'_>) {
+        self.heard.as_mut().unwrap().add(event);
     }
 
     fn version(&mut self, key: &[u8], _: u64) -> Outcome<Version> {

@@ -7,6 +7,7 @@
 //! | `compare` | runs a sequence on two sides; lists the intended differences |
 //! | `remote` | a side behind a socket; starts `redis-server` |
 //! | `local` | the side in this process, on a map; checks its pages |
+//! | `events` | compares keyspace notifications with those of Redis 7.4 |
 //! | `payloads` | gives wrong payloads to `RESTORE` on that side |
 //! | `sizes` | counts what large requests read, write and reserve on that side |
 //! | `field_expiry`, `hyperloglog` | what templates cannot show: passing time, imported values |
@@ -19,6 +20,7 @@
 #![cfg(test)]
 
 mod compare;
+mod events;
 mod field_expiry;
 mod hyperloglog;
 mod local;

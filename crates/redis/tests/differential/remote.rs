@@ -1,7 +1,7 @@
 //! A side behind a socket, its replies, and the `redis-server` of a test.
 
 use std::io::{BufRead, BufReader, ErrorKind, Write as _, stderr};
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::{env, fmt};
@@ -76,6 +76,7 @@ impl Side for Resp {
 /// A `redis-server`, which ends with it.
 pub(crate) struct Reference {
     pub(crate) remote: Resp,
+    pub(crate) address: SocketAddr,
     process: Child,
 }
 
@@ -108,7 +109,7 @@ impl Reference {
             // If another process has taken the port meanwhile, the log ends without this line.
             let mut log = BufReader::new(process.stdout.as_mut().unwrap()).lines();
             if log.any(|line| line.unwrap().contains("Ready to accept connections")) {
-                return Some(Self { remote: Resp::connect(address), process });
+                return Some(Self { remote: Resp::connect(address), address, process });
             }
             process.wait().unwrap();
         }

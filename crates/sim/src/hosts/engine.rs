@@ -608,6 +608,10 @@ impl Storage for EngineStorage {
         self.adapter().expires_at_ms(slot, key)
     }
 
+    fn ends_with_last_field(&self, slot: SlotId, key: &[u8]) -> bool {
+        self.adapter().ends_with_last_field(slot, key)
+    }
+
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {
         let found = self.adapter().read(slot, key);
         assert_eq!(found.is_some(), self.newest(slot, key).is_some(), "a record cannot be read");

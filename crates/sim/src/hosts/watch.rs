@@ -190,6 +190,10 @@ impl Storage for Watch<'_> {
         self.disk.expires_at_ms(slot, key)
     }
 
+    fn ends_with_last_field(&self, slot: SlotId, key: &[u8]) -> bool {
+        self.disk.ends_with_last_field(slot, key)
+    }
+
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {
         self.disk.read(slot, key)
     }

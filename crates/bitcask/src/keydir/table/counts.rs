@@ -151,6 +151,10 @@ impl Table {
         self.counts.page_count + self.counts.anchors.len()
     }
 
+    pub(crate) fn has_anchors(&self) -> bool {
+        !self.counts.anchors.is_empty()
+    }
+
     /// Returns the ids of the anchors that have a value.
     pub(crate) fn anchors(&self) -> Vec<u128> {
         self.counts.anchors.iter().copied().collect()

@@ -7,6 +7,7 @@ use crate::command::Run::Collections;
 use crate::command::{Command, command};
 use crate::commands::arguments::NOT_POSITIVE;
 use crate::commands::expiry::{Conditions, ExpiryOption, Unit};
+use crate::events::log::KeyEvents;
 use crate::execution::request::Request;
 use crate::flag::Flag::{DenyOom, Fast, NeedsLevel5, ReadOnly, Write};
 use crate::flag::{Group, Origin};
@@ -16,10 +17,10 @@ use crate::types::members::ALL;
 
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
-    command("hexpire", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, SECONDS)), ORIGIN, "Sets the time to live of fields in seconds").with(NeedsLevel5).only_writes(),
-    command("hexpireat", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, UNIX_SECONDS)), ORIGIN, "Sets the time at which fields expire, in seconds").with(NeedsLevel5).only_writes(),
-    command("hpexpire", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, MILLISECONDS)), ORIGIN, "Sets the time to live of fields in milliseconds").with(NeedsLevel5).only_writes(),
-    command("hpexpireat", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, UNIX_MILLISECONDS)), ORIGIN, "Sets the time at which fields expire, in milliseconds").with(NeedsLevel5).only_writes(),
+    command("hexpire", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, SECONDS)), ORIGIN, "Sets the time to live of fields in seconds").with(NeedsLevel5).only_writes().events(|it| expire_events(it, SECONDS)),
+    command("hexpireat", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, UNIX_SECONDS)), ORIGIN, "Sets the time at which fields expire, in seconds").with(NeedsLevel5).only_writes().events(|it| expire_events(it, UNIX_SECONDS)),
+    command("hpexpire", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, MILLISECONDS)), ORIGIN, "Sets the time to live of fields in milliseconds").with(NeedsLevel5).only_writes().events(|it| expire_events(it, MILLISECONDS)),
+    command("hpexpireat", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, UNIX_MILLISECONDS)), ORIGIN, "Sets the time at which fields expire, in milliseconds").with(NeedsLevel5).only_writes().events(|it| expire_events(it, UNIX_MILLISECONDS)),
     command("hexpiretime", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, UNIX_SECONDS)), ORIGIN, "Returns when fields expire, in seconds").with(NeedsLevel5),
     command("hpexpiretime", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, UNIX_MILLISECONDS)), ORIGIN, "Returns when fields expire, in milliseconds").with(NeedsLevel5),
     command("hpttl", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, MILLISECONDS)), ORIGIN, "Returns the time to live of fields in milliseconds").with(NeedsLevel5),
@@ -29,7 +30,7 @@ pub(crate) static COMMANDS: &[Command] = &[
 
 /// See [`Request::remove_expired_fields`]. No client can give it.
 #[rustfmt::skip]
-pub(crate) static REMOVE_EXPIRED: Command = command("hremoveexpired", 3, &[Write], (1, 1, 1), Collections(remove_expired), Origin::INTERNAL, "");
+pub(crate) static REMOVE_EXPIRED: Command = command("hremoveexpired", 3, &[Write], (1, 1, 1), Collections(remove_expired), Origin::INTERNAL, "").without_event();
 
 /// See [`Request::check_field_deadlines`].
 #[rustfmt::skip]
@@ -77,6 +78,17 @@ impl ExpiryOption {
     fn since_ms(self, call: &Call<'_>) -> u64 {
         if self.is_absolute { 0 } else { call.cx.now_ms }
     }
+
+    /// Returns the deadline in argument 2.
+    fn field_deadline_ms(self, call: &Call<'_>) -> Outcome<u64> {
+        let time =
+            u64::try_from(call.integer(2)?).or(Err("ERR invalid expire time, must be >= 0"))?;
+        let at_ms = time.saturating_mul(self.unit_ms()).saturating_add(self.since_ms(call));
+        if at_ms > Collection::DEADLINE_MS_MAX {
+            return Err(call.invalid_expiry());
+        }
+        Ok(at_ms)
+    }
 }
 
 /// Parses `FIELDS count field …` from argument `index` on.
@@ -103,11 +115,7 @@ fn expire(
     option: ExpiryOption,
 ) -> Outcome<()> {
     let mut hash = db.open(call.key(), Hash)?;
-    let time = u64::try_from(call.integer(2)?).or(Err("ERR invalid expire time, must be >= 0"))?;
-    let at_ms = time.saturating_mul(option.unit_ms()).saturating_add(option.since_ms(call));
-    if at_ms > Collection::DEADLINE_MS_MAX {
-        return Err(call.invalid_expiry());
-    }
+    let at_ms = option.field_deadline_ms(call)?;
     let condition = Conditions::at(call, 3);
     let index = 3 + usize::from(condition.is_some());
     let fields = fields(call, index, "ERR Parameter `numFields` should be greater than 0")?;
@@ -126,6 +134,12 @@ fn expire(
         }
     }
     db.save(hash)
+}
+
+fn expire_events(events: &mut KeyEvents<'_>, option: ExpiryOption) {
+    let call = events.call;
+    let has_passed = option.field_deadline_ms(call).is_ok_and(|at_ms| at_ms <= call.cx.now_ms);
+    events.edited(if has_passed { "hdel" } else { "hexpire" });
 }
 
 /// `HTTL` and its like. Unlike `TTL`, they round seconds up.

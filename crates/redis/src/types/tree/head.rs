@@ -5,12 +5,11 @@
 //! ```
 //!
 //! The last three stand behind their lengths. A small collection has no pages, and its id is zero.
-//! A hash with expiring fields adds its [`FieldExpiry`].
+//! A hash with expiring fields always has an id, and adds its [`FieldExpiry`].
 
 use bitcask::reserved::PREFIX;
-use names::PagesId;
+use names::{FieldExpiry, PagesId};
 
-use super::field_expiry::FieldExpiry;
 use super::node::{Node, put_bytes, put_number, take_bytes, take_number};
 
 /// The type of a collection.

@@ -10,7 +10,6 @@
 //! | `edit` | inserts and removes, and splits and joins nodes |
 //! | `node` | the bytes of a node |
 //! | `head` | the bytes of a collection's head, which has the roots |
-//! | `field_expiry` | the bytes that follow these in a hash with expiring fields |
 //! | `pages` | loads pages, and collects their changes |
 //!
 //! **No function returns an error.** If a page cannot be read, or memory is refused, the [`Source`]
@@ -22,7 +21,6 @@
 //! **May call** only the [`Source`] of pages that it is given.
 
 mod edit;
-mod field_expiry;
 mod head;
 mod node;
 mod pages;
@@ -34,7 +32,6 @@ use std::cell::Cell;
 use std::ops::Range;
 use std::rc::Rc;
 
-pub use field_expiry::FieldExpiry;
 pub(crate) use head::{Head, Kind};
 use node::Entry;
 pub(crate) use node::{Node, put_bytes, put_number, take_bytes, take_number};

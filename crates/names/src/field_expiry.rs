@@ -8,10 +8,12 @@
 //! expires at the earlier of the last two, so the hash vanishes with its last field.
 
 use bitcask::reserved::PREFIX;
-use names::PagesId;
 
-use super::head::Kind;
-use super::node::{take_bytes, take_number};
+use crate::PagesId;
+use crate::cut::take_number;
+
+/// The type of a hash. `redis/types/tree/head.rs` describes the head's other bytes.
+const HASH: u8 = 2;
 
 /// What the head of a hash says about its expiring fields. Times are Unix milliseconds.
 #[doc(hidden)]
@@ -29,7 +31,7 @@ impl FieldExpiry {
     /// Returns it if `value` is the head of a hash with expiring fields. It allocates nothing.
     #[must_use]
     pub fn in_head(value: &[u8]) -> Option<Self> {
-        let hash = value.strip_prefix(&PREFIX)?.strip_prefix(&[Kind::Hash as u8])?;
+        let hash = value.strip_prefix(&PREFIX)?.strip_prefix(&[HASH])?;
         let rest = &mut hash.get(size_of::<PagesId>()..)?;
         let _last_page = take_number(rest)?;
         let _page_count = take_number(rest)?;
@@ -38,7 +40,9 @@ impl FieldExpiry {
         Self::parse(rest)
     }
 
-    pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
+    /// Returns it if `bytes` are one, and nothing else.
+    #[must_use]
+    pub fn parse(bytes: &[u8]) -> Option<Self> {
         let ([first, last, key], []) = bytes.as_chunks() else { return None };
         let time = |bytes: &[u8; 8]| match u64::from_be_bytes(*bytes) {
             0 => None,
@@ -47,13 +51,27 @@ impl FieldExpiry {
         Some(Self { first_ms: time(first)?, last_ms: time(last), key_ms: time(key) })
     }
 
-    pub(crate) fn to_bytes(self) -> Vec<u8> {
+    /// Returns the end of the head.
+    #[must_use]
+    pub fn to_bytes(self) -> Vec<u8> {
         let times = [Some(self.first_ms), self.last_ms, self.key_ms];
         times.map(|at_ms| at_ms.unwrap_or(0).to_be_bytes()).concat()
     }
 
     /// Returns when the head's record expires.
-    pub(crate) fn record_ms(self) -> Option<u64> {
+    #[must_use]
+    pub fn record_ms(self) -> Option<u64> {
         self.last_ms.into_iter().chain(self.key_ms).min()
     }
+
+    /// Returns whether the last field expires before the key itself would.
+    #[must_use]
+    pub fn ends_with_last_field(self) -> bool {
+        self.record_ms() != self.key_ms
+    }
+}
+
+fn take_bytes<'b>(bytes: &mut &'b [u8]) -> Option<&'b [u8]> {
+    let len = take_number(bytes)?.try_into().ok()?;
+    bytes.split_off(..len)
 }

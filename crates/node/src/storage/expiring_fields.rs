@@ -1,0 +1,43 @@
+//! What a server must know about the expiring fields of hashes (R73). Only commands can read a
+//! hash's trees, so the sweeper leaves their removal to a [`RemoveFields`].
+
+use std::sync::Arc;
+
+use bitcask::Store;
+use cluster::SlotId;
+use names::FieldExpiry;
+
+use crate::node::Node;
+use crate::storage::adapter::engine_slot;
+
+/// A longer record is no head: its two roots have a few entries each, and none with a long value.
+const HEAD_LEN_MAX: u32 = 1 << 20;
+
+/// Removes the expired fields of hashes.
+#[doc(hidden)]
+pub trait RemoveFields: std::fmt::Debug + Send + Sync {
+    /// Removes up to `count_max` from each of the hashes with these [names]. Returns the names of
+    /// those that have more.
+    fn remove(&self, node: &Arc<Node>, names: &[Vec<u8>], count_max: u16) -> Vec<Vec<u8>>;
+}
+
+impl Node {
+    /// Says who removes expired fields. Only the first call counts.
+    #[doc(hidden)]
+    pub fn set_field_remover(&self, remover: impl RemoveFields + 'static) {
+        self.disk.field_remover.get_or_init(|| Box::new(remover));
+    }
+}
+
+/// Returns whether a key's newest record is a hash that expires with its last field. Such a hash has
+/// an anchor, so a slot without any needs no read.
+pub(crate) fn ends_with_last_field(store: &Store, slot: SlotId, name: &[u8]) -> bool {
+    let slot = engine_slot(slot);
+    let may_be_head = store.has_anchors(slot)
+        && store.entry(slot, name).is_some_and(|entry| entry.record_len <= HEAD_LEN_MAX);
+    if !may_be_head {
+        return false;
+    }
+    let value = store.record(slot, name).ok().flatten().and_then(|record| record.value);
+    value.as_deref().and_then(FieldExpiry::in_head).is_some_and(FieldExpiry::ends_with_last_field)
+}

@@ -1,0 +1,113 @@
+//! Each command must have the keyspace events that it has in Redis 7.4, in each key's order.
+
+use std::collections::BTreeMap;
+
+use harness::resp::Resp;
+use redis::KeyEvent;
+
+use super::compare::{Mode, Side as _, Step};
+use super::local::Local;
+use super::remote::{Reference, Value};
+use super::templates::Templates;
+
+const SEED_COUNT: u64 = 12;
+const CLASSES: &[u8] = b"g$lshztn";
+
+/// The events on each channel.
+type Events = BTreeMap<String, Vec<String>>;
+
+/// Our events of some classes.
+#[derive(Clone)]
+pub(crate) struct Heard {
+    classes: Vec<u8>,
+    events: Events,
+}
+
+impl Heard {
+    pub(crate) fn add(&mut self, KeyEvent { class, what, name }: KeyEvent<'_>) {
+        if self.classes.contains(&class) {
+            let (database, key) = names::key_in(name).unwrap();
+            let channel = format!("__keyspace@{database}__:{}", key.escape_ascii());
+            self.events.entry(channel).or_default().push(what.escape_ascii().to_string());
+        }
+    }
+}
+
+/// Returns the events that Redis has sent since the last call.
+fn take_events(subscriber: &mut Resp) -> Events {
+    let mut events = Events::new();
+    let mut message = subscriber.say(&[b"PING"]);
+    while let [_, _, channel, what] = message.texts()[..] {
+        let channel = channel.escape_ascii().to_string();
+        events.entry(channel).or_default().push(what.escape_ascii().to_string());
+        message = Value::read(&mut &subscriber.reply()[..]);
+    }
+    events
+}
+
+/// Runs commands on both sides, and returns the differences and the number of events.
+fn compare(steps: &[Step], classes: Vec<u8>, reference: &mut Reference) -> (Vec<String>, usize) {
+    let redis = &mut reference.remote;
+    redis.last_of("RESET,FLUSHALL");
+    redis.say(&[b"CONFIG", b"SET", b"notify-keyspace-events", &[b"K", &classes[..]].concat()]);
+    let mut subscriber = Resp::connect(reference.address);
+    subscriber.say(&[b"PSUBSCRIBE", b"__keyspace@*"]);
+    let heard = Some(Heard { classes, events: Events::new() });
+    let mut local = Local { heard, ..Local::new(64) };
+    let mut differences = Vec::new();
+    let mut event_count = 0;
+    for Step { mode, args } in steps {
+        let args: Vec<_> = args.iter().map(Vec::as_slice).collect();
+        let reply = local.say(&args);
+        let ours = std::mem::take(&mut local.heard.as_mut().unwrap().events);
+        // The other test compares refusals, some of which are those of Redis 7.0.
+        if reply.kind == b'-' && args[0] != b"EVAL" {
+            assert!(ours.is_empty(), "{reply:?} has {ours:?}");
+            continue;
+        }
+        match mode {
+            Mode::Blocks => redis.say_without_waiting(&args),
+            _ => redis.say(&args),
+        };
+        let theirs = take_events(&mut subscriber);
+        event_count += theirs.values().flatten().count();
+        if *mode == Mode::Pops {
+            // Each side has drawn other members.
+            let left = local.say(&[b"SMEMBERS", args[1]]);
+            let old = redis.say(&[b"SMEMBERS", args[1]]);
+            redis.say(&[&[b"SADD", args[1]], &left.texts()[..]].concat());
+            for member in old.texts().into_iter().filter(|it| !left.texts().contains(it)) {
+                redis.say(&[b"SREM", args[1], member]);
+            }
+            take_events(&mut subscriber);
+        }
+        if ours != theirs {
+            let command = args.join(&b' ').escape_ascii().to_string();
+            differences.push(format!(
+                "{command:.90} => {reply:.20}: ours {ours:?}, theirs {theirs:?}",
+                reply = format!("{reply:?}")
+            ));
+        }
+    }
+    (differences, event_count)
+}
+
+#[test]
+fn random_commands_have_the_events_of_redis() {
+    let Some(mut reference) = Reference::start_newer() else { return };
+    let mut all = Vec::new();
+    let mut event_count = 0;
+    for templates in [Templates::load(), Templates::load_newer()] {
+        for seed in super::seeds(SEED_COUNT) {
+            // Leaving classes out shows that each event has the right one.
+            let mut random = fastrand::Rng::with_seed(seed);
+            let classes = CLASSES.iter().copied().filter(|_| random.u8(..5) > 0).collect();
+            let (differences, count) =
+                compare(&templates.sequence(seed, None), classes, &mut reference);
+            all.extend(differences.iter().map(|text| format!("seed {seed}: {text}")));
+            event_count += count;
+        }
+    }
+    assert!(all.is_empty(), "{}", all.join("\n"));
+    assert!(event_count > 0);
+}
