@@ -68,6 +68,8 @@ fn a_subscriber_at_any_server_hears_each_write_once_whichever_way_it_takes_r70()
             "SET a 1 EX 900,INCR a,SETNX a 2,LPUSH a x",
             "MULTI,RPUSH l x,RENAME a b,LPOP l,EXEC",
             "EVAL redis.call('sadd','s',1) 0",
+            "XADD x 1 f v,XGROUP CREATE x g 0,XREADGROUP GROUP g a STREAMS x >",
+            "XGROUP CREATECONSUMER x g a,XGROUP CREATECONSUMER x g b",
             "SELECT 3,HSET h f v,MOVE h 0",
         ];
         for (requests, server) in requests.iter().zip(servers.iter().cycle()) {
@@ -93,6 +95,7 @@ fn a_subscriber_at_any_server_hears_each_write_once_whichever_way_it_takes_r70()
                     ("0:b", "new rename_to"),
                     ("0:l", "new rpush lpop del"),
                     ("0:s", "new sadd"),
+                    ("0:x", "new xadd xgroup-create xgroup-createconsumer xgroup-createconsumer"),
                     ("3:h", "new hset move_from"),
                     ("0:h", "new move_to"),
                     ("0:p", "new set del"),

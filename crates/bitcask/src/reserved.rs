@@ -30,6 +30,14 @@ pub const PAGE: u8 = b'p';
 /// The byte after the prefix in the key of an anchor. An id of 16 bytes follows.
 pub const ANCHOR: u8 = b'a';
 
+/// The byte after the prefix in the head of a hash with expiring fields, which needs `RCMANI6`.
+#[doc(hidden)]
+pub const EXPIRING_HASH: u8 = 6;
+
+pub(crate) fn has_expiring_fields(value: &[u8]) -> bool {
+    matches!(value.strip_prefix(&PREFIX), Some([EXPIRING_HASH, ..]))
+}
+
 /// Bytes before the user's key in a key of a further database.
 pub const DATABASE_PREFIX_LEN: usize = PREFIX.len() + 2;
 

@@ -1,4 +1,5 @@
 //! The end of the head of a hash that has expiring fields (R73). Other heads end with their roots.
+//! `redis/types/tree/head.rs` describes the bytes before it.
 //!
 //! ```text
 //! earliest deadline 8 | latest deadline, if all fields have one 8 | the key's own deadline 8
@@ -7,13 +8,10 @@
 //! These are Unix milliseconds with the highest byte first, and 0 for none. The head's record
 //! expires at the earlier of the last two, so the hash vanishes with its last field.
 
-use bitcask::reserved::PREFIX;
+use bitcask::reserved::{EXPIRING_HASH, PREFIX};
 
 use crate::PagesId;
 use crate::cut::take_number;
-
-/// The type of a hash. `redis/types/tree/head.rs` describes the head's other bytes.
-const HASH: u8 = 2;
 
 /// What the head of a hash says about its expiring fields. Times are Unix milliseconds.
 #[doc(hidden)]
@@ -31,7 +29,7 @@ impl FieldExpiry {
     /// Returns it if `value` is the head of a hash with expiring fields. It allocates nothing.
     #[must_use]
     pub fn in_head(value: &[u8]) -> Option<Self> {
-        let hash = value.strip_prefix(&PREFIX)?.strip_prefix(&[HASH])?;
+        let hash = value.strip_prefix(&PREFIX)?.strip_prefix(&[EXPIRING_HASH])?;
         let rest = &mut hash.get(size_of::<PagesId>()..)?;
         let _last_page = take_number(rest)?;
         let _page_count = take_number(rest)?;

@@ -12,7 +12,7 @@ use crate::format::record_info::{Content, RecordInfo};
 use crate::found::Found;
 use crate::keydir::entry::{Entry, EntryInfo};
 use crate::lsn::Lsn;
-use crate::reserved::{Space, is_reserved};
+use crate::reserved::{Space, has_expiring_fields, is_reserved};
 use crate::slot_id::{Generation, SlotId};
 use crate::write::{Op, Request, Write};
 
@@ -66,6 +66,7 @@ impl Batch {
         self.version = self.version.max(match Space::of(write.key) {
             Space::Internal => Version::ReservedKeys,
             Space::Database(0) if !is_reserved(value) => Version::Plain,
+            Space::Database(_) if has_expiring_fields(value) => Version::ExpiringFields,
             Space::Database(_) | Space::Page | Space::Anchor => Version::Collections,
         });
         self.records.push(Placed {

@@ -170,11 +170,17 @@ fn each_database_is_listed_and_counted_by_itself_and_pages_by_none() {
 }
 
 #[test]
-fn a_database_a_page_an_anchor_or_a_head_raises_the_version_to_5_also_in_backups() {
+fn a_database_a_page_an_anchor_or_a_head_raises_the_version_also_in_backups() {
     let (plain, head) = (b"plain".to_vec(), key(&"h".repeat(1000)));
-    for (name, value) in
-        [(key("d\x01k"), &plain), (key("p"), &plain), (key("a"), &plain), (plain.clone(), &head)]
-    {
+    let expiring_hash = key("\x06");
+    for (name, value, version) in [
+        (key("d\x01k"), &plain, b"RCMANI5\n"),
+        (key("p"), &plain, b"RCMANI5\n"),
+        (key("a"), &plain, b"RCMANI5\n"),
+        (plain.clone(), &head, b"RCMANI5\n"),
+        (plain.clone(), &expiring_hash, b"RCMANI6\n"),
+        (key("d\x01k"), &expiring_hash, b"RCMANI6\n"),
+    ] {
         let (world, vote) = (SimWorld::new(1), key("v"));
         let config = Config { value_len_max: 5, ..config() };
         let (store, _) = Store::open_on(Arc::new(disk(&world)), config).unwrap();
@@ -182,9 +188,9 @@ fn a_database_a_page_an_anchor_or_a_head_raises_the_version_to_5_also_in_backups
         let writes =
             [Write::put(slot(), Lsn(1), &name, value), Write::put(slot(), Lsn(1), &vote, b"")];
         store.publish(store.append(&writes).unwrap());
-        assert_eq!(magic(&world), b"RCMANI5\n");
+        assert_eq!(magic(&world), version);
         store.backup(Path::new("/backup")).unwrap();
-        assert!(world.folder("/backup").contents("MANIFEST").unwrap().starts_with(b"RCMANI5\n"));
+        assert!(world.folder("/backup").contents("MANIFEST").unwrap().starts_with(version));
         drop(store);
         assert!(open(&world).0.contains(slot(), &name).unwrap());
     }

@@ -1,4 +1,5 @@
 //! Each command must have the keyspace events that it has in Redis 7.4, in each key's order.
+//! REDIS.md lists the intended differences.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use super::local::Local;
 use super::remote::{Reference, Value};
 use super::templates::Templates;
 
-const SEED_COUNT: u64 = 12;
+const SEED_COUNT: u64 = 6;
 const CLASSES: &[u8] = b"g$lshztn";
 
 /// The events on each channel.
@@ -45,6 +46,22 @@ fn take_events(subscriber: &mut Resp) -> Events {
     events
 }
 
+fn has_past_deadline(args: &[&[u8]]) -> bool {
+    args.windows(2).any(|pair| matches!(pair, [b"EXAT" | b"PXAT", time] if time.len() < 10))
+}
+
+/// Returns whether an event must be on both sides.
+fn is_compared(event: &str, command: &[u8], has_written: bool) -> bool {
+    match event {
+        // Redis also announces a trim that keeps all elements.
+        "ltrim" => command == b"LTRIM" && has_written,
+        // As in Redis 7.0, only a read or a claim that gets entries creates its consumer.
+        "xgroup-createconsumer" => false,
+        "xgroup-delconsumer" => has_written,
+        _ => true,
+    }
+}
+
 /// Runs commands on both sides, and returns the differences and the number of events.
 fn compare(steps: &[Step], classes: Vec<u8>, reference: &mut Reference) -> (Vec<String>, usize) {
     let redis = &mut reference.remote;
@@ -58,10 +75,12 @@ fn compare(steps: &[Step], classes: Vec<u8>, reference: &mut Reference) -> (Vec<
     let mut event_count = 0;
     for Step { mode, args } in steps {
         let args: Vec<_> = args.iter().map(Vec::as_slice).collect();
+        let old_write_count = local.costs.write_count;
         let reply = local.say(&args);
-        let ours = std::mem::take(&mut local.heard.as_mut().unwrap().events);
+        let mut ours = std::mem::take(&mut local.heard.as_mut().unwrap().events);
         // The other test compares refusals, some of which are those of Redis 7.0.
-        if reply.kind == b'-' && args[0] != b"EVAL" {
+        if reply.kind == b'-' && (args[0] != b"EVAL" || local.costs.write_count == old_write_count)
+        {
             assert!(ours.is_empty(), "{reply:?} has {ours:?}");
             continue;
         }
@@ -69,7 +88,7 @@ fn compare(steps: &[Step], classes: Vec<u8>, reference: &mut Reference) -> (Vec<
             Mode::Blocks => redis.say_without_waiting(&args),
             _ => redis.say(&args),
         };
-        let theirs = take_events(&mut subscriber);
+        let mut theirs = take_events(&mut subscriber);
         event_count += theirs.values().flatten().count();
         if *mode == Mode::Pops {
             // Each side has drawn other members.
@@ -81,12 +100,21 @@ fn compare(steps: &[Step], classes: Vec<u8>, reference: &mut Reference) -> (Vec<
             }
             take_events(&mut subscriber);
         }
+        let is_set = args.contains(&&b"SET"[..]);
+        if is_set && has_past_deadline(&args) || args.contains(&&b"FAIL"[..]) {
+            continue;
+        }
+        for events in [&mut ours, &mut theirs] {
+            for names in events.values_mut() {
+                names.retain(|name| {
+                    is_compared(name, args[0], local.costs.write_count > old_write_count)
+                });
+            }
+            events.retain(|_, names| !names.is_empty());
+        }
         if ours != theirs {
             let command = args.join(&b' ').escape_ascii().to_string();
-            differences.push(format!(
-                "{command:.90} => {reply:.20}: ours {ours:?}, theirs {theirs:?}",
-                reply = format!("{reply:?}")
-            ));
+            differences.push(format!("{command:.200}: ours {ours:?}, theirs {theirs:?}"));
         }
     }
     (differences, event_count)

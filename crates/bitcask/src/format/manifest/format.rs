@@ -21,6 +21,7 @@
 //! | `RCMANI3` | data files may have groups, which earlier programs cannot read |
 //! | `RCMANI4` | they may also have [reserved keys](crate::reserved), which earlier programs would take for users' keys |
 //! | `RCMANI5` | they may also have further databases and collections, which earlier programs would hide or take for strings |
+//! | `RCMANI6` | they may also have hashes with expiring fields, which earlier programs cannot read |
 //!
 //! A folder has the lowest [`Version`] that its records need. The manifest is written anew and synced before the
 //! first record that needs a higher one is appended. The version never falls.
@@ -37,6 +38,8 @@ const MAGIC_WITH_GROUPS: &[u8; 8] = b"RCMANI3\n";
 const MAGIC_WITH_RESERVED_KEYS: &[u8; 8] = b"RCMANI4\n";
 /// The magic of version 5.
 const MAGIC_WITH_COLLECTIONS: &[u8; 8] = b"RCMANI5\n";
+/// The magic of version 6.
+const MAGIC_WITH_EXPIRING_FIELDS: &[u8; 8] = b"RCMANI6\n";
 /// The magic of version 1.
 const OLD_MAGIC: &[u8; 8] = b"RCMANI1\n";
 const HEADER_LEN: usize = 28;
@@ -99,6 +102,7 @@ pub(crate) fn parse(bytes: &[u8]) -> std::result::Result<Parsed, (usize, &'stati
             MAGIC_WITH_GROUPS => Version::Groups,
             MAGIC_WITH_RESERVED_KEYS => Version::ReservedKeys,
             MAGIC_WITH_COLLECTIONS => Version::Collections,
+            MAGIC_WITH_EXPIRING_FIELDS => Version::ExpiringFields,
             _ => return None,
         };
         let store_id = reader.u128()?;
@@ -151,6 +155,7 @@ pub(crate) fn encode(store_id: u128, state: &State) -> (Vec<u8>, u64) {
         Version::Groups => MAGIC_WITH_GROUPS,
         Version::ReservedKeys => MAGIC_WITH_RESERVED_KEYS,
         Version::Collections => MAGIC_WITH_COLLECTIONS,
+        Version::ExpiringFields => MAGIC_WITH_EXPIRING_FIELDS,
     };
     let mut bytes = encode_header(magic, store_id).to_vec();
     for edit in state.edits() {
@@ -228,13 +233,14 @@ mod tests {
     #[test]
     fn a_manifest_of_each_known_version_is_read_and_one_of_an_unknown_version_refused() {
         let edit = Edit::Begun(FileId(3));
-        let unknown = b"RCMANI6\n";
+        let unknown = b"RCMANI7\n";
         for (magic, is_read) in [
             (OLD_MAGIC, true),
             (MAGIC, true),
             (MAGIC_WITH_GROUPS, true),
             (MAGIC_WITH_RESERVED_KEYS, true),
             (MAGIC_WITH_COLLECTIONS, true),
+            (MAGIC_WITH_EXPIRING_FIELDS, true),
             (unknown, false),
         ] {
             let mut bytes = encode_header(magic, 9).to_vec();

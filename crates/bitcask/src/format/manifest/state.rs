@@ -38,6 +38,8 @@ pub(crate) enum Version {
     ReservedKeys = 4,
     /// Keys of further databases, and collections.
     Collections = 5,
+    /// Hashes whose fields have deadlines.
+    ExpiringFields = 6,
 }
 
 /// What is alive.

@@ -5,9 +5,9 @@
 //! ```
 //!
 //! The last three stand behind their lengths. A small collection has no pages, and its id is zero.
-//! A hash with expiring fields always has an id, and adds its [`FieldExpiry`].
+//! A hash with expiring fields has a type of its own and always an id, and adds its [`FieldExpiry`].
 
-use bitcask::reserved::PREFIX;
+use bitcask::reserved::{EXPIRING_HASH, PREFIX};
 use names::{FieldExpiry, PagesId};
 
 use super::node::{Node, put_bytes, put_number, take_bytes, take_number};
@@ -53,7 +53,10 @@ impl Head {
     /// Returns the head that a value is, if it is one.
     pub(crate) fn parse(value: &[u8]) -> Option<Self> {
         let (number, rest) = value.strip_prefix(&PREFIX)?.split_first()?;
-        let kind = KINDS.iter().map(|it| it.0).find(|kind| *kind as u8 == *number)?;
+        let kind = match *number {
+            EXPIRING_HASH => Kind::Hash,
+            number => KINDS.iter().map(|it| it.0).find(|kind| *kind as u8 == number)?,
+        };
         let rest = &mut rest.get(size_of::<PagesId>()..)?;
         let (last_page, page_count) = (take_number(rest)?, take_number(rest)?);
         let meta = take_bytes(rest)?.to_vec();
@@ -64,7 +67,8 @@ impl Head {
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let id = self.id.map_or(0, |id| id.0).to_be_bytes();
-        let mut out = [&PREFIX[..], &[self.kind as u8], &id].concat();
+        let number = if self.expiry.is_some() { EXPIRING_HASH } else { self.kind as u8 };
+        let mut out = [&PREFIX[..], &[number], &id].concat();
         [self.last_page, self.page_count].into_iter().for_each(|it| put_number(it, &mut out));
         put_bytes(&self.meta, &mut out);
         self.roots.iter().for_each(|root| put_bytes(&root.to_bytes(), &mut out));
