@@ -29,6 +29,7 @@ rename        : RENAME of 25,000 elements of 600 bytes
 zunionstore   : ZUNIONSTORE of 160,000 ids
 zremrange     : ZREMRANGEBYSCORE of 40,000 among 200,000 members of 200 bytes
 clean-up      : a script scans and deletes 100,000 keys
+expiry        : 100,000 keys expire together, until a subscriber has heard of each
 huge-keys     : a script creates 1,000,000 keys
 huge-changes  : a script writes 256 MiB to 16,384 keys
 huge-rename   : RENAME of a list of 256 MiB

@@ -108,6 +108,10 @@ tls-set-1     : tls    : 50 :  1 : set : SET, depth 1, with and without TLS
 tls-get-1     : tls    : 50 :  1 : get : GET, depth 1, with and without TLS
 tls-set-16    : tls    : 50 : 16 : set : SET, depth 16, with and without TLS
 tls-get-16    : tls    : 50 : 16 : get : GET, depth 16, with and without TLS
+events-set-1   : events : 50 :  1 : set : SET, synced, depth 1, with and without notifications
+events-set-16  : events : 50 : 16 : set : SET, synced, depth 16, with and without notifications
+events3-set-1  : events_three : 50 :  1 : set : SET on three servers, synced, depth 1, with and without notifications
+events3-set-16 : events_three : 50 : 16 : set : SET on three servers, synced, depth 16, with and without notifications
 passed-get-1  : passed : 50 :  1 : get : GET, depth 1, an own key and one that is forwarded
 w1-lpush           : workers1 :  50 : 1 : lpush : LPUSH on one key
 w1-zadd            : workers1 :  50 : 1 : zadd : ZADD on one key
@@ -529,7 +533,7 @@ head_of_table() {
 }
 
 is_pair() {
-    [[ $1 =~ ^(resp|resp_sync|resp_three|empty|tls|passed)$ ]]
+    [[ $1 =~ ^(resp|resp_sync|resp_three|empty|tls|events|events_three|passed)$ ]]
 }
 
 # These start the servers of a pair, and set `first` and `second` to the flags of redis-benchmark for each side.
@@ -569,6 +573,30 @@ start_pair_tls() {
     launch kvserver data --sync never --tls-mode allow --tls-cert "$dir/certs/server.pem" --tls-key "$dir/certs/server.key"
     second=(-r 100000 -p "${address#*:}")
     first=("${second[@]}" --tls --cacert "$dir/certs/ca.pem")
+}
+
+start_pair_events() {
+    start_with_and_without_events 1
+}
+
+start_pair_events_three() {
+    start_with_and_without_events 3
+}
+
+# start_with_and_without_events COUNT: the first side announces everything, and one subscriber hears each event.
+start_with_and_without_events() {
+    local socket
+    mkdir -p "$dir/silent/ringcask"
+    dir=$dir/silent start_ringcask_servers "$1"
+    second=(-r 100000 -d 100 -p "${address#*:}")
+    start_ringcask_servers "$1"
+    first=(-r 100000 -d 100 -p "${address#*:}")
+    wait_until "the setting" $! "$dir/ringcask/1.log" is_redis "${address#*:}" "config set notify-keyspace-events KEA" OK
+    exec {socket}<>"/dev/tcp/127.0.0.1/${address#*:}"
+    printf 'PSUBSCRIBE __keyevent@*\r\n' >&"$socket"
+    cat <&"$socket" >/dev/null &
+    pids+=($!)
+    exec {socket}>&-
 }
 
 # A server on standby has no keys, so it forwards everything.
@@ -646,6 +674,7 @@ measure() {
             [ "$kind" = "$group" ] || { stop; start "$kind"; }
             group=$kind
             measure_pair "${title# }" "${connections// /}" "${depth// /}" "${mix// /}"
+            [[ $kind != events* ]] || is_redis "${first[-1]}" "pubsub numpat" 1 || fail "the subscriber was disconnected"
             continue
         fi
         [ "$group" != none ] || head_of_table

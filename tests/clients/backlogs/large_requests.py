@@ -7,6 +7,7 @@
 import itertools
 import multiprocessing
 import re
+import socket
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -250,6 +251,26 @@ def clean_up(bench: Bench) -> None:
     expect(bench.client.keys("key:*"), [])
 
 
+def expiry(bench: Bench) -> None:
+    count = bench.scaled(100_000)
+    bench.client.config_set("notify-keyspace-events", "Ex")
+    deadline = int(time.time()) + 3 + count // 8000
+    commands = bench.client.pipeline(transaction=False)
+    for batch in batches(count, 12):
+        for index in batch:
+            commands.set(element(index, 12), "value", exat=deadline)
+        commands.execute()
+    host, port = bench.address.rsplit(":", 1)
+    # A library's parser would take longer than the servers.
+    with socket.create_connection((host, int(port)), REPLY_SECONDS_MAX) as subscriber, subscriber.makefile("rb") as lines:
+        subscriber.sendall(b"SUBSCRIBE __keyevent@0__:expired\r\n")
+        assert time.time() < deadline, "the keys expired while they were stored"
+        time.sleep(deadline - time.time())
+        with bench.timed():
+            heard = list(itertools.islice((line for line in lines if line.startswith(b"0")), count))
+    expect(sorted(heard), [element(index, 12) + b"\r\n" for index in range(count)])
+
+
 def load_hash(bench: Bench) -> None:
     count = bench.scaled(5_000_000)
     commands = bench.client.pipeline(transaction=False)
@@ -275,6 +296,7 @@ ROWS: dict[str, Callable[[Bench], None]] = {
     "zunionstore": zunionstore,
     "zremrange": zremrange,
     "clean-up": clean_up,
+    "expiry": expiry,
     "huge-keys": lambda bench: write_keys(bench, 1_000_000, 10),
     "huge-changes": lambda bench: write_keys(bench, 16_384, 16_384),
     "huge-rename": lambda bench: rename(bench, 256 * MIB // 600),
