@@ -69,10 +69,12 @@ fn check_script_counts([publisher, by_name, by_pattern]: &mut [Resp; 3]) {
     assert_eq!(eval(publisher, script), ":0");
 }
 
-fn check_script_kill([admin, busy, _]: &mut [Resp; 3]) {
+fn check_script_kill([admin, busy, _]: &mut [Resp; 3], start: &str) {
     assert!(admin.last_of("SCRIPT KILL").starts_with("-NOTBUSY "));
-    let script = "redis.call('set', KEYS[1], 1) redis.call('set', 'undeclared', 1)
-        while true do pcall(function() while true do end end) end";
+    let script = &format!(
+        "{start} redis.call('set', KEYS[1], 1) redis.call('set', 'undeclared', 1)
+        while true do pcall(function() while true do end end) end"
+    );
     let reply = std::thread::scope(|scope| {
         let running = scope.spawn(|| eval(busy, script));
         eventually("it ends", || admin.last_of("SCRIPT KILL") == "+OK" || running.is_finished());
@@ -87,7 +89,8 @@ fn check_all(connect: impl Fn() -> [Resp; 3], mode: &str) {
     check_key_counts(&mut connect());
     check_clients(&mut connect());
     check_script_counts(&mut connect());
-    check_script_kill(&mut connect());
+    check_script_kill(&mut connect(), "");
+    check_script_kill(&mut connect(), "redis.call('keys', '*')");
 }
 
 #[test]

@@ -77,6 +77,6 @@ pub(crate) fn is_over() -> bool {
 }
 
 /// Returns whether `SCRIPT KILL` has ended that time.
-pub(super) fn was_killed() -> bool {
+pub(crate) fn was_killed() -> bool {
     DEADLINE.get().and_then(|deadline| deadline.watch).is_some_and(Watch::was_killed)
 }

@@ -7,7 +7,7 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 
 /// Clients know the reply to a killed script by its beginning.
-pub(super) const KILLED: &str =
+pub(crate) const KILLED: &str =
     "ERR Script killed by user with SCRIPT KILL, so nothing of it was done";
 
 static KILL_COUNT: AtomicU64 = AtomicU64::new(0);

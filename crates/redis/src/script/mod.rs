@@ -50,8 +50,8 @@ mod values;
 mod vm;
 
 pub use deadline::TIME_MAX as SHORT_RUN_MAX;
-pub(crate) use deadline::{is_over as is_time_over, share_time};
-pub(crate) use kill::kill_long_runs;
+pub(crate) use deadline::{is_over as is_time_over, share_time, was_killed};
+pub(crate) use kill::{KILLED, kill_long_runs};
 pub(crate) use limits::check_time;
 pub use pool::suspend_scripts;
 pub(crate) use pool::take_turn_for;

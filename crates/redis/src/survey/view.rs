@@ -12,6 +12,7 @@ use crate::call::{Call, Failure, Outcome, count};
 use crate::commands::all_keys::{ScanOptions, is_other_type, write_keys};
 use crate::execution::keyspace::{Keyspace, execute};
 use crate::script::check_time;
+use crate::script::{KILLED, was_killed};
 use crate::server::CURSOR_END;
 use crate::table;
 
@@ -61,7 +62,11 @@ impl<'a> View<'a> {
         self.budget.take(0)?;
         let is_answered = self.questions.is_empty() && self.channels.is_empty();
         self.survey.set_questions(self.questions, self.channels);
-        if is_answered { Ok(()) } else { Err(UNANSWERED.into()) }
+        if is_answered {
+            return Ok(());
+        }
+        // A killed script must not run again with the answers.
+        Err(if was_killed() { KILLED } else { UNANSWERED }.into())
     }
 
     pub(crate) fn note_change(&mut self, change: &KeyChange) {
