@@ -5,6 +5,10 @@ use harness::secrets::{Secrets, until_logged};
 use harness::{Server, Setup, eventually};
 use std::collections::BTreeSet;
 
+/// Each run of this script has another channel.
+const PUBLISH_AT_TIME: &str =
+    "return redis.call('publish', 'at' .. table.concat(redis.call('time')), 'm')";
+
 fn field(client: &mut Resp, name: &str) -> String {
     let info = client.words("INFO");
     let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
@@ -64,9 +68,11 @@ fn check_script_counts([publisher, by_name, by_pattern]: &mut [Resp; 3]) {
     assert_eq!(publisher.last_of("PUBLISH c1 end,GET runs"), run_count.to_string());
     let heard = std::iter::repeat_with(|| by_name.gist()).take_while(|it| it == "message c1 m");
     assert_eq!(heard.count(), run_count);
-    // Each run of this script has another channel.
-    let script = "return redis.call('publish', table.concat(redis.call('time')), 'm')";
-    assert_eq!(eval(publisher, script), ":0");
+    by_name.last_of("PSUBSCRIBE at*");
+    by_pattern.send(&["PSUBSCRIBE", "at*"]);
+    eventually("a channel that keeps changing is counted", || {
+        eval(publisher, PUBLISH_AT_TIME) == ":2"
+    });
 }
 
 fn check_script_kill([admin, busy, _]: &mut [Resp; 3], start: &str) {
@@ -115,6 +121,20 @@ fn counts_clients_and_scripts_are_those_of_all_servers_with_tls_and_users() {
 fn a_standalone_server_has_the_same_commands_and_can_call_itself_a_cluster() {
     let server = Server::start(&["--redis-mode=cluster", "--sync=never"]);
     check_all(|| [server.address(); 3].map(Resp::connect), "cluster");
+}
+
+#[test]
+fn a_channel_that_keeps_changing_is_counted_among_ten_thousand_names() {
+    let server = Server::start(&["--sync=never"]);
+    let [mut publisher, mut subscriber] = [server.address(); 2].map(Resp::connect);
+    // Numbers are listed before the pattern that matches.
+    let numbers: Vec<_> = (1..10_000).map(|number| number.to_string()).collect();
+    subscriber.send_together(&[format!("PSUBSCRIBE at* {}", numbers.join(" "))]);
+    while subscriber.gist() != "psubscribe 9999 :10000" {}
+    assert_eq!(eval(&mut publisher, PUBLISH_AT_TIME), ":1");
+    assert!(subscriber.gist().starts_with("pmessage at* "));
+    subscriber.last_of("PSUBSCRIBE 0");
+    assert_eq!(eval(&mut publisher, PUBLISH_AT_TIME), ":0");
 }
 
 #[test]

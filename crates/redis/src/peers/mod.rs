@@ -5,6 +5,7 @@
 //! | `requests` | what servers ask each other, besides pub/sub |
 //! | `master`, `sentinel` | decide which server Sentinel clients use; ask the servers, and announce a change |
 //! | `key_counts` | the other servers' counts for `INFO keyspace` |
+//! | `receivers` | all servers' subscribers, for `PUBLISH` in a script |
 //!
 //! **Owns** this server's readiness, the master that it has named last, and the reported counts.
 //!
@@ -12,5 +13,6 @@
 
 pub(crate) mod key_counts;
 pub(crate) mod master;
+pub(crate) mod receivers;
 pub(crate) mod requests;
 pub(crate) mod sentinel;

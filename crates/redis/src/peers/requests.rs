@@ -5,11 +5,13 @@
 //! | `candidate` | the server as a [candidate](super::master::Candidate), once it takes clients |
 //! | `key-counts <server> { <keys> <expiring keys> } …` | nothing |
 //! | `receivers { <kind> <channel> } …` | how many subscribers a message would reach, for each channel |
+//! | `subscriptions` | the kind, the name and the number of subscribers, for each name |
 //! | `client-list <filter> …` | one text with the lines of its clients |
 //! | `client-kill <filter> …`, `client-unblock <id> [reason]`, `script-kill` | how many it has ended |
 
 use resp::{Arg, Reply, Writer};
 
+use super::receivers::SubscriptionList;
 use crate::call::count;
 use crate::commands::client;
 use crate::pubsub::exchange::{Exchange, add_up, items_of};
@@ -19,7 +21,8 @@ use crate::server::Shared;
 
 pub(super) const CANDIDATE: &[u8] = b"candidate";
 pub(super) const KEY_COUNTS: &[u8] = b"key-counts";
-const RECEIVERS: &[u8] = b"receivers";
+pub(super) const RECEIVERS: &[u8] = b"receivers";
+pub(super) const SUBSCRIPTIONS: &[u8] = b"subscriptions";
 pub(crate) const CLIENT_LIST: &[u8] = b"client-list";
 pub(crate) const CLIENT_KILL: &[u8] = b"client-kill";
 pub(crate) const CLIENT_UNBLOCK: &[u8] = b"client-unblock";
@@ -46,14 +49,6 @@ impl Exchange {
         };
         self.ask_peers(name, args).iter().filter_map(text_of).collect()
     }
-
-    /// Returns how many subscribers of all servers a message would reach, for each channel.
-    pub(crate) fn receiver_counts(&self, channels: &[(Kind, Vec<u8>)]) -> Vec<i64> {
-        let registry = &self.shared.subscriptions;
-        let own = channels.iter().map(|(kind, name)| count(registry.receiver_count(*kind, name)));
-        let args = channels.iter().flat_map(|(kind, name)| [kind.prefix(), name]).map(Arg::from);
-        add_up(own.collect(), &self.ask_peers(RECEIVERS, &args.collect::<Vec<_>>()))
-    }
 }
 
 impl Shared {
@@ -76,6 +71,7 @@ impl Shared {
                 });
                 write_counts(&counts.collect::<Option<Vec<_>>>()?, out);
             }
+            SUBSCRIPTIONS => SubscriptionList::of(&self.subscriptions).write(out),
             CLIENT_LIST => write_text(&client::list_here(self, args).ok()?, out),
             CLIENT_KILL => write_counts(&[client::kill_for_peer(self, args).ok()?], out),
             CLIENT_UNBLOCK => write_counts(&[client::unblock_here(self, args).ok()?.into()], out),

@@ -12,7 +12,7 @@ use crate::call::{Call, Failure, Outcome};
 use crate::command::Run;
 use crate::commands::all_keys::{PAGE_COUNT, walk};
 use crate::connection::session::Context;
-use crate::pubsub::subscriptions::Kind;
+use crate::peers::receivers::{Name, SubscriptionList};
 
 /// Most bytes of a survey: as much as a script's own memory.
 const LEN_MAX: usize = 256 << 20;
@@ -23,9 +23,9 @@ pub(super) const ITEM_HEAD_LEN: usize = 64;
 /// What a question counts besides its bytes. Each goes to all servers, so this limits their number.
 const QUESTION_HEAD_LEN: usize = 16 << 10;
 
-/// How often subscribers are counted for one request. A script whose channels depend on the time
-/// would otherwise never commit.
-const CHANNEL_ROUND_COUNT_MAX: usize = 3;
+/// How often the channels of one request are counted by name. If it then has still other ones, all
+/// subscriptions are fetched, which costs more.
+const CHANNEL_ROUND_COUNT_MAX: usize = 2;
 
 /// What a run wants to know.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,7 +37,7 @@ pub(super) enum Question {
 }
 
 /// Channels whose subscribers a run wants to count. They are all fetched together.
-pub(super) type Channels = BTreeSet<(Kind, Vec<u8>)>;
+pub(super) type Channels = BTreeSet<Name>;
 
 /// Questions, each with the first call that has asked it.
 pub(super) type Questions = BTreeMap<Question, Call<'static>>;
@@ -87,7 +87,8 @@ pub(crate) struct Survey {
     pub(super) keys: BTreeMap<Filter, Vec<Vec<u8>>>,
     pub(super) listings: BTreeMap<Filter, Listing>,
     pub(super) replies: BTreeMap<Wording, Outcome<Vec<u8>>>,
-    pub(super) receiver_counts: BTreeMap<(Kind, Vec<u8>), i64>,
+    receiver_counts: BTreeMap<Name, i64>,
+    subscriptions: Option<SubscriptionList>,
     channel_round_count: usize,
     pub(super) budget: Budget,
     /// What the last run has lacked.
@@ -103,6 +104,7 @@ impl Survey {
             listings: BTreeMap::new(),
             replies: BTreeMap::new(),
             receiver_counts: BTreeMap::new(),
+            subscriptions: None,
             channel_round_count: 0,
             budget: Budget::default(),
             questions: Arc::default(),
@@ -124,14 +126,21 @@ impl Survey {
         std::mem::take(&mut self.questions.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Returns whether a run may still ask for the subscribers of further channels.
-    pub(super) fn takes_channels(&self) -> bool {
-        self.channel_round_count < CHANNEL_ROUND_COUNT_MAX
+    /// Returns how many subscribers a message would reach, if that is known.
+    pub(super) fn receiver_count(&self, channel: &Name) -> Option<i64> {
+        let listed = || Some(self.subscriptions.as_ref()?.receiver_count(channel));
+        self.receiver_counts.get(channel).copied().or_else(listed)
     }
 
     /// Counts the subscribers of channels at all servers.
     pub(super) fn fetch_counts(&mut self, channels: Channels, cx: &Context<'_>) -> Outcome<()> {
-        self.budget.take(channels.iter().map(|(_, name)| ITEM_HEAD_LEN + name.len()).sum())?;
+        let len_of = |(_, name): &Name| ITEM_HEAD_LEN + name.len();
+        if self.channel_round_count == CHANNEL_ROUND_COUNT_MAX {
+            let list = self.subscriptions.insert(cx.server.exchange().list_subscriptions());
+            self.budget.take(list.names().map(len_of).sum())?;
+        }
+        // A list may be incomplete, so these channels are counted by name as well.
+        self.budget.take(channels.iter().map(len_of).sum())?;
         self.channel_round_count += 1;
         let channels = Vec::from_iter(channels);
         let counts = cx.server.exchange().receiver_counts(&channels);

@@ -107,12 +107,12 @@ impl<'a> View<'a> {
     pub(crate) fn receiver_count(&mut self, call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
         let message = call.as_message().ok_or(Failure::SYNTAX)?;
         let channel = (message.kind, message.channel.to_vec());
-        let known = self.survey.receiver_counts.get(&channel).copied();
-        if known.is_none() && self.survey.takes_channels() {
+        let known = self.survey.receiver_count(&channel);
+        if known.is_none() {
             self.channels.insert(channel);
         }
         // A script may stop at the first channel without subscribers, and hide its other channels.
-        out.integer(known.unwrap_or(self.survey.takes_channels().into()));
+        out.integer(known.unwrap_or(1));
         Ok(())
     }
 
