@@ -54,13 +54,29 @@ fn a_standalone_server_names_itself_under_each_of_its_names() {
         ("SENTINEL REPLICAS a", ""),
         ("SENTINEL SENTINELS a", ""),
         ("ROLE", "master :0"),
-        ("PUBLISH +switch-master x", "-ERR this channel is reserved for the servers"),
     ] {
         assert_eq!(client.last_of(request), reply, "{request}");
     }
     let both = ["a", "b"].map(|name| client.last_of(&format!("SENTINEL MASTER {name}")));
     assert!(both[0].starts_with(&format!("name a ip 127.0.0.1 port {} ", address.port())));
     assert_eq!(client.last_of("SENTINEL MASTERS"), both.join(" "));
+}
+
+#[test]
+fn a_client_can_publish_anything_but_a_change_of_the_master() {
+    let cluster = Setup::steady(2).with_servers(&["--sync=never"]).start();
+    let mut listener = Resp::connect(cluster.servers[0].address());
+    // A pattern starts no look-ups, so the servers announce nothing themselves.
+    listener.last_of("PSUBSCRIBE +switch-*");
+    let change = "mymaster 127.0.0.1 1 127.0.0.1 2";
+    for server in &cluster.servers {
+        let mut client = Resp::connect(server.address());
+        assert_eq!(client.ask(&["PUBLISH", "+switch-master", change]), b":0\r\n");
+        let script = "redis.call('publish', '+switch-master', ARGV[1])";
+        assert_eq!(client.ask(&["EVAL", script, "0", change]), b"$-1\r\n");
+        assert!(client.number("PUBLISH +switch-master other").is_some());
+        assert_eq!(listener.gist(), "pmessage +switch-* +switch-master other");
+    }
 }
 
 #[test]

@@ -47,8 +47,6 @@ const SURVEYED_NUMSUB: Surveyed = |view, call, _, out| {
     view.reply_or(call, out, |out| write_counts(call.args_from(1), std::iter::repeat(0), out))
 };
 
-const RESERVED_CHANNEL: &str = "ERR this channel is reserved for the servers";
-
 /// Most subscriptions of one kind that a connection can have.
 const SUBSCRIPTION_COUNT_MAX: usize = 1 << 20;
 
@@ -61,18 +59,11 @@ impl CallContext {
                 Err(format!("ERR a channel or pattern has at most {} bytes", self.key_len_max)
                     .into())
             }
-            _ if bitcask::reserved::is_reserved(name) => Err(RESERVED_CHANNEL.into()),
+            _ if bitcask::reserved::is_reserved(name) => {
+                Err("ERR this channel is reserved for the servers".into())
+            }
             _ => Ok(()),
         }
-    }
-
-    /// Checks that a client may publish a message.
-    pub(crate) fn check_message(&self, message: Message<'_>) -> Outcome<()> {
-        if message.kind == Channel && message.channel == SWITCH_CHANNEL {
-            // Sentinel clients would take their passwords to the address in it.
-            return Err(RESERVED_CHANNEL.into());
-        }
-        self.check_channel(message.channel)
     }
 
     /// Checks that no server is too old for messages (R48).
@@ -92,7 +83,7 @@ impl Call<'_> {
 /// `PUBLISH` in a transaction or a script. The message leaves after the commit.
 fn publish(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
     let Some(message) = call.as_message() else { unreachable!("its row has the kind") };
-    call.cx.check_message(message)?;
+    call.cx.check_channel(message.channel)?;
     keyspace.publish(message, Some(out.written_len()))?;
     // A script that ignores the count has no survey. A transaction gets it after its commit.
     let may_have_count = call.cx.is_in_script && call.cx.has_level_5;

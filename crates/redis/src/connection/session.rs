@@ -187,7 +187,7 @@ impl Session {
                 format!("ERR Can't execute '{name}': only {allowed} are allowed in this context");
             return Err(text.into());
         }
-        call.as_message().map_or(Ok(()), |message| call.cx.check_message(message))
+        call.as_message().map_or(Ok(()), |message| call.cx.check_channel(message.channel))
     }
 
     /// Takes a command. Unless it becomes a request, its reply is appended to `out`.

@@ -120,12 +120,24 @@ impl Shared {
         &self.sentinel
     }
 
+    /// Returns whether Sentinel clients would take a message for a change of their master. They
+    /// would send their passwords to the address in it, so they must not get it from a client.
+    pub(crate) fn is_announcement(&self, message: Message<'_>) -> bool {
+        if message.kind != Kind::Channel || message.channel != SWITCH_CHANNEL {
+            return false;
+        }
+        // Some clients trim the message, or ignore the case of names.
+        let mut words = message.payload.trim_ascii_start().split(u8::is_ascii_whitespace);
+        let first = words.next().unwrap_or_default();
+        self.appearance.sentinel_names.iter().any(|it| first.eq_ignore_ascii_case(it.as_bytes()))
+    }
+
     fn announce_switch(&self, old: SocketAddr, new: SocketAddr) {
         for name in &self.appearance.sentinel_names {
             let text = format!("{name} {} {} {} {}", old.ip(), old.port(), new.ip(), new.port());
             let payload = text.as_bytes();
             let message = Message { kind: Kind::Channel, channel: SWITCH_CHANNEL, payload };
-            self.subscriptions.deliver(&[message]);
+            self.subscriptions.deliver(&[message], |_| true);
         }
     }
 }

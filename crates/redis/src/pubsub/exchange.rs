@@ -85,7 +85,7 @@ impl Exchange {
 
     fn send(&self, messages: &[Message<'_>]) -> Vec<i64> {
         let words = messages.iter().flat_map(|it| [it.kind.prefix(), it.channel, it.payload]);
-        let own = self.shared.subscriptions.deliver(messages);
+        let own = self.shared.deliver(messages);
         add_up(
             own,
             &self.peers.broadcast(&[PUBLISH].into_iter().chain(words).collect::<Vec<_>>(), true),
@@ -134,7 +134,7 @@ impl Shared {
                 let messages = rest.as_chunks().0.iter().map(|[kind, channel, payload]| {
                     Some(Message { kind: Kind::of_prefix(kind)?, channel, payload })
                 });
-                self.subscriptions.deliver(&messages.collect::<Option<Vec<_>>>()?)
+                self.deliver(&messages.collect::<Option<Vec<_>>>()?)
             }
             (COUNT, [kind, names @ ..]) => self.subscriber_counts(Kind::of_prefix(kind)?, names),
             (NAMES, [kind, pattern]) => {
@@ -148,6 +148,11 @@ impl Shared {
         out.array(counts.len());
         counts.into_iter().for_each(|count| out.integer(count));
         Some(())
+    }
+
+    /// Sends clients' messages to this server's subscribers, and returns how many each has reached.
+    fn deliver(&self, messages: &[Message<'_>]) -> Vec<i64> {
+        self.subscriptions.deliver(messages, |message| !self.is_announcement(message))
     }
 
     fn subscriber_counts(&self, kind: Kind, names: &[Arg<'_>]) -> Vec<i64> {

@@ -142,10 +142,18 @@ impl Registry {
         self.0.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends messages to their subscribers, and returns how many each has reached.
-    pub(crate) fn deliver(&self, messages: &[Message<'_>]) -> Vec<i64> {
+    /// Sends the allowed messages to their subscribers, and returns how many each has reached.
+    pub(crate) fn deliver(
+        &self,
+        messages: &[Message<'_>],
+        is_allowed: impl Fn(Message<'_>) -> bool,
+    ) -> Vec<i64> {
         let mut reached = Subscribers::new();
-        let deliver = |&Message { kind, channel, payload }| {
+        let deliver = |&message: &Message<'_>| {
+            if !is_allowed(message) {
+                return 0;
+            }
+            let Message { kind, channel, payload } = message;
             let names = self.read();
             let head = [kind.prefix(), b"message"].concat();
             let admit = &|login: &Login| {
