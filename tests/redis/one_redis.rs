@@ -146,6 +146,7 @@ fn reads_count_as_hits_and_misses_until_the_statistics_are_reset() {
         ("GET s,GET none,TTL s", ["2", "1"]),
         ("HGET h other,LLEN none", ["1", "1"]),
         ("MGET s none s,EXISTS h none", ["3", "2"]),
+        ("PFADD p a,PFCOUNT p none", ["1", "1"]),
         ("EVAL redis.call(unpack(ARGV)) 1 s get s", ["1", "0"]),
     ] {
         assert_eq!(client.last_of("CONFIG RESETSTAT"), "+OK");
@@ -158,6 +159,10 @@ fn reads_count_as_hits_and_misses_until_the_statistics_are_reset() {
     assert_eq!(field(client, "total_connections_received"), "0");
     assert!(!client.words("INFO commandstats").contains("cmdstat_hset"));
     assert!(field(client, "used_memory_peak").parse::<u64>().unwrap() > 1 << 20);
+    for _ in 0..100 {
+        Resp::connect(server.address()).words("GET none");
+    }
+    assert_eq!(field(client, "keyspace_misses"), "100", "counts outlive their connections");
 }
 
 #[test]

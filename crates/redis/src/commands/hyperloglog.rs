@@ -5,6 +5,7 @@ use resp::Writer;
 use crate::call::{Call, Failure, Outcome};
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, KeyUse, command};
+use crate::connection::hits;
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
 use crate::flag::Flag::{DenyOom, Fast, NeedsLevel5, ReadOnly, Write};
@@ -38,6 +39,9 @@ impl Stored {
     fn read(call: &Call<'_>, keyspace: &mut dyn Keyspace, key: &[u8]) -> Outcome<Self> {
         let mut stored = Self::of(None);
         keyspace.look_at(&call.cx.name(key), &mut |current| {
+            if call.command.is(ReadOnly) {
+                hits::note(call.cx.alive(current).is_some());
+            }
             stored = Self::of(call.cx.alive(current));
             Change::Same
         })?;
