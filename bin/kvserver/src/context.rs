@@ -7,6 +7,7 @@ use bitcask::Store;
 use protocol::{Dialect, Limits};
 
 use crate::idle_timeouts::IdleTimeouts;
+use crate::resp::KeyCountCache;
 use crate::server_facts::ServerFacts;
 use node::latencies::Latencies;
 use node::request_counts::Counts;
@@ -21,6 +22,7 @@ pub(crate) struct ServerContext {
     pub(crate) call_context: redis::CallContext,
     pub(crate) idle_timeouts: IdleTimeouts,
     pub(crate) redis: Arc<redis::Shared>,
+    pub(crate) key_counts: KeyCountCache,
     pub(crate) counts: Counts,
     pub(crate) latencies: Latencies,
     pub(crate) facts: ServerFacts,

@@ -26,7 +26,7 @@ use crate::first_line::MainService;
 use crate::idle_timeouts::IdleTimeouts;
 use crate::info::sync_name;
 use crate::monitoring::Monitoring;
-use crate::resp::{EventSubscribers, FieldRemover, RedisService, Watchers};
+use crate::resp::{EventSubscribers, FieldRemover, KeyCountCache, RedisService, Watchers};
 use crate::server_facts::ServerFacts;
 use crate::timed_service::TimedService;
 use node::latencies::Latencies;
@@ -119,6 +119,7 @@ impl Running {
             call_context: call_context(args, limits),
             idle_timeouts: IdleTimeouts::new(args.idle_timeout_s),
             redis: Arc::new(redis::Shared::new(appearance(args))),
+            key_counts: KeyCountCache::default(),
             counts: Counts::default(),
             latencies: Latencies::default(),
             facts: ServerFacts {

@@ -3,7 +3,8 @@
 //! A server that has a copy of every slot counts these. Any other adds the reports of the other
 //! primaries to its own count. So nothing is reported while all servers have all slots.
 
-use std::time::Duration;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use bitcask::KeyCounts;
 use cluster::{Level, Map, ServerId};
@@ -22,6 +23,37 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// long, so reports take half a percent of one processor.
 const PAUSE_FACTOR: u32 = 200;
 
+/// With so many keys a count can take milliseconds, and many clients send `INFO` when they connect.
+const CACHED_KEY_COUNT_MIN: usize = 100_000;
+
+/// How long such a count is used: as long as a report.
+const CACHE_AGE_MAX: Duration = PAUSE_MIN;
+
+/// The last counts of a cluster with many keys, and when they were complete.
+#[derive(Debug, Default)]
+pub(crate) struct KeyCountCache(Mutex<Option<(Vec<KeyCounts>, Instant)>>);
+
+impl KeyCountCache {
+    /// Returns the last counts if they are recent, or new ones. Only one client counts at a time.
+    fn get(
+        &self,
+        now: impl Fn() -> Instant,
+        count: impl FnOnce() -> Vec<KeyCounts>,
+    ) -> Vec<KeyCounts> {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((counts, counted_at)) = &*last
+            && now() <= *counted_at + CACHE_AGE_MAX
+        {
+            return counts.clone();
+        }
+        let counts = count();
+        if counts.iter().map(|it| it.live).sum::<usize>() >= CACHED_KEY_COUNT_MIN {
+            *last = Some((counts.clone(), now()));
+        }
+        counts
+    }
+}
+
 fn processor_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
@@ -36,6 +68,13 @@ fn primary_counts(node: &Node) -> Vec<KeyCounts> {
 
 /// Returns recent counts of all keys, by database.
 pub(super) fn recent(common: &ServerContext, node: &Node) -> Vec<KeyCounts> {
+    if node.cluster().is_none() {
+        return count_all(common, node);
+    }
+    common.key_counts.get(Instant::now, || count_all(common, node))
+}
+
+fn count_all(common: &ServerContext, node: &Node) -> Vec<KeyCounts> {
     let map = node.map();
     if has_all_slots(&map, node.identity().0) {
         let slots = || map.slots().map(|(id, _)| engine_slot(id));
@@ -66,4 +105,24 @@ pub(super) fn report(common: &ServerContext, node: &Node, exchange: &Exchange) -
     let pause = (took * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
     exchange.report_key_counts(own.0, &counts);
     pause
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_keys_are_counted_once_a_second_and_few_each_time() {
+        const MANY: usize = CACHED_KEY_COUNT_MIN;
+        let cache = KeyCountCache::default();
+        let start = Instant::now();
+        for (elapsed_ms, stored_count, shown_count) in
+            [(0, MANY - 1, MANY - 1), (0, MANY, MANY), (1000, 1, MANY), (1001, 1, 1), (1001, 2, 2)]
+        {
+            let mut stored = KeyCounts::default();
+            stored.live = stored_count;
+            let shown = cache.get(|| start + Duration::from_millis(elapsed_ms), || vec![stored]);
+            assert_eq!(shown[0].live, shown_count, "after {elapsed_ms} ms");
+        }
+    }
 }

@@ -51,6 +51,7 @@ mod window;
 pub(crate) use events::EventSubscribers;
 pub(crate) use field_remover::FieldRemover;
 pub(crate) use forwarded::ForwardedSession;
+pub(crate) use key_counts::KeyCountCache;
 pub(crate) use service::RedisService;
 pub(crate) use session::RespSession;
 pub(crate) use watchers::Watchers;
