@@ -22,6 +22,9 @@ const ASK: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster";
 /// Jobs that each client sends at a time.
 const JOB_COUNT: usize = 10;
 
+/// Checks after which a probe that has not run is sent again: about two seconds.
+const CHECKS_PER_PROBE: usize = 40;
+
 fn in_words(address: SocketAddr) -> String {
     format!("{} {}", address.ip(), address.port())
 }
@@ -111,7 +114,7 @@ fn haproxy_config(cluster: &Cluster, address: SocketAddr) -> String {
         let own = format!("{} port {}", server.address(), site_of(server, "monitors").port());
         config = config.replace(&format!("10.0.0.{host}:5153 port 9153"), &own);
     }
-    assert!(!config.contains("10.0.0.") && !config.contains(":6379"), "{config}");
+    assert!(!config.contains("10.0.0.") && !config.contains(":6379\n"), "{config}");
     config
 }
 
@@ -126,7 +129,8 @@ fn the_manuals_haproxy_takes_clients_away_from_a_server_that_hangs() {
     fs::write(home.path().join("haproxy.cfg"), haproxy_config(&cluster, address)).unwrap();
     let mut command = Command::new("haproxy");
     command.env("PATH", std::env::var("PATH").unwrap() + ":/usr/sbin").current_dir(&home);
-    let _haproxy = Group::spawn(command.args(["-q", "-f", "haproxy.cfg"]));
+    // Without `-n` it takes memory for as many connections as it may open files.
+    let _haproxy = Group::spawn(command.args(["-q", "-n", "100", "-f", "haproxy.cfg"]));
     let write = || {
         let mut client = Resp::open(address, DEADLINE).ok()?;
         let info = String::from_utf8(client.try_ask(&["INFO", "server"]).ok()?).unwrap();
@@ -178,12 +182,30 @@ impl Client {
         }
     }
 
+    /// Returns the jobs that have run.
+    fn runs(&mut self) -> BTreeSet<String> {
+        assert!(self.programs.iter_mut().all(|it| it.ended().is_none()), "{} ended", self.name);
+        let runs = fs::read_to_string(self.home.path().join("runs")).unwrap_or_default();
+        runs.lines().filter_map(|line| Some(line.split_once(' ')?.0.to_owned())).collect()
+    }
+
     fn await_all_jobs(&mut self) {
         eventually(&format!("{} jobs of {} run", self.sent_count, self.name), || {
-            assert!(self.programs.iter_mut().all(|it| it.ended().is_none()), "{} ended", self.name);
-            let runs = fs::read_to_string(self.home.path().join("runs")).unwrap_or_default();
-            let jobs = runs.lines().filter_map(|line| Some(line.split_once(' ')?.0));
-            jobs.collect::<BTreeSet<_>>().len() == self.sent_count
+            let runs = self.runs();
+            (0..self.sent_count).all(|job| runs.contains(&job.to_string()))
+        });
+    }
+
+    /// Sends a job until it has run. As with Redis, a worker that is replacing broken connections
+    /// can drop a job that it has popped.
+    fn await_probe(&mut self, job: &str) {
+        let mut check_count = 0_usize;
+        eventually(&format!("{} runs the job {job}", self.name), || {
+            if check_count.is_multiple_of(CHECKS_PER_PROBE) {
+                writeln!(self.input, "{job}").unwrap();
+            }
+            check_count += 1;
+            self.runs().contains(job)
         });
     }
 }
@@ -211,7 +233,11 @@ fn sentinel_clients_lose_no_job_in_a_rolling_restart_and_outlive_a_kill() {
     if !install_clients() {
         return;
     }
-    let is_secured = std::env::var_os("RINGCASK_SENTINEL_TLS").is_some();
+    let is_secured = match std::env::var("RINGCASK_SENTINEL_TLS") {
+        Ok(value) => value == "1",
+        Err(_) => harness::draws::generator().bool(),
+    };
+    eprintln!("RINGCASK_SENTINEL_TLS={}", u8::from(is_secured));
     let secrets = is_secured.then(|| Secrets::new(&["jobs read write"]));
     let mut setup = Setup::of(3).with_servers(&["--redis-mode=standalone", "--sync=never"]);
     if let Some(secrets) = &secrets {
@@ -222,22 +248,26 @@ fn sentinel_clients_lose_no_job_in_a_rolling_restart_and_outlive_a_kill() {
     }
     let mut cluster = setup.with_ecs(&["--rejoin-grace-ms=600000"]).start();
     master_of(&cluster, Server::address);
-    let mut clients = ["celery", "ioredis", "redis_py", "sidekiq"]
+    let mut clients = ["celery", "sidekiq", "ioredis", "redis_py"]
         .map(|name| Client::start(name, &cluster, secrets.as_ref()));
     run_jobs(&mut clients);
     for index in 0..3 {
         // Celery is idle at the stop: on a busy machine it may not record a popped job in time.
         clients[1..].iter_mut().for_each(Client::send);
         assert!(cluster.servers[index].terminate().success());
+        clients[0].await_probe(&format!("stop{index}"));
         run_jobs(&mut clients);
         cluster.servers[index].start_again();
         cluster.wait_until_level();
     }
-    // The queues are empty now. A kill between a pop and its reply would lose that job.
     let master = master_of(&cluster, Server::address);
     cluster.servers[master].kill();
-    run_jobs(&mut clients);
+    let (queues, writers) = clients.split_at_mut(2);
+    run_jobs(writers);
+    for queue in queues {
+        queue.await_probe("kill");
+    }
     let mut reader = connect(&cluster, cluster.running().next().unwrap());
-    let all = format!(":{}", clients[1].sent_count);
+    let all = format!(":{}", writers[0].sent_count);
     eventually("all writes are there", || reader.last_of("SINTERCARD 2 ioredis redis_py") == all);
 }

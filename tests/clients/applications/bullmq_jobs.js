@@ -2,6 +2,7 @@
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const readline = require('node:readline');
+const { setTimeout } = require('node:timers/promises');
 const { Queue, QueueEvents, Worker } = require('bullmq');
 
 const { hostname, port } = new URL(process.env.REDIS_URL);
@@ -33,8 +34,8 @@ async function send(wantsResults) {
         if (events) results.push(job.waitUntilFinished(events, 120_000).then((result) => assert.equal(result, name.toUpperCase())));
     }
     await Promise.all(results);
-    // It finds the worker by CLIENT LIST, although that uses another server.
-    if (events) assert.notEqual((await queue.getWorkers()).filter((worker) => worker.addr).length, 0);
+    // It finds the worker by CLIENT LIST, although that uses another server. A late server is left out.
+    while (events && !(await queue.getWorkers()).some((worker) => worker.addr)) await setTimeout(100);
     if (events) await events.close();
     await queue.close();
 }

@@ -12,7 +12,8 @@ sentinels = ENV.fetch("SENTINELS").split.map do |address|
 end
 options = { url: "redis://mymaster", sentinels: sentinels, role: :master, **login }
 options.update(ssl: true, ssl_params: { ca_file: ENV["TLS_CA"] }) if ENV["TLS_CA"]
-Sidekiq.redis = options
+# On a busy machine a reply can take over 5 s, and a pop that times out loses its job.
+Sidekiq.redis = options.merge(network_timeout: 120)
 
 class LoggedJob
   include Sidekiq::Job
