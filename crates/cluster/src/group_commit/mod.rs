@@ -21,7 +21,8 @@
 //!
 //! **Owns** a server's groups, and the members' changes until they are given to the transaction.
 //!
-//! **May call** `txn/` and `router/` for their events; `rules/` to tell keys from pages.
+//! **May call** `txn/` and `router/` for their events; `rules/` to tell keys from pages;
+//! `feed/` for announcements.
 
 mod group;
 mod member;

@@ -36,7 +36,7 @@
 //!
 //! **Owns** a coordinator's attempts, and the formats of steps and of their records.
 //!
-//! **May call** `map/` and `rules/`; `router/` for time limits and the outcome of a try.
+//! **May call** `feed/`, `map/` and `rules/`; `router/` for time limits and the outcome of a try.
 
 pub(crate) mod codec;
 mod committing;

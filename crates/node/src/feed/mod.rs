@@ -10,7 +10,8 @@
 //!
 //! **Owns** the feed's state machine, and the file `notifications`.
 //!
-//! **May call** `host/` for the events, `peer/` to broadcast, and `storage/` and `request/` to write.
+//! **May call** `host/` for the events, `peer/` to broadcast, `storage/` and `request/` to write,
+//! and `metrics/` for the times of syncs.
 
 pub(crate) mod expirer;
 mod frames;

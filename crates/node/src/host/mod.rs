@@ -18,7 +18,7 @@
 //! threads.
 //!
 //! **May call** `ecs/`, `peer/`, `request/` and `storage/` to execute actions; `metrics/` for the
-//! times of syncs.
+//! times of syncs; `feed/` to start it.
 
 mod accept_watch;
 mod effects;

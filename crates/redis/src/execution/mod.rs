@@ -12,8 +12,8 @@
 //!
 //! **Owns** the changes of one run. The caller commits them.
 //!
-//! **May call** `commands/`, `script/`, `survey/`, `types/` and `pubsub/`, and the permissions of
-//! `connection/`.
+//! **May call** `commands/`, `events/`, `script/`, `survey/`, `types/` and `pubsub/`, and the
+//! permissions of `connection/`.
 
 pub(crate) mod change;
 pub(crate) mod drains;

@@ -13,8 +13,8 @@
 //!
 //! **Owns** the stored form of all collections.
 //!
-//! **May call** the keyspace of `execution/`, `pubsub/` to leave a hint for blocked clients, and
-//! `connection/` to count hits. It knows no command.
+//! **May call** the keyspace of `execution/`, `pubsub/` to leave a hint for blocked clients,
+//! `events/` to note expired fields, and `connection/` to count hits. It knows no command.
 
 pub(crate) mod collection;
 mod deadlines;
