@@ -16,7 +16,7 @@ use super::expiries::Expiries;
 use super::header::{self, EXPIRES_AT};
 use super::input::Input;
 use super::json_pieces::{self, DATABASE, MORE, PIECE};
-use super::piece::{Part, Piece};
+use super::piece::{Part, Piece, Row};
 use super::reading::Form;
 use super::source::Source;
 
@@ -71,9 +71,12 @@ impl JsonLines {
         let has_labels = part.is_none() && !self.form.as_strings && self.form.value == VALUE;
         let typed = if has_labels { fields.typed_value(&self.form) } else { None };
         let database_name = fields.database_name(&self.form);
-        // Beside a value, a database that is no number is the user's own data.
-        let has_database =
-            part.is_some() || has_labels && fields.text(database_name, "")?.parse::<i64>().is_ok();
+        // Only a piece's `database` must be a number. Elsewhere anything else is the user's own data.
+        let is_number = fields.text(database_name, "").is_ok_and(|it| it.parse::<u64>().is_ok());
+        let has_database = match part {
+            Some(_) => is_number || database_name == DATABASE,
+            None => is_number && has_labels,
+        };
         if key.is_json && !key.bytes.first().is_some_and(|byte| matches!(byte, b'0'..=b'9' | b'-'))
         {
             return Err("the key is neither a string nor a number".to_owned());
@@ -97,17 +100,17 @@ impl JsonLines {
             serde_json::from_str(json.get()).unwrap_or_else(|_error| json.get().to_owned())
         });
         let end = self.expiries.read(self.number, &time)?;
-        let database = if has_database { fields.database(database_name)? } else { 0 };
+        let database = if has_database { fields.database(database_name) } else { Ok(0) };
         if let Some((part, rows)) = part {
             return fields
-                .piece(Piece::new(database, key.bytes, end, part), rows)
+                .piece(Piece::new(database?, key.bytes, end, part), rows)
                 .map(Found::Piece);
         }
+        let database = database.map_err(|why| format!("{why}; --as-strings ignores it"))?;
         if typed.is_some() || database != 0 {
             self.labelled.add(self.number);
         }
         if let Some((part, rows)) = typed {
-            let rows = json_pieces::read(part, rows)?;
             return Ok(Found::Piece(Piece { rows, ..Piece::new(database, key.bytes, end, part) }));
         }
         let value = fields.bytes(value_name)?;
@@ -222,14 +225,17 @@ impl<'j> Fields<'j> {
         }
     }
 
-    /// Returns the part and the rows if `type` names a collection, and the value has elements.
-    fn typed_value(&self, form: &Form) -> Option<(Part, &'j RawValue)> {
+    /// Returns the part and the rows if `type` names a collection, and the value is one.
+    fn typed_value(&self, form: &Form) -> Option<(Part, Vec<Row>)> {
         let name = self.text(TYPE, "").ok()?;
         let part = Part::ALL.into_iter().find(|part| part.name().eq_ignore_ascii_case(name))?;
         let value = self.one(VALUE).ok()??;
         let is_collection = part != Part::String && part.name() == part.type_name();
         let has_elements = value.get().starts_with(['[', '{']);
-        (is_collection && has_elements && form.key != TYPE).then_some((part, value))
+        if !is_collection || !has_elements || form.key == TYPE {
+            return None;
+        }
+        Some((part, json_pieces::read(part, value).ok()?))
     }
 
     /// Returns the name of the field that may have the database.
