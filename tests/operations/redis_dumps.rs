@@ -298,3 +298,14 @@ fn a_cut_or_damaged_dump_stores_nothing_however_it_arrives() {
         assert_eq!(import(line, &whole).succeeded().stdout, "stored 15 records\n");
     }
 }
+
+#[test]
+fn the_databases_of_a_dump_can_be_mapped() {
+    let server = Server::start(&FLAGS);
+    kvclient(&server, &["import", &saved_by("valkey-9.1"), "--map-db", "9:2"]);
+    let mut connection = Resp::connect(server.address());
+    assert_eq!(connection.last_of("SELECT 2,HLEN expiring"), ":3");
+    assert_eq!(["SELECT 0,DBSIZE", "SELECT 9,DBSIZE"].map(|it| connection.last_of(it)), [":0"; 2]);
+    let ended = run_fed(&mut shell(&server, r#""$@" import - --map-db 0:1"#), b"put a 1\n");
+    assert!(ended.code() == 1 && ended.stderr.contains("or its dump"), "{ended:?}");
+}

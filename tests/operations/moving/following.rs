@@ -3,7 +3,7 @@
 use super::{Redis, Running, ask, kvclient, standalone};
 use harness::cluster::free_address;
 use harness::secrets::Secrets;
-use harness::{Setup, eventually, folder, peer};
+use harness::{Server, Setup, eventually, folder, peer};
 use resp::{Reply, read_reply};
 use std::net::SocketAddr;
 
@@ -123,6 +123,19 @@ fn a_command_that_fails_stops_the_follower_right_before_its_transaction_r74() {
     redis
         .kvclient(target, "import --follow --start-over")
         .ends(1, "cannot copy 1 key in database 16");
+}
+
+#[test]
+fn a_long_list_is_copied_in_short_commands_and_a_command_that_is_too_long_is_named() {
+    let Some(mut redis) = Redis::start("") else { return };
+    let server = Server::start(&["--sync", "never", "--max-value-bytes", "1024"]);
+    let elements: String = (0..200).map(|number| format!(" {number:01000}")).collect();
+    redis.write(&format!("RPUSH jobs{elements}"));
+    let follower = redis.follow(server.address());
+    redis.kvclient(server.address(), "compare").ends(0, ": 0 differences");
+    redis.write(&format!("INCR n, RPUSH jobs{elements}"));
+    follower.ends(1, "cannot apply RPUSH jobs: it has more than");
+    assert_eq!(ask(server.address(), "GET n"), "1");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use super::relay::Relay;
 use super::{Redis, ask, standalone};
 use harness::{Setup, eventually};
+use std::net::TcpListener;
 
 #[test]
 fn a_change_is_applied_once_whatever_becomes_of_its_batch_r74() {
@@ -78,6 +79,26 @@ fn a_killed_copy_flush_or_finish_is_repeated_and_its_late_batch_does_nothing_r74
     assert_eq!(ask(target, "PERSIST jobs"), ":1");
     late.deliver();
     assert_eq!([ask(target, "TTL jobs"), ask(target, "KEYS *")], [":-1", "jobs"]);
+}
+
+#[test]
+fn a_follower_that_is_killed_after_its_first_change_under_a_new_replication_id_continues() {
+    let Some(mut redis) = Redis::start("") else { return };
+    let server = standalone();
+    let relay = Relay::to(server.address());
+    drop(redis.follow(server.address()));
+    // A promotion begins a new history, which continues the old one.
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = silent.local_addr().unwrap().port();
+    redis.write(&format!("REPLICAOF 127.0.0.1 {port}, REPLICAOF NO ONE"));
+    redis.write("INCR n");
+    let (held, follower) =
+        relay.hold("INCR", "EXEC", || redis.kvclient(relay.address, "import --follow"));
+    drop(follower);
+    held.deliver();
+    redis.write("INCR n");
+    let _follower = redis.follow(server.address());
+    redis.finish(server.address());
 }
 
 #[test]

@@ -22,6 +22,7 @@
 //! **May call** no other folder.
 
 mod cells;
+pub(crate) mod command_len;
 mod delimited;
 mod detect;
 pub(crate) mod entry;
@@ -79,9 +80,6 @@ type Opened = Result<(Box<dyn Source>, Amount), String>;
 /// Opens the file `path`, standard input if it is `-`, or the Redis at that address.
 pub(crate) fn open(path: &Path, reading: Reading) -> io::Result<Opened> {
     if RedisAddress::parse(path).is_none() {
-        if reading.redis.map_db.is_some() {
-            return Ok(Err("--map-db needs the address of a Redis".to_owned()));
-        }
         return open_file(path, reading);
     }
     match Redis::parse(path, &reading.redis, reading.timeout) {
@@ -94,7 +92,7 @@ pub(crate) fn open(path: &Path, reading: Reading) -> io::Result<Opened> {
 }
 
 fn open_file(path: &Path, reading: Reading) -> io::Result<Opened> {
-    let Reading { form, limits, interrupt, from_line, .. } = reading;
+    let Reading { form, limits, interrupt, from_line, redis, .. } = reading;
     let (mut input, len) = Input::open(path, interrupt, limits)?;
     let amount = len.map_or(Amount::Unknown, Amount::Bytes);
     if let Some(why) = detect::foreign(input.text()) {
@@ -110,10 +108,16 @@ fn open_file(path: &Path, reading: Reading) -> io::Result<Opened> {
             given.map_or_else(|| detect::format(&mut input, named, &form), Ok)?
         }
     };
+    let databases = redis.map_db.unwrap_or_default();
+    if databases.is_chosen() && format != Format::Rdb {
+        return Ok(Err("--map-db needs the address of a Redis, or its dump".to_owned()));
+    }
     let delimiters: &[u8] = match format {
         // Standard input may be a file that was not opened at its beginning.
-        Format::Rdb if path == Path::new("-") => return rdb_file::open(input, None, limits),
-        Format::Rdb => return rdb_file::open(input, len, limits),
+        Format::Rdb if path == Path::new("-") => {
+            return rdb_file::open(input, None, limits, databases);
+        }
+        Format::Rdb => return rdb_file::open(input, len, limits, databases),
         Format::Put => return Ok(Ok((Box::new(PutLines::new(input, limits)), amount))),
         Format::Jsonl => {
             let lines = InOrder::new(JsonLines::new(input, form), from_line, limits);

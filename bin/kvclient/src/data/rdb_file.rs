@@ -12,6 +12,7 @@ use crate::{progress, show};
 use super::detect::OF_REDIS;
 use super::input::Input;
 use super::rdb_source::RdbSource;
+use super::redis_databases::DatabaseMap;
 use super::{Amount, Opened};
 
 /// How many bytes are read at once.
@@ -26,7 +27,12 @@ struct FirstPass {
 }
 
 /// Checks a dump, and returns its keys. `file_len` is known if the input can be read again.
-pub(super) fn open(input: Input, file_len: Option<u64>, limits: Limits) -> io::Result<Opened> {
+pub(super) fn open(
+    input: Input,
+    file_len: Option<u64>,
+    limits: Limits,
+    databases: DatabaseMap,
+) -> io::Result<Opened> {
     let form = if file_len.is_some() { progress::BYTES } else { progress::BYTES_SO_FAR };
     let progress = progress::bar(form, "checking", file_len);
     let mut pass = FirstPass { input, copy: file_len.is_none().then(Spool::default), progress };
@@ -38,7 +44,7 @@ pub(super) fn open(input: Input, file_len: Option<u64>, limits: Limits) -> io::R
         Some(copy) => Box::new(copy),
         None => Box::new(pass.input.rewound()?),
     };
-    let source = RdbSource::open(BufReader::with_capacity(READ_LEN, again), limits)?;
+    let source = RdbSource::open(BufReader::with_capacity(READ_LEN, again), limits, databases)?;
     Ok(Ok((Box::new(source), Amount::Bytes(len))))
 }
 

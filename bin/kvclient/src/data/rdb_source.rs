@@ -25,7 +25,7 @@ pub(crate) struct RdbSource<R> {
     held: Option<HeldKey>,
     place: Place,
     /// The databases that are wanted.
-    pub(crate) databases: DatabaseMap,
+    databases: DatabaseMap,
     foreign_keys: Tally,
     /// The number of keys in each database that Ringcask lacks.
     high_databases: BTreeMap<u64, u64>,
@@ -35,13 +35,13 @@ pub(crate) struct RdbSource<R> {
 
 impl<R: Read> RdbSource<R> {
     /// Reads the header from a buffered reader. A key beyond `limits` will be [`Found::Bad`].
-    pub(crate) fn open(reader: R, limits: Limits) -> io::Result<Self> {
+    pub(crate) fn open(reader: R, limits: Limits, databases: DatabaseMap) -> io::Result<Self> {
         Ok(Self {
             file: FileReader::open(reader)?,
             limits,
             held: None,
             place: Place::Key(0, Vec::new()),
-            databases: DatabaseMap::default(),
+            databases,
             foreign_keys: Tally::default(),
             high_databases: BTreeMap::new(),
             left_out: BTreeSet::new(),
@@ -146,7 +146,7 @@ impl<R: Read> Source for RdbSource<R> {
         let mut lines = self.foreign_keys.lines("Ringcask has no such type");
         lines.extend(self.high_databases.iter().map(|(number, count)| {
             let keys = show::count(*count, "key");
-            format!("{keys} in database {number}; Ringcask has databases 0 to 15")
+            format!("{keys} in database {number}; Ringcask has databases 0 to 15, and --map-db chooses one of them")
         }));
         lines.extend(self.left_out.iter().cloned());
         lines

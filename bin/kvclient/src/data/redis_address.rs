@@ -25,7 +25,7 @@ const AUTHORITIES: [&str; 2] =
 /// The options for a Redis. The certificates of `--tls-ca` are for the Ringcask servers.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct RedisOptions {
-    /// For a Redis: read only these databases, and give them these numbers, such as 0:0,20:1.
+    /// For a Redis or its dump: read only these databases, and give them these numbers, such as 0:0,20:1.
     #[arg(long, value_name = "FROM:TO[,FROM:TO...]")]
     pub(crate) map_db: Option<DatabaseMap>,
     /// For rediss://: PEM file with the authorities to trust [default: SSL_CERT_FILE, or those of the system].

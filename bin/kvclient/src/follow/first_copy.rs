@@ -43,9 +43,8 @@ pub(super) fn run(redis: &Redis, target: &mut Target, args: &FollowArgs) -> Resu
     let (snapshot, len) =
         link.snapshot().map_err(|error| format!("cannot receive the snapshot: {error}"))?;
     let stream = Stream::start(redis, link, first.position.database)?;
-    let mut source =
-        RdbSource::open(BufReader::with_capacity(READ_LEN, snapshot), target.config.limits)?;
-    source.databases = redis.databases.clone();
+    let snapshot = BufReader::with_capacity(READ_LEN, snapshot);
+    let mut source = RdbSource::open(snapshot, target.config.limits, redis.databases.clone())?;
     if earlier.is_some() {
         say("deleting the earlier copy");
         target.take_over(|checkpoint| checkpoint.clone_from(&first))?;
@@ -89,7 +88,7 @@ fn store(source: &mut dyn Source, len: u64, target: &mut Target) -> Result<u64, 
         key_count += u64::from(piece.is_last);
         let mut unit = Unit::default();
         Translator { database: piece.database, out: &mut unit.commands }
-            .store(&piece)
+            .store(&piece, target.config.limits)
             .map_err(refusal)?;
         target.push(unit)?;
         bar.set_position(source.position());

@@ -66,13 +66,10 @@ fn follow(stream: &mut Stream, target: &mut Target, goal_offset: u64) -> Result<
         }
         let mut state = stream.state();
         state.applied_offset = offset;
-        let id = state.replication_id.clone();
         let lag = state.received_offset.max(goal_offset).saturating_sub(offset);
         let lag = state.is_connected.then_some(lag);
         drop(state);
-        if target.checkpoint.as_ref().is_some_and(|stored| stored.replication_id != id) {
-            target.update(|checkpoint| checkpoint.replication_id.clone_from(&id))?;
-        }
+        adopt_id(stream, target)?;
         if is_drained && lag.is_some() && offset >= goal_offset {
             report.catch_up();
         }
@@ -88,6 +85,7 @@ fn collect(stream: &mut Stream, target: &mut Target) -> Result<bool, Stop> {
         if change.end.offset <= target.offset() {
             continue;
         }
+        adopt_id(stream, target)?;
         // The checkpoint passes a flush only after its last delete.
         for database in change.flushed {
             target.clear(database)?;
@@ -97,6 +95,16 @@ fn collect(stream: &mut Stream, target: &mut Target) -> Result<bool, Stop> {
         }
     }
     Ok(true)
+}
+
+/// Commits a new replication id, which a Redis has after a restart or a failover. That must precede
+/// its changes: the Redis accepts the old id only with an old offset.
+fn adopt_id(stream: &Stream, target: &mut Target) -> Result<(), Stop> {
+    let id = &stream.replication_id;
+    if target.checkpoint.as_ref().is_some_and(|stored| stored.replication_id != *id) {
+        target.update(|checkpoint| checkpoint.replication_id.clone_from(id))?;
+    }
+    Ok(())
 }
 
 /// What the user has been told.

@@ -21,6 +21,7 @@ mod finish;
 mod first_copy;
 mod follower;
 mod link;
+mod retries;
 mod spool;
 mod stream;
 mod target;

@@ -16,21 +16,18 @@ use crate::exit_status::complain;
 use super::Stop;
 use super::checkpoint::Position;
 use super::link::{Link, READ_LEN, SILENCE_MAX};
+use super::retries::Retries;
 use super::spool::Spool;
 use super::units::{Change, Units};
 
 /// The time between acknowledgements, for which a client's `WAIT` may wait.
 const ACK_PAUSE: Duration = Duration::from_millis(100);
 
-/// The tries to connect again, and the pause between them: five minutes, for a Redis that restarts.
-const TRY_COUNT_MAX: usize = 1200;
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
-
 /// What the two threads share.
 #[derive(Debug)]
 pub(super) struct State {
     spool: Spool,
-    pub(super) replication_id: String,
+    replication_id: String,
     pub(super) received_offset: u64,
     /// What the Redis is told.
     pub(super) applied_offset: u64,
@@ -51,6 +48,8 @@ pub(super) struct Stream {
     shared: Arc<Shared>,
     units: Units,
     buffer: Vec<u8>,
+    /// The id of a history that has all changes that were returned.
+    pub(super) replication_id: String,
 }
 
 impl Stream {
@@ -66,6 +65,7 @@ impl Stream {
             failure: None,
         };
         let shared = Arc::new(Shared { state: Mutex::new(state), arrival: Condvar::new() });
+        let replication_id = link.replication_id.clone();
         let receiver = Arc::clone(&shared);
         let redis = redis.clone();
         thread::Builder::new().name("receiver".to_owned()).spawn(move || {
@@ -73,7 +73,7 @@ impl Stream {
             receiver.lock().failure = failure;
             receiver.arrival.notify_one();
         })?;
-        Ok(Self { shared, units, buffer: vec![0; READ_LEN] })
+        Ok(Self { shared, units, buffer: vec![0; READ_LEN], replication_id })
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
@@ -90,6 +90,7 @@ impl Stream {
             let is_idle = |state: &mut State| state.spool.is_empty() && state.failure.is_none();
             let waited = self.shared.arrival.wait_timeout_while(self.shared.lock(), wait, is_idle);
             let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+            self.replication_id.clone_from(&state.replication_id);
             let len = state.spool.read(&mut self.buffer)?;
             if len == 0 {
                 return state.failure.take().map_or(Ok(None), |error| Err(error.into()));
@@ -148,11 +149,11 @@ impl Shared {
 }
 
 fn reconnect(redis: &Redis, replication_id: &str, offset: u64) -> io::Result<Link> {
-    for _ in 1..TRY_COUNT_MAX {
+    let mut retries = Retries::FOR_REDIS;
+    loop {
         match Link::resume(redis, replication_id, offset) {
-            Err(error) if is_transient(&error) => thread::sleep(RETRY_PAUSE),
-            outcome => return outcome,
+            Ok(link) => return Ok(link),
+            Err(error) => thread::sleep(retries.pause_after(&error).ok_or(error)?),
         }
     }
-    Link::resume(redis, replication_id, offset)
 }

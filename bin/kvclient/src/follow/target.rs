@@ -14,6 +14,7 @@ use client::{Client, Config};
 use resp::Reply;
 
 use crate::answer::explain;
+use crate::data::command_len;
 use crate::data::redis_connection::{RedisConnection, error_of, is_transient};
 use crate::data::redis_databases::DatabaseMap;
 use crate::exit_status::complain;
@@ -22,10 +23,10 @@ use crate::server_info;
 use super::Stop;
 use super::batches::{Batches, Command, Unit};
 use super::checkpoint::{self, Checkpoint, KEY, Transition, Verdict};
+use super::retries::Retries;
 
-/// The tries of a request, and the pause between them: a minute, which outlasts a failover.
-const TRY_COUNT_MAX: usize = 240;
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// How often a commit is repeated because another process has written the checkpoint meanwhile.
+const CONFLICT_COUNT_MAX: usize = 240;
 
 /// The shortest timeout. A full batch is much more work than the request that `--timeout` is for.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
@@ -85,7 +86,7 @@ impl Target {
         &mut self,
         mut work: impl FnMut(&mut RedisConnection) -> io::Result<T>,
     ) -> Result<T, Stop> {
-        let mut try_count = 0;
+        let mut retries = Retries::FOR_RINGCASK;
         loop {
             let connection = self.connection.take().map_or_else(|| self.connect(), Ok);
             let error = match connection.and_then(|it| work(self.connection.insert(it))) {
@@ -93,15 +94,15 @@ impl Target {
                 Err(error) => error,
             };
             self.connection = None;
-            try_count += 1;
-            if try_count == TRY_COUNT_MAX || !is_transient(&error) {
+            let is_first_failure = retries == Retries::FOR_RINGCASK;
+            let Some(pause) = retries.pause_after(&error) else {
                 return Err(format!("Ringcask: {error}; it is safe to run this again").into());
-            }
-            if try_count == 1 {
+            };
+            if is_first_failure {
                 complain(&format!("Ringcask: {error}; trying again"));
             }
             self.servers.rotate_left(1);
-            thread::sleep(RETRY_PAUSE);
+            thread::sleep(pause);
         }
     }
 
@@ -131,7 +132,7 @@ impl Target {
     /// Changes the checkpoint, also if another process advances it within its phase meanwhile.
     pub(super) fn take_over(&mut self, change: impl Fn(&mut Checkpoint)) -> Result<(), Stop> {
         let phase = self.checkpoint.as_ref().map(|checkpoint| checkpoint.phase);
-        for _ in 0..TRY_COUNT_MAX {
+        for _ in 0..CONFLICT_COUNT_MAX {
             match self.update(&change) {
                 Err(Stop::Superseded(Some(stored))) if Some(stored.phase) == phase => {
                     self.checkpoint = Some(stored);
@@ -178,12 +179,10 @@ impl Target {
         commands: &[&Command],
         next: Option<Checkpoint>,
     ) -> Result<Option<String>, Stop> {
-        // A server answers such a word by closing the connection.
-        let len_max = self.config.limits.value_len_max.max(self.config.limits.key_len_max);
-        let is_too_long = |command: &&&Command| command.words.iter().any(|it| it.len() > len_max);
-        if let Some(command) = commands.iter().find(is_too_long) {
-            let why = format!("a value has more than {len_max} bytes; see --max-value-bytes");
-            return Ok(Some(refusal(Some(command), &why)));
+        for command in commands {
+            if let Err(why) = command_len::check(&command.words, self.config.limits) {
+                return Ok(Some(refusal(Some(command), &why)));
+            }
         }
         let after = next.map(|next| Checkpoint { nonce: fastrand::u64(..), ..next });
         let transition = Transition { before: self.checkpoint.clone(), after };
@@ -240,7 +239,7 @@ fn try_commit(
     transition: &Transition,
 ) -> io::Result<Outcome> {
     connection.select(home.into())?;
-    for _ in 0..TRY_COUNT_MAX {
+    for _ in 0..CONFLICT_COUNT_MAX {
         connection.call(&[b"WATCH", KEY], |_| Some(()))?;
         let stored = checkpoint::read(connection, home)?;
         let outcome = match transition.verdict(stored.as_ref()) {

@@ -7,8 +7,10 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use protocol::Limits;
 use rdb::{Element, Kind, PayloadReader, PayloadWriter};
 
+use crate::data::command_len::{command_len_goal, split};
 use crate::data::entry::End;
 use crate::data::piece::Piece;
 use crate::data::redis_databases::DatabaseMap;
@@ -177,14 +179,17 @@ impl Translator<'_> {
     }
 
     /// Adds the commands that store a piece of a key.
-    pub(super) fn store(&mut self, piece: &Piece) -> Result<(), String> {
+    pub(super) fn store(&mut self, piece: &Piece, limits: Limits) -> Result<(), String> {
         let mut outcome = Ok(());
-        let rows = (&*piece.key, piece.part, &*piece.rows);
-        redis::pieces::write_commands(rows, (piece.number == 1, None), &mut |words| match words {
-            [b"MULTI" | b"EXEC"] => {}
-            [name, args @ ..] if outcome.is_ok() => outcome = self.write(name, args),
-            _ => {}
-        });
+        for (index, rows) in split(&piece.rows, command_len_goal(limits)).into_iter().enumerate() {
+            let is_first = piece.number == 1 && index == 0;
+            let rows = (&*piece.key, piece.part, rows);
+            redis::pieces::write_commands(rows, (is_first, None), &mut |words| match words {
+                [b"MULTI" | b"EXEC"] => {}
+                [name, args @ ..] if outcome.is_ok() => outcome = self.write(name, args),
+                _ => {}
+            });
+        }
         if let Some(End(at_ms)) = piece.end.filter(|_| piece.is_last) {
             self.add(&[b"PEXPIREAT", &piece.key, deadlines::shift(at_ms)?.to_string().as_bytes()]);
         }

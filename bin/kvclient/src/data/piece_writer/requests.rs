@@ -8,7 +8,8 @@ use resp::Reply;
 
 use super::Written;
 use super::batch::Write;
-use crate::data::piece::{Part, Row};
+use crate::data::command_len::{command_len_goal, encoded_len, split};
+use crate::data::piece::Part;
 use crate::data::redis_connection::{RedisConnection, error_of};
 
 /// What the error of a write with an unknown outcome contains.
@@ -27,9 +28,6 @@ return 1";
 
 /// The most words of a command that the script gets. Lua unpacks fewer than 8,000.
 const SCRIPT_WORD_COUNT_MAX: usize = 4000;
-
-/// The most bytes that the protocol adds to a word.
-const FRAMING_LEN: usize = 16;
 
 impl Write {
     /// Returns whether [`add_unless_exists`](Self::add_unless_exists) can store its key.
@@ -108,33 +106,6 @@ impl Write {
         words.extend(args.iter().map(Vec::as_slice));
         connection.add(&words);
     }
-}
-
-/// Returns how long a command may get. A server takes none that is longer than a line, and half of
-/// that leaves room for the key.
-fn command_len_goal(limits: Limits) -> usize {
-    limits.line_len_max() / 2
-}
-
-fn encoded_len(words: &[impl AsRef<[u8]>]) -> usize {
-    words.iter().map(|word| word.as_ref().len() + FRAMING_LEN).sum()
-}
-
-/// Splits rows into one or more chunks. Only a chunk of one row is longer than `len_max`.
-fn split(rows: &[Row], len_max: usize) -> Vec<&[Row]> {
-    let mut chunks = Vec::new();
-    let mut start = 0;
-    let mut len = 0;
-    for (index, row) in rows.iter().enumerate() {
-        if index > start && len + encoded_len(row) > len_max {
-            chunks.extend(rows.get(start..index));
-            start = index;
-            len = 0;
-        }
-        len += encoded_len(row);
-    }
-    chunks.extend(rows.get(start..));
-    chunks
 }
 
 /// Reads the replies to one request.

@@ -1,0 +1,43 @@
+//! Decides whether a request that has failed is tried again. It has no I/O.
+
+use std::io;
+use std::time::Duration;
+
+use crate::data::redis_connection::is_transient;
+
+/// The time between two tries.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// How long a request may still pause. The time of its tries does not count.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Retries(Duration);
+
+impl Retries {
+    /// It outlasts a failover.
+    pub(super) const FOR_RINGCASK: Self = Self(Duration::from_secs(60));
+
+    /// It outlasts a restart, for which a Redis loads all its data.
+    pub(super) const FOR_REDIS: Self = Self(Duration::from_secs(5 * 60));
+
+    /// Returns the pause before the next try, or `None` if the request is given up.
+    pub(super) fn pause_after(&mut self, error: &io::Error) -> Option<Duration> {
+        self.0 = self.0.checked_sub(PAUSE)?;
+        is_transient(error).then_some(PAUSE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_transient_failure_is_retried_and_only_up_to_the_limit() {
+        for (mut retries, error, count) in [
+            (Retries::FOR_RINGCASK, io::ErrorKind::TimedOut.into(), 240),
+            (Retries::FOR_REDIS, io::Error::other("LOADING the dataset"), 1200),
+            (Retries::FOR_REDIS, io::Error::other("NOAUTH"), 0),
+        ] {
+            assert_eq!(std::iter::from_fn(|| retries.pause_after(&error)).count(), count);
+        }
+    }
+}
