@@ -176,7 +176,7 @@ fn copy_by_payloads(from: SocketAddr, to: SocketAddr) {
     }
 }
 
-fn move_in_and_out(name: &str, program: &Path, ours: &Server) {
+fn move_in_and_out(loader: &str, program: &Path, ours: &Server) {
     let (_process, theirs, home) = start_program(program, "16");
     let mut source = Resp::connect(theirs);
     assert_eq!(source.ask(&["EVAL", FILL, "0"]), b"$-1\r\n");
@@ -192,13 +192,13 @@ fn move_in_and_out(name: &str, program: &Path, ours: &Server) {
     let refused = kvclient(ours, &["export", file.to_str().unwrap()]);
     assert!(refused.code() == 1 && refused.stderr.contains("16378 bytes"), "{refused:?}");
     assert!(!file.exists());
-    kvclient(ours, &["export", file.to_str().unwrap(), "--load-into", name]).succeeded();
+    kvclient(ours, &["export", file.to_str().unwrap(), "--load-into", loader]).succeeded();
     let (_loader, loaded) = start_program_in(program, "16", new_home.path());
     assert_holds(loaded, &expected);
 
     copy_by_payloads(theirs, ours.address());
     assert_holds(ours.address(), &expected);
-    if name != "redis7" {
+    if loader != "redis8.6" {
         // `DUMP` writes the length of 16,378 bytes as Redis 7 does.
         for address in [theirs, ours.address()] {
             assert_eq!(Resp::connect(address).last_of("SELECT 15,XDEL lengths 8"), ":1");
@@ -217,14 +217,14 @@ fn all_keys_move_from_redis_7_into_a_cluster_and_back() {
         return skip("the source is Debian's package redis-server");
     }
     let cluster = Setup::steady(3).with_servers(&FLAGS).start();
-    move_in_and_out("redis7", Path::new("redis-server"), &cluster.servers[0]);
+    move_in_and_out("redis8.6", Path::new("redis-server"), &cluster.servers[0]);
 }
 
 #[test]
 fn all_keys_move_from_redis_8_and_valkey_9_into_a_server_and_back() {
-    for name in ["redis8", "valkey9"] {
+    for (name, loader) in [("redis8", "redis8.8"), ("valkey9", "valkey9.1")] {
         let Some(program) = peer(name) else { continue };
-        move_in_and_out(name, &program, &Server::start(&FLAGS));
+        move_in_and_out(loader, &program, &Server::start(&FLAGS));
     }
 }
 

@@ -15,12 +15,18 @@ use super::piece::{Part, Piece, Row, parse_id, shown_key};
 /// The server that will load a dump.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Loader {
-    /// Redis 7.4 or older.
-    Redis7,
+    /// Redis 8.6 or older.
+    #[value(name = "redis8.6")]
+    OlderRedis,
     /// Redis 8.8 or later.
-    Redis8,
+    #[value(name = "redis8.8")]
+    NewerRedis,
+    /// Valkey 9.0 or older.
+    #[value(name = "valkey9.0")]
+    OlderValkey,
     /// Valkey 9.1 or later.
-    Valkey9,
+    #[value(name = "valkey9.1")]
+    NewerValkey,
 }
 
 /// A dump that is being written.
@@ -34,8 +40,8 @@ pub(crate) struct RdbSink<W: Write> {
 impl<W: Write + Seek> RdbSink<W> {
     pub(crate) fn new(file: W, loader: Option<Loader>) -> io::Result<Self> {
         let form = match loader {
-            None | Some(Loader::Redis7) => LengthForm::Padded,
-            Some(Loader::Redis8 | Loader::Valkey9) => LengthForm::Shortest,
+            None | Some(Loader::OlderRedis | Loader::OlderValkey) => LengthForm::Padded,
+            Some(Loader::NewerRedis | Loader::NewerValkey) => LengthForm::Shortest,
         };
         Ok(Self {
             file: FileWriter::new(file, form)?,
@@ -55,7 +61,7 @@ impl<W: Write + Seek> RdbSink<W> {
             && let Some(word) = piece.rows.iter().flatten().find(|it| LengthForm::matters_for(it))
         {
             return Err(io::Error::other(format!(
-                "the stream {} has a value of {} bytes, a length that versions of Redis encode differently; add --load-into redis7, redis8 or valkey9",
+                "the stream {} has a value of {} bytes, a length that versions of Redis encode differently; add --load-into redis8.6 or valkey9.0 for these and older versions, or redis8.8 or valkey9.1 for these and later ones",
                 shown_key(database, &key),
                 word.len()
             )));

@@ -12,7 +12,7 @@ const TAG_LEN: usize = 5;
 /// How a stream's fields and values of 16,378, 2,097,146 or 268,435,450 bytes are written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LengthForm {
-    /// As Redis 7.4 and older do.
+    /// As Redis 8.6, Valkey 9.0 and older ones do.
     #[default]
     Padded,
     /// As Redis 8.8 and Valkey 9.1 do.
