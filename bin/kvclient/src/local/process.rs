@@ -19,12 +19,29 @@ use super::{Local, Result, refused, say};
 /// How long a process may take to stop.
 const END_MAX: Duration = Duration::from_secs(120);
 
+/// Linux's flag of a thread that has begun to exit.
+const PF_EXITING: u64 = 4;
+
 /// Returns the process id of `name`, if it runs.
 pub(super) fn find(folder: &Folder, name: &Name) -> Option<Pid> {
+    let pid = saved_pid(folder, name)?;
+    serves(&command_line(pid)?, name.program(), &folder.data(name)).then_some(pid)
+}
+
+fn saved_pid(folder: &Folder, name: &Name) -> Option<Pid> {
     // A number below one would mean a group of processes.
     let written = first_line(&folder.home(name).join("pid"))?.parse().ok();
-    let pid = written.filter(|pid: &i32| *pid > 0).and_then(Pid::from_raw)?;
-    serves(&command_line(pid)?, name.program(), &folder.data(name)).then_some(pid)
+    written.filter(|pid: &i32| *pid > 0).and_then(Pid::from_raw)
+}
+
+/// Returns whether `/proc/PID/stat` is that of a process whose threads are still ending. It has no
+/// command line any more, but it holds its ports and locks.
+fn is_exiting(stat: &str) -> bool {
+    let Some((_, fields)) = stat.rsplit_once(") ") else { return false };
+    let number = |index| fields.split(' ').nth(index)?.parse::<u64>().ok();
+    let flags = number(6).unwrap_or(0);
+    let thread_count = number(17).unwrap_or(0);
+    flags & PF_EXITING != 0 && (thread_count > 1 || !fields.starts_with('Z'))
 }
 
 /// Returns the command line of a process, with its words separated by spaces.
@@ -76,7 +93,9 @@ pub(super) fn signal(folder: &Folder, name: &Name, signal: Signal) -> Result<Opt
 /// Waits until `name`, which was told to stop, has ended.
 pub(super) fn wait_ended(local: &Local, name: &Name) -> Result<()> {
     let folder = &local.folder;
-    let is_gone = || find(folder, name).is_none().then_some(());
+    let stat = || fs::read_to_string(format!("/proc/{}/stat", saved_pid(folder, name)?)).ok();
+    let is_there = || find(folder, name).is_some() || stat().is_some_and(|stat| is_exiting(&stat));
+    let is_gone = || (!is_there()).then_some(());
     if local.wait.until(END_MAX, is_gone)?.is_none() {
         let (seconds, log) = (END_MAX.as_secs(), folder.log(name));
         return refused(format!(
@@ -125,6 +144,18 @@ pub(super) fn lock(local: &Local) -> Result<File> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_process_is_exiting_until_its_last_thread_has_ended() {
+        for (state, flags, thread_count, expected) in
+            [('S', 0, 9, false), ('R', 4, 1, true), ('Z', 4, 2, true), ('Z', 4, 1, false)]
+        {
+            let stat = format!(
+                "7 (a) b) {state} 1 7 7 0 -1 {flags} 0 0 0 0 0 0 0 0 20 0 {thread_count} 0"
+            );
+            assert_eq!(is_exiting(&stat), expected, "{stat}");
+        }
+    }
 
     #[test]
     fn only_a_ringcask_process_on_this_very_folder_is_believed() {
