@@ -19,7 +19,7 @@ const LONG_COUNT: i64 = 1_500;
 
 fn command(server: &Server, words: &str) -> Command {
     let mut command = Command::new(binary("kvclient"));
-    command.args(["-s", &server.address().to_string()]).args(words.split(' '));
+    command.args(["-s", &server.address().to_string(), "--timeout", "180"]).args(words.split(' '));
     command
 }
 

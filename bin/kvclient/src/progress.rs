@@ -11,10 +11,10 @@ pub(crate) const BYTES_SO_FAR: &str = "{msg} {spinner} {bytes}  {bytes_per_sec}"
 
 /// A bar for a number of records.
 pub(crate) const RECORDS: &str =
-    "{msg} [{bar:24}] {human_pos}/{human_len} records  {per_sec}  {eta} left";
+    "{msg} [{bar:24}] {human_pos}/{human_len} records  {per_sec:0}  {eta} left";
 
 /// A count of keys whose total is not known.
-pub(crate) const KEYS_SO_FAR: &str = "{msg} {spinner} {human_pos} keys  {per_sec}";
+pub(crate) const KEYS_SO_FAR: &str = "{msg} {spinner} {human_pos} keys  {per_sec:0}";
 
 /// A sign for work without measurable progress.
 pub(crate) const WAIT: &str = "{msg} {spinner} {elapsed}";

@@ -23,6 +23,12 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How long a server may take for a step. It may have to wait for a merge to end.
 pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
+/// The first step of a backup that is pulled.
+pub(super) const PULL: &str = "pull";
+
+/// How a server refuses a step outside a cut. An old standalone one knows no steps at all.
+const NO_CUT: [&str; 2] = ["the first step is prepare", "unknown request"];
+
 /// A server's part of the backup.
 pub(super) struct Part {
     /// The one connection on which the server takes its steps.
@@ -104,9 +110,20 @@ impl Part {
             json.and_then(|json| serde_json::from_str(json).ok()).ok_or_else(|| {
                 let why = answer.split_once(' ').map_or(answer.as_str(), |(_, why)| why);
                 let why: String = why.chars().filter(|c| !c.is_control()).take(5000).collect();
-                format!("{} refused: {why}", self.link.address())
+                self.explain_refusal(step, &why)
             })
         });
         result.map_err(|why| self.slots = Err(why)).ok()
+    }
+
+    fn explain_refusal(&self, step: &str, why: &str) -> String {
+        let server = self.link.address();
+        if self.first_step != PULL || !NO_CUT.iter().any(|text| why.contains(text)) {
+            format!("{server} refused: {why}")
+        } else if step == PULL {
+            format!("{server} is too old: this needs servers of version 0.1.12 or later")
+        } else {
+            format!("{server} has restarted or lost its connection meanwhile")
+        }
     }
 }

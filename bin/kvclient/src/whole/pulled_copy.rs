@@ -25,9 +25,6 @@ use super::pulled_keys::{Next, PulledKeys};
 /// How often the servers that wait for their turn get a request. They wait eleven minutes for one.
 const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(60);
 
-/// How servers that cannot be pulled from refuse the first step, in a cluster and standalone.
-const OLD_REFUSALS: [&str; 2] = ["the first step is prepare", "unknown request"];
-
 /// A consistent copy of all data. Each key comes once, and whole; otherwise reading fails.
 pub(crate) struct PulledCopy {
     /// The servers that are still to be read, each with the time of its cut.
@@ -57,14 +54,11 @@ impl PulledCopy {
         for server in servers_of(client).map_err(|error| explain(&error))? {
             // A step has minutes, which a server that hangs would take.
             match Client::new(vec![server.clone()], client.config().clone()).ping() {
-                Ok(()) => parts.push(Part::new(&server, "pull".to_owned(), client.config())),
+                Ok(()) => parts.push(Part::new(&server, cut::PULL.to_owned(), client.config())),
                 Err(error) => problems.push(explain(&error)),
             }
         }
-        if let Err(mut why) = cut::find_moment(&mut parts) {
-            if OLD_REFUSALS.iter().any(|refusal| why.contains(refusal)) {
-                why += "; this needs servers of version 0.1.12 or later";
-            }
+        if let Err(why) = cut::find_moment(&mut parts) {
             problems.push(why);
             return Err(problems.join("\n"));
         }
