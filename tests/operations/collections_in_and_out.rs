@@ -3,7 +3,8 @@
 use crate::redis::replies::start_redis_with;
 use bitcask::{Config, Lsn, SlotId, Store, Write};
 use harness::resp::Resp;
-use harness::{Ended, Server, Setup, figure, folder, has_command, kvclient, skip};
+use harness::secrets::Secrets;
+use harness::{Ended, Server, Setup, figure, folder, has_command, kvclient, run, skip};
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -239,6 +240,31 @@ fn small_collections_of_mixed_types_and_databases_share_their_syncs() {
     store(&["import", text(&lines)]);
     kvclient(server, &["backup", "--to", text(&backup)]).succeeded();
     store(&["restore", "--cluster", "--replace", text(&backup)]);
+}
+
+#[test]
+fn thousands_of_small_keys_share_transactions_and_a_refused_one_costs_only_itself() {
+    let secrets = Secrets::new(&["app read write=k"]);
+    let server = secrets.server("USERS");
+    let import = |last_line: &str| {
+        let line = |n| format!("{{\"key\":\"k{n}\",\"list\":[{n}]}}\n");
+        fs::write(secrets.path("in.jsonl"), (0..5_000).map(line).collect::<String>() + last_line)
+            .unwrap();
+        let words =
+            format!("kvclient -s {} --timeout 180 --user app import in.jsonl", server.address());
+        run(secrets.command(&words).env("RINGCASK_PASSWORD", "app-word"))
+    };
+    assert_eq!(import("").succeeded().stdout, "stored 5,000 records\n");
+    let mut connection = Resp::connect(server.address());
+    let stats = connection.last_of("AUTH app app-word,INFO commandstats");
+    assert!(stats.contains("cmdstat_multi:calls=4,"), "{stats}");
+    connection.words("DEL k7");
+    let ended = import(r#"{"key":"other","list":["a"]}"#);
+    assert_refused(
+        &ended,
+        &["line 5001: NOPERM", "4,999 records replaced", "stored 5,000 records"],
+    );
+    assert_eq!(connection.last_of("MULTI,LPOP k7 2,LPOP k4999 2,EXEC"), "7 4999");
 }
 
 /// Deletes one page in a stopped server's folder, or gives it the content of another that has more bytes.

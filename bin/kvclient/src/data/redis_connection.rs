@@ -67,10 +67,9 @@ impl RedisConnection {
     ) -> io::Result<Self> {
         let stream = Socket::from(connect(address, timeout)?);
         tls.map_or(Ok(()), |tls| tls.connect(&stream, address, timeout))?;
-        stream.tcp().set_read_timeout(Some(timeout))?;
-        stream.tcp().set_write_timeout(Some(timeout))?;
         let mut connection =
             Self { stream, requests: Vec::new(), replies: Vec::new(), at: 0, database: 0 };
+        connection.set_timeout(timeout)?;
         if let Some(Credentials { user, password }) = credentials {
             let user = Some(user.as_bytes()).filter(|user| !user.is_empty());
             let words: Vec<&[u8]> =
@@ -82,6 +81,12 @@ impl RedisConnection {
             })?;
         }
         Ok(connection)
+    }
+
+    /// Sets how long a reply may take.
+    pub(crate) fn set_timeout(&self, timeout: Duration) -> io::Result<()> {
+        self.stream.tcp().set_read_timeout(Some(timeout))?;
+        self.stream.tcp().set_write_timeout(Some(timeout))
     }
 
     /// Connects to the server of `client` a second time, with its TLS and user.

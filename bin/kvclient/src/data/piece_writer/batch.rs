@@ -8,8 +8,8 @@ use crate::data::piece::{LEN_GOAL, Part, Piece, ROW_COUNT_MAX, Row, len_of};
 /// The number of connections. While some wait for a sync, the servers work for the others.
 pub(super) const LANE_COUNT: usize = 4;
 
-/// The most writes of a batch: enough for long runs of each shape on each connection.
-const WRITE_COUNT_MAX: usize = 16 * 1024;
+/// The most writes of a batch: enough for several keys in each slot.
+const WRITE_COUNT_MAX: usize = 30_000;
 
 /// The memory at which a batch is full.
 const MEMORY_LEN_MAX: usize = 16 << 20;
@@ -19,6 +19,14 @@ const WORD_OVERHEAD_LEN: usize = 64;
 
 /// The most writes that are sent before their replies are read: as many as a server overlaps.
 const FLIGHT_COUNT_MAX: usize = 128;
+
+/// The fewest and the most keys of a bulk transaction. It has a cost for each slot, so it pays only
+/// with as many keys as a connection has slots.
+const BULK_COUNT_MIN: usize = hashring::SLOT_COUNT as usize / LANE_COUNT;
+const BULK_COUNT_MAX: usize = 8 * BULK_COUNT_MIN;
+
+/// The most bytes of its elements. With a tag, all may be in one slot.
+const BULK_LEN_MAX: usize = 4 << 20;
 
 /// Successive pieces of one key, which are stored atomically.
 #[derive(Debug)]
@@ -97,22 +105,27 @@ impl Batch {
         *count += 1;
     }
 
-    /// Returns the writes of each connection in order. A key always gets the same connection.
+    /// Returns the writes of each connection in order. A slot always gets the same connection.
     pub(super) fn into_shares(self, lane_count: usize) -> Vec<Vec<Write>> {
         let mut shares: Vec<Vec<Write>> = (0..lane_count).map(|_| Vec::new()).collect();
         for write in self.writes {
-            let lane = crc32fast::hash(&write.key) as usize % lane_count;
+            let slot = names::token_of(&names::of_key(write.database, &write.key)).slot();
+            let lane = usize::from(slot.index()) % lane_count;
             let Some(share) = shares.get_mut(lane) else { unreachable!("it is a remainder") };
             share.push(write);
         }
         for share in &mut shares {
-            share.sort_by_cached_key(|write| (write.round, write.database, write.shape()));
+            share.sort_by_cached_key(|it| (it.round, it.database, !it.is_whole_key(), it.shape()));
         }
         shares
     }
 }
 
 impl Write {
+    pub(super) fn is_whole_key(&self) -> bool {
+        self.is_first && self.is_last
+    }
+
     /// Returns a value that is equal for writes with the same commands.
     fn shape(&self) -> impl Ord + use<> {
         // The rows of a stream, and fields with a deadline, need commands of their own.
@@ -121,6 +134,20 @@ impl Write {
         };
         (self.parts.iter().map(commands).collect::<Vec<_>>(), self.is_first, self.end.is_some())
     }
+}
+
+/// Returns how many of a connection's next writes make a bulk transaction, if they are enough. They
+/// are different whole keys of one database.
+pub(super) fn bulk_count(writes: &[Write]) -> Option<usize> {
+    let first = writes.first()?;
+    let mut len = 0;
+    let fits = |write: &&Write| {
+        len += write.len;
+        let is_alike = (write.round, write.database) == (first.round, first.database);
+        is_alike && write.is_whole_key() && len <= BULK_LEN_MAX
+    };
+    let count = writes.iter().take(BULK_COUNT_MAX).take_while(fits).count();
+    (count >= BULK_COUNT_MIN).then_some(count)
 }
 
 /// Returns how many of a connection's next writes are sent together. They have one database and
@@ -169,6 +196,18 @@ mod tests {
             let batch = batch_of([first, Piece { number: 2, ..piece("s", Part::LastId, 1) }]);
             assert_eq!(batch.writes.len(), write_count);
             assert!(batch.writes[write_count - 1].is_last);
+        }
+    }
+
+    #[test]
+    fn a_bulk_transaction_has_whole_keys_within_its_limits() {
+        let pieces = (0..=BULK_COUNT_MAX).map(|n| piece(&n.to_string(), Part::Set, 1));
+        let mut writes = batch_of(pieces).writes;
+        assert_eq!(bulk_count(&writes), Some(BULK_COUNT_MAX));
+        writes[BULK_COUNT_MIN].is_last = false;
+        for (excess_len, count) in [(0, Some(BULK_COUNT_MIN)), (1, None)] {
+            writes[0].len = BULK_LEN_MAX - (BULK_COUNT_MIN - 1) + excess_len;
+            assert_eq!(bulk_count(&writes), count);
         }
     }
 

@@ -5,17 +5,21 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::time::Duration;
 
 use client::{Config, Interrupt, Limits};
 use resp::Reply;
 
-use super::batch::{Write, flight_count};
-use super::requests::read;
+use super::batch::{Write, bulk_count, flight_count};
+use super::requests::{read, store_in_bulk};
 use super::{Existing, Written};
 use crate::data::redis_connection::RedisConnection;
 
 /// The most bytes that a staging key adds to its key.
 const SUFFIX_LEN_MAX: usize = 32;
+
+/// A bulk transaction may take this many times as long as another request.
+const BULK_TIMEOUT_FACTOR: u32 = 8;
 
 /// The outcomes of writes.
 type Outcomes<'w> = Vec<(&'w Write, Written)>;
@@ -27,6 +31,7 @@ pub(super) struct Lane {
     server: String,
     existing: Existing,
     limits: Limits,
+    timeout: Duration,
     interrupt: Interrupt,
     /// Why the connection cannot be used any more.
     loss: Option<String>,
@@ -50,6 +55,7 @@ impl Lane {
             existing,
             limits: config.limits,
             interrupt: config.interrupt.clone().unwrap_or_default(),
+            timeout: config.timeout,
             loss: None,
             is_in_doubt: false,
             open: HashMap::new(),
@@ -59,7 +65,21 @@ impl Lane {
     /// Stores writes. Returns the last write of each complete key, and the first failure of each other.
     pub(super) fn store<'w>(&mut self, mut writes: &'w [Write]) -> Outcomes<'w> {
         let mut outcomes = Vec::new();
+        // A restore that keeps keys runs beside clients, so it locks few keys at a time.
+        let mut may_use_bulk = self.existing == Existing::Replace;
         while !writes.is_empty() {
+            if may_use_bulk && let Some(count) = bulk_count(writes) {
+                let (bulk, rest) = writes.split_at(count);
+                if let Some(all) = self.send_bulk(bulk) {
+                    for (write, written) in bulk.iter().zip(all) {
+                        self.note(write, written, &mut outcomes);
+                    }
+                    writes = rest;
+                    continue;
+                }
+                // Single writes tell which key is refused, and work at any format level.
+                may_use_bulk = false;
+            }
             let (flight, rest) = writes.split_at(flight_count(writes));
             writes = rest;
             let is_due = |it: &&Write| it.is_first || self.open.contains_key(&id_of(it));
@@ -100,6 +120,19 @@ impl Lane {
         let why = format!("no answer from {}: {error}", self.server);
         self.loss = Some(why.clone());
         Written::Unknown(why)
+    }
+
+    /// Sends a bulk transaction. Returns the outcome of each write, unless it is refused whole.
+    fn send_bulk(&mut self, writes: &[Write]) -> Option<Vec<Written>> {
+        if let Err(written) = self.select(writes.first()?.database) {
+            return Some(vec![written; writes.len()]);
+        }
+        let mut send = || {
+            self.connection.set_timeout(self.timeout.saturating_mul(BULK_TIMEOUT_FACTOR))?;
+            let all = store_in_bulk(&mut self.connection, writes, self.limits)?;
+            self.connection.set_timeout(self.timeout).map(|()| all)
+        };
+        send().unwrap_or_else(|error| Some(vec![self.lose(&error); writes.len()]))
     }
 
     /// Sends writes of one database together, and reads their replies.

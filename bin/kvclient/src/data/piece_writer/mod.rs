@@ -3,7 +3,8 @@
 //! The caller collects a batch with [`PieceWriter::add`], and [`PieceWriter::flush`] stores it. A server
 //! overlaps only requests of the same shape (R30), and only some of one connection. So a batch is
 //! sorted and sent over several connections, and hundreds of keys share a sync. The pieces of one key
-//! keep their order.
+//! keep their order. Thousands of small keys that replace existing ones go in one *bulk transaction*,
+//! in which the keys of a slot share their replication.
 //!
 //! | file | what it does |
 //! |---|---|

@@ -15,6 +15,9 @@ use crate::data::redis_connection::{RedisConnection, error_of};
 /// What the error of a write with an unknown outcome contains.
 const UNKNOWN: &str = "may or may not";
 
+/// The outcome of a write whose replies do not tell whether its key existed.
+const STORED: Written = Written::Stored { has_replaced: false };
+
 /// Executes commands unless the key exists. Each command follows the number of its words.
 const UNLESS_EXISTS: &[u8] = b"\
 if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end
@@ -32,7 +35,7 @@ const SCRIPT_WORD_COUNT_MAX: usize = 4000;
 impl Write {
     /// Returns whether [`add_unless_exists`](Self::add_unless_exists) can store its key.
     pub(super) fn is_small_key(&self, limits: Limits) -> bool {
-        if !self.is_first || !self.is_last {
+        if !self.is_whole_key() {
             return false;
         }
         let mut len = UNLESS_EXISTS.len();
@@ -108,26 +111,74 @@ impl Write {
     }
 }
 
+/// Stores whole keys in one transaction, and returns the outcome of each. Returns `None` if the
+/// server refuses it whole.
+pub(super) fn store_in_bulk(
+    connection: &mut RedisConnection,
+    writes: &[Write],
+    limits: Limits,
+) -> io::Result<Option<Vec<Written>>> {
+    // The commands must not follow a `MULTI` that was refused: they would run one by one.
+    connection.add(&[b"MULTI"]);
+    connection.send()?;
+    if connection.reply(error_of)?.is_some() {
+        return Ok(None);
+    }
+    let mut ranges = Vec::new();
+    let mut command_count = 0;
+    for write in writes {
+        let start = command_count;
+        write.commands(&write.key, limits, &mut |words| {
+            connection.add(words);
+            command_count += 1;
+        });
+        ranges.push(start..command_count);
+    }
+    connection.add(&[b"EXEC"]);
+    connection.send()?;
+    for _ in 0..command_count {
+        connection.reply(|_| ())?;
+    }
+    connection.reply(|reply| match reply {
+        Reply::Array(all) => ranges.into_iter().map(|it| all.get(it).map(outcome_of)).collect(),
+        other => match after_error(error_of(other)?) {
+            Written::Refused(_) => None,
+            written => Some(vec![written; writes.len()]),
+        },
+    })
+}
+
 /// Reads the replies to one request.
 pub(super) fn read(connection: &mut RedisConnection, reply_count: usize) -> io::Result<Written> {
-    let mut errors = Vec::new();
-    let mut written = Written::Stored { has_replaced: false };
+    let mut written = STORED;
     for _ in 0..reply_count {
-        connection.reply(|reply| match reply {
-            Reply::Array(replies) => {
-                // A key's first transaction begins with `DEL`.
-                let has_replaced = replies.first() == Some(&Reply::Integer(1));
-                written = Written::Stored { has_replaced };
-                errors.extend(replies.iter().find_map(error_of));
-            }
+        let next = connection.reply(|reply| match reply {
+            Reply::Array(replies) => outcome_of(replies),
             // The replies of `SET NX`, `RENAMENX` and the script to a key that exists.
-            Reply::Null | Reply::Integer(0) => written = Written::Kept,
-            other => errors.extend(error_of(other)),
+            Reply::Null | Reply::Integer(0) => Written::Kept,
+            other => error_of(other).map_or(STORED, after_error),
         })?;
+        // The first error is the cause of the others.
+        if written == STORED {
+            written = next;
+        }
     }
-    Ok(match errors.into_iter().find(|why| why != redis::RESULT_GONE) {
-        None => written,
-        Some(why) if why.contains(UNKNOWN) => Written::Unknown(why),
-        Some(why) => Written::Refused(why),
-    })
+    Ok(written)
+}
+
+/// Returns the outcome of a write whose commands have these replies in a transaction.
+fn outcome_of(replies: &[Reply<'_>]) -> Written {
+    // A key's first write begins with `DEL`.
+    let has_replaced = replies.first() == Some(&Reply::Integer(1));
+    replies.iter().find_map(error_of).map_or(Written::Stored { has_replaced }, after_error)
+}
+
+fn after_error(why: String) -> Written {
+    if why == redis::RESULT_GONE {
+        STORED
+    } else if why.contains(UNKNOWN) {
+        Written::Unknown(why)
+    } else {
+        Written::Refused(why)
+    }
 }
