@@ -122,17 +122,7 @@ impl Running {
             key_counts: KeyCountCache::default(),
             counts: Counts::default(),
             latencies: Latencies::default(),
-            facts: ServerFacts {
-                started_at: Instant::now(),
-                address: listener.address(),
-                advertise: args.advertise,
-                dir: args.dir.clone(),
-                backup_dir: args.backup_dir.clone(),
-                sync: args.sync,
-                connection_count_max: config.connection_count_max,
-                connections: listener.counters(),
-                redis_connections: redis_listener.as_ref().map(Listener::counters),
-            },
+            facts: facts(args, config.connection_count_max, &listener, redis_listener.as_ref()),
         });
         let no_thread = |cause| Error::System { what: "start a thread", cause };
         let disk_watch =
@@ -228,6 +218,26 @@ impl Running {
         self.common.redis.end_waits();
         let deadline = Instant::now() + DRAIN;
         warn_of_closed(servers().map(|server| server.finish_drain(deadline)).sum(), DRAIN);
+    }
+}
+
+/// Returns what a server that starts now reports about itself.
+fn facts(
+    args: &Args,
+    connection_count_max: usize,
+    listener: &Listener,
+    redis_listener: Option<&Listener>,
+) -> ServerFacts {
+    ServerFacts {
+        started_at: Instant::now(),
+        address: listener.address(),
+        advertise: args.advertise,
+        dir: args.dir.clone(),
+        backup_dir: args.backup_dir.clone(),
+        sync: args.sync,
+        connection_count_max,
+        connections: listener.counters(),
+        redis_connections: redis_listener.map(Listener::counters),
     }
 }
 
