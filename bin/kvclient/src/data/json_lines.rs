@@ -166,7 +166,7 @@ impl Source for JsonLines {
 
     fn notes(&self) -> Vec<String> {
         let count = show::count(self.other_value_count, "value");
-        let note = format!("{count} that are no strings were stored as their JSON text");
+        let note = format!("stored as JSON text: {count} of another type than string");
         let note = Some(note).filter(|_| self.other_value_count > 0);
         let unused = header::notes_of_unused("fields", self.unused.iter());
         let labelled = self.labelled.note(
