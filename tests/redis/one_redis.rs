@@ -124,6 +124,23 @@ fn a_standalone_server_has_the_same_commands_and_can_call_itself_a_cluster() {
 }
 
 #[test]
+fn a_script_that_is_killed_while_lua_starts_is_told_of_the_kill() {
+    let server = Server::start(&["--sync=never"]);
+    let [mut admin, mut busy] = [server.address(); 2].map(Resp::connect);
+    for _ in 0..10 {
+        let reply = std::thread::scope(|scope| {
+            let running = scope.spawn(|| eval(&mut busy, "while true do end"));
+            // Without a pause, the kill arrives while the long run builds its Lua state.
+            while !running.is_finished() {
+                admin.words("SCRIPT KILL");
+            }
+            running.join().unwrap()
+        });
+        assert!(reply.starts_with("-ERR Script killed by user"), "{reply}");
+    }
+}
+
+#[test]
 fn a_channel_that_keeps_changing_is_counted_among_ten_thousand_names() {
     let server = Server::start(&["--sync=never"]);
     let [mut publisher, mut subscriber] = [server.address(); 2].map(Resp::connect);

@@ -12,8 +12,7 @@ use std::time::Duration;
 
 use corosensei::stack::DefaultStack;
 
-use super::kill::{KILLED, LongRun};
-use super::limits::TOO_LONG;
+use super::kill::LongRun;
 use super::vm::{Stop, Vm};
 use super::{deadline, limits, random};
 
@@ -90,7 +89,7 @@ pub(super) fn with_vm(work: impl FnOnce(&mut Vm) -> Result<(), Stop>) -> Result<
     deadline::share_time(|| {
         // A transaction may have 100,000 more scripts.
         if deadline::is_over() {
-            return Err(time_over());
+            return Err(Stop::time_over());
         }
         let idle = lock(&IDLE).pop();
         let (mut stack, mut place) = match idle {
@@ -120,15 +119,11 @@ fn use_vm(
         let done = work(&mut vm);
         // The script may have caught the error that was to end it.
         if deadline::is_over() {
-            return Err(time_over());
+            return Err(Stop::time_over());
         }
         *place = vm.tidied();
         done
     }));
     let too_many = "ERR the script uses too many values at once, so nothing of it was done";
     ran.unwrap_or_else(|_| Err(Stop::undone(too_many)))
-}
-
-fn time_over() -> Stop {
-    Stop::undone(if deadline::was_killed() { KILLED } else { TOO_LONG })
 }

@@ -12,6 +12,7 @@ use resp::{Arg, Writer};
 use super::arguments::{self, Arguments, function};
 use super::errors::{self, Caught, NO_MEMORY};
 use super::json_settings::Shared;
+use super::kill::KILLED;
 use super::limits::{self, TOO_LONG};
 use super::redis_library::{self, ScriptProtocol};
 use super::source::Script;
@@ -43,6 +44,10 @@ impl Stop {
         Self { text: text.into(), is_undone: true }
     }
 
+    pub(super) fn time_over() -> Self {
+        Self::undone(if deadline::was_killed() { KILLED } else { TOO_LONG })
+    }
+
     fn no_memory() -> Self {
         Self::undone("ERR the script needs too much memory, so nothing of it was done")
     }
@@ -52,7 +57,7 @@ impl Stop {
 impl From<mlua::Error> for Stop {
     fn from(error: mlua::Error) -> Self {
         match errors::text_of(&error) {
-            _ if deadline::is_over() => Self::undone(TOO_LONG),
+            _ if deadline::is_over() => Self::time_over(),
             text if text == NO_MEMORY => Self::no_memory(),
             text => Self::undone(&format!("ERR {text}, so nothing of the script was done")),
         }
