@@ -263,7 +263,8 @@ def expiry(bench: Bench) -> None:
     host, port = bench.address.rsplit(":", 1)
     # A library's parser would take longer than the servers.
     with socket.create_connection((host, int(port)), REPLY_SECONDS_MAX) as subscriber, subscriber.makefile("rb") as lines:
-        subscriber.sendall(b"SUBSCRIBE __keyevent@0__:expired\r\n")
+        subscriber.sendall(b"*2\r\n$9\r\nSUBSCRIBE\r\n$22\r\n__keyevent@0__:expired\r\n")
+        expect(b"".join(itertools.islice(lines, 3)), b"*3\r\n$9\r\nsubscribe\r\n")
         assert time.time() < deadline, "the keys expired while they were stored"
         time.sleep(deadline - time.time())
         with bench.timed():
