@@ -137,6 +137,8 @@ impl Writer<'_> {
         let crc = block_crc(&self.block, self.data.seed, self.offset);
         put_at(&mut self.block, 4, &crc.to_le_bytes());
         self.file.write_at(&self.block, self.offset).context("write", || self.path.clone())?;
+        // Otherwise the log's syncs would wait behind the sync of the whole file.
+        self.file.begin_write_back(self.offset, self.block.len() as u64);
         self.offset += self.block.len() as u64;
         self.block.truncate(BLOCK_HEADER_LEN);
         Ok(())
