@@ -593,7 +593,7 @@ start_with_and_without_events() {
     first=(-r 100000 -d 100 -p "${address#*:}")
     wait_until "the setting" $! "$dir/ringcask/1.log" is_redis "${address#*:}" "config set notify-keyspace-events KEA" OK
     exec {socket}<>"/dev/tcp/127.0.0.1/${address#*:}"
-    printf 'PSUBSCRIBE __keyevent@*\r\n' >&"$socket"
+    printf '%s\r\n' '*2' "\$10" PSUBSCRIBE "\$12" '__keyevent@*' >&"$socket"
     cat <&"$socket" >/dev/null &
     pids+=($!)
     exec {socket}>&-
