@@ -2,8 +2,8 @@
 //!
 //! Entries are sent without waiting for the answer to each. When the input pauses, all answers are read, so that the output of a slow
 //! program is stored as it arrives. Blank lines and comments are skipped. A line that cannot be read, or that the server refuses,
-//! is reported with its number and ends the import. With `--keep-going` it is skipped. If the connection is lost, the import
-//! connects again until the waiting records reach their time limit. A record with an unknown outcome always ends it.
+//! is reported with its number and ends the import. With `--keep-going` it is skipped. If the connection is lost, strings
+//! are sent again until they reach their time limit. A piece with an unknown outcome ends the import.
 //!
 //! An import that ended early names the first line that may not be stored, and `--from-line` continues there. Importing a file again does
 //! no harm if no other client has written since, because each record is stored under its key.
