@@ -10,6 +10,7 @@ use harness::secrets::Secrets;
 use harness::tool::Group;
 use harness::wait::DEADLINE;
 use harness::{Cluster, Launch, Server, Setup, eventually, eventually_some, has_command, skip};
+use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, PipeWriter, Write as _};
@@ -103,6 +104,25 @@ fn a_killed_master_is_replaced_and_subscribers_hear_of_it_r72() {
     assert_ne!(client.last_of(ASK), old_words);
     let new = &cluster.servers[master_of(&cluster, redis_address)];
     eventually("it takes writes", || Resp::connect(redis_address(new)).last_of("SET k v") == "+OK");
+}
+
+#[test]
+fn a_stopping_server_lets_a_worker_record_its_job_on_another_connection_r58() {
+    let mut server = Server::start(&["--sync=never"]);
+    let [mut worker, mut recorder, mut idle] = [server.address(); 3].map(Resp::connect);
+    idle.send(&["BRPOP", "empty", "0"]);
+    eventually("it is blocked", || recorder.words("INFO clients").contains("blocked_clients:1"));
+    assert_eq!(worker.last_of("LPUSH jobs a b,BRPOP jobs 0"), "jobs a");
+    server.signal(Signal::TERM);
+    assert!(idle.try_reply().is_err(), "a blocked client is disconnected");
+    // A connection that is being drained would answer only a few of these.
+    for count in 1..=50 {
+        assert_eq!(recorder.number("RPUSH taken a"), Some(count));
+    }
+    assert!(worker.try_ask(&["BRPOP", "jobs", "0"]).is_err(), "no more jobs are handed out");
+    assert!(server.ended().success());
+    server.start_again();
+    assert_eq!(Resp::connect(server.address()).last_of("LRANGE jobs 0 -1"), "b");
 }
 
 /// Returns the manual's configuration of HAProxy, with the addresses of a cluster.
@@ -252,10 +272,8 @@ fn sentinel_clients_lose_no_job_in_a_rolling_restart_and_outlive_a_kill() {
         .map(|name| Client::start(name, &cluster, secrets.as_ref()));
     run_jobs(&mut clients);
     for index in 0..3 {
-        // Celery is idle at the stop: on a busy machine it may not record a popped job in time.
-        clients[1..].iter_mut().for_each(Client::send);
+        clients.iter_mut().for_each(Client::send);
         assert!(cluster.servers[index].terminate().success());
-        clients[0].await_probe(&format!("stop{index}"));
         run_jobs(&mut clients);
         cluster.servers[index].start_again();
         cluster.wait_until_level();

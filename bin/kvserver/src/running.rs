@@ -38,9 +38,11 @@ const DRAIN: Duration = Duration::from_secs(10);
 /// Time that the connections of other servers have after that. Those servers repeat what is lost.
 const PEER_DRAIN: Duration = Duration::from_secs(1);
 
-/// Time between the last blocking pop and the drain, where Sentinel is used. Celery records a popped
-/// job on another connection, and drops the job if that is closed under its request.
-const AFTER_LAST_POP: Duration = Duration::from_millis(500);
+/// Longest wait for blocking pops and their workers before the drain.
+const OPEN_POPS_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Pause between two checks for such pops.
+const OPEN_POPS_CHECK_EVERY: Duration = Duration::from_millis(10);
 
 /// Carriage returns that may surround a line. The limits do not count them.
 const LINE_END_LEN: usize = 2;
@@ -188,6 +190,7 @@ impl Running {
     /// If the store could not be sealed. The next start then repairs it as after a crash.
     pub fn stop(self) -> Result<(), Error> {
         self.begin_stop();
+        self.end_blocking_commands();
         self.drain_clients();
         self.node.finish_stop();
         self.watchers.stop();
@@ -206,16 +209,20 @@ impl Running {
         Ok(())
     }
 
+    /// Hands out no more jobs, and lets workers record their last one (R58).
+    fn end_blocking_commands(&self) {
+        self.common.redis.end_waits();
+        let deadline = Instant::now() + OPEN_POPS_WAIT_MAX;
+        while self.common.redis.has_open_pops(Instant::now()) && Instant::now() < deadline {
+            std::thread::sleep(OPEN_POPS_CHECK_EVERY);
+        }
+    }
+
     /// Answers what clients have sent, and disconnects them. Other servers are served meanwhile,
     /// because no write commits without them.
     fn drain_clients(&self) {
         let servers = || self.redis_server.iter().chain([&self.server]);
-        if self.common.redis.sentinel().is_used() {
-            self.common.redis.end_waits();
-            std::thread::sleep(AFTER_LAST_POP);
-        }
         servers().for_each(Server::begin_drain);
-        self.common.redis.end_waits();
         let deadline = Instant::now() + DRAIN;
         warn_of_closed(servers().map(|server| server.finish_drain(deadline)).sum(), DRAIN);
     }

@@ -1,10 +1,11 @@
 //! Blocking commands (R57). `wait` tries a client's command again and again, `tries` makes the
-//! requests for that, and `waiters` decides who is woken.
+//! requests for that, and `waiters` decides who is woken. `last_pop` holds up a stop.
 //!
 //! **Owns** the queues of this server's blocked clients.
 //!
 //! **May call** `connection/`, `commands/` and `execution/` for each try.
 
+pub(crate) mod last_pop;
 mod tries;
 pub(crate) mod wait;
 pub(crate) mod waiters;

@@ -40,6 +40,11 @@ impl Call<'_> {
         self.command.keys == (1, 2, 1)
     }
 
+    /// Returns whether only its reply has the element afterwards.
+    pub(super) fn is_removal(&self) -> bool {
+        self.command.origin.group != Group::Stream && !self.is_move()
+    }
+
     pub(super) fn awaited_keys(&self) -> impl Iterator<Item = &[u8]> {
         self.named_keys().take(if self.is_move() { 1 } else { usize::MAX })
     }

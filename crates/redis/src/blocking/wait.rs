@@ -103,6 +103,14 @@ impl Shared {
             state.alarms.keys().copied().collect()
         });
     }
+
+    /// Returns whether a blocking pop is under way, or a worker may still be recording its job.
+    #[doc(hidden)]
+    pub fn has_open_pops(&self, now: Instant) -> bool {
+        // A client notes its pop before it leaves its place, so none slips between the two checks.
+        let has_waiters = !self.blocked.lock().alarms.is_empty();
+        has_waiters || self.clients.has_any(|client| client.last_pop.may_be_unrecorded(now))
+    }
 }
 
 /// A client's place in the queues, which it leaves when this is dropped.
@@ -180,6 +188,7 @@ impl Session {
         out: &mut Vec<u8>,
     ) -> Outcome<()> {
         server.settle();
+        self.registration.info.last_pop.note_next_wait();
         if self.shared.blocked.lock().is_stopping {
             return self.end_wait(End::Closed, out);
         }
@@ -207,6 +216,9 @@ impl Session {
                 }
                 Tried::Reply(mut reply, leaving) => {
                     place.leaving = leaving;
+                    if call.is_removal() {
+                        self.registration.info.last_pop.note_pop(server.now());
+                    }
                     out.append(&mut reply);
                     return Ok(());
                 }

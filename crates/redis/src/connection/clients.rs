@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use crate::blocking::last_pop::LastPop;
+
 /// The two ends of a connection.
 #[derive(Clone)]
 pub struct Endpoints {
@@ -38,6 +40,7 @@ pub(crate) struct ClientInfo {
     /// Of channels, patterns and shard channels.
     pub(crate) subscription_counts: [usize; 3],
     pub(crate) is_monitor: bool,
+    pub(crate) last_pop: LastPop,
 }
 
 impl ClientInfo {
@@ -105,6 +108,10 @@ impl Clients {
         killed.inspect(|info| (info.endpoints.close)());
     }
 
+    pub(crate) fn has_any(&self, is_wanted: impl Fn(&ClientInfo) -> bool) -> bool {
+        self.lock().values().any(is_wanted)
+    }
+
     pub(crate) fn list(&self) -> Vec<ClientInfo> {
         self.lock().values().cloned().collect()
     }
@@ -134,6 +141,7 @@ impl Registration {
             database: 0,
             subscription_counts: [0; 3],
             is_monitor: false,
+            last_pop: LastPop::default(),
         };
         clients.lock().insert(info.id, info.clone());
         Self { clients: Arc::clone(clients), info }

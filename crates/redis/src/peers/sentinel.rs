@@ -67,7 +67,7 @@ impl Sentinel {
     }
 
     /// Returns whether any server has looked the master up since this one started.
-    pub fn is_used(&self) -> bool {
+    fn is_used(&self) -> bool {
         self.is_used.load(Relaxed)
     }
 
