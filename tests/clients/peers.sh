@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
-# Prints the path of a reference server that is newer than Debian's: tests/clients/peers.sh redis74|redis8|valkey9
+# Prints the path of a reference server of another version than Debian's: tests/clients/peers.sh redis6|redis74|redis8|valkey9
 # The first call installs it from conda-forge. Exits with 3 if that is not possible.
 set -euo pipefail
 
 case ${1-} in
+redis6) package=redis-server=6.2 ;;
 redis74) package=redis-server=7.4 ;;
 redis8) package=redis-server=8 ;;
 valkey9) package=valkey-server=9 ;;
 *)
-    echo "peers.sh: name redis74, redis8 or valkey9" >&2
+    echo "peers.sh: name redis6, redis74, redis8 or valkey9" >&2
     exit 2
     ;;
 esac

@@ -228,6 +228,32 @@ fn all_keys_move_from_redis_8_and_valkey_9_into_a_server_and_back() {
     }
 }
 
+#[test]
+fn all_keys_of_redis_6_go_back_to_it_also_streams_with_groups_and_trims() {
+    let Some(program) = peer("redis6") else { return };
+    let (_process, theirs, home) = start_program(&program, "16");
+    let mut source = Resp::connect(theirs);
+    assert_eq!(source.ask(&["EVAL", FILL, "0"]), b"$-1\r\n");
+    assert_eq!(source.last_of("SAVE"), "+OK");
+    let ours = Server::start(&FLAGS);
+    kvclient(&ours, &["import", home.path().join("dump.rdb").to_str().unwrap()]).succeeded();
+    let trim = "SELECT 15,XDEL stream 64-4,XTRIM lengths MAXLEN 5";
+    assert_eq!(source.last_of(trim), ":4");
+    assert_eq!(Resp::connect(ours.address()).last_of(trim), ":4");
+
+    let new_home = folder();
+    let file = new_home.path().join("dump.rdb");
+    kvclient(&ours, &["export", file.to_str().unwrap(), "--load-into", "redis6"]).succeeded();
+    let (_loader, loaded) = start_program_in(&program, "16", new_home.path());
+    let mut back = Resp::connect(loaded);
+    eventually("the data is loaded", || back.number("DBSIZE").is_some());
+    kvclient(&ours, &["compare", &format!("redis://{loaded}")]).succeeded();
+    back.words("SELECT 15");
+    for key in ["stream", "lengths", "empty", "trimmed"].map(str::as_bytes) {
+        assert_eq!(elements_of(&mut back, key), elements_of(&mut source, key));
+    }
+}
+
 fn saved_by(server: &str) -> String {
     format!("{}/tests/fuzz/corpus/rdb/{server}.rdb", top().display())
 }
@@ -258,6 +284,12 @@ fn fields_keep_their_deadlines_and_modules_and_functions_are_named() {
         assert_eq!(Resp::connect(server.address()).last_of(DEADLINES), expected);
     }
     let home = folder();
+    for loader in ["redis6", "valkey9.1"] {
+        let file = home.path().join("refused.rdb");
+        let ended = kvclient(&server, &["export", file.to_str().unwrap(), "--load-into", loader]);
+        assert!(ended.code() == 1 && ended.stderr.contains("HPERSIST"), "{ended:?}");
+        assert!(!file.exists());
+    }
     let mut export = shell(&server, r#""$@" export - --format rdb --prefix ex | cat > dump.rdb"#);
     let ended = run(export.current_dir(home.path())).succeeded();
     assert!(

@@ -1,4 +1,4 @@
-//! Reference servers that are newer than Debian's.
+//! Reference servers of other versions than Debian's.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -6,8 +6,8 @@ use std::process::Command;
 use super::binaries::top;
 use super::wait::skip;
 
-/// Returns the program of `redis74`, `redis8` or `valkey9`, and installs it if necessary. Where that
-/// is not possible, it reports the test as skipped.
+/// Returns the program of `redis6`, `redis74`, `redis8` or `valkey9`, and installs it if necessary.
+/// Where that is not possible, it reports the test as skipped.
 pub fn peer(name: &str) -> Option<PathBuf> {
     let mut script = Command::new(top().join("tests/clients/peers.sh"));
     let output = script.arg(name).output().expect("the script runs");

@@ -15,7 +15,10 @@ use super::piece::{Part, Piece, Row, parse_id, shown_key};
 /// The server that will load a dump.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Loader {
-    /// Redis 8.6 or older.
+    /// Redis 5 or 6. Streams lose the counters that came with Redis 7.
+    #[value(name = "redis6")]
+    Redis6,
+    /// Redis 7.0 to 8.6.
     #[value(name = "redis8.6")]
     OlderRedis,
     /// Redis 8.8 or later.
@@ -29,6 +32,24 @@ pub(crate) enum Loader {
     NewerValkey,
 }
 
+impl Loader {
+    /// Removes the counters that this server does not know.
+    fn adapt(self, element: &mut Element) {
+        match (self, element) {
+            (Self::Redis6, Element::Group(group)) => group.read_count = None,
+            (Self::Redis6, Element::Counters(counters)) => {
+                *counters = Counters { last_id: counters.last_id, ..Counters::default() };
+            }
+            _ => {}
+        }
+    }
+
+    fn can_load(self, element: &Element) -> bool {
+        let is_expiring = matches!(element, Element::Field { expires_at_ms: Some(_), .. });
+        !is_expiring || matches!(self, Self::OlderRedis | Self::NewerRedis)
+    }
+}
+
 /// A dump that is being written.
 pub(crate) struct RdbSink<W: Write> {
     file: FileWriter<W>,
@@ -40,7 +61,9 @@ pub(crate) struct RdbSink<W: Write> {
 impl<W: Write + Seek> RdbSink<W> {
     pub(crate) fn new(file: W, loader: Option<Loader>) -> io::Result<Self> {
         let form = match loader {
-            None | Some(Loader::OlderRedis | Loader::OlderValkey) => LengthForm::Padded,
+            None | Some(Loader::Redis6 | Loader::OlderRedis | Loader::OlderValkey) => {
+                LengthForm::Padded
+            }
             Some(Loader::NewerRedis | Loader::NewerValkey) => LengthForm::Shortest,
         };
         Ok(Self {
@@ -70,9 +93,18 @@ impl<W: Write + Seek> RdbSink<W> {
             self.file.begin(kind_of(part));
         }
         for row in piece.rows {
-            let element = element_of(part, row, self.now_ms).ok_or_else(|| {
+            let mut element = element_of(part, row, self.now_ms).ok_or_else(|| {
                 io::Error::other(format!("key {} has an invalid row", shown_key(database, &key)))
             })?;
+            if let Some(loader) = self.loader {
+                if !loader.can_load(&element) {
+                    return Err(io::Error::other(format!(
+                        "the hash {} has a field that expires, so only Redis 7.4 or later can load the dump; HPERSIST removes the expiry",
+                        shown_key(database, &key)
+                    )));
+                }
+                loader.adapt(&mut element);
+            }
             self.file.add(&element)?;
         }
         if piece.is_last {

@@ -54,6 +54,10 @@ impl Groups {
         self.all.is_empty()
     }
 
+    pub(super) fn has_read_counts(&self) -> bool {
+        self.all.values().any(|group| group.read_count.is_some())
+    }
+
     pub(super) fn add_group(&mut self, group: &Group) {
         let lists = self.all.entry(group.name.clone()).or_default();
         lists.last_id = group.last_id;
@@ -84,12 +88,14 @@ impl Groups {
         Ok(group.deliveries.push(&item, &mut self.blocks)?)
     }
 
-    pub(super) fn finish(mut self, out: &mut dyn Write) -> io::Result<()> {
+    pub(super) fn finish(mut self, has_counters: bool, out: &mut dyn Write) -> io::Result<()> {
         out.number(self.all.len() as u64)?;
         for (name, group) in self.all {
             out.string(&name)?;
             out.id(group.last_id)?;
-            out.number(group.read_count.unwrap_or(u64::MAX))?;
+            if has_counters {
+                out.number(group.read_count.unwrap_or(u64::MAX))?;
+            }
             group.deliveries.finish(&mut self.blocks, out)?;
             out.number(group.consumers.len() as u64)?;
             for (name, consumer) in group.consumers {

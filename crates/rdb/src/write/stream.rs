@@ -67,9 +67,10 @@ impl StreamWriter {
     /// Returns whether it has counters that do not follow from its entries. Without counters, Redis
     /// estimates how many entries a group has read.
     pub(super) fn needs_counters(&self) -> bool {
-        self.counters.added_count.is_some_and(|count| count != self.entry_count)
-            || self.counters.deleted_id != Id::default()
-            || !self.groups.is_empty()
+        let Counters { added_count, deleted_id, .. } = self.counters;
+        added_count.is_some_and(|count| count != self.entry_count || !self.groups.is_empty())
+            || deleted_id != Id::default()
+            || self.groups.has_read_counts()
     }
 
     pub(super) fn finish(mut self, out: &mut dyn Write) -> Result<()> {
@@ -80,11 +81,12 @@ impl StreamWriter {
         }
         out.number(self.entry_count)?;
         out.id(self.counters.last_id.max(self.highest_id))?;
-        if self.needs_counters() {
+        let has_counters = self.needs_counters();
+        if has_counters {
             out.id(self.first_id.unwrap_or_default())?;
             out.id(self.counters.deleted_id)?;
             out.number(self.counters.added_count.unwrap_or(self.entry_count))?;
         }
-        Ok(self.groups.finish(out)?)
+        Ok(self.groups.finish(has_counters, out)?)
     }
 }
