@@ -80,6 +80,7 @@ pub const MUTANTS: &[(&str, &str)] = &[
     ("a retry without a change leaves no record", "R24"),
     ("a run that overlaps the one before it", "R30"),
     ("an overtaken command tried again", "R30"),
+    ("reads of one key tried at two places", "R30"),
     ("a pipeline called repeatable after a write", "R31"),
     ("a joiner's zone ignored", "R59"),
     ("data moved for zones without a command", "R59"),

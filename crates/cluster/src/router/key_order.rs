@@ -44,6 +44,16 @@ pub(super) fn repeat_early_reads(failed: &Command, later: &mut [Routed], setting
     }
 }
 
+/// Sends all reads of a key to the primary if the replica has refused one of them. At two places
+/// they would have no order, and the later read could see the older value.
+pub(super) fn keep_reads_together(round: &mut [Routed]) {
+    let missed: Vec<Command> =
+        round.iter().filter(|routed| routed.has_missed).map(|routed| routed.command).collect();
+    for routed in round.iter_mut().filter(|routed| routed.is_open()) {
+        routed.has_missed = missed.iter().any(|other| may_share_key(other, &routed.command));
+    }
+}
+
 /// Returns whether two commands of a run must take effect in order. On a standalone server all
 /// must.
 fn must_keep_order(a: &Command, b: &Command, settings: Settings) -> bool {

@@ -412,6 +412,9 @@ impl Router {
         // Reads go with the round's writes, so that they keep their order.
         let is_update =
             round.iter().any(|routed| routed.is_open() && routed.command.access != Access::Read);
+        if !is_update && !mutant!("reads of one key tried at two places") {
+            key_order::keep_reads_together(round);
+        }
         // A number's remainder is its place among the round's writes to its slot, and names its
         // reply (R47).
         let last_number = (self.last_request.number + round.len() as u64) | (REPLY_COUNT - 1);

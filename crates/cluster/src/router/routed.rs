@@ -15,7 +15,7 @@ pub(super) struct Routed {
     /// Whether it is a write that an earlier try may have executed.
     pub(super) is_lost: bool,
     /// Whether this server's replica could not answer it.
-    has_missed: bool,
+    pub(super) has_missed: bool,
     pub(super) claimed_len: Option<usize>,
     /// Whether it may be offered to a group.
     pub(super) may_join: bool,

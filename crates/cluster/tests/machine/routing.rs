@@ -23,6 +23,10 @@ impl Played {
     fn new(pipeline: &str, is_strict: bool) -> Self {
         let host =
             Host::new(vec![(slot(0), held(1, B, &[], None)), (slot(1), held(1, C, &[], None))]);
+        Self::at(host, pipeline, is_strict)
+    }
+
+    fn at(host: Host, pipeline: &str, is_strict: bool) -> Self {
         let router = Router::new(Settings { own: ME, is_standalone: false, is_strict }, (7, 0));
         let (now, tries, replies) = (Time(0), Vec::new(), Vec::new());
         let mut played = Self { host, router, now, tries, replies };
@@ -110,6 +114,19 @@ fn a_read_between_two_lost_writes_of_its_key_is_not_repeated_r30() {
     played.round(|one| if one.id.index == 1 { read.clone() } else { Reply::Unknown });
     assert_eq!(played.finish(done), [2], "it could see the write behind it");
     assert_eq!(played.replies[1], (REFUSED, false));
+}
+
+#[test]
+fn all_reads_of_a_key_go_to_the_primary_if_the_replica_has_refused_one_r30() {
+    assert_caught(&["reads of one key tried at two places"], || {
+        let host = Host::new(vec![(slot(1), held(1, C, &[ME], None))]);
+        let mut played = Played::at(host, "GET a, GET c, GET a", false);
+        let first =
+            played.round(|one| if one.id.index == 0 { REFUSED } else { Reply::Value(None) });
+        assert!(first.iter().all(|one| one.place == Place::Replica));
+        let again: Vec<_> = played.tries.iter().map(|one| (one.id.index, one.place)).collect();
+        again == [(0, Place::Primary(C)), (2, Place::Primary(C))]
+    });
 }
 
 #[test]

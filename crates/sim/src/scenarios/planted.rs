@@ -126,6 +126,7 @@ const FOUND_BY_HAND: &[&str] = &[
     "writes taken before another clock is heard",
     "merges follow a jump of the only clock",
     "a retry without a change leaves no record",
+    "reads of one key tried at two places",
 ];
 
 /// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
