@@ -146,8 +146,10 @@ impl World {
 
     /// A server gets SIGTERM.
     pub fn terminate(&mut self, node: usize) {
+        // A stall that is watched alone may have begun since the signal was planned.
+        let is_time = self.is_time_for_faults();
         let host = &mut self.servers[node];
-        if host.machine.is_none() || host.stop.is_some() || self.faults.is_over {
+        if host.machine.is_none() || host.stop.is_some() || !is_time {
             return;
         }
         host.stop = Some(Stop { due_at: self.now + STOP_MAX, clients: Clients::Served });
