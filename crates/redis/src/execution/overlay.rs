@@ -24,6 +24,10 @@ use crate::survey::{self, KeyChange, View};
 /// What a change takes besides its key and value.
 const CHANGE_HEAD_LEN: usize = 64;
 
+/// Changes of more bytes need a transaction anyway (R69). A script, or a command that can change
+/// several records, leaves its server's lock when it finds so many.
+const SHORT_RUN_LEN_MAX: usize = 16 << 20;
+
 /// Present values, and changes to them that are not written yet.
 pub(crate) struct Overlay<'a> {
     pub(super) source: ReadCache<'a>,
@@ -129,6 +133,11 @@ impl<'a> Overlay<'a> {
         let len = self.len - old_len + new_len;
         if len > self.len_max {
             // A script that went on could leave half of a tree's change.
+            return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
+        }
+        let is_long = self.savepoint.is_some() && len - new_len > SHORT_RUN_LEN_MAX;
+        if is_long && self.source.records.leave() {
+            // This only ends the run, which counts for nothing.
             return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
         }
         if let Some(savepoint) = &mut self.savepoint {

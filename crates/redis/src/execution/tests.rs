@@ -123,6 +123,45 @@ fn a_value_that_is_edited_many_times_is_not_copied_each_time() {
     }
 }
 
+/// No keys, and whether a request can run again elsewhere.
+struct Empty {
+    may_leave: bool,
+}
+
+impl Records for Empty {
+    fn read(&mut self, _: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
+        look(None);
+        Ok(())
+    }
+
+    fn version(&mut self, _: &[u8], _: u64) -> Outcome<Version> {
+        Ok(Version::default())
+    }
+
+    fn write(&mut self, key: &[u8], _: Written) {
+        panic!("{} was changed", key.escape_ascii());
+    }
+
+    fn leave(&mut self) -> bool {
+        self.may_leave
+    }
+}
+
+#[test]
+fn a_script_with_large_changes_leaves_its_servers_lock_at_once_r69() {
+    for (may_leave, count, done_count) in [(true, 16, 16), (true, 17, 16), (false, 17, 17)] {
+        let mut empty = Empty { may_leave };
+        let mut overlay = Overlay::new(ReadCache::new(&mut empty), usize::MAX);
+        overlay.set_savepoint();
+        for key in 0..count {
+            let command = format!("setrange {key} {VALUE_LEN} v");
+            execute(&call_of(command.split(' ')), &mut overlay, &mut Vec::new());
+        }
+        assert_eq!(overlay.changes.len(), done_count);
+        assert_eq!(overlay.refusal.is_some(), done_count < count);
+    }
+}
+
 #[test]
 fn a_large_value_that_is_looked_at_many_times_is_read_twice() {
     let (value, read_len) = (vec![b'v'; VALUE_LEN], Cell::new(0));
