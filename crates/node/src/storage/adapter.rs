@@ -158,6 +158,18 @@ fn current(found: Found<'_>) -> Current<'_> {
 }
 
 impl Stage {
+    /// Checks that records may be staged. After a loss of staged commits none may until the turn
+    /// ends, because an update may have computed them from what is lost.
+    fn admit(&self) -> Result<(), Refused> {
+        if self.has_failed {
+            Err(Refused::Failed)
+        } else if self.commits.is_lost() {
+            Err(Refused::Full)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Writes the staged records, unless they wait for free space.
     fn flush(&mut self, store: &Store) {
         self.flush_commits(store);
@@ -186,7 +198,7 @@ impl Stage {
         self.count = 0;
     }
 
-    /// Writes records that are thereby committed. If the disk is full, none is written, and later ones may succeed.
+    /// Writes records that are thereby committed. If the disk is full, none is written, and those of a later turn may succeed.
     fn flush_commits(&mut self, store: &Store) {
         match self.commits.flush(store) {
             Err(error) if error.is_passing() => log::warn!("no room for writes: {error}"),
@@ -459,9 +471,9 @@ impl Storage for NodeStorage {
 
     fn append_group(&mut self, slot: SlotId, records: &[Record]) -> Result<Position, Refused> {
         let mut stage = self.stage.borrow_mut();
-        if stage.has_failed {
-            return Err(Refused::Failed);
-        }
+        // These records may build on staged commits, and would outlast their loss.
+        stage.flush_commits(&self.store);
+        stage.admit()?;
         // The state machine checks for free space before it accepts a put. Records that a primary has in its log are accepted
         // while there is any.
         let has_put = records.iter().any(|record| record.value.is_some());
@@ -489,9 +501,7 @@ impl Storage for NodeStorage {
         writes: &[(SlotId, Lsn, cluster::Write<'_>)],
     ) -> Result<(), Refused> {
         let stage = self.stage.get_mut();
-        if stage.has_failed {
-            return Err(Refused::Failed);
-        }
+        stage.admit()?;
         let engine_writes: Vec<_> = writes
             .iter()
             .map(|(slot, lsn, write)| commit_write(*slot, *lsn, write, None))
@@ -545,9 +555,7 @@ impl Storage for NodeStorage {
         request: Option<cluster::Request>,
     ) -> Result<(), Refused> {
         let stage = self.stage.get_mut();
-        if stage.has_failed {
-            return Err(Refused::Failed);
-        }
+        stage.admit()?;
         let write = commit_write(slot, lsn, write, request);
         let staged = stage.commits.add(&self.store, &write);
         if let Err(error @ Error::Limit { .. }) = &staged {

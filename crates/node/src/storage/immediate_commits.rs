@@ -111,6 +111,11 @@ impl ImmediateCommits {
         Ok(())
     }
 
+    /// Returns whether staged records were lost in this turn under the lock.
+    pub(crate) fn is_lost(&self) -> bool {
+        self.is_lost
+    }
+
     /// Returns whether staged records were lost since the last call.
     pub(crate) fn take_loss(&mut self) -> bool {
         std::mem::take(&mut self.is_lost)

@@ -41,6 +41,13 @@ fn a_standalone_server_is_strictly_serializable_and_keeps_what_it_has_told_r3() 
 }
 
 #[test]
+fn no_update_takes_effect_that_has_read_a_write_which_found_no_room() {
+    let plan = Plan { has_crowds: true, ..Plan::standalone(3_970_619_175_759_249_060) };
+    let violation = run::run(&plan).violation;
+    assert!(violation.is_none(), "{violation:?}");
+}
+
+#[test]
 fn a_seed_gives_the_threads_the_same_turns_each_time() {
     for seed in 1..=3 {
         let plan = Plan { is_traced: true, ..Plan::standalone(seed) };
