@@ -84,7 +84,7 @@ impl<W: Write + Seek> RdbSink<W> {
             && let Some(word) = piece.rows.iter().flatten().find(|it| LengthForm::matters_for(it))
         {
             return Err(io::Error::other(format!(
-                "the stream {} has a value of {} bytes, a length that versions of Redis encode differently; add --load-into redis8.6 or valkey9.0 for these and older versions, or redis8.8 or valkey9.1 for these and later ones",
+                "the stream {} has a value of {} bytes, a length that versions of Redis encode differently; name the server with --load-into: redis6 (5 and 6), redis8.6 or valkey9.0 (from 7 up to these), or redis8.8 or valkey9.1 (these and later ones)",
                 shown_key(database, &key),
                 word.len()
             )));

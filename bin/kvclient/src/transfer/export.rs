@@ -53,7 +53,8 @@ pub(crate) struct ExportArgs {
     /// Also write the version of each value. Not in the format put.
     #[arg(long)]
     with_version: bool,
-    /// The server that will load a Redis dump. Streams need it for Redis 5 or 6; otherwise the export asks for it.
+    /// The server that will load a Redis dump. Always name Redis 5 or 6. For other servers, the
+    /// export says when it needs this option.
     #[arg(long, value_enum, value_name = "SERVER")]
     load_into: Option<Loader>,
     /// The file, or - for standard output. Replaced when the export is complete.
