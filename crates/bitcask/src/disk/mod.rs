@@ -21,6 +21,7 @@
 //! **May call** the operating system and `rules/`.
 
 pub(crate) mod folder_lock;
+mod gradual_removal;
 mod read_only;
 mod real;
 mod reserve_file;
@@ -67,6 +68,17 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// # Errors
     /// What the disk says.
     fn remove(&self, name: &str) -> io::Result<()>;
+
+    /// Removes the name `name`, and frees the file's space without holding up other files' syncs.
+    /// Only those who have [pinned](DiskFile::pin) the file can go on reading it. If a power loss
+    /// brings the name back, the file may be shorter.
+    ///
+    /// # Errors
+    /// What the disk says.
+    #[doc(hidden)]
+    fn remove_gradually(&self, name: &str) -> io::Result<()> {
+        self.remove(name)
+    }
 
     /// Returns the names of the files, in no promised order.
     ///
@@ -141,6 +153,13 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
 
     /// Has the disk begin to write `len` bytes from `offset` on, so that a later `sync` need not wait long. Promises nothing.
     fn begin_write_back(&self, _offset: u64, _len: u64) {}
+
+    /// Keeps a sealed file readable after [`Disk::remove_gradually`], until it is closed. Returns
+    /// whether that succeeded.
+    #[doc(hidden)]
+    fn pin(&self) -> bool {
+        false
+    }
 
     /// Cuts the file, or extends it with zeros, to `len` bytes.
     ///

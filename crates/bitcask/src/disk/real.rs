@@ -16,7 +16,7 @@ use rustix::fs::Advice;
 
 use super::reserve_file::ReserveFile;
 use super::sync_observer::observed;
-use super::{Disk, DiskFile, DiskLock};
+use super::{Disk, DiskFile, DiskLock, gradual_removal};
 
 /// Bytes that a new name, or an entry moved within the folder, takes at most: a block of the largest usual size.
 const NAME_LEN: u64 = 64 << 10;
@@ -93,6 +93,10 @@ impl Disk for RealDisk {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         fs::remove_file(self.at(name))
+    }
+
+    fn remove_gradually(&self, name: &str) -> io::Result<()> {
+        gradual_removal::remove(&self.at(name))
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
@@ -186,6 +190,10 @@ impl DiskFile for RealFile {
     fn begin_write_back(&self, offset: u64, len: u64) {
         // Linux writes dirty pages of the range without waiting, and lets go of clean ones only: these are not yet.
         rustix::fs::fadvise(&self.file, offset, NonZeroU64::new(len), Advice::DontNeed).ok();
+    }
+
+    fn pin(&self) -> bool {
+        gradual_removal::pin(&self.file)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

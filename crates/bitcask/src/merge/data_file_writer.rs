@@ -2,6 +2,7 @@
 //!
 //! Nothing points to the copies before [`finish`](DataFileWriter::finish) has sealed and synced the files. Until then they can be deleted.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -119,10 +120,29 @@ fn remove(disk: &dyn Disk, name: &str) -> Result<()> {
 /// Deletes a data file and its hint file, if they are there.
 pub(crate) fn remove_file(disk: &dyn Disk, id: FileId) -> Result<()> {
     for name in [id.hint_name(), id.data_name()] {
-        match disk.remove(&name) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            removed => removed.context("remove", || disk.path().join(&name))?,
-        }
+        allow_missing(disk.remove(&name)).context("remove", || disk.path().join(&name))?;
     }
     Ok(())
+}
+
+/// Deletes a merge's input and its hint file. Readers that have the input open can read on.
+pub(crate) fn remove_input(disk: &dyn Disk, file: Arc<DataFile>) -> Result<()> {
+    let id = file.id;
+    if !file.handle().pin() {
+        return remove_file(disk, id);
+    }
+    // Readers share this handle, so the pin ends here unless there is one.
+    drop(file);
+    // A snapshot may have opened the hint file, without a pin.
+    let name = id.hint_name();
+    allow_missing(disk.remove(&name)).context("remove", || disk.path().join(&name))?;
+    let name = id.data_name();
+    allow_missing(disk.remove_gradually(&name)).context("remove", || disk.path().join(&name))
+}
+
+fn allow_missing(removed: io::Result<()>) -> io::Result<()> {
+    match removed {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
 }

@@ -21,7 +21,7 @@ use crate::format::data_file::{DataFile, FILE_HEADER_LEN};
 use crate::format::manifest::Edit;
 use crate::merge::choice::{Candidate, MergePolicy, choose};
 use crate::merge::copy::{MergeCopier, relocate};
-use crate::merge::data_file_writer::remove_file;
+use crate::merge::data_file_writer::{remove_file, remove_input};
 use crate::merge::sweep;
 use crate::rules::merges;
 
@@ -79,9 +79,7 @@ pub(crate) fn run(engine: &Engine, now: bool) -> Result<Option<MergeReport>> {
     }
     engine.health.check()?;
     engine.log.keep_for_merge(live_len, &engine.log_context());
-    let merged = merge(engine, &inputs);
-    // The disk gets their space back when they are closed.
-    drop(inputs);
+    let merged = merge(engine, inputs);
     engine.log.keep_for_merge(0, &engine.log_context());
     if merged.is_err() {
         engine.counters.merges_failed.fetch_add(1, Ordering::Relaxed);
@@ -158,10 +156,10 @@ fn remove(engine: &Engine, outputs: &[Arc<DataFile>]) {
     outputs.iter().for_each(|file| drop(remove_file(&*engine.disk, file.id)));
 }
 
-fn merge(engine: &Engine, inputs: &[Arc<DataFile>]) -> Result<MergeReport> {
+fn merge(engine: &Engine, inputs: Vec<Arc<DataFile>>) -> Result<MergeReport> {
     let _no_appends = mutant!("merge stops writes").then(|| engine.log.hold());
     let mut copier = MergeCopier::new(engine);
-    let outputs = match copy(engine, inputs, &mut copier) {
+    let outputs = match copy(engine, &inputs, &mut copier) {
         Ok(outputs) => outputs,
         Err(error) => {
             copier.output.discard();
@@ -175,15 +173,21 @@ fn merge(engine: &Engine, inputs: &[Arc<DataFile>]) -> Result<MergeReport> {
     let relocated = outputs.iter().try_for_each(|file| relocate(engine, file, &ids));
     engine.health.poison_on_failure(relocated)?;
     engine.files.change(&ids, &[]);
-    for id in &ids {
-        remove_file(&*engine.disk, *id)?;
-    }
     let len = |files: &[Arc<DataFile>]| files.iter().map(|file| file.data_end()).sum::<u64>();
-    let (freed_len, copied_len) = (len(inputs).saturating_sub(len(&outputs)), copier.copied_len);
+    let report = MergeReport {
+        removed_count: inputs.len(),
+        added_count: outputs.len(),
+        freed_len: len(&inputs).saturating_sub(len(&outputs)),
+        copied_len: copier.copied_len,
+    };
+    // The copier has the inputs open, and would count as their reader.
+    drop(copier);
+    for input in inputs {
+        remove_input(&*engine.disk, input)?;
+    }
     engine.counters.merges.fetch_add(1, Ordering::Relaxed);
-    engine.counters.merged_len.fetch_add(copied_len, Ordering::Relaxed);
-    let (removed_count, added_count) = (inputs.len(), outputs.len());
-    Ok(MergeReport { removed_count, added_count, freed_len, copied_len })
+    engine.counters.merged_len.fetch_add(report.copied_len, Ordering::Relaxed);
+    Ok(report)
 }
 
 fn commit(engine: &Engine, inputs: &[Arc<DataFile>], outputs: &[Arc<DataFile>]) -> Result<()> {
