@@ -7,6 +7,7 @@
 //! ```
 //!
 //! A key takes 24 bytes and its length in the arena, and 5.7 to 11.4 bytes in the index (5 bytes a bucket, 7/16 to 7/8 full).
+//! A large [`index`] takes half as much again while it is rehashed.
 //! A key whose value has ever had an expiry time takes 8 bytes more; its entry moves to the end to get them.
 //! The arena grows by an eighth. When a quarter of it is vacant, it is copied without the vacant places. Entries stay in the order in which
 //! their keys came, so a walk over the table does not depend on the hash table.
@@ -22,10 +23,10 @@
 //! the files.
 
 mod counts;
+mod index;
 mod order;
 
 use foldhash::fast::RandomState;
-use hashbrown::HashTable;
 use std::hash::BuildHasher;
 use std::hint::black_box;
 use std::sync::Arc;
@@ -40,6 +41,7 @@ use crate::lsn::Lsn;
 use crate::reserved::Space;
 use crate::rules::{clearings, newest_wins, tombstones};
 use counts::Counts;
+use index::Index;
 use order::Order;
 
 /// Bytes of an entry before its key.
@@ -148,7 +150,7 @@ pub(crate) enum Published {
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     arena: Vec<u8>,
-    index: HashTable<u32>,
+    index: Index,
     tombstone_count: usize,
     /// Tombstones that hide a value.
     hiding_count: usize,
@@ -170,7 +172,7 @@ pub(crate) struct Table {
 impl Table {
     fn place(&self, hash: u64, key: &[u8]) -> Option<usize> {
         let arena = &self.arena;
-        self.index.find(hash, |place| key_at(arena, *place) == key).map(|place| *place as usize)
+        self.index.find(hash, |place| key_at(arena, *place) == key).map(|place| place as usize)
     }
 
     /// Returns the newest record of `key`, a tombstone among them.
@@ -191,7 +193,7 @@ impl Table {
 
     /// Returns where the entry for `hash` probably is, without a look at it.
     pub(crate) fn guess_place(&self, hash: u64) -> Option<u32> {
-        self.index.find(hash, |_| true).copied()
+        self.index.find(hash, |_| true)
     }
 
     /// Makes the processor fetch the entry at `place`, and the count that changes with it.
@@ -246,14 +248,12 @@ impl Table {
 
     /// Gives back the room that is not needed, where it is more than growing leaves spare.
     pub(crate) fn shrink(&mut self, hasher: &RandomState) {
-        let (arena_len, count) = (self.arena.len(), self.index.len());
+        let arena_len = self.arena.len();
         if self.arena.capacity() > arena_len + arena_len / 4 {
             self.arena.shrink_to(arena_len + arena_len / 8);
         }
-        if self.index.capacity() > 2 * count {
-            let arena = &self.arena;
-            self.index.shrink_to(count, |place| hasher.hash_one(key_at(arena, *place)));
-        }
+        let arena = &self.arena;
+        self.index.shrink(|place| hasher.hash_one(key_at(arena, *place)));
     }
 
     /// Notes the lsn of a record that has no key.
@@ -306,7 +306,7 @@ impl Table {
     /// Removes the entries that a clearing with this lsn ends, and returns them. It must be the newest.
     pub(crate) fn clear(&mut self, lsn: Lsn, hasher: &RandomState) -> Vec<Entry> {
         self.clearing = lsn;
-        let (mut at, mut ended) = (0, Vec::with_capacity(self.index.len()));
+        let (mut at, mut ended) = (0, Vec::with_capacity(self.index.count()));
         while let Some(placed) = read_entry(&self.arena, at) {
             let (entry, len) = (placed.entry, placed.len());
             if !placed.is_vacant && self.is_cleared(&entry) {
@@ -316,7 +316,7 @@ impl Table {
             at += len;
         }
         let arena = &self.arena;
-        self.index.retain(|at| read_entry(arena, *at as usize).is_some_and(|it| !it.is_vacant));
+        self.index.retain(|at| read_entry(arena, at as usize).is_some_and(|it| !it.is_vacant));
         self.cache = RecordCache::default();
         self.compact_if_worth(hasher);
         ended
@@ -354,7 +354,7 @@ impl Table {
         self.arena.resize(at + len, 0);
         self.set_expiry(at + ENTRY_LEN + key.len(), new, expires_at_ms);
         let arena = &self.arena;
-        self.index.insert_unique(hash, to_u32(at), |place| hasher.hash_one(key_at(arena, *place)));
+        self.index.insert(hash, to_u32(at), |place| hasher.hash_one(key_at(arena, *place)));
         self.count(at, new, older_count);
         self.uncache(hash);
     }
@@ -484,9 +484,7 @@ impl Table {
     }
 
     fn remove(&mut self, hash: u64, at: usize, hasher: &RandomState) {
-        if let Ok(found) = self.index.find_entry(hash, |place| *place as usize == at) {
-            found.remove();
-        }
+        self.index.remove(hash, to_u32(at));
         self.uncache(hash);
         self.vacate(at);
         self.compact_if_worth(hasher);
@@ -511,14 +509,14 @@ impl Table {
     /// Copies the arena without its vacant places.
     fn compact(&mut self, hasher: &RandomState) {
         let mut arena = Vec::with_capacity(self.arena.len() - self.vacant_len);
-        let mut index = HashTable::with_capacity(self.index.len());
+        let mut index = Index::with_capacity(self.index.count());
         let mut at = 0;
         while let Some(placed) = read_entry(&self.arena, at) {
             let end = at + placed.len();
             if !placed.is_vacant {
                 let place = to_u32(arena.len());
                 arena.extend_from_slice(self.arena.get(at..end).unwrap_or_default());
-                index.insert_unique(hasher.hash_one(placed.key), place, |place| {
+                index.insert(hasher.hash_one(placed.key), place, |place| {
                     hasher.hash_one(key_at(&arena, *place))
                 });
             }
@@ -578,7 +576,7 @@ impl Table {
 
     /// Returns how many keys have a value, reserved ones included.
     pub(crate) fn value_count(&self) -> usize {
-        self.index.len() - self.tombstone_count
+        self.index.count() - self.tombstone_count
     }
 
     /// Returns how many tombstones there are, without that of a clearing, which never goes.
@@ -602,7 +600,7 @@ impl Table {
     }
 
     pub(crate) fn memory_len(&self) -> usize {
-        self.arena.capacity() + self.index.allocation_size() + self.counts.memory_len()
+        self.arena.capacity() + self.index.memory_len() + self.counts.memory_len()
     }
 }
 
