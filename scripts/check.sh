@@ -30,7 +30,7 @@ lint_clients() {
 step cargo fmt --all --check
 step cargo clippy --workspace --all-targets --quiet -- -D warnings
 if "$is_quick"; then
-    step cargo test --workspace --quiet --lib --test tidy --test machine --test differential -- --skip scenarios:: --skip planted::
+    step cargo test --workspace --quiet --lib --test tidy --test machine --test differential
     printf '\nThe quick checks passed in %d s.\n' "$SECONDS"
     exit
 fi

@@ -286,6 +286,7 @@ pub const STANDALONE_MUTANTS: &[(&str, &str)] = &[
     ("replies released by a failed sync", "R3"),
     ("a version shown whose sync has failed", "R3"),
     ("a write acknowledged that found no room", "R3"),
+    ("an update built on a lost write", "R8"),
     ("an epoch reused after a restart", "R19"),
     ("an unreadable reply taken for none", "R24"),
     ("a batch committed record by record", "R25"),

@@ -9,14 +9,14 @@
 //! | `faults/` | what goes wrong, and the operator who repairs it |
 //! | `check/` | what must hold at each step, and of the clients' histories |
 //! | `report`, `measure`, `trace`, `words` | what comes out |
-//! | `scenarios/` | tests with chosen seeds and plans |
 //! | `standalone/` | a whole standalone server, whose threads take turns |
 //! | `swim/` | gossip alone, among up to thousands of servers |
 //! | `one_server/` | one server, whose peers and ECS a test plays by hand |
 //! | `pool` | runs seeds on all processors |
 //!
 //! All but the history checkers and their workload need the feature `simulator`. The example
-//! `simulate` of the package `cluster` is its command line.
+//! `simulate` of the package `cluster` is its command line. `tests/scenarios` runs it with chosen
+//! seeds and plans.
 
 #![allow(
     clippy::unwrap_used,
@@ -53,8 +53,6 @@ pub mod queue;
 pub mod report;
 #[cfg(feature = "simulator")]
 pub mod run;
-#[cfg(test)]
-mod scenarios;
 #[cfg(feature = "simulator")]
 mod standalone;
 #[cfg(feature = "simulator")]

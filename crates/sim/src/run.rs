@@ -52,6 +52,17 @@ pub(crate) fn describe_panic(cause: &dyn Any) -> String {
 }
 
 impl World {
+    /// Executes events up to the first one at or after `until`.
+    pub fn live_until(&mut self, until: Nanos) {
+        while let Some((at, what)) = self.queue.pop() {
+            self.now = at;
+            self.happen(what);
+            if at >= until {
+                return;
+            }
+        }
+    }
+
     /// Lets everything happen until the end or the first violation. A machine that panics is a violation.
     pub fn live(&mut self) {
         let lived = catch_unwind(AssertUnwindSafe(|| {

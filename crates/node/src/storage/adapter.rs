@@ -163,7 +163,7 @@ impl Stage {
     fn admit(&self) -> Result<(), Refused> {
         if self.has_failed {
             Err(Refused::Failed)
-        } else if self.commits.is_lost() {
+        } else if self.commits.is_lost() && !mutant!("an update built on a lost write") {
             Err(Refused::Full)
         } else {
             Ok(())

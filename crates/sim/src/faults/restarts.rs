@@ -105,7 +105,7 @@ impl Plan {
         Self { restarts: Some(Restarts::AmongFaults), ..self }
     }
 
-    fn has_only_restarts(&self) -> bool {
+    pub fn has_only_restarts(&self) -> bool {
         self.restarts.is_some_and(|restarts| restarts != Restarts::AmongFaults)
     }
 }
@@ -243,37 +243,6 @@ impl World {
         let is_rolling = self.plan.restarts == Some(Restarts::Rolling);
         if is_rolling && self.has_spare_copy() && *reply == Reply::Unknown {
             self.fail("R58: a restart leaves the outcome of a command unknown".to_owned());
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use cluster::Planted;
-
-    use super::*;
-    use crate::run::{run, run_told};
-    use crate::scenarios::promises::assert_whole;
-
-    fn plans() -> impl Iterator<Item = Plan> {
-        (1..=24).flat_map(|seed| [Plan::restarted(seed), Plan::new(seed).with_restarts()])
-    }
-
-    #[test]
-    fn a_restart_harms_no_other_server_and_no_client_r58() {
-        for plan in plans() {
-            let report = run_told(&plan);
-            assert_whole(&report);
-            let has_restart = report.faults.iter().any(|what| what.contains("SIGTERM"));
-            assert!(has_restart || !plan.has_only_restarts(), "seed {}", plan.seed);
-        }
-    }
-
-    #[test]
-    fn every_planted_defect_of_the_stop_is_found() {
-        for (name, _) in cluster::MUTANTS.iter().filter(|(_, rule)| *rule == "R58") {
-            let _planted = Planted::new(name);
-            assert!(plans().any(|plan| run(&plan).violation.is_some()), "{name}");
         }
     }
 }

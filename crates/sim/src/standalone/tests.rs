@@ -7,10 +7,9 @@ use cluster::txn::{Edit, FIRST_VOTE};
 use cluster::{Planted, Record, STANDALONE_MUTANTS};
 
 use super::process::RESERVE_LEN;
-use super::{Process, World, clients};
+use super::{Process, World, clients, run};
 use crate::plan::Plan;
 use crate::queue::MS;
-use crate::run;
 use crate::workloads::transactions::drills::{Drill, PIECE_LEN};
 
 /// Defects that few seeds find, each with one from `simulate --standalone mutants`.
@@ -19,10 +18,13 @@ const RARE: &[(&str, u64)] = &[("an unreadable reply taken for none", 832)];
 /// The defect that needs a crash between a commit and its resolutions.
 const FOUND_BY_DRILL: &str = "a vote settled by its first part";
 
+/// The defect that needs a disk which fills up between two updates of one turn.
+const FOUND_BY_CROWD: &str = "an update built on a lost write";
+
 /// Asserts that a defect fails a seed which passes without it.
 fn assert_found(name: &'static str) {
     let first = RARE.iter().find(|(rare, _)| *rare == name).map_or(1, |(_, seed)| *seed);
-    let fails = |seed: &u64| run::run(&Plan::standalone(*seed)).violation.is_some();
+    let fails = |seed: &u64| run(&Plan::standalone(*seed)).violation.is_some();
     let planted = Planted::new(name);
     let seed = (first..first + 1_000).find(fails);
     drop(planted);
@@ -33,7 +35,7 @@ fn assert_found(name: &'static str) {
 fn a_standalone_server_is_strictly_serializable_and_keeps_what_it_has_told_r3() {
     let mut executed_count = 0;
     for seed in 1..=20 {
-        let report = run::run(&Plan::standalone(seed));
+        let report = run(&Plan::standalone(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         executed_count += report.routed;
     }
@@ -41,23 +43,26 @@ fn a_standalone_server_is_strictly_serializable_and_keeps_what_it_has_told_r3() 
 }
 
 #[test]
-fn no_update_takes_effect_that_has_read_a_write_which_found_no_room() {
+fn no_update_takes_effect_that_has_read_a_write_which_found_no_room_r8() {
     let plan = Plan { has_crowds: true, ..Plan::standalone(3_970_619_175_759_249_060) };
-    let violation = run::run(&plan).violation;
+    let violation = run(&plan).violation;
     assert!(violation.is_none(), "{violation:?}");
+    let _planted = Planted::new(FOUND_BY_CROWD);
+    assert!(run(&plan).violation.is_some());
 }
 
 #[test]
 fn a_seed_gives_the_threads_the_same_turns_each_time() {
     for seed in 1..=3 {
         let plan = Plan { is_traced: true, ..Plan::standalone(seed) };
-        assert!(run::run(&plan).trace == run::run(&plan).trace, "seed {seed}");
+        assert!(run(&plan).trace == run(&plan).trace, "seed {seed}");
     }
 }
 
 #[test]
 fn every_planted_defect_of_a_standalone_server_is_found() {
-    for (name, _) in STANDALONE_MUTANTS.iter().filter(|(name, _)| *name != FOUND_BY_DRILL) {
+    let with_own_test = [FOUND_BY_CROWD, FOUND_BY_DRILL];
+    for (name, _) in STANDALONE_MUTANTS.iter().filter(|(name, _)| !with_own_test.contains(name)) {
         assert_found(name);
     }
 }

@@ -16,8 +16,6 @@
 mod checks;
 mod faults;
 pub mod links;
-#[cfg(test)]
-mod planted;
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;

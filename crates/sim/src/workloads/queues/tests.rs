@@ -5,7 +5,7 @@ use cluster::Planted;
 use super::run;
 
 /// Each defect, with the first seed that finds it, and words of the promise that it breaks.
-pub const FOUND: &[(&str, u64, &str)] = &[
+const FOUND: &[(&str, u64, &str)] = &[
     ("collections below their format level", 1, "R48"),
     ("a string that begins like a head", 1, "taken for a head"),
     ("a client writes a page", 1, "has damaged"),

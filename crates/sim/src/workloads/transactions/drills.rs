@@ -83,6 +83,11 @@ impl Transactions {
         self.drill.as_ref().is_none_or(|drill| index == 0 && !drill.commands.is_empty())
     }
 
+    /// Returns the replies so far, in the order of their requests.
+    pub fn replies(&self) -> impl Iterator<Item = &cluster::Reply> {
+        self.sent.iter().filter_map(|sent| sent.reply.as_ref()).map(|(_, reply)| reply)
+    }
+
     /// Returns the drill's next request, if there is one.
     pub(super) fn next_of_drill(&mut self) -> Option<Request> {
         let (name, keys, rest) = self.drill.as_mut()?.commands.pop_front()?;
@@ -143,63 +148,6 @@ impl World {
         let Some(drill) = &self.transactions.drill else { return };
         for host in &mut self.servers[..drill.full_count] {
             host.disk.set_full(!drill.commands.is_empty());
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use cluster::{Planted, Refusal, Reply};
-
-    use super::*;
-    use crate::run;
-
-    #[test]
-    fn a_crash_at_any_step_of_a_staged_change_leaves_the_old_or_the_new_list_r63() {
-        for victim in [Victim::Primary, Victim::Coordinator, Victim::All] {
-            let has_crash = |step: &usize| {
-                let drill = Drill { crash: Some((victim, *step)), ..Drill::of_large_changes() };
-                let report = run::run(&Plan::of_drill(drill));
-                assert!(report.violation.is_none(), "{victim:?}, {step}: {:?}", report.violation);
-                report.faults.iter().any(|fault| fault.contains("at a step"))
-            };
-            let step_count = (0..).take_while(has_crash).count();
-            assert!(step_count >= 12, "{step_count} steps");
-        }
-    }
-
-    /// Returns whether full disks refuse a producer, take all that a worker does, and are sent
-    /// nothing that they cannot store.
-    fn is_worked_off(full_count: usize) -> bool {
-        let mut commands = VecDeque::from([
-            ("RPUSH", vec![0], Drill::elements(0..8)),
-            ("LPUSH", vec![0], Drill::elements(8..9)),
-        ]);
-        commands.extend(vec![("LMOVE", vec![0, 1], "LEFT RIGHT".to_owned()); 8]);
-        commands.extend(vec![("LPOP", vec![1], String::new()); 8]);
-        let count = commands.len();
-        let mut world = World::new(&Plan::of_drill(Drill { commands, full_count, crash: None }));
-        world.live();
-        let replies = world.transactions.sent.iter().filter_map(|sent| sent.reply.as_ref());
-        let right = replies.enumerate().filter(|(index, (_, reply))| match index {
-            1 => *reply == Reply::Refused(Refusal::Full),
-            _ => matches!(reply, Reply::Updated { has_written: true, .. }),
-        });
-        right.count() == count
-            && world.violation.is_none()
-            && !world.servers.iter().any(|host| host.disk.has_overflowed())
-    }
-
-    #[test]
-    fn a_queue_on_full_disks_is_worked_off_at_the_pace_of_merges_r65() {
-        assert!((1..=3).all(is_worked_off));
-        for name in [
-            "a push taken for a drain",
-            "a drain ignores the disks of replicas",
-            "a drain refused at once",
-        ] {
-            let _planted = Planted::new(name);
-            assert!(!(1..=3).all(is_worked_off), "{name}");
         }
     }
 }

@@ -32,8 +32,6 @@ mod jobs;
 mod list_checks;
 mod lists;
 mod members;
-#[cfg(test)]
-mod planted;
 mod runs;
 mod sweeps;
 mod workload;

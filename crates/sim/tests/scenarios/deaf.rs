@@ -4,10 +4,9 @@
 //! hears nobody has no reason to wait.
 
 use cluster::Planted;
-
-use crate::plan::Plan;
-use crate::queue::{Nanos, SECOND};
-use crate::world::World;
+use sim::plan::Plan;
+use sim::queue::{Nanos, SECOND};
+use sim::world::World;
 
 /// When the cluster has formed.
 const DEAF_FROM: Nanos = 5 * SECOND;
@@ -17,18 +16,6 @@ const REMOVED_AFTER: Nanos = 2 * SECOND;
 const DEAF_FOR: Nanos = 10 * SECOND;
 /// Seeds that are lived through.
 const SEED_COUNT: u64 = 10;
-
-impl World {
-    pub fn live_until(&mut self, until: Nanos) {
-        while let Some((at, what)) = self.queue.pop() {
-            self.now = at;
-            self.happen(what);
-            if at >= until {
-                return;
-            }
-        }
-    }
-}
 
 /// What a server can do no more; the coordinator hears it, and it hears the coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +43,7 @@ fn live_with(seed: u64, ill: Ill) -> Found {
     let mut world = World::new(&Plan::calm(seed));
     world.begin();
     world.live_until(DEAF_FROM);
-    let deaf = (seed % world.servers.len() as u64) as usize;
+    let deaf = usize::try_from(seed).unwrap() % world.servers.len();
     for other in (0..world.servers.len()).filter(|other| *other != deaf) {
         if ill != Ill::Mute {
             world.net.block(other, deaf);

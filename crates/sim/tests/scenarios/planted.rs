@@ -5,9 +5,8 @@
 //! command gives the new table.
 
 use cluster::{MUTANTS, Planted};
-
-use crate::plan::Plan;
-use crate::run;
+use sim::plan::Plan;
+use sim::run;
 
 /// Each defect, with the first seed from 1 on that finds it.
 const FOUND_BY: &[(&str, u64)] = &[

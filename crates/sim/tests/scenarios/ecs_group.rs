@@ -2,9 +2,8 @@
 //! is what `simulate mutants --ecs` prints.
 
 use cluster::{GROUP_MUTANTS, Planted};
-
-use crate::plan::Plan;
-use crate::run;
+use sim::plan::Plan;
+use sim::run;
 
 /// Each defect, with a seed that finds it.
 const FOUND_BY: &[(&str, u64)] = &[

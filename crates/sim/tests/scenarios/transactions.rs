@@ -1,10 +1,9 @@
 //! Transactions and lists keep their promises in whole clusters, unless a defect is planted.
 
 use cluster::{COLLECTION_MUTANTS, GROUP_COMMIT_MUTANTS, Planted, TRANSACTION_MUTANTS};
-
-use crate::plan::{Kind, Plan, Under};
-use crate::queue::SECOND;
-use crate::run;
+use sim::plan::{Kind, Plan, Under};
+use sim::queue::SECOND;
+use sim::run;
 
 /// Defects that whole clusters find, each with its seed from `simulate --transactions mutants`.
 const FOUND_BY: &[(&str, u64)] = &[
@@ -20,10 +19,10 @@ const SEED_COUNT: u64 = 50;
 
 /// The tests of single state machines, which find all the others.
 const BY_HAND: [&str; 4] = [
-    include_str!("../../../../cluster/tests/machine/large_transactions.rs"),
-    include_str!("../../../../cluster/tests/machine/routing.rs"),
-    include_str!("../../../../cluster/tests/machine/transactions.rs"),
-    include_str!("../../../../cluster/tests/machine/votes.rs"),
+    include_str!("../../../cluster/tests/machine/large_transactions.rs"),
+    include_str!("../../../cluster/tests/machine/routing.rs"),
+    include_str!("../../../cluster/tests/machine/transactions.rs"),
+    include_str!("../../../cluster/tests/machine/votes.rs"),
 ];
 
 #[test]
@@ -79,12 +78,12 @@ fn assert_found_by_lists(wanted: &str) {
 fn every_defect_of_collections_is_planted_by_some_test() {
     for (name, _) in COLLECTION_MUTANTS {
         let by_hand = [
-            include_str!("../../../../cluster/tests/machine/sweeps.rs"),
-            include_str!("../../scenarios/reserve.rs"),
-            include_str!("../../../../cluster/tests/machine/full_disks.rs"),
+            include_str!("../../../cluster/tests/machine/sweeps.rs"),
+            include_str!("reserve.rs"),
+            include_str!("../../src/workloads/queues/tests.rs"),
+            include_str!("../../../cluster/tests/machine/full_disks.rs"),
         ];
         let is_planted = FOUND_BY_LISTS.iter().any(|it| it.0 == *name)
-            || crate::workloads::queues::tests::FOUND.iter().any(|it| it.0 == *name)
             || by_hand.iter().any(|tests| tests.contains(name));
         assert!(is_planted, "no test plants {name:?}");
     }

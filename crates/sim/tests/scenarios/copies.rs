@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use cluster::Planted;
 use cluster::coordinator::Settings;
-
-use crate::plan::{Kind, Plan};
-use crate::queue::SECOND;
-use crate::report::Violation;
-use crate::run;
+use sim::plan::{Kind, Plan};
+use sim::queue::SECOND;
+use sim::report::Violation;
+use sim::run;
 
 /// Seeds that are lived through.
 const SEED_COUNT: u64 = 10;

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use cluster::coordinator::Settings;
-
-use crate::plan::{Kind, Plan, Policy, Under};
-use crate::queue::SECOND;
-use crate::report::Report;
-use crate::run;
+use sim::plan::{Kind, Plan, Policy, Under};
+use sim::queue::SECOND;
+use sim::report::Report;
+use sim::run;
 
 /// Seeds that the ordinary test run lives through.
 const SEED_COUNT: u64 = 50;

@@ -1,0 +1,18 @@
+//! Tests of whole simulated clusters, with chosen seeds and plans, and the seeds that find planted
+//! defects. As unit tests, they would make the compiler optimize the whole simulator twice.
+
+#![cfg(test)]
+
+mod clearings;
+mod copies;
+mod deaf;
+mod drills;
+mod ecs_group;
+mod events;
+mod planted;
+mod promises;
+mod reserve;
+mod restarts;
+mod ruin;
+mod transactions;
+mod zones;
