@@ -7,7 +7,7 @@
 #   --minutes N        how long clients work; from 24 on, slow growth is found too
 #   --load PERCENT     the pace of the clients, at least 50 [default: 100]
 #   --binaries FOLDER  takes kvserver, ecs and kvclient from there [default: builds them for release]
-#   --debug            takes the unoptimized programs that the tests use
+#   --debug            takes the debug builds that the tests use
 #
 # Servers run with MALLOC_ARENA_MAX=2 and MALLOC_MMAP_THRESHOLD_=131072, as the package's service does, unless those are set.
 set -euo pipefail

@@ -94,7 +94,7 @@ cd /run
 touch replies
 PATH=/run/bin:$PATH:/usr/sbin:/sbin
 RINGCASK_SERVERS=$(paste -sd, <<<"${machines//$'\n'/:5153$'\n'}:5153")
-# Unoptimized programs take long to move the usual 4,096 slots.
+# Debug builds take long to move the usual 4,096 slots.
 export RINGCASK_SERVERS RINGCASK_ECS_SLOTS=64
 
 build_machines

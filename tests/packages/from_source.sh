@@ -12,7 +12,10 @@ git init --quiet .
 git --work-tree "$top" add --all
 git -c user.name=test -c user.email=test@localhost commit --quiet --message sources
 
-quick='--quiet --debug --config=profile.dev.package.{bitcask,cluster,consensus,hashring,protocol,raft,redis}.opt-level=0'
+quick='--quiet --debug'
+for crate in "$top"/crates/*; do
+    quick+=" --config=profile.dev.package.${crate##*/}.opt-level=0"
+done
 commands=$(sed -n '/^## From source/,$s/^\$ //p' "$top/docs/INSTALL.md")
 PATH=$PWD/bin:$PATH bash -exc "${commands/ADDRESS/file://$PWD $quick}"
 ls bin/{ecs,kvserver,kvclient,kvbench} FOLDER/kvclient.1
@@ -21,6 +24,7 @@ ls bin/{ecs,kvserver,kvclient,kvbench} FOLDER/kvclient.1
 mkdir -p user/src/bin
 printf '[package]\nname = "user"\nedition = "2024"\n' >user/Cargo.toml
 grep -A1 '^\[dependencies\]' "$top/docs/INSTALL.md" | sed "s|ADDRESS|file://$PWD|" >>user/Cargo.toml
+sed -n '/^\[profile.dev\]/,$p' "$top/Cargo.toml" >>user/Cargo.toml
 cp "$top/Cargo.lock" user
 cp "$top"/crates/client/examples/*.rs user/src/bin
 # e85dd80 has no examples.

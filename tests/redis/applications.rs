@@ -42,7 +42,7 @@ const BACKLOG_JOB_COUNT: usize = 3000;
 const DRAWN_COUNT: usize = 3;
 /// Jobs that run while a server is killed.
 const JOB_COUNT: usize = 2000;
-/// The same for RQ on unoptimized servers, which need minutes for its 66 commands a job.
+/// The same for RQ on debug builds, which are slow for its 66 commands a job.
 const SLOW_JOB_COUNT: usize = 400;
 /// How long an application may make no progress. RQ finds an abandoned job after 70 seconds.
 const PATIENCE: Duration = Duration::from_secs(180);

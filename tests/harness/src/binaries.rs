@@ -5,7 +5,7 @@
 //! takes the paths from cargo's own messages. When nothing has changed this costs a tenth of a second.
 //!
 //! `cargo build` would compile the engine and all above it a second time, without the features that only tests use. So the binaries
-//! are those that cargo builds for the tests of their own packages. Optimized ones are built as they are shipped.
+//! are those that cargo builds for the tests of their own packages. With `--release` they are built as they are shipped.
 
 use serde_json::Value;
 use std::collections::BTreeMap;
