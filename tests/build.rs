@@ -7,8 +7,8 @@
 use std::num::NonZero;
 use std::{env, thread};
 
-/// A test with its servers keeps about half a processor busy.
-const TESTS_PER_PROCESSOR: usize = 2;
+/// A test with its servers keeps about a third of a processor busy.
+const TESTS_PER_PROCESSOR: usize = 3;
 
 /// All tests sync to one disk, so more than this would only wait for that.
 const TEST_COUNT_MAX: usize = 16;

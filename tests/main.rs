@@ -7,6 +7,7 @@
 #![cfg(test)]
 
 mod cluster;
+mod exclusive;
 mod operations;
 mod redis;
 mod released;

@@ -150,21 +150,6 @@ fn an_order_to_leave_empties_a_server() {
 }
 
 #[test]
-fn a_rolling_restart_is_no_error_to_a_client_with_a_deadline_of_five_seconds() {
-    let _processors = harness::processors::reserve();
-    let mut cluster = Cluster::of(3);
-    assert_serves_while(&mut cluster, Duration::from_secs(5), |cluster, progress| {
-        for index in 0..3 {
-            progress.wait_for(100);
-            assert_eq!(cluster.servers[index].terminate().code(), Some(0));
-            cluster.servers[index].start_again();
-            cluster.wait_until_level();
-        }
-        progress.wait_for(100);
-    });
-}
-
-#[test]
 fn servers_killed_in_the_middle_of_a_join_lose_nothing_p6() {
     let mut cluster = Cluster::of(3);
     assert_serves_while(&mut cluster, PATIENCE, |cluster, progress| {

@@ -4,19 +4,17 @@ use cluster::coordinator::ServerStatus;
 use harness::cluster::free_address;
 use harness::http::{get, site_of};
 use harness::resp::Resp;
-use harness::shim::Shim;
-use harness::wait::DEADLINE;
 use harness::workers::{ACCUSATION, Workers};
-use harness::{Cluster, Crowd, Launch, Server, Setup, eventually, kvclient};
+use harness::{Cluster, Launch, Server, Setup, eventually, kvclient};
 use rustix::process::Signal;
 
 /// Returns the setup of servers that keep their addresses over a restart.
-fn setup_of(count: usize) -> Setup {
+pub(crate) fn setup_of(count: usize) -> Setup {
     let fix = |setup: Setup, index| setup.with_launch(index, Launch::new(&[]).at(free_address()));
     (0..count).fold(Setup::of(count), fix)
 }
 
-fn workers_at(servers: &[Server]) -> Workers {
+pub(crate) fn workers_at(servers: &[Server]) -> Workers {
     let workers = Workers::start(servers.iter().map(Server::address).collect());
     workers.wait_for(50);
     workers
@@ -28,40 +26,10 @@ fn status_of(cluster: &Cluster, index: usize) -> ServerStatus {
 }
 
 /// Asserts that no server has accused another, or has had to cut a connection off.
-fn assert_orderly(cluster: &Cluster) {
+pub(crate) fn assert_orderly(cluster: &Cluster) {
     for log in cluster.servers.iter().map(Server::log) {
         assert!(!log.contains(ACCUSATION) && !log.contains("did not end within"), "{log}");
     }
-}
-
-/// Restarts each server `count` times, as OPERATIONS says, under workers and line clients.
-fn roll(mut cluster: Cluster, count: usize) {
-    let workers = workers_at(&cluster.servers);
-    let mut crowd = Crowd::new(DEADLINE);
-    crowd.run(&mut cluster, |cluster, _| {
-        let server_count = cluster.servers.len();
-        for index in (0..count).flat_map(|_| 0..server_count) {
-            assert_eq!(cluster.servers[index].terminate().code(), Some(0));
-            workers.wait_for(10);
-            cluster.servers[index].start_again();
-            kvclient(&cluster.servers[index], &["cluster", "health", "--wait", "60"]).succeeded();
-            workers.wait_for(30);
-        }
-    });
-    workers.assert_nothing_lost(cluster.servers[0].address());
-    crowd.assert_all_done();
-    crowd.judge(&cluster);
-    assert_orderly(&cluster);
-}
-
-#[test]
-fn a_server_that_stops_under_its_clients_answers_them_and_has_no_other_removed() {
-    let _processors = harness::processors::reserve();
-    let mut cluster = setup_of(3).start();
-    let workers = workers_at(&cluster.servers[..1]);
-    assert_eq!(cluster.servers[0].terminate().code(), Some(0));
-    assert!(!cluster.servers[0].log().contains(ACCUSATION));
-    workers.assert_nothing_lost(cluster.servers[1].address());
 }
 
 #[test]
@@ -71,29 +39,6 @@ fn a_standalone_server_answers_all_that_it_executes_before_it_stops() {
     assert_eq!(server.terminate().code(), Some(0));
     server.start_again();
     workers.assert_nothing_lost(server.address());
-}
-
-#[test]
-fn a_rolling_restart_loses_no_job_and_needs_no_failover_r58() {
-    let _processors = harness::processors::reserve();
-    roll(setup_of(3).start(), 1);
-}
-
-#[test]
-#[ignore = "heavy: sixty restarts"]
-fn twenty_rolling_restarts_under_thirty_workers_lose_no_job() {
-    let _processors = harness::processors::reserve();
-    roll(setup_of(3).start(), 20);
-}
-
-#[test]
-#[ignore = "heavy: six servers"]
-fn six_servers_on_slow_disks_are_restarted_and_lose_no_job() {
-    let _processors = harness::processors::reserve();
-    let shim = Shim::new();
-    shim.delay_syncs(10);
-    let slow = |setup: Setup, index| setup.with_launch(index, shim.launch().at(free_address()));
-    roll((0..6).fold(Setup::of(6), slow).start(), 1);
 }
 
 #[test]
@@ -147,28 +92,4 @@ fn a_stopping_server_is_unready_and_the_cluster_is_not_healthy() {
     assert_eq!(health.status.code(), Some(1), "{health:?}");
     assert!((1..30).all(|_| reader.reply() == first));
     assert_eq!(cluster.servers[0].ended().code(), Some(0));
-}
-
-#[test]
-fn servers_that_stop_together_lose_no_job_with_the_ecs_or_without() {
-    let _processors = harness::processors::reserve();
-    for has_ecs in [true, false] {
-        let mut cluster = setup_of(3).start();
-        // The third has no clients, so it is the first that could end.
-        let mut workers = workers_at(&cluster.servers[..2]);
-        if !has_ecs {
-            cluster.ecs.kill();
-        }
-        cluster.servers.iter().for_each(|server| server.signal(Signal::TERM));
-        for server in &mut cluster.servers {
-            assert_eq!(server.ended().code(), Some(0));
-        }
-        workers.stop();
-        assert_orderly(&cluster);
-        if !has_ecs {
-            cluster.ecs.start_again();
-        }
-        cluster.servers.iter_mut().rev().for_each(Server::start_again);
-        workers.assert_nothing_lost(cluster.servers[0].address());
-    }
 }

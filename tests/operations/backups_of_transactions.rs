@@ -11,14 +11,13 @@ use std::thread;
 
 const ACCOUNT_COUNT: usize = 100;
 const CLIENT_COUNT: usize = 9;
-const BACKUP_COUNT: usize = 6;
 
 const TRANSFER: &str = "redis.call('decrby', KEYS[1], ARGV[1]) \
     return {redis.call('incrby', KEYS[2], ARGV[1])}";
 
 /// Clients that move money between accounts, which begin empty.
 #[derive(Debug, Default)]
-struct Bank {
+pub(crate) struct Bank {
     done_count: AtomicU64,
     is_over: AtomicBool,
 }
@@ -47,13 +46,13 @@ impl Bank {
         errors
     }
 
-    fn wait_for_transfers(&self) {
+    pub(crate) fn wait_for_transfers(&self) {
         let enough = self.done_count.load(Ordering::Relaxed) + 50;
         eventually("money moves", || self.done_count.load(Ordering::Relaxed) >= enough);
     }
 
     /// Runs `work` while clients at these addresses move money. Returns their errors.
-    fn serve_while(addresses: &[SocketAddr], work: impl FnOnce(&Self)) -> Vec<String> {
+    pub(crate) fn serve_while(addresses: &[SocketAddr], work: impl FnOnce(&Self)) -> Vec<String> {
         let bank = &Self::default();
         thread::scope(|scope| {
             let end = End(&bank.is_over);
@@ -67,37 +66,16 @@ impl Bank {
     }
 }
 
-fn addresses(cluster: &Cluster) -> Vec<SocketAddr> {
+pub(crate) fn addresses(cluster: &Cluster) -> Vec<SocketAddr> {
     cluster.servers.iter().map(Server::address).collect()
 }
 
 /// Restores a backup, and returns the balances in it.
-fn balances(backup: &Path) -> Vec<i64> {
+pub(crate) fn balances(backup: &Path) -> Vec<i64> {
     let server = Server::start(&["--sync", "never"]);
     kvclient(&server, &["restore", "--cluster", backup.to_str().unwrap()]).succeeded();
     let mut client = Resp::connect(server.address());
     (0..ACCOUNT_COUNT).map(|n| client.number(&format!("INCRBY account{n} 0")).unwrap()).collect()
-}
-
-#[test]
-fn every_backup_of_a_busy_bank_has_the_same_total_and_no_client_gets_an_error_r49() {
-    let _processors = harness::processors::reserve();
-    // With two copies of a slot, no server has all accounts, and some records are pending.
-    let (cluster, home) = (Setup::steady(3).with_ecs(&["--replicas", "2"]).start(), folder());
-    let backups: Vec<_> = (0..BACKUP_COUNT).map(|n| home.path().join(n.to_string())).collect();
-    let errors = Bank::serve_while(&addresses(&cluster), |bank| {
-        for backup in &backups {
-            bank.wait_for_transfers();
-            let words = ["backup", "--cluster", backup.to_str().unwrap()];
-            kvclient(&cluster.servers[0], &words).succeeded();
-        }
-    });
-    assert_eq!(errors, [""; 0]);
-    for backup in &backups {
-        let balances = balances(backup);
-        assert!(balances.iter().any(|balance| *balance != 0));
-        assert_eq!(balances.iter().sum::<i64>(), 0, "{}", backup.display());
-    }
 }
 
 #[test]

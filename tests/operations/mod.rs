@@ -2,7 +2,7 @@
 
 mod alerts;
 mod backups;
-mod backups_of_transactions;
+pub(crate) mod backups_of_transactions;
 mod certificates;
 mod client_commands;
 mod cluster_script;

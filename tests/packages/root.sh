@@ -26,6 +26,8 @@ install "$here/systemctl" "$here/sudo" "$root/usr/bin"
 # Maintainer scripts look here for systemd.
 mkdir -p "$root/run/systemd/system"
 echo 'APT::Get::Assume-Yes "true";' >"$root/etc/apt/apt.conf.d/99-tests"
+# No repository can be reached from here, and each run of apt would read their lists for seconds.
+printf 'Dir::Etc::%s "/dev/null";\n' SourceList SourceParts >>"$root/etc/apt/apt.conf.d/99-tests"
 # An index of all man pages takes a while, and `man` needs none.
 rm -f "$root/var/lib/man-db/auto-update"
 cat "$here/functions.sh" "$script" >"$root/run/script"

@@ -1,6 +1,5 @@
 //! Requests that wait for the same keys share a commit, and do not notice each other (R66 to R68).
 
-use std::collections::BTreeSet;
 use std::thread;
 
 use client::{Config, Credentials};
@@ -9,17 +8,17 @@ use harness::secrets::Secrets;
 use harness::shim::Shim;
 use harness::{Cluster, Server, Setup, eventually, figure};
 
-fn count(server: &Server, name: &str) -> u64 {
+pub(crate) fn count(server: &Server, name: &str) -> u64 {
     figure(&server.ask("info"), name)
 }
 
 /// Sends requests in one write, and returns the replies.
-fn together(connection: &mut Resp, requests: &[impl ToString]) -> Vec<String> {
+pub(crate) fn together(connection: &mut Resp, requests: &[impl ToString]) -> Vec<String> {
     connection.send_together(&requests.iter().map(ToString::to_string).collect::<Vec<_>>());
     requests.iter().map(|_| String::from_utf8(connection.reply()).unwrap()).collect()
 }
 
-fn slow_cluster(shim: &Shim, setup: Setup) -> Cluster {
+pub(crate) fn slow_cluster(shim: &Shim, setup: Setup) -> Cluster {
     let cluster = setup.with_launch(0, shim.launch()).start();
     shim.delay_syncs(20);
     cluster
@@ -35,32 +34,6 @@ fn crowd<T: Send>(client_count: usize, work: impl Fn(usize) -> T + Sync) -> Vec<
 }
 
 #[test]
-fn a_burst_of_300_enqueues_shares_commits_and_each_is_done_once_r66() {
-    let _processors = harness::processors::reserve();
-    let shim = Shim::new();
-    let alone = shim.launch().start();
-    let cluster = slow_cluster(&shim, Setup::steady(3));
-    for servers in [std::slice::from_ref(&alone), &cluster.servers] {
-        let connect = |server: &Server| Resp::connect(server.address());
-        let mut clients: Vec<_> = servers.iter().cycle().take(300).map(connect).collect();
-        for client in &mut clients {
-            together(client, &["MULTI", "SADD queues q", "LPUSH queue:a job"]);
-        }
-        for client in &mut clients {
-            client.send(&["EXEC"]);
-        }
-        let length = |client: &mut Resp| {
-            let reply = String::from_utf8(client.reply()).unwrap();
-            reply.lines().last().unwrap()[1..].parse::<u32>().expect(&reply)
-        };
-        assert_eq!(BTreeSet::from_iter(clients.iter_mut().map(length)), (1..=300).collect());
-        let sum = |name| servers.iter().map(|server| count(server, name)).sum::<u64>();
-        let commit_count = 300 - sum("group_members") + sum("groups");
-        assert!(commit_count <= 75, "{commit_count} commits");
-    }
-}
-
-#[test]
 fn one_client_that_waits_for_each_reply_forms_no_group_r66() {
     let shim = Shim::new();
     let alone = shim.launch().start();
@@ -72,25 +45,6 @@ fn one_client_that_waits_for_each_reply_forms_no_group_r66() {
             assert_eq!(client.words("RPOP queue:a"), "$3\r\njob\r\n");
         }
         assert_eq!(count(server, "groups"), 0);
-    }
-}
-
-#[test]
-fn a_pipeline_of_1000_transactions_or_mixed_writes_takes_few_commits_r68() {
-    let _processors = harness::processors::reserve();
-    let cluster = Cluster::steady(3);
-    let server = &cluster.servers[0];
-    let push = format!("LPUSH queue:a {}", "x".repeat(400));
-    let enqueues = ["MULTI", "SADD queues q", &push, "EXEC"].repeat(1000);
-    let mixed = ["HSET h f v", "SADD s m", "ZADD z 1 m", "SET k v", "INCR n"].repeat(200);
-    for (requests, last) in [(enqueues, ":1000\r\n"), (mixed, ":200\r\n")] {
-        let saved_count = || count(server, "group_members") - count(server, "groups");
-        let before = saved_count();
-        let replies = together(&mut Resp::connect(server.address()), &requests);
-        assert!(replies.last().unwrap().ends_with(last), "{:?}", replies.last());
-        let commit_count = 1000 - (saved_count() - before);
-        // Reads of 16 KiB would make over 30 groups of the transactions.
-        assert!(commit_count <= 25, "{commit_count} commits");
     }
 }
 
@@ -164,53 +118,4 @@ fn each_member_has_its_own_user_and_protocol_r67() {
         let info = root.ask("info");
         figure(&info, "group_members") >= figure(&info, "groups") + 30
     });
-}
-
-#[test]
-fn a_blocked_client_that_goes_while_its_group_waits_takes_no_element_r67() {
-    // An open vote counts as stuck after two seconds.
-    let _processors = harness::processors::reserve();
-    let shim = Shim::new();
-    let cluster = slow_cluster(&shim, Setup::steady(3));
-    // The first server is only a replica here. With its syncs held it may not answer `info`.
-    let server = &cluster.servers[1];
-    let keys = cluster.keys().split_off(1);
-    let mut producer = Resp::connect(server.address());
-    let pushes = keys.iter().map(|key| format!("LPUSH {key} job"));
-    together(&mut producer, &Vec::from_iter(["MULTI".to_owned()].into_iter().chain(pushes)));
-    shim.hold_syncs(true);
-    producer.send(&["EXEC"]);
-    eventually("the producer votes", || count(&cluster.servers[2], "votes_open") == 1);
-
-    let mut worker = Resp::connect(server.address());
-    worker.send(&["BRPOP", &keys[0], "0"]);
-    eventually("the worker's group waits", || count(server, "group_members_waiting") == 1);
-    drop(worker);
-    shim.hold_syncs(false);
-    assert!(producer.reply().starts_with(b"*2"));
-    eventually("the worker has left", || producer.words("INFO").contains("blocked_clients:0"));
-    assert_eq!(producer.number(&format!("LLEN {}", keys[0])), Some(1));
-}
-
-#[test]
-fn a_forwarded_request_does_not_wait_for_the_sync_of_the_one_before_it_r66() {
-    let _processors = harness::processors::reserve();
-    let shim = Shim::new();
-    let cluster = slow_cluster(&shim, Setup::steady(3));
-    let [_, front, primary] = &cluster.servers[..] else { unreachable!() };
-    let keys = (0..).map(|number| format!("k{number}")).filter(|key| cluster.primary(key) == 2);
-    let keys: Vec<_> = keys.take(5).collect();
-    shim.hold_syncs(true);
-    // There are only two links, and each request is sent when the one before it is under way.
-    let mut clients = Vec::new();
-    for key in &keys {
-        let mut client = Resp::connect(front.address());
-        client.send(&["LPUSH", key, "job"]);
-        clients.push(client);
-        eventually("it is in flight", || {
-            count(primary, "operations_waiting") >= clients.len() as u64
-        });
-    }
-    shim.hold_syncs(false);
-    assert!(clients.iter_mut().all(|client| client.reply() == b":1\r\n"));
 }

@@ -10,66 +10,18 @@ use cluster::txn::{Edit, FIRST_VOTE, Limits, Name, Wire as _};
 use cluster::{Bytes, SlotId};
 use harness::oracle::End;
 use harness::resp::Resp;
-use harness::{Launch, Server, Setup, eventually, figure, folder, kvclient, processors};
+use harness::{Launch, Server, Setup, folder, kvclient};
 
-/// An unoptimized program needs many times as long for a script.
-const FLAGS: [&str; 4] = ["--sync", "never", "--max-script-ms", "30000"];
+/// A debug build needs several times as long for a script.
+pub(crate) const FLAGS: [&str; 4] = ["--sync", "never", "--max-script-ms", "30000"];
 
-fn eval(client: &mut Resp, script: &str) -> String {
+pub(crate) fn eval(client: &mut Resp, script: &str) -> String {
     String::from_utf8(client.ask(&["EVAL", script, "1", "q"])).unwrap()
 }
 
-fn assert_numbers(client: &mut Resp, requests: &[(&str, i64)]) {
+pub(crate) fn assert_numbers(client: &mut Resp, requests: &[(&str, i64)]) {
     for (request, number) in requests {
         assert_eq!(client.words(request), format!(":{number}\r\n"), "{request}");
-    }
-}
-
-/// Makes 3,000 jobs, each of which names another key, sorts them, and removes them.
-fn use_many_keys(client: &mut Resp) {
-    let fill = "for n = 1, 3000 do redis.call('rpush', 'q', n) redis.call('set', 'data:' .. n, -n)
-        redis.call('hset', 'job:' .. n, 'data', 'data:' .. n) end return redis.call('llen', 'q')";
-    assert_eq!(eval(client, fill), ":3000\r\n");
-    assert_eq!(client.words("SORT q BY data:* LIMIT 0 1"), "*1\r\n$4\r\n3000\r\n");
-    let drain = "local sum = 0 for _, n in ipairs(redis.call('lrange', 'q', 0, -1)) do
-        sum = sum - redis.call('getdel', redis.call('hget', 'job:' .. n, 'data'))
-        redis.call('del', 'job:' .. n) end redis.call('del', 'q') return sum";
-    assert_eq!(eval(client, drain), ":4501500\r\n");
-    assert_numbers(client, &[("DBSIZE", 0)]);
-}
-
-/// Grows a list by 20 MB at once, and searches, moves, trims and empties it.
-fn use_many_pages(client: &mut Resp) {
-    for (count, len) in [(10, 10), (2000, 2010)] {
-        let push = format!(
-            "local text = string.rep('x', 10000) for n = 1, {count} do
-            redis.call('rpush', 'q', n .. text) end return redis.call('llen', 'q')"
-        );
-        assert_eq!(eval(client, &push), format!(":{len}\r\n"));
-    }
-    assert_numbers(client, &[("RPUSH q end", 2011), ("RENAMENX q r", 1), ("LPOS r end", 2010)]);
-    assert_eq!(client.words("LTRIM r -1000 -1"), "+OK\r\n");
-    let pop = "local n = 0 while redis.call('lpop', 'r') do n = n + 1 end return n";
-    assert_eq!(eval(client, pop), ":1000\r\n");
-    assert_numbers(client, &[("DBSIZE", 0)]);
-}
-
-#[test]
-fn thousands_of_keys_and_tens_of_megabytes_work_on_one_three_and_six_servers_r62() {
-    let _processors = processors::reserve();
-    let work = |server: &Server| {
-        let mut client = Resp::connect(server.address());
-        use_many_keys(&mut client);
-        use_many_pages(&mut client);
-    };
-    work(&Server::start(&FLAGS));
-    for count in [3, 6] {
-        let cluster = Setup::steady(count).with_servers(&FLAGS).start();
-        cluster.wait_until_settled();
-        work(&cluster.servers[0]);
-        eventually("all votes are resolved", || {
-            cluster.servers.iter().all(|server| figure(&server.ask("info"), "votes_open") == 0)
-        });
     }
 }
 

@@ -2,14 +2,14 @@
 
 mod applications;
 mod blocking;
-mod clients;
+pub(crate) mod clients;
 mod collections;
 mod events;
 mod failover;
 mod full_disks;
-mod groups;
+pub(crate) mod groups;
 mod keyspace;
-mod large_requests;
+pub(crate) mod large_requests;
 mod memory;
 mod newer_commands;
 mod one_redis;
@@ -18,7 +18,7 @@ mod pubsub;
 mod refusals;
 pub(crate) mod replies;
 mod routing;
-mod scripts;
+pub(crate) mod scripts;
 mod surveys;
-mod sweeps;
-mod transactions;
+pub(crate) mod sweeps;
+pub(crate) mod transactions;

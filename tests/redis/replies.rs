@@ -14,7 +14,6 @@
 //! | `blocked 2` | waits until two clients are blocked |
 //! | `sleep 30` | waits for 30 ms |
 
-use crate::redis::scripts::SHORT_SCRIPTS;
 use harness::binaries::scratch;
 use harness::cluster::free_port;
 use harness::resp::Resp;
@@ -233,7 +232,7 @@ fn compare_all(expected: &[String], with_server: fn(Compare<'_>) -> Vec<String>)
     if !has_command("redis-server") {
         return skip("the reference is Debian's package redis-server");
     }
-    harness::processors::share();
+    harness::processors::acquire();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("redis/replies");
     let files = Mutex::new(fs::read_dir(folder).expect("the requests are there"));
     let compare = |file: fs::DirEntry| {
@@ -254,39 +253,4 @@ fn compare_all(expected: &[String], with_server: fn(Compare<'_>) -> Vec<String>)
     let are_expected = found.len() == expected.len()
         && found.iter().zip(expected).all(|(it, end)| it.ends_with(end));
     assert!(are_expected, "{} differences\n{}", found.len(), found.join("\n"));
-}
-
-#[test]
-fn the_libraries_of_scripts_keep_to_the_limits_of_scripts() {
-    let _processors = harness::processors::reserve();
-    let server = Server::start(&SHORT_SCRIPTS);
-    let mut connection = Resp::connect(server.address());
-    let undone = "so nothing of it was done";
-    for (script, reply) in [
-        ("local t = 1 for n = 1, 40 do t = {t, t} end return cjson.encode(t)", undone),
-        (
-            "local t = {1, 1, 1, 1, 1, 1, 1, 1} for n = 1, 8 do t[n] = t end cmsgpack.pack(t)",
-            undone,
-        ),
-        (
-            "local t, x = {}, string.rep('x', 1e7) for n = 1, 40 do t[n] = x end return cjson.encode(t)",
-            undone,
-        ),
-        ("return #cjson.decode('[' .. string.rep('1,', 2e6) .. '1]')", undone),
-        ("return #cmsgpack.unpack('\\221\\0\\64\\0\\0' .. string.rep('1', 2^22))", undone),
-        ("local x = string.rep('x', 1e7) while true do cjson.encode(x) end", undone),
-        (
-            "local t, x = {}, string.rep('x', 1e6) for n = 1, 7000 do t[n] = x end \
-             return struct.pack(string.rep('s', 7000), unpack(t))",
-            undone,
-        ),
-        ("return cjson.encode({1})", "[1]"),
-    ] {
-        let found = connection.ask(&["EVAL", script, "0"]);
-        assert!(
-            String::from_utf8_lossy(&found).contains(reply),
-            "{script}: {}",
-            found.escape_ascii()
-        );
-    }
 }

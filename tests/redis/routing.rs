@@ -9,8 +9,7 @@ use rustix::process::Signal;
 
 use harness::cluster::Setup;
 use harness::resp::Resp;
-use harness::shim::Shim;
-use harness::{Cluster, Server, eventually, figure};
+use harness::{Cluster, Server, eventually};
 
 /// Sends requests in one write, and returns the replies.
 fn together(connection: &mut Resp, requests: impl IntoIterator<Item = String>) -> Vec<String> {
@@ -108,57 +107,6 @@ fn tryagain_means_that_nothing_was_done_and_no_reply_leaves_a_dead_server_out_r3
     assert_eq!(counter(&mut connection, live), 1);
 }
 
-/// What a pipeline or a client sends for the key `K`.
-const WAYS_TO_COUNT: [&[&str]; 4] = [
-    &["INCR K"],
-    &["EVAL return(redis.call('incr',KEYS[1])) 1 K"],
-    &["MULTI", "INCR K", "EXPIRE K 900", "EXEC"],
-    &["INCR K", "TTL K"],
-];
-
-/// Has each client count `key_count` keys in one pipeline, and returns how many syncs that takes.
-fn count_syncs(server: &Server, clients: &mut [Resp], key_count: usize, requests: &[&str]) -> u64 {
-    let before = figure(&server.ask("info"), "syncs");
-    for (client, connection) in clients.iter_mut().enumerate() {
-        let of_key =
-            |key| requests.iter().map(move |it| it.replace(" K", &format!(" {client}.{key}")));
-        connection.send_together(&(0..key_count).flat_map(of_key).collect::<Vec<_>>());
-    }
-    for connection in clients {
-        assert!((0..key_count * requests.len()).all(|_| connection.reply()[0] != b'-'));
-    }
-    figure(&server.ask("info"), "syncs") - before
-}
-
-/// Asserts that no way to count needs more than three times the syncs of plain `INCR`.
-fn assert_syncs_are_shared(server: &Server, shim: &Shim, client_count: usize, key_count: usize) {
-    let mut clients: Vec<_> = (0..client_count).map(|_| Resp::connect(server.address())).collect();
-    let mut count = |requests, delay_ms| {
-        shim.delay_syncs(delay_ms);
-        count_syncs(server, &mut clients, key_count, requests)
-    };
-    // One sync more or less is chance.
-    let most = 3 * (count(WAYS_TO_COUNT[0], 100) + 1);
-    for requests in &WAYS_TO_COUNT[1..] {
-        // Requests share a sync only if they run while it lasts, so a slow machine needs longer
-        // syncs. Requests that wait for each other's syncs take too many at any length.
-        let mut sync_counts = [100, 300, 900].into_iter().map(|delay_ms| count(requests, delay_ms));
-        assert!(sync_counts.any(|it| (1..=most).contains(&it)), "{requests:?} need over {most}");
-    }
-}
-
-#[test]
-fn scripts_and_transactions_share_syncs_in_a_pipeline_and_among_300_clients() {
-    let _processors = harness::processors::reserve();
-    let shim = Shim::new();
-    let alone = shim.launch().start();
-    let cluster = Setup::steady(3).with_launch(0, shim.launch()).start();
-    for server in [&alone, &cluster.servers[0]] {
-        assert_syncs_are_shared(server, &shim, 1, 200);
-        assert_syncs_are_shared(server, &shim, 300, 1);
-    }
-}
-
 #[test]
 fn a_hung_server_holds_up_nothing_after_its_failover_and_is_found_at_its_next_address() {
     let mut cluster = Cluster::of(3);
@@ -190,20 +138,6 @@ fn a_hung_server_holds_up_nothing_after_its_failover_and_is_found_at_its_next_ad
     let key = cluster.keys().swap_remove(1);
     assert_eq!(hasty.words(&format!("SET {key} back")), "+OK\r\n");
     hung.signal(Signal::KILL);
-}
-
-#[test]
-fn a_transaction_of_70_mb_has_the_same_outcome_at_every_server_and_breaks_no_link() {
-    let _processors = harness::processors::reserve();
-    let cluster = Cluster::steady(2);
-    let (key, value) = (cluster.keys().swap_remove(0), "v".repeat(10_000_000));
-    for server in &cluster.servers {
-        let mut connection = Resp::connect(server.address());
-        assert_eq!(connection.words("MULTI"), "+OK\r\n");
-        (0..7).for_each(|_| assert_eq!(connection.ask(&["SET", &key, &value]), b"+QUEUED\r\n"));
-        assert_eq!(connection.words("EXEC"), format!("*7\r\n{}", "+OK\r\n".repeat(7)));
-        assert_eq!(connection.number(&format!("DEL {key}")), Some(1));
-    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use harness::resp::Resp;
 use harness::{Cluster, Launch, Server, eventually, figure, folder, is_root, kvclient, skip};
 
 /// Makes a list with a page for each element.
-fn push(connection: &mut Resp, key: &str, count: usize) {
+pub(crate) fn push(connection: &mut Resp, key: &str, count: usize) {
     let element = "e".repeat(1000);
     let words = [&["RPUSH", key][..], &vec![&*element; count]].concat();
     let reply = connection.ask(&words);
@@ -19,14 +19,14 @@ fn figures(servers: &[Server], name: &str) -> Vec<u64> {
 }
 
 /// Waits until the servers, which all have every slot, agree on their pages. Returns the number.
-fn page_count(servers: &[Server]) -> u64 {
+pub(crate) fn page_count(servers: &[Server]) -> u64 {
     eventually("all copies are equal", || {
         figures(servers, "pages").windows(2).all(|it| it[0] == it[1])
     });
     figures(servers, "pages")[0]
 }
 
-fn await_pages(servers: &[Server], count: u64) {
+pub(crate) fn await_pages(servers: &[Server], count: u64) {
     eventually("pages are swept", || figures(servers, "pages").iter().all(|it| *it == count));
 }
 
@@ -126,18 +126,4 @@ fn a_clusters_backup_has_the_pages_and_the_format_for_them() {
         let (store, _) = bitcask::Store::open(&copy, bitcask::Config::default()).unwrap();
         assert_eq!(store.page_count() as u64, count);
     }
-}
-
-#[test]
-fn a_batch_of_14_000_pages_is_replicated_and_survives_a_restart_r55() {
-    let _processors = harness::processors::reserve();
-    let mut cluster = Cluster::steady(3);
-    push(&mut Resp::connect(cluster.servers[0].address()), "list", 14_000);
-    let count = page_count(&cluster.servers);
-    assert!(count > 14_000);
-    cluster.servers.iter_mut().for_each(Server::kill);
-    cluster.servers.iter_mut().for_each(Server::start_again);
-    await_pages(&cluster.servers, count);
-    let mut connection = Resp::connect(cluster.servers[0].address());
-    eventually("it is served", || connection.number("LLEN list") == Some(14_000));
 }

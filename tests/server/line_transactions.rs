@@ -18,7 +18,7 @@ use harness::wait::DEADLINE;
 use harness::{Cluster, Line, Server, Setup, eventually, figure, has_command, run, run_fed, skip};
 
 /// Returns a cluster whose servers all take transactions.
-fn cluster(setup: Setup) -> Cluster {
+pub(crate) fn cluster(setup: Setup) -> Cluster {
     let cluster = setup.start();
     for server in cluster.running() {
         eventually("it takes transactions", || server.ask("txn delete k") == "txn_success");
@@ -33,7 +33,7 @@ fn everywhere(test: impl Fn(SocketAddr)) {
 }
 
 /// Returns a request with a clause for each of `count` keys.
-fn many(verb: &str, count: usize, clause: impl Fn(usize) -> String) -> String {
+pub(crate) fn many(verb: &str, count: usize, clause: impl Fn(usize) -> String) -> String {
     (0..count).fold(verb.to_owned(), |line, n| line + " " + &clause(n))
 }
 
@@ -164,29 +164,6 @@ fn the_library_goes_on_at_a_server_that_it_was_not_given() {
     cluster.servers[0].kill();
     transfer::run(&mut client).unwrap();
     assert_eq!(values(&mut cluster.client(DEADLINE), &["bob"]), [Some("20".into())]);
-}
-
-#[test]
-fn beyond_a_limit_of_a_cluster_nothing_is_done_and_the_connection_goes_on() {
-    let _processors = harness::processors::reserve();
-    let cluster = cluster(Setup::steady(3));
-    let other = (cluster.primary("k0") + 1) % 3;
-    let mut line = cluster.servers[other].connect();
-    let puts = |count, value: &str| many("txn", count, |n| format!("put k{n} {value}"));
-    let bytes = "too many bytes change together: in a cluster the limit is 15 MiB in one slot";
-    for (request, reply) in [
-        (puts(16_385, "1"), "txn_error too many clauses or keys: the limit is 16384".into()),
-        (format!("txn id=1:1 put k0 {}", "v".repeat(16 << 20)), format!("txn_error {bytes}")),
-        (many("txn", 16_384, |n| format!("if k{n} absent")), "txn_success".into()),
-        (puts(16_384, "1"), "txn_success".into()),
-        (puts(20, &"v".repeat((1 << 20) - 100)), "txn_success".into()),
-        (format!("txn put k0 {}", "v".repeat(16 << 20)), "txn_success".into()),
-    ] {
-        assert_eq!(line.ask(&request), reply, "{}", &request[..30]);
-    }
-    let found = cluster.client(DEADLINE).snapshot(["k0", "k1", "k1023"]).unwrap();
-    let lens: Vec<_> = found.into_iter().flatten().map(|it| it.value.len()).collect();
-    assert_eq!(lens, [16 << 20, (1 << 20) - 100, 1]);
 }
 
 #[test]

@@ -6,6 +6,6 @@ mod durability;
 mod failing_disks;
 mod life;
 mod line_collections;
-mod line_transactions;
+pub(crate) mod line_transactions;
 mod memory;
 mod streams;

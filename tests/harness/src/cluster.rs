@@ -333,7 +333,7 @@ pub fn free_port() -> u16 {
     static NEXT: LazyLock<AtomicUsize> =
         LazyLock::new(|| fastrand::usize(..ECS_PORTS.len()).into());
     // The port might not stay free during a later wait.
-    crate::processors::share();
+    crate::processors::acquire();
     let indexes = std::iter::repeat_with(|| NEXT.fetch_add(3, Ordering::Relaxed) % ECS_PORTS.len());
     let mut ports = indexes.filter_map(|index| ECS_PORTS.clone().nth(index));
     ports.find(|port| is_free(*port)).expect("there are twenty thousand")

@@ -15,7 +15,7 @@
 //! | [`keeper`] | the promise that no process is left behind, even by a test run that is killed |
 //! | [`line`](mod@line) | a client that sees bytes: [`Line`] |
 //! | [`oracle`] | writers that remember what was acknowledged |
-//! | [`processors`] | a reservation for tests that must run alone |
+//! | [`processors`] | a lock that lets the tests of `exclusive` run alone |
 //! | [`records`] | the records of a folder, compared with those of others; the fault suite compares so too |
 //! | [`resp`] | a client of Redis's protocol: [`Resp`](resp::Resp) |
 //! | [`secrets`] | certificates and users |

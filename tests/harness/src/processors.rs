@@ -1,34 +1,45 @@
-//! Lets a test run alone: one that must meet a server's fixed time limits under load, or whose many
-//! threads would starve the servers of other tests.
+//! Lets each test of the module `exclusive` run alone.
 //!
-//! A test shares the processors from its first process until its thread ends. A reservation waits
-//! for those tests, and meanwhile no other begins.
+//! A test holds the processors from its first process until its thread ends. An exclusive test waits
+//! for all that hold them, and meanwhile no other begins.
 
-use std::cell::{Cell, RefCell};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::any::Any;
+use std::cell::OnceCell;
+use std::sync::{PoisonError, RwLock};
 use std::thread;
 
 static PROCESSORS: RwLock<()> = RwLock::new(());
 
 thread_local! {
-    static HAS_BEGUN: Cell<bool> = const { Cell::new(false) };
-    static SHARE: RefCell<Option<RwLockReadGuard<'static, ()>>> = const { RefCell::new(None) };
+    /// This test's guard of [`PROCESSORS`], of either kind.
+    static GUARD: OnceCell<Box<dyn Any>> = const { OnceCell::new() };
 }
 
-/// Waits until no other test runs, and lets none begin until the result is dropped. Call it before
-/// the test starts a server.
-pub fn reserve() -> RwLockWriteGuard<'static, ()> {
-    HAS_BEGUN.set(true);
-    // With `--test-threads 1` this thread still has the share of an earlier test.
-    SHARE.set(None);
-    PROCESSORS.write().unwrap_or_else(PoisonError::into_inner)
+/// Waits until this test may begin, unless it has begun. The harness calls it for each process, so
+/// only a test that starts them all on other threads needs to.
+pub fn acquire() {
+    // A test's thread has the test's name. A thread without a name was started by a test.
+    if let Some(name) = thread::current().name() {
+        GUARD.with(|guard| {
+            guard.get_or_init(|| lock(&PROCESSORS, name));
+        });
+    }
 }
 
-/// Waits while the processors are reserved, unless this test has begun. The harness calls it for
-/// each process, so only a test that starts them all on other threads needs to.
-pub fn share() {
-    // A thread without a name was started by a test.
-    if thread::current().name().is_some() && !HAS_BEGUN.replace(true) {
-        SHARE.set(Some(PROCESSORS.read().unwrap_or_else(PoisonError::into_inner)));
+fn lock(processors: &'static RwLock<()>, test_name: &str) -> Box<dyn Any> {
+    if test_name.starts_with("exclusive::") {
+        Box::new(processors.write().unwrap_or_else(PoisonError::into_inner))
+    } else {
+        Box::new(processors.read().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+#[test]
+fn only_an_exclusive_test_keeps_all_others_out() {
+    static LOCK: RwLock<()> = RwLock::new(());
+    for (name, may_others_begin) in [("exclusive::a", false), ("cluster::exclusive::a", true)] {
+        let _guard = lock(&LOCK, name);
+        assert_eq!(LOCK.try_read().is_ok(), may_others_begin, "{name}");
+        assert!(LOCK.try_write().is_err(), "{name}");
     }
 }

@@ -81,7 +81,7 @@ pub struct Group {
 impl Group {
     /// Starts `command` in a process group of its own.
     pub fn spawn(command: &mut Command) -> Self {
-        crate::processors::share();
+        crate::processors::acquire();
         let spawned = command.process_group(0).spawn();
         let child = spawned.unwrap_or_else(|e| panic!("cannot run {command:?}: {e}"));
         keeper::keep(Item::Group(child.id()));
