@@ -399,3 +399,16 @@ fn health_exits_with_1_from_the_death_of_a_node_until_it_is_back() {
     cluster.node_mut(index).start_again();
     health("50").succeeded();
 }
+
+#[test]
+fn no_ecs_is_rebuilt_while_a_server_still_hears_the_old_one() {
+    let cluster = Cluster::of(1);
+    let home = tempfile::tempdir().expect("a folder");
+    let (dir, from) = (home.path().join("refused"), cluster.addresses().join(","));
+    let mut command = Command::new(binary("ecs"));
+    command.args(["rebuild", "--accept-loss", "--from", &from, "--dir"]).arg(&dir);
+    let refused = run(&mut command);
+    assert_eq!(refused.code(), 1, "{refused:?}");
+    assert!(refused.stderr.contains("end that one for good first"), "{refused:?}");
+    assert!(!dir.exists(), "no new cluster begins there by mistake");
+}

@@ -75,7 +75,7 @@ fn wait_until(what: &str, counters: &Counters, is_so: impl Fn(net::Counts) -> bo
     let until = Instant::now() + PATIENCE;
     while !is_so(counters.read()) {
         assert!(Instant::now() < until, "{what}: {:?}", counters.read());
-        std::thread::yield_now();
+        std::thread::sleep(Duration::from_millis(1));
     }
 }
 

@@ -123,7 +123,7 @@ impl Fixture {
         let until = Instant::now() + PATIENCE;
         while !is_so(&self.counters) {
             assert!(Instant::now() < until, "{what}: {:?}", self.counters.read());
-            std::thread::yield_now();
+            std::thread::sleep(Duration::from_millis(1));
         }
     }
 }

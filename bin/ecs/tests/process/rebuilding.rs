@@ -234,7 +234,7 @@ fn a_server_that_left_in_good_order_need_not_be_asked() {
 }
 
 #[test]
-fn a_server_that_still_hears_an_ecs_is_waited_for_and_nothing_is_made_if_that_does_not_end() {
+fn a_server_that_still_hears_an_ecs_is_waited_for() {
     let mut lost = lose();
     let hearing = WholeMap { has_ecs: true, ..lost.older() };
     let parent = tempfile::tempdir().unwrap();
@@ -253,12 +253,4 @@ fn a_server_that_still_hears_an_ecs_is_waited_for_and_nothing_is_made_if_that_do
     assert_eq!(code, Some(0), "{said}");
     assert_eq!(said.matches("waiting for that ECS to end").count(), 1, "told once: {said}");
     assert_eq!(whole_map(&start(&dir)), lost.newest);
-
-    let (listener, address) = listen();
-    answer(listener, told(&hearing));
-    let dir = parent.path().join("refused");
-    let (code, said) = rebuild(&[&address], &dir, &["--accept-loss"]);
-    assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains("end that one for good first"), "{said}");
-    assert!(!dir.exists(), "no new cluster begins there by mistake");
 }

@@ -312,11 +312,12 @@ fn every_planted_defect_of_growing_and_shrinking_is_found() {
         a_slot_that_alone_is_too_much_is_told_and_not_chased,
         a_step_is_due_when_it_was_right_for_long_enough_and_the_ring_has_rested,
         scaling::after_a_start_a_whole_cool_down_is_waited,
-        scaling::a_cluster_grows_and_shrinks_by_itself_one_server_in_each_cool_down,
         shares_of_operations_are_levelled_where_that_is_wanted_and_nobody_stores_too_much_then,
         spawning::one_is_started_after_the_other_while_servers_are_wanted_and_no_more_than_may_be,
         spawning::what_is_drained_and_not_wanted_for_long_enough_is_ended_and_its_number_used_again,
         spawning::after_each_failure_the_next_start_waits_twice_as_long_until_one_is_on_the_ring,
+        // The slow ones come last.
+        scaling::a_cluster_grows_and_shrinks_by_itself_one_server_in_each_cool_down,
         || days::assert_calm(60),
     ];
     for (name, rule) in ELASTIC_MUTANTS {
