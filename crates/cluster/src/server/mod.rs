@@ -40,3 +40,6 @@ pub use requests::Waits;
 pub use server_machine::{Identity, Server};
 pub use slot_status::{Role, SlotStatus};
 pub use txn::{Mark, TransactionCounts};
+
+/// Whether to check the invariants that cost too much in production. Tests have the feature `mutants`.
+const HAS_SLOW_CHECKS: bool = cfg!(any(debug_assertions, feature = "mutants"));

@@ -213,7 +213,7 @@ impl World {
             Action::Answer(_, answer) => {
                 tell!(self, "ecs → operator  {answer:?}");
                 self.ecs.answer = Some(answer);
-                debug_assert!(matches!(
+                assert!(matches!(
                     answer,
                     Answer::Done | Answer::Already | Answer::NoServer | Answer::NotNow
                 ));

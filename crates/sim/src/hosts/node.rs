@@ -317,7 +317,7 @@ impl World {
         host.disk.set_clock(self.now / MS);
         let Some(machine) = host.machine.as_mut() else { return };
         let mut actions = std::mem::take(&mut self.actions);
-        debug_assert!(actions.is_empty());
+        assert!(actions.is_empty());
         let slots = self.ecs.map.slots().map(|(slot, _)| slot);
         let mut watch = Watch::new(&mut *host.disk, machine, now, slots);
         machine.step_all(now, events, &mut watch, &mut actions);

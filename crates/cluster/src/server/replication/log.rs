@@ -4,6 +4,7 @@
 use super::pending::Pending;
 use super::replica::Replica;
 use crate::rules::whole_groups;
+use crate::server::HAS_SLOW_CHECKS;
 use crate::slot_copies::SlotCopy;
 use crate::storage::Storage;
 use crate::storage_types::{Entry, PendingInfo};
@@ -102,7 +103,9 @@ impl Replica {
             || self.pending.contains(record.lsn, &record.key)
             || (self.is_learner() || self.is_unfinished)
                 && is_published(storage, self.slot, record);
-        debug_assert!(is_here || !is_published(storage, self.slot, record), "{record:?}");
+        if HAS_SLOW_CHECKS {
+            assert!(is_here || !is_published(storage, self.slot, record), "{record:?}");
+        }
         is_here
     }
 

@@ -18,6 +18,7 @@ use std::time::Duration;
 use super::places::Places;
 use crate::event::OpId;
 use crate::rules::pages;
+use crate::server::HAS_SLOW_CHECKS;
 use crate::txn::ledger::Vote;
 use crate::txn::steps::{LOCK_LIFETIME, LONG_AGE, Lock, Name};
 use crate::txn::vote_parts;
@@ -379,13 +380,13 @@ impl LockTable {
             || mutant!("an attempt goes on without its locks")
     }
 
-    /// Walks the whole table, in builds with debug assertions.
+    /// Walks the whole table, in tests and debug builds.
     fn check_invariants(&self) {
-        if self.owners.len() > CHECKED_COUNT_MAX {
+        if !HAS_SLOW_CHECKS || self.owners.len() > CHECKED_COUNT_MAX {
             return;
         }
-        debug_assert!(self.is_exempt() || self.do_owners_agree(), "owners and holders agree");
-        debug_assert!(self.is_exempt() || self.do_places_agree(), "places and open votes agree");
+        assert!(self.is_exempt() || self.do_owners_agree(), "owners and holders agree");
+        assert!(self.is_exempt() || self.do_places_agree(), "places and open votes agree");
     }
 
     fn do_owners_agree(&self) -> bool {
@@ -490,7 +491,6 @@ mod tests {
     }
 
     #[test]
-    #[cfg(debug_assertions)]
     #[should_panic(expected = "owners and holders agree")]
     fn a_vote_that_leaves_out_a_locked_key_is_a_bug() {
         let mut table = LockTable::default();
@@ -499,7 +499,6 @@ mod tests {
     }
 
     #[test]
-    #[cfg(debug_assertions)]
     #[should_panic(expected = "places and open votes agree")]
     fn a_place_without_an_open_vote_is_a_bug() {
         let mut table = LockTable::default();
