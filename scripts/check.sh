@@ -34,7 +34,7 @@ if "$is_quick"; then
     printf '\nThe quick checks passed in %d s.\n' "$SECONDS"
     exit
 fi
-step cargo test --workspace --quiet
+step scripts/test.sh
 # Private items are documented too, so a link to one leads somewhere.
 RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" step cargo doc --workspace --no-deps --document-private-items --quiet
 if command -v shellcheck >/dev/null; then

@@ -1,4 +1,4 @@
-# Runs the steps of scripts/check.sh and .ci/run, which read this file.
+# Runs the steps of scripts/test.sh, scripts/check.sh and .ci/run, which read this file.
 
 # Runs a command under a heading, prints how long it took, and returns its exit code.
 step() {
@@ -23,3 +23,34 @@ skip() {
     skipped_count=$((skipped_count + 1))
 }
 skipped_count=0
+
+# Starts a command in the background. It gets only the processor time that other processes leave, so it must have no time limits.
+# The caller runs `stop_idle_job` when it exits.
+start_idle_job() {
+    idle_log=$(mktemp)
+    # The job gets a process group of its own, so that all its processes can be stopped.
+    set -m
+    {
+        chrt --idle --pid 0 "$BASHPID" || renice -n 19 -p "$BASHPID"
+        "$@"
+    } </dev/null >"$idle_log" 2>&1 &
+    idle_job=$!
+    set +m
+}
+
+# Waits for that command, prints its output, and returns its exit code.
+finish_idle_job() {
+    local code=0
+    wait "$idle_job" || code=$?
+    idle_job=
+    cat "$idle_log"
+    return "$code"
+}
+
+# Stops that command if it still runs, and removes its log.
+stop_idle_job() {
+    if [ -n "$idle_job" ]; then
+        kill -- "-$idle_job" 2>/dev/null || true
+    fi
+    rm -f "$idle_log"
+}

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::source::texts;
-use crate::{assert_none, read, top};
+use crate::{SOURCES, assert_none, read, top};
 
 /// Runs `scripts/check.sh` with tools that only succeed, except that one is `missing` and the
 /// clients' lints exit with `lint_code`. Returns whether it passed, and its output.
@@ -26,6 +26,7 @@ fn check(missing: &str, lint_code: u8, is_ci: bool) -> (bool, String) {
             link(Path::new("/bin/true"), tool);
         }
     }
+    link(Path::new("/bin/true"), "scripts/test.sh");
     // A function of the script's name stands in for it.
     let script =
         format!("tests/clients/run.sh() {{ return {lint_code}; }}; source scripts/check.sh 2>&1");
@@ -52,6 +53,67 @@ fn each_step_prints_its_time_and_one_that_fails_is_named() {
     assert_eq!(said.matches("\n== ").count(), said.matches(" s: ").count(), "{said}");
     let (has_passed, said) = check("", 1, false);
     assert!(!has_passed && said.contains("failed in: lint_clients"), "{said}");
+}
+
+/// Runs `scripts/test.sh` in `package`, where the test program `failing` fails. Returns whether the
+/// script passed, and the sorted names of the programs that ran.
+fn run_test_script(package: &Path, failing: &str) -> (bool, Vec<String>) {
+    let mut script = Command::new(package.join("scripts/test.sh"));
+    script.env("FAILING", failing).env("CARGO_TARGET_DIR", package.join("target"));
+    let output = script.output().unwrap();
+    let said = String::from_utf8(output.stdout).unwrap();
+    let names = said.lines().filter_map(|line| line.strip_prefix("ran "));
+    let mut names: Vec<_> = names.map(str::to_owned).collect();
+    names.sort();
+    (output.status.success(), names)
+}
+
+#[test]
+fn the_test_script_runs_each_program_once_and_fails_if_any_fails() {
+    const PROGRAM: &str = r#"fn main() {
+        println!("ran {}", env!("CARGO_CRATE_NAME"));
+        assert_ne!(std::env::var("FAILING").unwrap(), env!("CARGO_CRATE_NAME"));
+    }"#;
+    let script = read("scripts/test.sh");
+    let listed = script.lines().find_map(|line| line.strip_prefix("simulations=(")).unwrap();
+    let mut names: Vec<_> = listed.trim_end_matches(')').split(' ').collect();
+    names.extend(["scenarios_of_servers", "unlisted"]);
+    names.sort_unstable();
+
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let package = folder.path();
+    let mut manifest = "[workspace]\n[package]\nname = 'sample'\nedition = '2024'\n".to_owned();
+    for name in &names {
+        manifest += &format!("[[test]]\nname = '{name}'\npath = '{name}.rs'\nharness = false\n");
+        fs::write(package.join(format!("{name}.rs")), PROGRAM).unwrap();
+    }
+    fs::write(package.join("Cargo.toml"), manifest).unwrap();
+    symlink(top().join("scripts"), package.join("scripts")).unwrap();
+
+    let (has_passed, ran) = run_test_script(package, "");
+    assert!(has_passed);
+    assert_eq!(ran, names);
+    for failing in ["scenarios", "unlisted"] {
+        let (has_passed, ran) = run_test_script(package, failing);
+        assert!(!has_passed && ran.iter().any(|name| name == failing), "{failing}: {ran:?}");
+    }
+}
+
+#[test]
+fn crates_that_are_tested_without_debug_assertions_have_none() {
+    let manifest = read("Cargo.toml");
+    let lines = manifest.lines().filter(|line| line.contains("debug-assertions = false"));
+    let crates: Vec<_> = lines.filter_map(|line| line.split(' ').next()).collect();
+    assert!(crates.contains(&"cluster"), "{crates:?}");
+    let mut complaints = Vec::new();
+    for source in SOURCES.iter() {
+        let is_affected = crates.iter().any(|it| source.path.starts_with(&format!("crates/{it}/")));
+        let words = ["debug_assert!", "debug_assert_", "(debug_assertions)"];
+        if is_affected && words.iter().any(|word| source.text.contains(word)) {
+            complaints.push(format!("{}: no test runs its debug assertions", source.path));
+        }
+    }
+    assert_none(complaints);
 }
 
 /// Returns the lines with name and version of each of this repository's packages in a lock file.

@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# Runs the same tests as `cargo test --workspace`, in less time: the simulations use the processors while other tests wait for servers.
+# From anywhere: scripts/test.sh. The output of the simulations comes last. To choose tests, use `cargo test`.
+set -euo pipefail
+case ${1-} in
+'') ;;
+-h | --help)
+    sed -n '2,3s/^# //p' "${BASH_SOURCE[0]}"
+    exit
+    ;;
+*)
+    echo "test.sh: it takes nothing but --help; to choose tests, use cargo test" >&2
+    exit 2
+    ;;
+esac
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+source scripts/steps.bash
+
+# The test programs that only compute, and have no time limits.
+simulations=(coordinator gossip lines machine messages scenarios)
+
+# Most other tests wait, so several share a processor. tests/build.rs explains the numbers.
+thread_count=$((3 * $(nproc)))
+thread_count=${RUST_TEST_THREADS:-$((thread_count < 16 ? thread_count : 16))}
+
+# Cargo has no flag that leaves out a test program, so it starts each through a runner that skips those.
+run_other_tests() {
+    local pattern runner
+    pattern=$(printf '|%s-*' "${simulations[@]}")
+    runner="case \${0##*/} in ${pattern#|}) ;; *) exec \"\$0\" \"\$@\" ;; esac"
+    cargo test --workspace --quiet --config "target.'cfg(all())'.runner = ['sh', '-c', '$runner']" \
+        -- --test-threads "$thread_count"
+}
+
+step cargo test --workspace --no-run
+start_idle_job step cargo test --workspace --quiet "${simulations[@]/#/--test=}"
+trap stop_idle_job EXIT
+step run_other_tests
+finish_idle_job
+printf '\nThe tests passed in %d s.\n' "$SECONDS"
