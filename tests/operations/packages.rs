@@ -230,7 +230,11 @@ fn the_commands_of_the_readme_and_the_manual_work_as_they_stand() {
         for line in in_blocks.chain(in_sentences) {
             let words = line.trim_start_matches("$ ").split_whitespace();
             let command = words.take_while(|word| *word != "#").collect::<Vec<_>>().join(" ");
-            // Other lines are output, or the command that runs this test.
+            // This one runs this test.
+            if command == "scripts/test.sh" {
+                continue;
+            }
+            // Other lines are output, or commands of cargo.
             let is_command = ["kv", "ecs", "redis", "scripts", "target"]
                 .iter()
                 .any(|start| command.starts_with(start));
