@@ -201,17 +201,3 @@ fn a_killed_server_is_replaced_when_its_leases_end_and_not_after_the_grace_r27()
         assert!((450..5000).contains(&silent_ms), "{log}");
     }
 }
-
-#[test]
-#[ignore = "heavy: waits for a minute"]
-fn a_process_whose_main_lock_is_held_for_a_minute_says_why_and_exits() {
-    let shim = Shim::new();
-    let mut server = shim.launch().start();
-    assert_eq!(server.ask("put before 1"), "put_success before");
-    shim.hang_writes(true);
-    let mut line = server.connect();
-    line.send("put never 1\n");
-    line.expect_silence(Duration::from_secs(50));
-    assert_eq!(server.ended().code(), Some(1));
-    assert!(server.log().contains("the main lock has been held for 60 s; no sync is running"));
-}

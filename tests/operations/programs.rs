@@ -1,12 +1,14 @@
 //! `ecs` and `kvserver` as programs: help, wrong usage, what cannot be had, their logs, and a clean end.
 
 use harness::binaries::{binary, scratch};
+use harness::shim::Shim;
 use harness::{Cluster, Ended, Launch, Server, eventually, run};
 use rustix::process::Signal;
 use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 use tempfile::TempDir;
 
 const PROGRAMS: [&str; 2] = ["ecs", "kvserver"];
@@ -269,4 +271,18 @@ fn every_name_that_info_gives_is_in_the_document() {
             assert!(words.iter().any(is_it), "{name}");
         }
     }
+}
+
+#[test]
+#[ignore = "heavy: waits for a minute"]
+fn a_process_whose_main_lock_is_held_for_a_minute_says_why_and_exits() {
+    let shim = Shim::new();
+    let mut server = shim.launch().start();
+    assert_eq!(server.ask("put before 1"), "put_success before");
+    shim.hang_writes(true);
+    let mut line = server.connect();
+    line.send("put never 1\n");
+    line.expect_silence(Duration::from_secs(50));
+    assert_eq!(server.ended().code(), Some(1));
+    assert!(server.log().contains("the main lock has been held for 60 s; no sync is running"));
 }
