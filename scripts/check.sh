@@ -2,17 +2,20 @@
 # Everything a change must pass, in the order of how soon it tells: form, lints, tests, documentation, scripts, licences.
 # From anywhere: scripts/check.sh. Stops at the first failure and says which step it was. With CI=true no step may be skipped.
 # With --quick it checks only form and lints, and runs the tests that need no server processes and no long simulations.
+# With --no-tests it runs every step except the tests.
 set -euo pipefail
 is_quick=false
+has_tests=true
 case ${1-} in
 '') ;;
 --quick) is_quick=true ;;
+--no-tests) has_tests=false ;;
 -h | --help)
-    sed -n '2,4s/^# //p' "${BASH_SOURCE[0]}"
+    sed -n '2,5s/^# //p' "${BASH_SOURCE[0]}"
     exit
     ;;
 *)
-    echo "check.sh: it takes nothing but --quick or --help" >&2
+    echo "check.sh: it takes nothing but --quick, --no-tests or --help" >&2
     exit 2
     ;;
 esac
@@ -34,7 +37,9 @@ if "$is_quick"; then
     printf '\nThe quick checks passed in %d s.\n' "$SECONDS"
     exit
 fi
-step scripts/test.sh
+if "$has_tests"; then
+    step scripts/test.sh
+fi
 # Private items are documented too, so a link to one leads somewhere.
 RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" step cargo doc --workspace --no-deps --document-private-items --quiet
 if command -v shellcheck >/dev/null; then

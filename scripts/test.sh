@@ -17,23 +17,32 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 source scripts/steps.bash
 
 # The test programs that only compute, and have no time limits.
-simulations=(coordinator gossip lines machine messages scenarios)
+simulations=(coordinator gossip group lines machine messages scenarios sim)
 
 # Most other tests wait, so several share a processor. tests/build.rs explains the numbers.
 thread_count=$((3 * $(nproc)))
 thread_count=${RUST_TEST_THREADS:-$((thread_count < 16 ? thread_count : 16))}
 
-# Cargo has no flag that leaves out a test program, so it starts each through a runner that skips those.
-run_other_tests() {
+# Cargo has no flag that leaves out a test program, so it starts each through a runner. The first two arguments say what the runner
+# does with a simulation and with any other program: `exec` runs it, and `true` skips it.
+run_tests() {
     local pattern runner
     pattern=$(printf '|%s-*' "${simulations[@]}")
-    runner="case \${0##*/} in ${pattern#|}) ;; *) exec \"\$0\" \"\$@\" ;; esac"
-    cargo test --workspace --quiet --config "target.'cfg(all())'.runner = ['sh', '-c', '$runner']" \
-        -- --test-threads "$thread_count"
+    runner="case \${0##*/} in ${pattern#|}) verb=$1 ;; *) verb=$2 ;; esac; \$verb \"\$0\" \"\$@\""
+    shift 2
+    cargo test --workspace --quiet --config "target.'cfg(all())'.runner = ['sh', '-c', '$runner']" "$@"
+}
+
+run_simulations() {
+    run_tests exec true --tests
+}
+
+run_other_tests() {
+    run_tests true exec -- --test-threads "$thread_count"
 }
 
 step cargo test --workspace --no-run
-start_idle_job step cargo test --workspace --quiet "${simulations[@]/#/--test=}"
+start_idle_job step run_simulations
 trap stop_idle_job EXIT
 step run_other_tests
 finish_idle_job

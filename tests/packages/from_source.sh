@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs docs/INSTALL.md, "From source" and "The client library", with a repository of these sources. To be quick it does not optimize, and uses
-# the libraries that are built already. It replaces the programs in target/debug, so no other test may run meanwhile.
+# the libraries that are built already. It replaces the programs in the target folder, so no other test may use that meanwhile.
 set -euo pipefail
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 CARGO_INSTALL_ROOT=$(mktemp -d)
@@ -12,12 +12,12 @@ git init --quiet .
 git --work-tree "$top" add --all
 git -c user.name=test -c user.email=test@localhost commit --quiet --message sources
 
-quick='--quiet --debug'
+quick=(--quiet)
 for crate in "$top"/crates/*; do
-    quick+=" --config=profile.dev.package.${crate##*/}.opt-level=0"
+    quick+=("--config=profile.dev.package.${crate##*/}.opt-level=0")
 done
 commands=$(sed -n '/^## From source/,$s/^\$ //p' "$top/docs/INSTALL.md")
-PATH=$PWD/bin:$PATH bash -exc "${commands/ADDRESS/file://$PWD $quick}"
+PATH=$PWD/bin:$PATH bash -exc "${commands/ADDRESS/file://$PWD --debug ${quick[*]}}"
 ls bin/{ecs,kvserver,kvclient,kvbench} FOLDER/kvclient.1
 
 # The examples of this version and of the released ones, as a package that depends on the library.
@@ -34,4 +34,4 @@ for commit in 23c9d8a bac2199; do
         git -C "$top" show "$commit:$example" >"user/src/bin/of_${commit}_${example##*/}"
     done
 done
-cargo build --quiet --manifest-path user/Cargo.toml
+cargo build "${quick[@]}" --manifest-path user/Cargo.toml

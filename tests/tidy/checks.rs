@@ -1,5 +1,6 @@
 //! Checks of the checks: continuous integration skips no step and leaves no package out.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -11,6 +12,10 @@ use crate::{SOURCES, assert_none, read, top};
 /// Runs `scripts/check.sh` with tools that only succeed, except that one is `missing` and the
 /// clients' lints exit with `lint_code`. Returns whether it passed, and its output.
 fn check(missing: &str, lint_code: u8, is_ci: bool) -> (bool, String) {
+    check_with("", missing, lint_code, is_ci)
+}
+
+fn check_with(flag: &str, missing: &str, lint_code: u8, is_ci: bool) -> (bool, String) {
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let link = |original: &Path, name: &str| {
         let path = folder.path().join(name);
@@ -28,8 +33,9 @@ fn check(missing: &str, lint_code: u8, is_ci: bool) -> (bool, String) {
     }
     link(Path::new("/bin/true"), "scripts/test.sh");
     // A function of the script's name stands in for it.
-    let script =
-        format!("tests/clients/run.sh() {{ return {lint_code}; }}; source scripts/check.sh 2>&1");
+    let script = format!(
+        "tests/clients/run.sh() {{ return {lint_code}; }}; source scripts/check.sh {flag} 2>&1"
+    );
     let mut bash = Command::new("/bin/bash");
     bash.args(["-c", &script]).current_dir(&folder).env_clear().env("PATH", folder.path());
     let output = bash.env("CI", is_ci.to_string()).output().unwrap();
@@ -53,6 +59,36 @@ fn each_step_prints_its_time_and_one_that_fails_is_named() {
     assert_eq!(said.matches("\n== ").count(), said.matches(" s: ").count(), "{said}");
     let (has_passed, said) = check("", 1, false);
     assert!(!has_passed && said.contains("failed in: lint_clients"), "{said}");
+}
+
+#[test]
+fn ci_runs_every_step_of_the_check_script() {
+    let steps = |flag| {
+        let (has_passed, said) = check_with(flag, "", 0, true);
+        assert!(has_passed, "{said}");
+        let steps = said.lines().filter_map(|line| line.strip_prefix("== "));
+        steps.map(str::to_owned).collect::<BTreeSet<_>>()
+    };
+    let left_out = &steps("") - &steps("--no-tests");
+    assert_eq!(Vec::from_iter(left_out), ["scripts/test.sh"]);
+    for step in ["step scripts/check.sh --no-tests", "step scripts/test.sh"] {
+        assert!(read(".ci/run").lines().any(|line| line.trim() == step), "{step}");
+    }
+}
+
+#[test]
+fn an_idle_job_fails_if_a_step_before_its_last_fails() {
+    for (step, is_success) in [("true", true), ("false", false)] {
+        let script = format!(
+            "source scripts/steps.bash
+            steps() {{ step {step}; step true; }}
+            start_idle_job steps
+            trap stop_idle_job EXIT
+            finish_idle_job"
+        );
+        let output = Command::new("bash").args(["-euc", &script]).current_dir(top()).output();
+        assert_eq!(output.unwrap().status.success(), is_success, "{step}");
+    }
 }
 
 /// Runs `scripts/test.sh` in `package`, where the test program `failing` fails. Returns whether the
