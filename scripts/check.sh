@@ -33,7 +33,9 @@ lint_clients() {
 step cargo fmt --all --check
 step cargo clippy --workspace --all-targets --quiet -- -D warnings
 if "$is_quick"; then
-    step cargo test --workspace --quiet --lib --test tidy --test machine --test differential
+    quick_tests=(--lib --test tidy --test machine --test differential)
+    step build_tests --quiet "${quick_tests[@]}"
+    step cargo test --workspace --quiet "${quick_tests[@]}"
     printf '\nThe quick checks passed in %d s.\n' "$SECONDS"
     exit
 fi

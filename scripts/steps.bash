@@ -13,6 +13,11 @@ step() {
     return "$code"
 }
 
+# Builds the tests with these flags of `cargo test`. A later `cargo test` finds them built. A wrapper in RUSTC_WRAPPER replaces ours.
+build_tests() {
+    CARGO_BUILD_RUSTC_WRAPPER=$PWD/scripts/rustc-for-tests.sh cargo test --workspace --no-run "$@"
+}
+
 # Says why a check cannot run here. In continuous integration that is a failure.
 skip() {
     if [ "${CI-}" = true ]; then

@@ -41,7 +41,7 @@ run_other_tests() {
     run_tests true exec -- --test-threads "$thread_count"
 }
 
-step cargo test --workspace --no-run
+step build_tests
 start_idle_job step run_simulations
 trap stop_idle_job EXIT
 step run_other_tests

@@ -136,6 +136,18 @@ fn the_test_script_runs_each_program_once_and_fails_if_any_fails() {
 }
 
 #[test]
+fn the_wrapper_of_rustc_changes_only_the_optimization_of_test_programs() {
+    for (arguments, expected) in [
+        (["--test", "a b.rs"], "--test|a b.rs|-C|opt-level=0|"),
+        (["--crate-type=lib", "a --test b.rs"], "--crate-type=lib|a --test b.rs|"),
+    ] {
+        let mut wrapper = Command::new(top().join("scripts/rustc-for-tests.sh"));
+        let output = wrapper.args(["printf", "%s|"]).args(arguments).output().unwrap();
+        assert_eq!(String::from_utf8(output.stdout).unwrap(), expected);
+    }
+}
+
+#[test]
 fn crates_that_are_tested_without_debug_assertions_have_none() {
     let manifest = read("Cargo.toml");
     let lines = manifest.lines().filter(|line| line.contains("debug-assertions = false"));
