@@ -13,15 +13,16 @@ step() {
     return "$code"
 }
 
-# Lets jemalloc use huge pages, which speeds up rustc, clippy and rustdoc. Redis reads the same variable, so call this only in a
-# subshell that starts no servers.
+# Lets jemalloc use huge pages, which speeds up rustc, clippy and rustdoc. Redis reads the same
+# variable, so call this only in a subshell that starts no servers.
 use_huge_pages() {
     if [ -e /sys/kernel/mm/transparent_hugepage ]; then
         export MALLOC_CONF=${MALLOC_CONF-thp:always,metadata_thp:always}
     fi
 }
 
-# Builds the tests with these flags of `cargo test`. A later `cargo test` finds them built. A wrapper in RUSTC_WRAPPER replaces ours.
+# Builds the tests with these flags of `cargo test`. A later `cargo test` finds them built. A
+# wrapper in RUSTC_WRAPPER replaces ours.
 build_tests() (
     use_huge_pages
     CARGO_BUILD_RUSTC_WRAPPER=$PWD/scripts/rustc-for-tests.sh cargo test --workspace --no-run "$@"
