@@ -8,6 +8,7 @@
 //! | 3 | 0.1.7 | zones, and servers that are stopping |
 //! | 4 | 0.1.9 | large transactions, staged and cut-off pages, and draining a full disk |
 //! | 5 | 0.1.11 | keyspace notifications, expiring fields of hashes, and the commands of Redis 7.4 |
+//! | 6 | 0.1.13 | repairs of single records, comparisons of copies, and limits of memory |
 //!
 //! Older programs ignore unknown names in JSON, so they would drop a map's level. Wherever a change
 //! with a level is stored or pushed, it has a [`Guarded`] form, on which they fail and show why:
@@ -42,8 +43,10 @@ impl Level {
     pub const BACKLOGS: Self = Self(4);
     /// Keyspace notifications, expiring fields of hashes, and the commands of Redis 7.4.
     pub const EVENTS: Self = Self(5);
+    /// Repairs of single records, comparisons of copies, and limits of memory.
+    pub const REPAIRS: Self = Self(6);
     /// The highest that this version knows.
-    pub const OWN: Self = Self::EVENTS;
+    pub const OWN: Self = Self::REPAIRS;
 
     pub(crate) fn is_base(&self) -> bool {
         *self == Self::BASE
@@ -59,6 +62,7 @@ impl fmt::Display for Level {
             Self::ZONES => f.write_str(", which needs Ringcask 0.1.7 or later"),
             Self::BACKLOGS => f.write_str(", which needs Ringcask 0.1.9 or later"),
             Self::EVENTS => f.write_str(", which needs Ringcask 0.1.11 or later"),
+            Self::REPAIRS => f.write_str(", which needs Ringcask 0.1.13 or later"),
             _ => Ok(()),
         }
     }
@@ -135,7 +139,7 @@ mod tests {
         // Versions before 0.1.5 parse it like this.
         let error = serde_json::from_str::<Delta>(&written(Level::TRANSACTIONS)).unwrap_err();
         assert!(error.to_string().contains("needs Ringcask 0.1.5 or later"), "{error}");
-        let error = serde_json::from_str::<Guarded>(&written(Level(6))).unwrap_err();
-        assert!(error.to_string().starts_with("it has format level 6"), "{error}");
+        let error = serde_json::from_str::<Guarded>(&written(Level(7))).unwrap_err();
+        assert!(error.to_string().starts_with("it has format level 7"), "{error}");
     }
 }
