@@ -1,4 +1,4 @@
-//! Data as people have it: a running Redis, times to live, the backup of a whole cluster, and every command of `docs/DATA.md`.
+//! Data as people have it: a running Redis, times to live, the backup of a whole cluster, and every command of the manual's pages on these.
 
 use crate::redis::replies::{start_redis, start_redis_with};
 use client::{Client, Config, PutOptions};
@@ -190,8 +190,11 @@ fn an_export_with_ends_and_versions_gives_each_value_its_own() {
 }
 
 #[test]
-fn every_command_of_the_page_about_data_works_as_it_is_typed() {
-    let page = include_str!("../../docs/DATA.md");
+fn every_command_of_the_pages_about_data_works_as_it_is_typed() {
+    let page = concat!(
+        include_str!("../../docs/reference/import-and-export.md"),
+        include_str!("../../docs/reference/backups.md")
+    );
     let commands: Vec<_> = page.lines().filter_map(|line| line.strip_prefix("$ ")).collect();
     assert!(commands.len() >= 10, "{commands:?}");
     let flags = ["--sync", "never"];

@@ -141,7 +141,7 @@ fn every_command_of_the_page_about_moving_works_as_it_is_typed() {
     let server = standalone();
     let back = free_address();
     let home = folder();
-    let page = include_str!("../../../docs/MOVING.md");
+    let page = include_str!("../../../docs/guide/move-from-redis.md");
     let mut running = Vec::new();
     for line in page.lines().filter_map(|line| line.strip_prefix("$ ")) {
         let typed = line
