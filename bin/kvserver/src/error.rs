@@ -92,6 +92,16 @@ pub enum Error {
         /// Its address.
         ecs: String,
     },
+    /// The ECS is a single node, and most addresses of `--bootstrap` are of another cluster (R84).
+    #[error(
+        "this server's ECS is a single node, but most addresses of --bootstrap belong to another cluster ({others}), so two clusters would serve. The folder {dir} is kept. To join the other cluster, start this server and its node of the ECS on empty folders, the node with --join. To save this folder's data first, start the server with only its own node in --bootstrap, and run `kvclient backup --to FILE`"
+    )]
+    Contradicted {
+        /// The addresses of the other cluster's nodes.
+        others: String,
+        /// The folder of `--dir`.
+        dir: PathBuf,
+    },
     /// A signal ended the server before its start was complete.
     #[error("stopped by a signal while it waited for the ECS")]
     Interrupted,

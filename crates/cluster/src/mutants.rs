@@ -278,6 +278,22 @@ pub const GROUP_MUTANTS: &[(&str, &str)] = &[
     ("the old leader kept after a promise", "R39"),
 ];
 
+/// Every defect around lost folders that can be planted, with the rule that it breaks. The tests of
+/// `consensus`, of the search for the leader and of the coordinator find them.
+const LOST_FOLDER_MUTANTS: &[(&str, &str)] = &[
+    ("a founding without word from all nodes", "R83"),
+    ("a founding by any node of the list", "R83"),
+    ("a founding beside another list", "R83"),
+    ("a founding before servers can call", "R83"),
+    ("servers admitted before a majority has the cluster", "R83"),
+    ("a founding beside a server with a map", "R83"),
+    ("a founding finished beside a server with a map", "R83"),
+    ("a server's map forgotten at a restart", "R83"),
+    ("a contradicted single node followed", "R84"),
+    ("a contradiction forgotten at a restart", "R84"),
+    ("a replaced server forgotten while copies are missing", "R85"),
+];
+
 /// Every defect of a standalone server that can be planted, with the rule that it breaks.
 #[doc(hidden)]
 pub const STANDALONE_MUTANTS: &[(&str, &str)] = &[
@@ -347,6 +363,7 @@ impl Planted {
             COLLECTION_MUTANTS,
             GOSSIP_MUTANTS,
             GROUP_MUTANTS,
+            LOST_FOLDER_MUTANTS,
             GROUP_COMMIT_MUTANTS,
             ELASTIC_MUTANTS,
             FEED_MUTANTS,

@@ -52,7 +52,7 @@ pub(crate) enum Verb {
         #[arg(long)]
         json: bool,
     },
-    /// Report in one line whether all is well. Exit code: 0 yes, 1 copies or voters of the ECS are missing, 2 some slots are not served.
+    /// Report in one line whether all is well. Exit code: 0 yes, and the next server or zone may go; 1 copies or voters of the ECS are missing, or a zone may not go yet; 2 some slots are not served.
     Health {
         /// Wait for up to this many seconds until all is well.
         #[arg(long, value_name = "SECONDS", default_value = "0")]

@@ -120,7 +120,7 @@ impl Coordinator {
     }
 
     /// Returns whether a server was silent for longer than `limit`. In large clusters it may be silent for longer.
-    fn is_unheard(&self, now: Time, server: ServerId, limit: Duration) -> bool {
+    pub(super) fn is_unheard(&self, now: Time, server: ServerId, limit: Duration) -> bool {
         let heard_at = self.peers.get(server).and_then(|peer| peer.heard_at).unwrap_or_default();
         let from = heard_at.max(self.started_at.unwrap_or(now) + self.settings.grace);
         from + limit + patience(self.map.servers().len()) <= now
