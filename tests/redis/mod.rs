@@ -5,6 +5,7 @@ mod blocking;
 pub(crate) mod clients;
 mod collections;
 mod events;
+mod expiry;
 mod failover;
 mod full_disks;
 pub(crate) mod groups;

@@ -98,11 +98,15 @@ pub use message::{
 pub use mutant::is_planted;
 #[cfg(feature = "mutants")]
 pub use mutants::{
-    COLLECTION_MUTANTS, ELASTIC_MUTANTS, FEED_MUTANTS, GOSSIP_MUTANTS, GROUP_COMMIT_MUTANTS,
-    GROUP_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    COLLECTION_MUTANTS, ELASTIC_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS, GOSSIP_MUTANTS,
+    GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
-pub use server::{Identity, Role, Server, SlotStatus, TransactionCounts, Waits};
+#[doc(hidden)]
+pub use rules::expiry::has_just_expired;
+pub use server::{
+    Identity, ListMark, ListState, Role, Server, SlotStatus, TransactionCounts, Waits,
+};
 pub use slot_copies::SlotCopy;
 pub use storage::Storage;
 pub use storage_types::{Entry, Page, PendingInfo, Position, Refused};

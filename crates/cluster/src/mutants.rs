@@ -344,6 +344,24 @@ pub const FEED_MUTANTS: &[(&str, &str)] = &[
     ("a value expired without a second look", "R71"),
 ];
 
+/// Every defect of expiry and of lists of keys that can be planted, with the rule that it breaks.
+#[doc(hidden)]
+pub const EXPIRY_MUTANTS: &[(&str, &str)] = &[
+    ("an expiry told by a permit", "R76"),
+    ("an expiry told by a replica", "R76"),
+    ("an expiry told before a pending renewal", "R76"),
+    ("an expiry told before a pending vote", "R76"),
+    ("an expiry told after the renewal is published", "R76"),
+    ("a pending value that never expires", "R76"),
+    ("a snapshot that lets a value expire", "R76"),
+    ("a field's expiry told under a lock", "R76"),
+    ("a field renewed under a late lock", "R76"),
+    ("keys listed before the slot is served", "R77"),
+    ("keys listed before a pending renewal", "R77"),
+    ("keys listed over a vote", "R77"),
+    ("keys listed across a change of the role", "R77"),
+];
+
 /// A defect that is active in this thread until this value is dropped.
 #[derive(Debug)]
 pub struct Planted {
@@ -366,6 +384,7 @@ impl Planted {
             LOST_FOLDER_MUTANTS,
             GROUP_COMMIT_MUTANTS,
             ELASTIC_MUTANTS,
+            EXPIRY_MUTANTS,
             FEED_MUTANTS,
             STANDALONE_MUTANTS,
         ];

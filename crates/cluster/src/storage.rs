@@ -17,6 +17,8 @@
 //! return `None` for a record that is known in memory, and a page is marked as incomplete. The state machine then gives the copy
 //! up.
 
+use names::FieldExpiry;
+
 use crate::message::RequestEntry;
 use crate::storage_types::{Entry, Page, PendingInfo, Position, Refused};
 use crate::types::{Bytes, Lsn, Record, Request, SlotId};
@@ -128,6 +130,16 @@ pub trait Storage {
     /// Returns when a key's newest published value expires or has expired, if it does.
     fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
         self.read(slot, key)?.current()?.expires_at_ms
+    }
+    /// Returns the time by which values expire, in milliseconds since 1970-01-01 UTC.
+    #[doc(hidden)]
+    fn now_ms(&self) -> u64 {
+        0
+    }
+    /// Returns the deadlines of a key's newest published value, if it is a hash with expiring fields.
+    #[doc(hidden)]
+    fn field_expiry(&self, slot: SlotId, key: &[u8]) -> Option<FieldExpiry> {
+        FieldExpiry::in_head(&self.read(slot, key)?.value?)
     }
     /// Returns whether a key's newest published value is a hash that expires with its last field.
     #[doc(hidden)]

@@ -1,5 +1,6 @@
 //! The arguments and results of the storage engine, except records.
 
+use crate::rules::expiry;
 use crate::types::{Bytes, Lsn, Record, Request};
 
 /// A position in the stream of everything that was appended since the storage was opened.
@@ -56,8 +57,17 @@ pub struct PendingInfo {
     pub key: Bytes,
     /// Whether it is a value rather than a tombstone.
     pub is_live: bool,
+    /// When the value expires, in milliseconds since 1970-01-01 UTC.
+    pub expires_at_ms: Option<u64>,
     /// Its request id.
     pub request: Option<Request>,
     /// Approximate bytes of the whole record.
     pub record_len: usize,
+}
+
+impl PendingInfo {
+    /// Returns whether it is a value that has not expired by `now_ms`.
+    pub(crate) fn is_live_at(&self, now_ms: u64) -> bool {
+        self.is_live && !expiry::has_expired(self.expires_at_ms, now_ms)
+    }
 }

@@ -159,6 +159,8 @@ pub struct Plan {
     pub has_clearings: bool,
     /// Whether connections send transactions.
     pub has_transactions: bool,
+    /// Whether their values expire while others renew and read them.
+    pub has_close_deadlines: bool,
     /// Whether those are Redis's commands for lists.
     pub has_lists: bool,
     /// Whether full disks of the model have a reserve, with which those can drain them (R65).
@@ -244,6 +246,7 @@ impl Plan {
             has_pipelines: false,
             has_clearings: false,
             has_transactions: false,
+            has_close_deadlines: false,
             has_lists: false,
             has_reserves: false,
             drill: None,
@@ -263,6 +266,7 @@ impl Plan {
             false => Self {
                 has_pipelines: seed.is_multiple_of(3),
                 has_transactions: matches!(seed % 5, 1 | 2 | 4),
+                has_close_deadlines: seed % 10 == 4,
                 has_lists: seed % 5 == 1,
                 has_reserves: seed % 10 == 1,
                 ..Self::new(seed).with_zones()

@@ -294,6 +294,7 @@ impl World {
 
     /// Lets one thing happen.
     pub fn happen(&mut self, what: What) {
+        self.transactions.set_clock(self.now);
         if let Some(node) = self.waits_for(&what) {
             let until = self.faults.paused_until[node].max(self.locked_until(node, &what));
             if until > self.now {

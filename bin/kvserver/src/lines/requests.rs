@@ -163,7 +163,7 @@ impl<'a> ClientRequests<'a> {
 }
 
 /// Appends the reply for an outcome, and counts it if it is a failure.
-fn answer(
+pub(super) fn answer(
     node: &Node,
     (kind, key, value): Echo<'_>,
     outcome: &Outcome,

@@ -10,15 +10,16 @@
 //! or deleted meanwhile may or may not be returned. An answer has at most the requested number of entries, and about
 //! [`ANSWER_LEN_MAX`] bytes.
 //!
-//! A server in a cluster returns a slot only if it may serve reads when it begins with that slot. A server that was
+//! A server in a cluster returns a slot only while it may serve reads of it. A server that was
 //! replaced without noticing answers `server_stopped` instead of old data.
 //!
 //! If a record cannot be read, the answer ends with an error that names the cursor after it.
 
 use access::Login;
 use bitcask::{Lsn, Record, Records, SLOT_COUNT, SlotId, Store};
+use cluster::ListMark;
 use net::Replies;
-use node::wall_clock::now_ms;
+use node::{Node, engine_slot};
 use protocol::{Dialect, Reply};
 
 /// Bytes of entries after which an answer ends, even if more were requested.
@@ -30,10 +31,8 @@ pub(crate) struct Source<'a> {
     /// A number that differs for each run of the server.
     pub(crate) epoch: u32,
     pub(crate) dialect: Dialect,
-    /// Whether this server returns the entries of a slot. Other slots are skipped.
-    pub(crate) is_own: &'a dyn Fn(SlotId) -> bool,
-    /// Whether it may serve reads of such a slot now.
-    pub(crate) is_served: &'a dyn Fn(SlotId) -> bool,
+    /// It returns the entries of the slots whose primary it is. Other slots are skipped.
+    pub(crate) node: &'a Node,
     /// Keys that this user may not read are left out.
     pub(crate) login: &'a Login,
 }
@@ -56,7 +55,25 @@ impl From<String> for End {
 impl Source<'_> {
     /// Returns the first slot from number `index` on that this server returns.
     fn own_slot(&self, index: u16) -> Option<SlotId> {
-        (index..).map_while(SlotId::new).find(|slot| (self.is_own)(*slot))
+        (index..).map_while(SlotId::new).find(|slot| self.node.is_primary(*slot))
+    }
+
+    /// Waits until a slot's published records are complete (R77).
+    fn mark(&self, slot: SlotId) -> Result<ListMark, End> {
+        let slot = cluster::SlotId::new(slot.index());
+        self.node.begin_lists(slot.as_slice()).pop().ok_or(End::Stopped)
+    }
+
+    /// Returns a record, or its key's newest if it has expired. A walk reads ahead, so it may have
+    /// missed the renewal.
+    fn renewed(&self, record: Record, mark: &ListMark) -> bitcask::Result<Record> {
+        let slot = engine_slot(mark.slot);
+        let has_expired = record.expires_at_ms.is_some_and(|at_ms| at_ms <= mark.now_ms);
+        if has_expired && self.store.entry(slot, &record.key).is_some_and(|it| it.lsn != record.lsn)
+        {
+            return Ok(self.store.record(slot, &record.key)?.unwrap_or(record));
+        }
+        Ok(record)
     }
 }
 
@@ -142,10 +159,11 @@ impl Scanner {
             Some(slot) => at = Cursor::beginning(slot, epoch),
             None => return Ok((None, 0)),
         }
+        let mut mark = source.mark(at.slot)?;
         let mut walk = self.begin(source, &mut at)?;
-        let (mut given, mut len, mut hidden_len, now_ms) = (0, 0, 0, now_ms());
+        let (mut given, mut len, mut hidden_len) = (0, 0, 0);
         while given < count && len < ANSWER_LEN_MAX {
-            match walk.next() {
+            match walk.next().map(|record| source.renewed(record?, &mark)) {
                 // A cursor must not show a key that its user may not read.
                 Some(Ok(Record { key, value, .. }))
                     if !source.login.may_read(&key)
@@ -154,7 +172,7 @@ impl Scanner {
                     hidden_len += key.len() + value.map_or(0, |value| value.len());
                 }
                 Some(Ok(Record { key, value: Some(value), expires_at_ms, .. })) => {
-                    if expires_at_ms.is_none_or(|end| end > now_ms) {
+                    if expires_at_ms.is_none_or(|end| end > mark.now_ms) {
                         given += 1;
                         len += key.len() + value.len();
                         let reply = Reply::ScanItem { key: (&key).into(), value: value.into() };
@@ -169,6 +187,11 @@ impl Scanner {
                     self.paused_walk = Some((at, walk));
                     return Err(format!("{error}; on this connection, go on with {next}").into());
                 }
+                // A walk also ends when its slot is dropped.
+                None if !source.node.confirm_list(&mark) => {
+                    let again = Cursor::beginning(at.slot, epoch).to_string();
+                    return if given > 0 { Ok((Some(again), given)) } else { Err(End::Stopped) };
+                }
                 None => {
                     let Some(slot) = source.own_slot(at.slot.index() + 1) else {
                         return Ok((None, given));
@@ -178,11 +201,12 @@ impl Scanner {
                     if hidden_len >= ANSWER_LEN_MAX {
                         return Ok((Some(at.to_string()), given));
                     }
-                    walk = match begin_slot(source, slot) {
+                    mark = match source.mark(slot) {
                         // The entries so far are valid.
                         Err(End::Stopped) if given > 0 => return Ok((Some(at.to_string()), given)),
-                        begun => begun?,
+                        marked => marked?,
                     };
+                    walk = begin_slot(source, slot)?;
                 }
             }
         }
@@ -212,9 +236,6 @@ impl Scanner {
 }
 
 fn begin_slot(source: &Source<'_>, slot: SlotId) -> Result<Records, End> {
-    if !(source.is_served)(slot) {
-        return Err(End::Stopped);
-    }
     let records = source.store.records(slot, Lsn::default());
     records.map(Records::without_reserved).map_err(|error| error.to_string().into())
 }

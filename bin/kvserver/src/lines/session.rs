@@ -14,11 +14,11 @@ use hashring::Token;
 use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
 use node::request_counts;
 use node::wall_clock::now_ms;
-use node::{BATCH_COUNT_MAX, Batch, KeyRead, MultiKey, Node, Pipeline, engine_slot};
+use node::{BATCH_COUNT_MAX, Batch, KeyRead, MultiKey, Node, Outcome, Pipeline, engine_slot};
 use protocol::{Condition, Error, Framer, Range, Reply, Request, With, write_ranges};
 
 use super::backups::Backup;
-use super::requests::{ClientRequest, ClientRequests, Kind};
+use super::requests::{ClientRequest, ClientRequests, Kind, answer};
 use super::scan::{Scanner, Source};
 use super::unsettled_keys::UnsettledKeys;
 use super::{backups, multi_key, permissions, read_replies};
@@ -304,6 +304,10 @@ impl LineSession {
         if requests.is_empty() && replies.is_idle() && self.read_by_permit(kind, read, replies) {
             return;
         }
+        if self.node.must_ask_primary(read) {
+            self.submit(requests, replies);
+            return self.read_at_primary(kind, &key, replies);
+        }
         if requests.write_tokens.contains(&token) {
             self.submit(requests, replies);
         }
@@ -315,6 +319,18 @@ impl LineSession {
         if is_large {
             // Submit it now, because its memory must not be held until later writes are answered.
             self.submit(requests, replies);
+        }
+    }
+
+    /// Answers a read with what the primary says, after all earlier requests. A refusal would not
+    /// do: plain clients ask the same replica again.
+    fn read_at_primary(&mut self, kind: Kind, key: &[u8], replies: &mut Replies) {
+        replies.wait_completed();
+        let new = || Box::new(Pipeline::new(&self.node, self.number));
+        let pipeline = self.pipeline.get_or_insert_with(new);
+        if let Some(reply) = self.node.get_by_snapshot(key, pipeline, replies) {
+            let outcome = Outcome::Replied(reply);
+            answer(&self.node, (kind, key, None), &outcome, self.common.dialect, replies.buffer());
         }
     }
 
@@ -478,16 +494,11 @@ impl LineSession {
             Ok(Request::Info) => Reply::Info { pairs: info::pairs(&common, self.node.metrics()) },
             Ok(Request::Scan { cursor, count }) => {
                 replies.wait_completed();
-                self.node.await_votes();
-                let node = Arc::clone(&self.node);
-                let is_own = |slot: bitcask::SlotId| node.is_primary(slot);
-                let is_served = |slot: bitcask::SlotId| node.may_read(slot);
                 let source = Source {
                     store: &common.store,
                     epoch: self.node.epoch(),
                     dialect: common.dialect,
-                    is_own: &is_own,
-                    is_served: &is_served,
+                    node: &self.node,
                     login: &self.login,
                 };
                 self.scanner.scan(&source, cursor, count, replies);

@@ -9,6 +9,7 @@
 //! | `job`, `member` | a request as the node sees it, and as a group does |
 //! | `run_time`, `stored` | the time of its run, and the records at that time |
 //! | `server`, `questions` | what commands such as `SCAN` need from this server, and from the others |
+//! | `exact_count` | counts the keys of all servers for `DBSIZE` |
 //! | `forwarded`, `in_flight` | execute the requests that other servers forward |
 //! | `link_requests`, `link_replies`, `legacy_refusals` | their form, and that of their replies |
 //! | `messages`, `events` | how messages, hints and events reach subscribers and other servers |
@@ -25,6 +26,7 @@
 mod collector;
 mod connection;
 mod events;
+mod exact_count;
 mod field_remover;
 mod forwarded;
 mod in_flight;

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `scan <cursor> <count> [database]` | an array: the next cursor, and keys |
 //! | `dbsize [database]` | how many keys the server is the primary of |
+//! | `slotsizes [database]` | from format level 6 on: the [counts](super::exact_count) of single slots |
 //! | `script\|load <source>` | `OK` |
 //!
 //! Database 0 is not named, so that older servers understand the question.
@@ -16,13 +17,14 @@ use redis::KeyPage;
 use resp::{Arg, Protocol, Writer, parse_integer, read_reply};
 
 use super::connection::Connection;
+use super::exact_count;
 use super::link_replies::read_outcome;
 use super::link_requests::write_request;
 use super::replies::refusal_text;
 use crate::context::ServerContext;
 
 pub(super) const CHANGING: &str = "ERR the servers of some keys are changing";
-const UNREADABLE: &str = "ERR another server's answer cannot be read";
+pub(super) const UNREADABLE: &str = "ERR another server's answer cannot be read";
 
 /// A question for the primary of a slot.
 struct Question<'a> {
@@ -48,8 +50,12 @@ pub(super) fn answer_question(
     let mut out = Writer::new(&mut answer, Protocol::Resp2);
     match (&**words.first()?, words) {
         (b"dbsize", [_, rest @ ..]) => {
-            node.await_votes();
-            out.integer(node.own_key_counts(database_in(rest)?).live.try_into().ok()?);
+            let counts = node.slot_key_counts(database_in(rest)?).into_values();
+            let Some(sum) = counts.sum::<Option<usize>>() else { return Some(Answer::NotReady) };
+            out.integer(sum.try_into().ok()?);
+        }
+        (b"slotsizes", [_, rest @ ..]) => {
+            out.bulk(exact_count::encode(&node.slot_key_counts(database_in(rest)?)));
         }
         (b"script|load", [_, source]) => {
             common.redis.load_script(source);

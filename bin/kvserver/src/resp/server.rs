@@ -10,17 +10,15 @@ use node::request_counts::{Kind, note_blocked};
 use redis::{Exchange, Facts, KeyPage, Member, Request, RunTime};
 use resp::Arg;
 
+use super::exact_count;
 use super::messages::Outlet;
-use super::questions::{self, CHANGING, about, read_key_count, read_key_page};
+use super::questions::{self, CHANGING, about, read_key_page};
 use super::run_time;
 use super::window::Window;
 use crate::context::ServerContext;
 use crate::info::{peak_resident_len, resident_len};
 
 const _: () = assert!(node::CURSOR_END == redis::CURSOR_END);
-
-/// How often keys are counted before it is given up, because each time a server was replaced meanwhile.
-const COUNT_TRY_COUNT: usize = 5;
 
 impl Window<'_, '_> {
     /// Asks the primaries of these slots, all at once.
@@ -66,19 +64,8 @@ impl redis::Server for Window<'_, '_> {
     }
 
     fn key_count(&mut self, database: u8) -> redis::Outcome<usize> {
-        for _ in 0..COUNT_TRY_COUNT {
-            let primaries = self.connection.node.all_primaries();
-            let answers = self.ask(primaries.values().copied(), &about(database, b"dbsize", &[]));
-            let mut sum = 0;
-            for answer in answers {
-                sum += read_key_count(&answer?)?;
-            }
-            // After a failover, a successor may have answered twice, or before it had the slots.
-            if self.connection.node.all_primaries() == primaries {
-                return Ok(sum);
-            }
-        }
-        Err(CHANGING.into())
+        self.wait_count += 1;
+        exact_count::count(self.connection, database)
     }
 
     fn own_key_counts(&self, database: u8) -> (usize, usize) {

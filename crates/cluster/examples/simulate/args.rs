@@ -80,6 +80,10 @@ pub struct Args {
     #[arg(long = "events", global = true, conflicts_with = "is_standalone")]
     pub has_events: bool,
 
+    /// Let the values of transactions expire while others renew and read them
+    #[arg(long = "deadlines", global = true, conflicts_with = "is_standalone")]
+    pub has_close_deadlines: bool,
+
     /// Run a standalone server in place of a cluster, on the engine itself
     #[arg(long = "standalone", global = true, conflicts_with_all = [
         "storage", "is_elastic", "has_group", "has_restarts", "has_pairs", "has_clearings", "has_transactions",

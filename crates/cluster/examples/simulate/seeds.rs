@@ -84,6 +84,9 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
         (true, _) => Plan::elastic(seed),
         (_, true) => Plan::with_group(seed),
         _ if args.has_events => return Plan { storage, ..Plan::with_events(seed) },
+        _ if args.has_close_deadlines => {
+            return Plan { storage, ..Plan::with_close_deadlines(seed) };
+        }
         _ if args.has_restarts => Plan::restarted(seed),
         _ if args.has_transactions || args.has_lists => Plan::new(seed),
         _ if args.has_crowds => return Plan { storage, ..Plan::with_crowds(seed) },
@@ -183,12 +186,13 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let lists = if args.has_lists { " --lists" } else { "" };
     let crowds = if args.has_crowds { " --crowds" } else { "" };
     let events = if args.has_events { " --events" } else { "" };
+    let deadlines = if args.has_close_deadlines { " --deadlines" } else { "" };
     let restarts = if args.has_restarts { " --restarts" } else { "" };
     let ecs = if args.has_group { " --ecs" } else { "" };
     let standalone = if args.is_standalone { " --standalone" } else { "" };
     let elastic = if args.is_elastic { " --elastic" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{deadlines}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
     ));
 }
 

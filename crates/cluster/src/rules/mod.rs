@@ -16,6 +16,7 @@
 //! | `flow_control` | when a write may begin | R26 |
 //! | `pipelines` | in which order a connection's commands take effect, and what may be repeated | R24, R30, R31 |
 //! | `agreed_time` | by which clock values expire | R29 |
+//! | `expiry` | who may say that a value has expired | R76 |
 //! | `reconciliation` | what a new primary does before it serves | R12, R18, R19 |
 //! | `leftovers` | how uncommitted records of a returning server are overwritten | R20 |
 //! | `complete_copies` | when a learner's copy is complete | R4, R5, R17, R20, R22, R24 |
@@ -36,6 +37,7 @@ pub(crate) mod agreed_time;
 pub(crate) mod clearings;
 pub(crate) mod commits;
 pub(crate) mod complete_copies;
+pub(crate) mod expiry;
 pub(crate) mod flow_control;
 pub(crate) mod hand_over;
 pub(crate) mod lease_terms;

@@ -36,7 +36,7 @@ mod slot_set;
 mod slot_status;
 mod txn;
 
-pub use requests::Waits;
+pub use requests::{ListMark, ListState, Waits};
 pub use server_machine::{Identity, Server};
 pub use slot_status::{Role, SlotStatus};
 pub use txn::{Mark, TransactionCounts};

@@ -51,6 +51,17 @@ impl Transaction {
         if let Some(refusal) = refusal {
             return self.refuse(refusal, cx);
         }
+        if self.attempt.name.is_none()
+            && self.attempt.keys.has_unconfirmed_expiry(self.attempt.run_ms)
+            && !mutant!("a snapshot that lets a value expire")
+        {
+            // A renewal may have run since the key was read. Locks wait for it (R76).
+            self.needs_locks = true;
+            return self.begin_attempt(cx);
+        }
+        if !mutant!("a field renewed under a late lock") {
+            self.attempt.keys.note_expired_fields(cx.view.now_ms);
+        }
         if self.changes_an_expired_value(&edits) {
             // Readers may have seen that value go, so it must not come back (R40).
             let expired = self.attempt.keys.used().filter(|key| key.has_expired);

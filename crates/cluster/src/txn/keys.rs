@@ -7,6 +7,7 @@ use hashbrown::HashTable;
 
 use super::limits::KEY_HEAD_LEN;
 use super::steps::Found;
+use crate::rules::expiry;
 use crate::types::{Bytes, SlotId};
 
 /// So many keys are freed together: about a millisecond of the allocator.
@@ -41,6 +42,8 @@ pub(super) struct Key {
     pub(super) used: Use,
     /// Whether its value was live at the time of the runs, and had expired when it was fetched.
     pub(super) has_expired: bool,
+    /// Whether it was first fetched after the time of the runs was taken.
+    is_late: bool,
 }
 
 /// Where a key is. With its hash the table grows without reading a million names.
@@ -86,6 +89,10 @@ impl Found {
 
     pub(super) fn is_live_at(&self, now_ms: u64) -> bool {
         self.is_live && self.expires_at_ms.is_none_or(|at_ms| at_ms > now_ms)
+    }
+
+    fn has_expired_field(&self, now_ms: u64) -> bool {
+        self.value.as_ref().is_some_and(|value| expiry::has_expired_field(value, now_ms))
     }
 
     /// Returns whether both are the same record, and agree on whether it is a live value.
@@ -136,6 +143,7 @@ impl Keys {
             origin: Origin::Unread,
             used: Use::None,
             has_expired: false,
+            is_late: false,
         });
         index
     }
@@ -166,8 +174,26 @@ impl Keys {
             }
         }
         self.has_wrong_guess |= !self.agrees(index, &found);
-        self.at(index).origin = Origin::Fetched;
+        let has_time = self.now_ms.is_some();
+        let key = self.at(index);
+        key.is_late |= has_time && key.origin != Origin::Fetched;
+        key.origin = Origin::Fetched;
         self.set(index, found);
+    }
+
+    /// Marks the hashes that the run has read before they were locked, and that have an expired
+    /// field by now. Readers may have seen that field go.
+    pub(super) fn note_expired_fields(&mut self, now_ms: u64) {
+        for key in self.all.iter_mut().filter(|key| key.is_late && key.used == Use::Value) {
+            key.has_expired |= key.found.has_expired_field(now_ms);
+        }
+    }
+
+    /// Returns whether the run has seen a value or a field expire by its own time, which no primary
+    /// has confirmed.
+    pub(super) fn has_unconfirmed_expiry(&self, run_ms: u64) -> bool {
+        let mut live = self.used().map(|key| &key.found).filter(|found| found.is_live);
+        live.any(|found| !found.is_live_at(run_ms) || found.has_expired_field(run_ms))
     }
 
     fn agrees(&self, index: usize, found: &Found) -> bool {

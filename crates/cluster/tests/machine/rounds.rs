@@ -134,7 +134,8 @@ impl Rounds {
 
     pub fn step(&mut self, client: usize, event: Event) -> Option<Reply> {
         let (map, now, mut actions) = (self.host.machine.shared_map(), self.host.now, Vec::new());
-        let view = View { map: &map, well_at: now, now_ms: 0, names: &self.names[client] };
+        let now_ms = cluster::Storage::now_ms(&self.host.storage);
+        let view = View { map: &map, well_at: now, now_ms, names: &self.names[client] };
         self.clients.get_mut(&client)?.0.step(now, event, view, &mut actions);
         let mut wave = Vec::new();
         for action in &actions {

@@ -17,21 +17,21 @@ const YES: Option<Answer> = Some(Answer::Yes);
 const NO: Option<Answer> = Some(Answer::No);
 
 /// Returns the only member of slot 0.
-fn alone() -> Host {
+pub fn alone() -> Host {
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[], None))]);
     host.raise_level();
     host
 }
 
 /// Returns a primary with leases, whose replica acknowledges only when it is told to.
-fn replicated() -> Host {
+pub fn replicated() -> Host {
     let (mut host, link) = unleased();
     host.raise_level();
     host.echo(link);
     host
 }
 
-fn name(number: u64) -> Name {
+pub fn name(number: u64) -> Name {
     Name { run: 1, number }
 }
 
@@ -40,7 +40,7 @@ fn read(key: &str) -> Read {
 }
 
 /// Asks for a key's lock. The attempt's number is its age.
-fn lock(number: u64, key: &str) -> Step {
+pub fn lock(number: u64, key: &str) -> Step {
     let (name, read) = (name(number), read(key));
     Step::Lock(Lock { name, age: number, lifetime_ms: 800, is_first: true, read })
 }
@@ -49,7 +49,7 @@ fn edit(key: &str) -> Edit {
     Edit { key: key.as_bytes().into(), value: Some(Bytes::from(*b"new")), expires_at_ms: None }
 }
 
-fn vote(number: u64, key: &str) -> Step {
+pub fn vote(number: u64, key: &str) -> Step {
     Step::Vote(name(number), slot(1), vec![edit(key)])
 }
 
@@ -63,16 +63,16 @@ fn reply(host: &mut Host, step: Step) -> Option<Reply> {
 }
 
 /// Returns the answer that a step gets at once.
-fn ask(host: &mut Host, step: Step) -> Option<Answer> {
+pub fn ask(host: &mut Host, step: Step) -> Option<Answer> {
     reply(host, step)?.answer().cloned()
 }
 
-fn take(host: &mut Host, steps: impl IntoIterator<Item = Step>) {
+pub fn take(host: &mut Host, steps: impl IntoIterator<Item = Step>) {
     steps.into_iter().for_each(|step| _ = reply(host, step));
 }
 
 /// Gives the slot to another server and back.
-fn begin_term(host: &mut Host) {
+pub fn begin_term(host: &mut Host) {
     for (epoch, primary) in [(2, B), (3, ME)] {
         let listed = Slot { term: Epoch(epoch), ..held(epoch, primary, &[], None) };
         host.change(vec![], vec![(slot(0), listed)]);

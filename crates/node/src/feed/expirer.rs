@@ -14,7 +14,7 @@ use crate::node::Node;
 use crate::request::batch::Batch;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 use crate::storage::adapter::engine_slot;
-use crate::storage::expiring_fields::ends_with_last_field;
+use crate::storage::expiring_fields::field_expiry;
 use crate::storage::sweeper::sweep_pause;
 use crate::wall_clock;
 
@@ -66,7 +66,7 @@ impl Expirer<'_> {
             for some in names.chunks(STEP_COUNT) {
                 // The step asks the same under the lock, where it must not wait for the disk.
                 for name in some {
-                    ends_with_last_field(&node.store, slot, name);
+                    field_expiry(&node.store, slot, name);
                 }
                 self.key_count += some.len();
                 self.updates.push((slot, Expiry { names: some.to_vec(), now_ms }));

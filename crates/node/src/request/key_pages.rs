@@ -4,6 +4,8 @@
 //! at every server and after a restart. A page has whole slots, and a part of a slot only if the slot is
 //! very large. Each slot's keys come from its primary, which knows every acknowledged write.
 
+use std::collections::BTreeMap;
+
 use bitcask::KeyCounts;
 use bitcask::reserved::DATABASE_PREFIX_LEN;
 use cluster::SlotId;
@@ -37,17 +39,17 @@ impl Node {
         let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
         let mut keys = Vec::new();
         let mut cursor = from;
-        self.await_votes();
         while keys.len() < count
             && let Some(slot) = self.slot_at(cursor)
         {
-            if !self.may_list(slot) {
+            let listed =
+                self.list_slots(&[slot], |_| self.store.keys_in(database, engine_slot(slot)));
+            let Some((_, mut found)) = listed.into_iter().next() else {
                 if cursor == from {
                     return None;
                 }
                 break;
-            }
-            let mut found = self.store.keys_in(database, engine_slot(slot));
+            };
             let slot_end = (cursor / slot_len + 1) * slot_len;
             let is_whole_slot =
                 found.len() <= SLOT_KEY_COUNT_MAX && cursor.is_multiple_of(slot_len);
@@ -56,13 +58,6 @@ impl Node {
             } else {
                 keep_one_page(&mut found, cursor).unwrap_or(slot_end)
             };
-            if !self.await_slot_sync(slot) {
-                return None;
-            }
-            // If the slot was lost meanwhile, the keys may be old.
-            if !found.is_empty() && !self.may_list(slot) {
-                return None;
-            }
             if database > 0 {
                 for name in &mut found {
                     name.drain(..DATABASE_PREFIX_LEN);
@@ -74,10 +69,16 @@ impl Node {
         Some((keys, next))
     }
 
-    /// Returns whether this server is the slot's primary, and may read it.
-    fn may_list(&self, slot: SlotId) -> bool {
-        self.is_standalone()
-            || self.is_primary(engine_slot(slot)) && self.may_read(engine_slot(slot))
+    /// Counts the keys of a database in each slot whose primary this server is. The count is `None`
+    /// where the slot's keys are not complete here.
+    pub fn slot_key_counts(&self, database: u8) -> BTreeMap<SlotId, Option<usize>> {
+        let map = self.map();
+        let own = map.slots().filter(|(_, slot)| slot.primary_id() == Some(self.id));
+        let own: Vec<_> = own.map(|(id, _)| id).collect();
+        let mut counts: BTreeMap<_, _> = own.iter().map(|slot| (*slot, None)).collect();
+        let count = |slot| Some(self.store.key_counts_in(database, [engine_slot(slot)]).live);
+        counts.extend(self.list_slots(&own, count));
+        counts
     }
 
     /// Returns the slot at a cursor, unless that is the end.
@@ -89,7 +90,8 @@ impl Node {
         SlotId::new(u16::try_from(cursor / slot_len).ok()?)
     }
 
-    /// Counts the keys of a database in the slots whose primary this server is.
+    /// Counts the keys of a database in the slots whose primary this server is. It waits for
+    /// nothing, so it may miss the newest.
     pub fn own_key_counts(&self, database: u8) -> KeyCounts {
         let map = self.map();
         let own = map.slots().filter(|(_, slot)| slot.primary_id() == Some(self.id));

@@ -17,7 +17,8 @@
 //! | `groups`, `mailbox` | run the requests of several connections as one transaction |
 //! | `lock_keeper` | renews the locks of coordinators that are busy |
 //! | `multi_key` | executes `txn` and `snapshot` of the line protocol as such requests |
-//! | `permitted_reads`, `optimistic_reads`, `key_pages` | read and list keys without the lock |
+//! | `permitted_reads`, `optimistic_reads` | read keys without the lock |
+//! | `listing`, `key_pages` | list and count keys without the lock |
 //!
 //! **Owns** each connection's router, the transactions that this server coordinates, and their ids.
 //!
@@ -29,6 +30,7 @@ mod client_ids;
 mod forward;
 mod groups;
 pub(crate) mod key_pages;
+mod listing;
 pub(crate) mod local;
 mod lock_keeper;
 mod mailbox;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use cluster::feed::{Announcer, Classes, Event};
 use cluster::router::{self, Access};
 use cluster::txn::{Limits, Plan};
-use cluster::{Compute, Current, NewState, Records, Refusal, Reply, SlotId, Update};
+use cluster::{Compute, Current, Lsn, NewState, Records, Refusal, Reply, SlotId, Update};
 use hashring::Token;
 use net::Replies;
 use protocol::{Change, Dialect, MultiKeyReply, Snapshot, Transaction};
@@ -34,6 +34,9 @@ pub enum MultiKey<'a> {
     Transaction(Transaction<'a>),
     /// `snapshot`.
     Snapshot(Snapshot<'a>),
+    /// A get that this server cannot answer alone. Its reply is the version and the value, or empty.
+    #[doc(hidden)]
+    Get(&'a [u8]),
 }
 
 /// A request on its way.
@@ -60,6 +63,7 @@ impl MultiKey<'_> {
         match self {
             Self::Transaction(transaction) => Box::new(transaction.keys()),
             Self::Snapshot(snapshot) => Box::new(snapshot.keys.iter().map(|key| &**key)),
+            Self::Get(key) => Box::new(std::iter::once(*key)),
         }
     }
 
@@ -74,7 +78,7 @@ impl MultiKey<'_> {
     fn refusal<'r>(&self, reason: &'r str) -> MultiKeyReply<'r> {
         match self {
             Self::Transaction(_) => MultiKeyReply::TxnError(reason.into()),
-            Self::Snapshot(_) => MultiKeyReply::SnapshotError(reason.into()),
+            Self::Snapshot(_) | Self::Get(_) => MultiKeyReply::SnapshotError(reason.into()),
         }
     }
 
@@ -85,16 +89,8 @@ impl MultiKey<'_> {
             let mut seen = BTreeSet::new();
             keys.retain(|key| seen.insert(key.clone()));
         }
-        let slot = node.slot_of(Token::of_key(self.keys().next().unwrap_or_default()));
-        let mut job = Job {
-            request: self,
-            slot,
-            now_ms: wall_clock::now_ms(),
-            event_classes: node.event_classes(),
-        };
-        let mut receiver = Receiver { node, replies, is_synced: true, reply: None };
-        pipeline.run(std::slice::from_mut(&mut job), &mut receiver);
-        let Some(reply) = receiver.reply else { return };
+        let mut job = Job::new(self, node);
+        let Some(reply) = job.execute(node, pipeline, replies) else { return };
         failed_requests::note(&reply);
         match reply {
             Reply::Updated { reply, .. } => replies.push_value(&reply, b""),
@@ -107,6 +103,29 @@ impl MultiKey<'_> {
                     .encode_into(replies.buffer())
             }
         }
+    }
+}
+
+impl Node {
+    /// Executes a get as a snapshot of one key, which asks the primary if it must. Returns `None`
+    /// if the client is gone.
+    pub fn get_by_snapshot(
+        &self,
+        key: &[u8],
+        pipeline: &mut Pipeline,
+        replies: &mut Replies,
+    ) -> Option<Reply> {
+        let mut job = Job::new(MultiKey::Get(key), self);
+        Some(match job.execute(self, pipeline, replies)? {
+            Reply::Updated { reply, .. } => {
+                let found = reply.split_first_chunk();
+                Reply::Value(
+                    found.map(|(lsn, value)| (value.into(), Lsn(u64::from_le_bytes(*lsn)))),
+                )
+            }
+            refusal @ Reply::Refused(_) => refusal,
+            _ => Reply::Refused(Refusal::Stopped),
+        })
     }
 }
 
@@ -207,7 +226,25 @@ fn read(
     Ok(())
 }
 
-impl Job<'_> {
+impl<'a> Job<'a> {
+    fn new(request: MultiKey<'a>, node: &Node) -> Self {
+        let slot = node.slot_of(Token::of_key(request.keys().next().unwrap_or_default()));
+        let event_classes = node.event_classes();
+        Self { request, slot, now_ms: wall_clock::now_ms(), event_classes }
+    }
+
+    /// Executes it, and waits for its outcome. Returns `None` if the client is gone.
+    fn execute(
+        &mut self,
+        node: &Node,
+        pipeline: &mut Pipeline,
+        replies: &mut Replies,
+    ) -> Option<Reply> {
+        let mut receiver = Receiver { node, replies, is_synced: true, reply: None };
+        pipeline.run(std::slice::from_mut(self), &mut receiver);
+        receiver.reply
+    }
+
     /// Returns the transaction, if it may change keys.
     fn as_write(&self) -> Option<&Transaction<'_>> {
         let MultiKey::Transaction(transaction) = &self.request else { return None };
@@ -294,6 +331,11 @@ impl Compute for Job<'_> {
             MultiKey::Transaction(it) => {
                 transact(it, self.now_ms, self.event_classes, records, &mut reply)
             }
+            MultiKey::Get(key) => records.read(self.slot, key, &mut |current| {
+                if let Some(Current { value, version, .. }) = current {
+                    reply = [&version.0.to_le_bytes(), value].concat();
+                }
+            }),
             MultiKey::Snapshot(it) => read(it, records, &mut reply),
         };
         // After an error the request is refused, whatever it replies.

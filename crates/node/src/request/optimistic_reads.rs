@@ -3,7 +3,7 @@
 
 use bitcask::Store;
 use cluster::txn::{Answer, Found, Read};
-use cluster::{Entry, Lsn, Permits, SlotId, Storage, Time};
+use cluster::{Entry, Lsn, Permits, SlotId, Storage, Time, has_just_expired};
 
 use crate::simulation::{self, Delay};
 use crate::storage::adapter::engine_slot;
@@ -19,6 +19,12 @@ pub trait Published {
 
     /// Returns the bytes of that record, or 0 if there is none.
     fn record_len(&self, slot: SlotId, key: &[u8]) -> usize;
+
+    /// Returns whether that record is a value, which may have expired.
+    fn has_stored_value(&self, slot: SlotId, key: &[u8]) -> bool;
+
+    /// Returns the time by which values expire.
+    fn now_ms(&self) -> u64;
 
     /// Returns whether a key has a value that has not expired.
     fn is_live(&self, slot: SlotId, key: &[u8]) -> Result<bool, Unreadable>;
@@ -50,7 +56,25 @@ pub fn answer_by_permit(
     now: impl Fn() -> Time,
     await_sync: impl FnOnce() -> bool,
 ) -> Option<Answer> {
-    with_permit(permits, slot, now(), || answer_unchecked(records, slot, read), await_sync, now)
+    let answer = || {
+        let answer = answer_unchecked(records, slot, read)?;
+        let Answer::Found(found, _) = &answer else { return Some(answer) };
+        let mut misses = read.keys.iter().zip(found).filter(|(_, found)| !found.is_live);
+        if misses.all(|(key, _)| may_report_miss(records, slot, key)) { Some(answer) } else { None }
+    };
+    with_permit(permits, slot, now(), answer, await_sync, now)
+}
+
+/// Returns whether a read by a permit, which has found no value, may say so. It may not if a value
+/// has just expired, because only the primary's state machine knows whether a renewal is under way
+/// (R76). Nor may it if the renewal has been published since the read.
+pub fn may_report_miss(records: &impl Published, slot: SlotId, key: &[u8]) -> bool {
+    if !records.has_stored_value(slot, key) || mutant!("an expiry told by a permit") {
+        return true;
+    }
+    let now_ms = records.now_ms();
+    let deadline = records.expires_at_ms(slot, key);
+    deadline.is_some_and(|at_ms| at_ms <= now_ms && !has_just_expired(at_ms, now_ms))
 }
 
 /// Answers a read from records that may be old or incomplete, which is enough for a guess (R60).
@@ -123,6 +147,14 @@ impl Published for Store {
         self.entry(engine_slot(slot), key).map_or(0, |entry| entry.record_len as usize)
     }
 
+    fn has_stored_value(&self, slot: SlotId, key: &[u8]) -> bool {
+        self.entry(engine_slot(slot), key).is_some_and(|entry| !entry.is_tombstone)
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.config().clock.now_ms()
+    }
+
     fn is_live(&self, slot: SlotId, key: &[u8]) -> Result<bool, Unreadable> {
         self.contains(engine_slot(slot), key).or(Err(Unreadable))
     }
@@ -162,6 +194,15 @@ impl<S: Storage + ?Sized> Published for OfStorage<'_, S> {
 
     fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
         self.0.record_len(slot, key)
+    }
+
+    fn has_stored_value(&self, slot: SlotId, key: &[u8]) -> bool {
+        self.0.newest(slot, key).is_some_and(|entry| entry.is_live)
+            || self.0.expires_at_ms(slot, key).is_some()
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.0.now_ms()
     }
 
     fn is_live(&self, slot: SlotId, key: &[u8]) -> Result<bool, Unreadable> {

@@ -1,11 +1,11 @@
 //! Reads keys without the state machine's lock, in slots for which the state machine has given a permit.
 
 use bitcask::{Found, Intent};
-use cluster::{SlotId, Time};
+use cluster::{SlotId, Time, has_just_expired};
 
 use crate::clock;
 use crate::node::Node;
-use crate::request::optimistic_reads::{Published, with_permit};
+use crate::request::optimistic_reads::{Published, may_report_miss, with_permit};
 use crate::storage::adapter::engine_slot;
 
 /// A read of one key.
@@ -36,7 +36,8 @@ impl Node {
     }
 
     /// Reads a key without the state machine's lock, and gives the result to `answer`. Returns `false`
-    /// instead if the slot has no permit, or the record has more than `len_max` bytes.
+    /// instead if the slot has no permit, the record has more than `len_max` bytes, or the value has
+    /// just expired.
     pub fn read_by_permit(
         &self,
         read: KeyRead<'_>,
@@ -47,7 +48,8 @@ impl Node {
         // Read errors are left to the state machine.
         let slot = engine_slot(read.slot);
         let found = self.by_permit(read.slot, read.begun_at, move || {
-            self.store.get_up_to(slot, read.key, len_max, buf).ok()
+            let found = self.store.get_up_to(slot, read.key, len_max, buf).ok()?;
+            if found.is_some() || self.may_report_miss(read) { Some(found) } else { None }
         });
         let Some(found) = found else { return false };
         answer(found);
@@ -57,8 +59,25 @@ impl Node {
     /// Returns whether a key has a value, if the slot may be read. It does not read the value.
     pub fn contains_by_permit(&self, read: KeyRead<'_>) -> Option<bool> {
         self.by_permit(read.slot, read.begun_at, || {
-            self.store.contains(engine_slot(read.slot), read.key).ok()
+            let is_live = self.store.contains(engine_slot(read.slot), read.key).ok()?;
+            if is_live || self.may_report_miss(read) { Some(is_live) } else { None }
         })
+    }
+
+    /// Returns whether this server is a replica whose value of the key has just expired. Only the
+    /// primary can answer such a read (R76).
+    pub fn must_ask_primary(&self, read: KeyRead<'_>) -> bool {
+        let map = self.borrow_map();
+        let slot = map.slot(read.slot);
+        if slot.primary_id() == Some(self.id) || !slot.is_member(self.id) {
+            return false;
+        }
+        let deadline = Published::expires_at_ms(&self.store, read.slot, read.key);
+        deadline.is_some_and(|at_ms| has_just_expired(at_ms, Published::now_ms(&self.store)))
+    }
+
+    fn may_report_miss(&self, read: KeyRead<'_>) -> bool {
+        may_report_miss(&self.store, read.slot, read.key)
     }
 
     /// Returns what `read` finds, if the permit stands before and after it.

@@ -273,7 +273,7 @@ impl Node {
     }
 
     /// Waits until the changes of transactions whose clients may have been answered are published here.
-    /// Lists and counts of keys need that, since they do not look at votes.
+    #[deprecated(note = "use `begin_lists`, which also waits for reconciliation and renewals")]
     pub fn await_votes(&self) {
         let at = clock::now();
         while self.inspect(|core| core.machine().has_vote_from_before(at, clock::now())) {

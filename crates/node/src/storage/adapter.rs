@@ -32,8 +32,9 @@ use cluster::{
     Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, RequestEntry, SlotId,
     Storage,
 };
+use names::FieldExpiry;
 
-use crate::storage::expiring_fields::ends_with_last_field;
+use crate::storage::expiring_fields::field_expiry;
 use crate::storage::immediate_commits::ImmediateCommits;
 use crate::storage::pending_pages::PendingPages;
 use crate::storage::unsynced_replies::UnsyncedReplies;
@@ -615,6 +616,7 @@ impl Storage for NodeStorage {
             lsn: info.lsn,
             key: info.key.into(),
             is_live: !info.is_tombstone && !info.is_request_only,
+            expires_at_ms: info.expires_at_ms,
             request: info.request,
             record_len: usize::try_from(info.record_len).unwrap_or(usize::MAX),
         };
@@ -625,6 +627,7 @@ impl Storage for NodeStorage {
             lsn: record.lsn,
             key: record.key.clone(),
             is_live: record.value.is_some(),
+            expires_at_ms: record.expires_at_ms,
             request: record.request,
             record_len: record.byte_len(),
         }));
@@ -674,9 +677,17 @@ impl Storage for NodeStorage {
         self.store.expires_at_ms(engine_slot(slot), key)
     }
 
-    fn ends_with_last_field(&self, slot: SlotId, key: &[u8]) -> bool {
+    fn now_ms(&self) -> u64 {
+        self.store.config().clock.now_ms()
+    }
+
+    fn field_expiry(&self, slot: SlotId, key: &[u8]) -> Option<FieldExpiry> {
         self.flush_commits_of(engine_slot(slot));
-        ends_with_last_field(&self.store, slot, key)
+        field_expiry(&self.store, slot, key)
+    }
+
+    fn ends_with_last_field(&self, slot: SlotId, key: &[u8]) -> bool {
+        self.field_expiry(slot, key).is_some_and(FieldExpiry::ends_with_last_field)
     }
 
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {

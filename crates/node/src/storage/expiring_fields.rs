@@ -29,15 +29,14 @@ impl Node {
     }
 }
 
-/// Returns whether a key's newest record is a hash that expires with its last field. Such a hash has
-/// an anchor, so a slot without any needs no read.
-pub(crate) fn ends_with_last_field(store: &Store, slot: SlotId, name: &[u8]) -> bool {
+/// Returns the deadlines of a key's newest record, if it is a hash with expiring fields. Such a
+/// hash has an anchor, so a slot without any needs no read.
+pub(crate) fn field_expiry(store: &Store, slot: SlotId, name: &[u8]) -> Option<FieldExpiry> {
     let slot = engine_slot(slot);
     let may_be_head = store.has_anchors(slot)
         && store.entry(slot, name).is_some_and(|entry| entry.record_len <= HEAD_LEN_MAX);
     if !may_be_head {
-        return false;
+        return None;
     }
-    let value = store.record(slot, name).ok().flatten().and_then(|record| record.value);
-    value.as_deref().and_then(FieldExpiry::in_head).is_some_and(FieldExpiry::ends_with_last_field)
+    FieldExpiry::in_head(&store.record(slot, name).ok()??.value?)
 }

@@ -673,6 +673,10 @@ impl Storage for SimStorage {
         self.step.publishes.extend(record.map(|record| (slot, record)));
     }
 
+    fn now_ms(&self) -> u64 {
+        self.now_ms
+    }
+
     fn pending(&self, slot: SlotId) -> Vec<PendingInfo> {
         let Some(s) = self.get(slot) else { return Vec::new() };
         let info = |name: &Name| {
@@ -681,6 +685,7 @@ impl Storage for SimStorage {
                 lsn: record.lsn,
                 key: record.key.clone(),
                 is_live: record.value.is_some(),
+                expires_at_ms: record.expires_at_ms,
                 request: record.request,
                 record_len: record.byte_len(),
             }

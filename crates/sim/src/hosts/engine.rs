@@ -604,6 +604,10 @@ impl Storage for EngineStorage {
         self.adapter().record_len(slot, key)
     }
 
+    fn now_ms(&self) -> u64 {
+        self.adapter().now_ms()
+    }
+
     fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
         self.adapter().expires_at_ms(slot, key)
     }

@@ -1,6 +1,7 @@
 //! Reads of a host's threads: those that the machine begins, and those by its permits, of which it hears nothing.
 
 use cluster::{Bytes, Event, Lsn, OpId, PermitSnapshot, ReadTicket, Reply, SlotId};
+use node::optimistic_reads::{OfStorage, may_report_miss};
 
 use crate::hosts::disk::Disk;
 use crate::hosts::node::put;
@@ -99,7 +100,13 @@ impl World {
         let a = &self.attempts[begun.attempt];
         let Some(found) = begun.found.take() else {
             host.disk.set_clock(self.now / MS);
-            begun.found = Some(read(&*host.disk, a.slot, &a.key));
+            let found = read(&*host.disk, a.slot, &a.key);
+            if matches!(found, Ok(None))
+                && !may_report_miss(&OfStorage(&*host.disk), a.slot, &a.key)
+            {
+                return self.ask_machine(node, begun.attempt);
+            }
+            begun.found = Some(found);
             host.reads.permitted[index] = Some(begun);
             return self.go_on_with(node, boot, index);
         };

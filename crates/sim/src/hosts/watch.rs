@@ -186,6 +186,10 @@ impl Storage for Watch<'_> {
         self.disk.record_len(slot, key)
     }
 
+    fn now_ms(&self) -> u64 {
+        self.disk.now_ms()
+    }
+
     fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
         self.disk.expires_at_ms(slot, key)
     }

@@ -143,6 +143,10 @@ impl Storage for Fake {
         self.readable(self.inner.read_pending(slot, lsn, key))
     }
 
+    fn now_ms(&self) -> u64 {
+        self.inner.now_ms()
+    }
+
     fn newest(&self, slot: SlotId, key: &[u8]) -> Option<Entry> {
         self.inner.newest(slot, key)
     }

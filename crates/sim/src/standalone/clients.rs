@@ -18,7 +18,7 @@ use crate::workloads::transactions::Job;
 const CONNECTION_COUNT: usize = 4;
 
 /// Connections send at about the same moments, this far apart, so that few requests meet often.
-const BURST_EVERY: Nanos = 20 * MS;
+pub(crate) const BURST_EVERY: Nanos = 20 * MS;
 
 /// Longer than all time limits of a pipeline together.
 const ANSWER_MAX: Nanos = 120 * SECOND;

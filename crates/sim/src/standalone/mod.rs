@@ -37,6 +37,7 @@ use crate::plan::{Plan, Policy, Under};
 use crate::report::{Report, Violation};
 use crate::trace::Trace;
 use crate::workloads::transactions::{Evidence, Transactions};
+pub(crate) use clients::BURST_EVERY;
 use faults::Faults;
 use ledger::Ledger;
 use process::Process;
@@ -72,6 +73,7 @@ impl Plan {
             storage: Under::Engine,
             policy: if seed.is_multiple_of(5) { Policy::Never } else { Policy::Always },
             has_lists: seed.is_multiple_of(3),
+            has_close_deadlines: seed % 12 == 11,
             ..Self::with_transactions(seed)
         }
     }

@@ -9,6 +9,7 @@ mod deaf;
 mod drills;
 mod ecs_group;
 mod events;
+mod expiry;
 mod planted;
 mod promises;
 mod reserve;

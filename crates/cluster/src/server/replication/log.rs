@@ -189,7 +189,18 @@ impl Replica {
         })
     }
 
-    /// Returns the newest record of a key, published or pending.
+    /// Returns the newest record of a key, which is live only if it has not expired. Writes must go
+    /// by that, because a reader may have seen a pending value expire (R76).
+    pub(crate) fn newest_now(&self, key: &[u8], storage: &dyn Storage) -> Option<Newest> {
+        let mut newest = self.newest(key, storage)?;
+        if newest.is_pending && !mutant!("a pending value that never expires") {
+            newest.is_live = self.pending.newest(key)?.info.is_live_at(storage.now_ms());
+        }
+        Some(newest)
+    }
+
+    /// Returns the newest record of a key, published or pending. A pending value counts as live
+    /// whatever its deadline.
     pub(crate) fn newest(&self, key: &[u8], storage: &dyn Storage) -> Option<Newest> {
         let published = storage.newest(self.slot, key).map(|entry| Newest {
             lsn: entry.lsn,
@@ -223,6 +234,7 @@ pub(super) fn pending_info(record: &Record) -> PendingInfo {
         lsn: record.lsn,
         key: record.key.clone(),
         is_live: record.value.is_some(),
+        expires_at_ms: record.expires_at_ms,
         request: record.request,
         record_len: record.byte_len(),
     }

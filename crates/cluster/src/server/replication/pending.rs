@@ -171,7 +171,7 @@ impl Pending {
         }
     }
 
-    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &Item> {
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &Item> + Clone {
         self.items.iter()
     }
 
@@ -259,7 +259,8 @@ mod tests {
     fn info(lsn: u64, key: &str, client: Option<u64>) -> PendingInfo {
         let request = client.map(|client| Request { client, number: lsn, outcome: 0 });
         let key = Bytes::from(key.as_bytes());
-        PendingInfo { lsn: Lsn(lsn), key, is_live: true, request, record_len: 10 }
+        let expires_at_ms = None;
+        PendingInfo { lsn: Lsn(lsn), key, is_live: true, expires_at_ms, request, record_len: 10 }
     }
 
     fn take_upto(pending: &mut Pending, upto: u64) -> Vec<Lsn> {

@@ -100,7 +100,7 @@ impl Server {
         {
             cx.reply(asked.op, reply);
         } else if asked.ask == Ask::Get
-            && let Some(vote) = self.vote_before_get(slot, &asked.key, awaited.as_ref())
+            && let Some(vote) = self.vote_before_get(slot, &asked.key, awaited.as_ref(), cx.storage)
         {
             self.requests.block(asked, vote);
         } else {

@@ -11,6 +11,8 @@
 //! | `credit`, `credit_queue` | waits for credit, for a turn or for a locked key |
 //! | `operation` | begins an operation |
 //! | `reads` | gets, and the permits of other threads |
+//! | `misses` | gets that find no value, which may be about to be renewed |
+//! | `listing` | when the keys of a slot may be listed or counted |
 //! | `writes` | puts and deletes |
 //! | `execute`, `update_run` | updates: commands, transactions and scripts |
 //! | `repeats`, `packed_reply` | answers a repeated request with its first result |
@@ -30,6 +32,8 @@ mod defer;
 mod execute;
 mod full_disks;
 mod lease_waits;
+mod listing;
+mod misses;
 mod operation;
 mod overtaking;
 mod packed_reply;
@@ -43,6 +47,8 @@ mod writes;
 
 pub(super) use credit::WAIT_MAX;
 pub(super) use full_disks::ChangeSize;
+pub use listing::{ListMark, ListState};
+pub(super) use misses::has_just_expired;
 pub(super) use operation::{Begun, Operation};
 pub(super) use state::Requests;
 pub use wait_queue::Waits;

@@ -56,7 +56,10 @@ impl Server {
         self.permit_and_renew(ticket.slot, cx.now);
         let is_current = is_same && self.may_read(ticket.slot, cx.now).is_ok();
         if safe_reads::may_return(is_current) {
-            return cx.reply(ticket.op, Reply::Value(value));
+            return match value {
+                Some(_) => cx.reply(ticket.op, Reply::Value(value)),
+                None => self.finish_miss(ticket, cx),
+            };
         }
         // The slot changed while the value was read, so the read begins again.
         let ReadTicket { op, slot, key, .. } = ticket;

@@ -10,6 +10,7 @@ use super::full_disks::ChangeSize;
 use crate::event::{Outcome, Refusal};
 use crate::feed::{Announcement, Events};
 use crate::map::level::Level;
+use crate::rules::expiry;
 use crate::server::replication::{Newest, Replica};
 use crate::server::server_machine::Server;
 use crate::server::txn::{Awaited, Intent};
@@ -216,7 +217,14 @@ impl Records for Run<'_> {
             return Err(Refusal::NeedsLocks);
         }
         let mut len = 0;
+        // The holder of the lock may have run before a field expired, and renew it (R76).
+        let locked_at_ms =
+            self.server.is_locked(slot, key, Intent::Write).then(|| self.storage.now_ms());
+        let mut must_await_lock = false;
         let mut look = |current: Option<Current<'_>>| {
+            if let (Some(current), Some(now_ms)) = (current, locked_at_ms) {
+                must_await_lock = expiry::has_expired_field(current.value, now_ms);
+            }
             len = current.map_or(0, |current| current.value.len());
             look(current);
         };
@@ -228,6 +236,9 @@ impl Records for Run<'_> {
             if !is_readable {
                 return self.refuse(Refusal::Broken);
             }
+        }
+        if must_await_lock && !mutant!("a field's expiry told under a lock") {
+            self.check(slot, key, Intent::Write)?;
         }
         if is_page(key) { self.count_page(len) } else { self.count_value(key, len) }
     }

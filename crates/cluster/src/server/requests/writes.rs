@@ -61,7 +61,7 @@ impl Server {
             return Ok(Begun::Waits);
         }
         let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
-        let newest = replica.newest(&asked.key, cx.storage);
+        let newest = replica.newest_now(&asked.key, cx.storage);
         let Some(write) = asked.write() else { unreachable!("reads do not come here") };
         if write.value.is_some() && self.has_full_disk(slot, cx.storage) {
             return Err(Refusal::Full);

@@ -19,7 +19,9 @@ use crate::event::Refusal;
 use crate::map::level::Level;
 use crate::rules::clearings;
 use crate::server::replication::{Phase, Replica, RoleNumber};
+use crate::server::requests::has_just_expired;
 use crate::server::server_machine::Server;
+use crate::storage::Storage;
 use crate::txn::steps::Name;
 use crate::types::{Bytes, Lsn, SlotId, Time};
 
@@ -100,13 +102,19 @@ impl Server {
         slot: SlotId,
         key: &Bytes,
         before: Option<&Awaited>,
+        storage: &dyn Storage,
     ) -> Option<Awaited> {
         let replica = self.replica(slot)?;
         let primary = replica.primary()?;
         let role_number = replica.role_number();
         // Later votes do not concern a get that has seen one end.
         let seen = before.and_then(|awaited| awaited.change);
-        if !replica.has_votes() || seen.is_some_and(|change| change.role_number == role_number) {
+        // A vote that is still pending has committed nothing, but may renew an expired value (R76).
+        let may_be_renewed =
+            || self.is_locked(slot, key, Intent::Read) && has_just_expired(slot, key, storage);
+        let has_votes = replica.has_votes()
+            || may_be_renewed() && !mutant!("an expiry told before a pending vote");
+        if !has_votes || seen.is_some_and(|change| change.role_number == role_number) {
             return None;
         }
         // A new primary has not read the votes yet, and refuses the get.
@@ -174,21 +182,27 @@ impl Server {
 
     /// Returns how long a vote may be open: it needs a sync here, one at home, and may follow
     /// others.
-    pub(super) fn stuck_after(&self) -> Duration {
+    pub(crate) fn stuck_after(&self) -> Duration {
         STUCK_AFTER + 4 * self.liveness.own_syncs().slowest
     }
 
-    /// Returns whether a vote from before `at` may have changes that are not published, and will
-    /// soon be. Its client may have been answered, so a list of keys waits for that.
+    /// Returns when each vote was last heard of that is from before `at`, and may have changes that
+    /// are not published. Its client may have been answered, so a list of keys waits for it.
+    pub(crate) fn votes_from_before(&self, slot: SlotId, at: Time) -> impl Iterator<Item = Time> {
+        let commit = self.replica(slot).map(Replica::commit_point);
+        let votes = self.transactions.tables.get(&slot).into_iter().flat_map(move |table| {
+            let unpublished = table.resolving.iter().filter(move |vote| Some(vote.lsn) > commit);
+            let open = table.open_votes().map(|open| (open.since, open.heard_at()));
+            unpublished.map(|vote| (vote.open_since, vote.heard_at)).chain(open)
+        });
+        votes.filter(move |(since, _)| *since <= at).map(|(_, heard_at)| heard_at)
+    }
+
+    /// Returns whether any slot has such a vote whose changes will soon be published.
     #[must_use]
     pub fn has_vote_from_before(&self, at: Time, now: Time) -> bool {
-        let counts =
-            |since: Time, heard_at: Time| since <= at && now.since(heard_at) < self.stuck_after();
-        self.transactions.tables.iter().any(|(slot, table)| {
-            let commit = self.replica(*slot).map(Replica::commit_point);
-            let mut unpublished = table.resolving.iter().filter(|vote| Some(vote.lsn) > commit);
-            unpublished.any(|vote| counts(vote.open_since, vote.heard_at))
-                || table.open_votes().any(|open| counts(open.since, open.heard_at()))
-        })
+        let slots = self.transactions.tables.keys();
+        let mut votes = slots.flat_map(|slot| self.votes_from_before(*slot, at));
+        votes.any(|heard_at| now.since(heard_at) < self.stuck_after())
     }
 }

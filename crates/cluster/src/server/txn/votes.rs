@@ -98,7 +98,7 @@ impl Server {
                 continue;
             }
             let has_expired = seen > Seen::NoValue
-                && replica.newest(&edit.key, storage).is_none_or(|newest| !newest.is_live);
+                && replica.newest_now(&edit.key, storage).is_none_or(|newest| !newest.is_live);
             if has_expired && !mutant!("an expired value changed") {
                 return false;
             }

@@ -6,10 +6,12 @@
 //! | R11, R31 | no run of a refused request takes effect |
 //! | R41 | a run takes effect in all its keys or in none |
 //! | R30, R40 to R45 | those that do are strictly serializable, and keep each connection's order |
+//! | R76 | nobody sees a value expire that a run then renews |
 //! | R47 | a reply is lost only with a time limit, or by a stated exception |
 //! | R41, R43, R54 | soon after the faults no lock, vote, commit record or garbage is left |
 //!
-//! A value that has expired counts as the same version, which may be seen with or without it.
+//! A value that has expired counts as the same version, which may be seen with or without it,
+//! unless it was renewed. All clocks are equal, so then nobody may see it without.
 //! Transactions join slots, so nothing is demanded once any slot has lost its last copy, or that of
 //! a vote or a commit record.
 
@@ -42,6 +44,8 @@ pub(super) struct Version {
     /// The run that has written it. `None`: it has no value.
     pub run: Option<usize>,
     expires_at_ms: Option<u64>,
+    /// Whether the run that has replaced it found it live.
+    was_renewed: bool,
 }
 
 /// What connections were told and what is committed, in a cluster or at a standalone server.
@@ -68,6 +72,7 @@ fn versions_of<'r>(records: impl Iterator<Item = &'r Record>) -> Vec<Version> {
         lsn: *lsn,
         run: value.as_deref().map(run_in),
         expires_at_ms: *expires_at_ms,
+        was_renewed: false,
     };
     let mut all: Vec<_> = [Version::default()].into_iter().chain(records.map(version)).collect();
     all.dedup_by_key(|version| version.run);
@@ -76,7 +81,8 @@ fn versions_of<'r>(records: impl Iterator<Item = &'r Record>) -> Vec<Version> {
 
 impl Version {
     fn is_absent_at(&self, now: Nanos) -> bool {
-        self.run.is_none() || self.expires_at_ms.is_some_and(|at| at <= now / MS)
+        let has_expired = self.expires_at_ms.is_some_and(|at| at <= now / MS);
+        self.run.is_none() || has_expired && !self.was_renewed
     }
 }
 
@@ -122,6 +128,20 @@ impl Facts<'_> {
         Ok(effective)
     }
 
+    /// Marks the versions that these runs have found live and replaced.
+    fn note_renewals(&mut self, effective: impl Iterator<Item = usize>) {
+        for run in effective.map(|number| &self.runs[number]) {
+            for seen in run.reads.iter().filter(|seen| seen.is_live && seen.is_stored()) {
+                // A long attempt may delete an expired value that it has not read (R61).
+                let is_replaced = run.puts.contains(&seen.key)
+                    || run.delete == Some(seen.key) && seen.value.is_some();
+                if is_replaced && let Some(number) = self.number_of(seen, 0) {
+                    self.versions[seen.key][number].was_renewed = true;
+                }
+            }
+        }
+    }
+
     /// Returns the number of the version that a run has seen by `at`.
     pub(super) fn number_of(&self, seen: &Seen, at: Nanos) -> Option<usize> {
         let versions = &self.versions[seen.key];
@@ -144,7 +164,8 @@ impl Facts<'_> {
         let run = &self.runs[number];
         for seen in &run.reads {
             let found = self.number_of(seen, to.ret.unwrap_or(Nanos::MAX));
-            let found = found.ok_or_else(|| format!("R40: no committed record has {seen:?}"))?;
+            let found =
+                found.ok_or_else(|| format!("R40, R76: no committed record has {seen:?}"))?;
             to.reads.push((seen.key, found));
         }
         for key in &run.puts {
@@ -251,8 +272,9 @@ impl Facts<'_> {
         Ok(Transaction { call, writes: vec![at], ..Transaction::default() })
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn check(&mut self) -> Result<(), String> {
         let effective = self.effective_runs()?;
+        self.note_renewals(effective.values().copied());
         let transaction = |request| {
             let found = self.transaction(request, effective.get(&request).copied());
             found.map_err(|what| format!("{what}: {}", self.describe(request)))

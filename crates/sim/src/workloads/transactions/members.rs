@@ -80,6 +80,7 @@ impl Member for Joined {
 
     fn fix_time(&mut self, now_us: u64) {
         self.program.now_ms = now_us / 1000;
+        self.program.has_fixed_time = true;
         self.shown_time = self.program.workload.shown_time.fetch_add(1, Ordering::Relaxed);
     }
 

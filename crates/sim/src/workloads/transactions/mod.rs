@@ -9,6 +9,7 @@
 //! | `jobs` | the requests as a front end gives them to a standalone server |
 //! | `checks` | what must hold at the end |
 //! | `lists`, `list_checks` | the shipped commands for lists as the requests; what must hold of them |
+//! | `deadlines` | requests whose values expire while others renew and read them |
 //! | `drills` | given commands in place of drawn ones, with a given fault |
 //! | `members`, `groups`, `group_checks` | the requests in groups; their host; what must hold of them |
 //! | `event_checks` | what must hold of their keyspace notifications |
@@ -24,6 +25,7 @@
 
 mod checks;
 mod coordinators;
+mod deadlines;
 pub mod drills;
 mod event_checks;
 mod group_checks;
@@ -39,6 +41,7 @@ mod workload;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use cluster::group_commit::{GroupId, Registry};
 use cluster::router::{Access, Event, Outcome, Place, Try, TryId};
@@ -200,6 +203,11 @@ impl Transactions {
         }
     }
 
+    /// Sets the time for runs at primaries.
+    pub fn set_clock(&self, now: Nanos) {
+        self.workload.now_ms.store(now / MS, Ordering::Relaxed);
+    }
+
     /// Returns whether all commands are answered, or have died with their server.
     pub fn are_idle(&self) -> bool {
         self.connections.iter().flatten().all(|connection| connection.router.is_idle())
@@ -224,7 +232,14 @@ impl Transactions {
     fn program(&self, request: usize, now: Nanos, is_retry: bool) -> Program {
         let (workload, request) =
             (self.workload.clone(), (request, self.requests[request].clone()));
-        Program { workload, request, now_ms: now / MS, is_retry, is_apart: false }
+        Program {
+            workload,
+            request,
+            now_ms: now / MS,
+            has_fixed_time: false,
+            is_retry,
+            is_apart: false,
+        }
     }
 
     /// Draws the next request of a pipeline that begins at `first`, and returns its number.
@@ -248,6 +263,9 @@ impl Transactions {
         let mut request = self.workload.draw(before, &mut self.rng);
         if has_expiry && self.rng.u8(..8) == 0 {
             request.expires_at_ms = Some(now / MS + self.rng.u64(1..300));
+        }
+        if has_expiry && plan.has_close_deadlines {
+            deadlines::aim(&mut request, now, plan, &mut self.rng);
         }
         if request.is_script() && request.access() == Access::Write && self.rng.u8(..8) == 0 {
             request.own_id = Some((2 * CLIENT_FIRST + index as u64, number as u64));

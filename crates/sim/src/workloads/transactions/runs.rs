@@ -99,10 +99,9 @@ impl World {
         let coroutine = match &coordinator.work {
             Work::Request { request, .. } => {
                 let mut program = self.transactions.program(*request, self.now, false);
-                if self.plan.has_lists {
-                    program.now_ms = now_ms;
-                    program.is_apart = true;
-                }
+                program.now_ms = now_ms;
+                program.has_fixed_time = true;
+                program.is_apart = self.plan.has_lists;
                 Coroutine::new(move |yielder, _| {
                     runner.run(&program, map.ring(), &mut Host(yielder))
                 })

@@ -3,7 +3,7 @@
 //! Each run of a request is logged with what it has read and written. Its number in that log is both
 //! its reply and the value that it writes. So the committed records say which runs took effect.
 
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use cluster::feed::{Announcer, Classes, Event};
@@ -118,6 +118,8 @@ pub struct Workload {
     pub long_pushes: Vec<usize>,
     /// What the next member of a group shows as its time.
     pub shown_time: AtomicUsize,
+    /// The time of day in a cluster. A run at a primary takes it when it begins (R40).
+    pub now_ms: AtomicU64,
     /// Whether runs announce their changes, and the request that does not, as if its server had
     /// missed the setting.
     pub has_events: bool,
@@ -137,6 +139,8 @@ pub struct Program {
     pub workload: Arc<Workload>,
     pub request: (usize, Request),
     pub now_ms: u64,
+    /// Whether that is the time of an attempt. Otherwise each run takes its own.
+    pub has_fixed_time: bool,
     pub is_retry: bool,
     /// Whether a coordinator runs it.
     pub is_apart: bool,
@@ -267,6 +271,7 @@ impl Program {
         let is_blind = self.request.1.kind == Kind::Exists;
         if !is_blind {
             records.read(*slot, name, &mut |found| {
+                let found = found.filter(|it| it.expires_at_ms.is_none_or(|ms| ms > self.now_ms));
                 let value = found.map(|it| run_in(it.value));
                 seen = found.map(|it| Seen { key, lsn: it.version, is_live: true, value });
             })?;
@@ -314,7 +319,11 @@ impl Compute for Program {
         size_of::<Self>()
     }
 
-    fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+    fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        let now_ms = self.workload.now_ms.load(Ordering::Relaxed);
+        if !self.has_fixed_time && self.now_ms < now_ms {
+            return Self { now_ms, ..self.clone() }.run(slot, key, records);
+        }
         let Request { is_slow, expires_at_ms, ref list, .. } = self.request.1;
         if let Some(command) = list {
             return self.run_on_lists(command, records);
