@@ -9,8 +9,9 @@ use crate::background::rate_limit::{LastRun, RateLimit};
 use crate::background::signals::Background;
 use crate::background::trim::Trimmer;
 use crate::config::Config;
+use crate::damage::ledger::Ledger;
 use crate::disk::{Disk, DiskLock};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::file_table::FileTable;
 use crate::format::data_file::DataFile;
 use crate::format::manifest::{DeferredEdits, Manifest};
@@ -46,6 +47,7 @@ pub(crate) struct Engine {
     pub(crate) durability: Durability,
     pub(crate) health: Health,
     pub(crate) counters: Counters,
+    pub(crate) damage: Ledger,
     pub(crate) merge_rate: RateLimit,
     pub(crate) background: Background,
     /// When [tombstones](crate::merge::sweep) were swept.
@@ -139,10 +141,7 @@ impl Engine {
             let (head, value) = file.read_record(offset, entry.record_len as usize, buf)?;
             match head.kind {
                 Kind::Put | Kind::Delete => Ok((head, value)),
-                Kind::Lost => {
-                    let what = "the newest record of this key was damaged";
-                    Err(Error::Corrupt { path: file.path(), offset, what })
-                }
+                Kind::Lost => Err(file.lost(offset)),
                 Kind::Mark | Kind::Request | Kind::Remembered => {
                     Err(file.damaged(offset, "no record of a key"))
                 }

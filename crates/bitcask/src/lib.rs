@@ -66,6 +66,7 @@
 //! | `keydir/` | knows where each key's newest record is, and caches records |
 //! | `merge/` | removes dead bytes |
 //! | `recovery/` | opens a store, and finds damage |
+//! | `damage/` | scrubs files, repairs records, and removes damaged files |
 //! | `background/` | the threads, and their recurring work |
 //! | `format/` | the file formats |
 //! | `disk/` | the disk behind two traits, so that tests can make it fail |
@@ -83,6 +84,7 @@ mod background;
 mod backup;
 mod clock;
 mod config;
+mod damage;
 mod database;
 mod disk;
 mod engine;
@@ -114,6 +116,8 @@ pub use append::free_space::Share;
 pub use backup::{BackupReport, OpenBackup, SealedFiles, renew_server_id};
 pub use clock::Clock;
 pub use config::{Config, MergeConfig, SyncPolicy};
+#[doc(hidden)]
+pub use damage::ledger::{DamageCounts, Finding, RecordName};
 pub use database::{Database, Entries};
 #[doc(hidden)]
 pub use disk::ReadOnlyDisk;
@@ -139,5 +143,7 @@ pub use slot_id::{SLOT_COUNT, SlotId};
 pub use slot_records::{Page, Record, Records};
 pub use snapshot::Snapshot;
 pub use stats::{KeyCounts, SlotStats, Stats};
+#[doc(hidden)]
+pub use store::{FileInfo, Listed};
 pub use store::{PendingInfo, Store};
 pub use write::{Op, Request, Write};

@@ -3,7 +3,10 @@
 //! A defect is planted in one thread, so an engine under such a test has no threads of its own.
 
 /// Every defect that can be planted.
-pub const MUTANTS: [&str; 47] = [
+pub const MUTANTS: [&str; 50] = [
+    "a damaged twin wins at opening",
+    "a file removed before its repair",
+    "a file with unnamed damage removed",
     "append behind a partial record",
     "backup claims records that it lacks",
     "checksum without place",

@@ -102,9 +102,9 @@ fn read(
 ) -> Option<Result<Record>> {
     loop {
         if let Some(read) = engine.read(&entry, buf) {
-            return Some(
-                read.and_then(|(head, value)| record_of(engine, key, &entry, &head, value)),
-            );
+            let read = read.and_then(|(head, value)| record_of(engine, key, &entry, &head, value));
+            let note = |cause: &_| engine.note_unreadable(generation, key, &entry, cause);
+            return Some(read.inspect_err(note));
         }
         // A merge moved it.
         let hash = engine.keydir.hash(key);

@@ -25,6 +25,8 @@ pub struct Snapshot {
     store_id: u128,
     state: manifest::State,
     files: Vec<(FileId, Arc<dyn DiskFile>)>,
+    /// Keeps damaged files and their hint files in the folder.
+    _hold: Arc<()>,
 }
 
 impl Snapshot {
@@ -33,7 +35,9 @@ impl Snapshot {
         state.growing.clear();
         let named = engine.files.all().into_iter().filter(|file| state.files.contains(&file.id));
         let files = named.map(|file| (file.id, file.handle())).collect();
-        Self { folder: engine.disk.path().to_owned(), store_id: engine.id, state, files }
+        let folder = engine.disk.path().to_owned();
+        let hold = Arc::clone(&engine.damage.snapshots);
+        Self { folder, store_id: engine.id, state, files, _hold: hold }
     }
 
     /// Opens a store that has only these slots, and needs memory only for their keys. Writes to it

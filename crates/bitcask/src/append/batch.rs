@@ -59,21 +59,26 @@ impl Batch {
             self.push(&Write { lsn, op: Op::Delete, ..*write }, generation);
         }
         let (head, value) = Head::of_write(write, generation);
+        self.push_record(&head, value);
+    }
+
+    #[inline]
+    pub(crate) fn push_record(&mut self, head: &Head<'_>, value: &[u8]) {
         let start = self.bytes.len();
         head.encode(value, &mut self.bytes);
         let key_end = start + head.len();
         self.has_put |= head.kind == Kind::Put;
-        self.version = self.version.max(match Space::of(write.key) {
+        self.version = self.version.max(match Space::of(head.key) {
             Space::Internal => Version::ReservedKeys,
             Space::Database(0) if !is_reserved(value) => Version::Plain,
             Space::Database(_) if has_expiring_fields(value) => Version::ExpiringFields,
             Space::Database(_) | Space::Page | Space::Anchor => Version::Collections,
         });
         self.records.push(Placed {
-            generation,
-            lsn: write.lsn,
+            generation: head.generation,
+            lsn: head.lsn,
             bytes: start..self.bytes.len(),
-            key: key_end - write.key.len()..key_end,
+            key: key_end - head.key.len()..key_end,
             content: if head.kind == Kind::Request { Content::Request } else { Content::Key },
             is_tombstone: head.kind == Kind::Delete,
             has_expiry: head.expires_at_ms.is_some(),

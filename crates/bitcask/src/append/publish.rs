@@ -36,6 +36,8 @@ struct Effect {
     is_live: bool,
     /// The older record of the key, which is dead now.
     replaced: Option<Entry>,
+    /// The record of the same key and lsn that the table has already.
+    twin: Option<Entry>,
     /// The file with an older record of the request alone, which is dead now.
     freed_in: Option<FileId>,
     /// The records that a clearing has ended.
@@ -59,7 +61,13 @@ impl Engine {
         has_point
     }
 
-    fn publish_in(&self, mut slot: MutexGuard<'_, Slot>, info: &RecordInfo<'_>, file: &DataFile) {
+    /// Publishes a record. Returns its twin, if the table has one.
+    fn publish_in(
+        &self,
+        mut slot: MutexGuard<'_, Slot>,
+        info: &RecordInfo<'_>,
+        file: &DataFile,
+    ) -> Option<Entry> {
         let effect = self.add_to_tables(&mut slot, info);
         drop(slot);
         match info.content {
@@ -76,6 +84,7 @@ impl Engine {
         }
         self.count_dead(effect.cleared);
         self.count_dead_request(effect.freed_in);
+        effect.twin
     }
 
     /// Puts a record into the locked slot's tables.
@@ -87,6 +96,7 @@ impl Engine {
             match slot.table.publish(hash, info.key, new, info.bytes, self.keydir.hasher()) {
                 Published::Inserted => effect.is_live = true,
                 Published::Outdated => {}
+                Published::Twin(twin) => effect.twin = Some(twin),
                 Published::Replaced(old) => {
                     (effect.is_live, effect.replaced) = (true, Some(old));
                 }
@@ -121,10 +131,14 @@ impl Engine {
     /// Publishes a record that an opening found in a file, or keeps it as pending.
     pub(crate) fn load(&self, info: &RecordInfo<'_>, file: &DataFile) {
         let Some(slot) = self.keydir.lock_current(info.generation) else { return };
-        if info.content != Content::Remembered && slot.is_above_commit_point(info.entry.lsn) {
-            self.keep_in(slot, info, file);
-        } else {
-            self.publish_in(slot, info, file);
+        let is_pending =
+            info.content != Content::Remembered && slot.is_above_commit_point(info.entry.lsn);
+        let twin = match is_pending {
+            true => self.keep_in(slot, info, file),
+            false => self.publish_in(slot, info, file),
+        };
+        if let Some(twin) = twin {
+            self.choose_twin(info, &twin, file);
         }
     }
 
@@ -135,17 +149,25 @@ impl Engine {
         }
     }
 
-    fn keep_in(&self, mut slot: MutexGuard<'_, Slot>, info: &RecordInfo<'_>, file: &DataFile) {
+    /// Keeps a record as pending. Returns its twin, if that is pending already.
+    fn keep_in(
+        &self,
+        mut slot: MutexGuard<'_, Slot>,
+        info: &RecordInfo<'_>,
+        file: &DataFile,
+    ) -> Option<Entry> {
         let RecordInfo { content, entry, expires_at_ms, request, .. } = *info;
         let pending = Pending { entry, content, expires_at_ms, request, copy_count: 0 };
         let is_new = slot.pending.insert(info.key, pending);
         if let Some(request) = pending_records::remembered_early(request) {
             slot.requests.note(&request, entry.lsn, info.carrier());
         }
-        drop(slot);
-        if is_new {
-            file.add_live(entry.live_len());
+        if !is_new {
+            return slot.pending.find(entry.lsn, info.key).map(|twin| twin.entry);
         }
+        drop(slot);
+        file.add_live(entry.live_len());
+        None
     }
 
     /// Puts a record that was pending into the locked slot's tables, and counts its other copies.

@@ -1,7 +1,9 @@
-//! The work that is due now and then: counting the dead bytes of dropped slots, trimming memory, writing hint files, merging.
+//! The work that is due now and then: counting the dead bytes of dropped slots, trimming memory, writing hint files, removing
+//! damaged files, merging.
 
 use std::sync::PoisonError;
 
+use crate::damage::removal;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::format::data_file::DataFile;
@@ -22,6 +24,7 @@ pub(crate) fn run(engine: &Engine, mut deletes: Option<&mut MassDeletes>) -> Res
     let mut outcome = write_hints(engine, is_lasting);
     let merged = loop {
         engine.trimmer.run(&engine.keydir, engine.config.clock.now_ms());
+        outcome = outcome.and(removal::tend(engine));
         if deletes.as_mut().is_some_and(|deletes| deletes.must_merges_wait(engine)) {
             return outcome;
         }

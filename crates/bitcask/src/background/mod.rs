@@ -9,7 +9,7 @@
 //!
 //! **Owns** the threads and their timers.
 //!
-//! **May call** `append/`, `format/`, `keydir/` and `merge/`.
+//! **May call** `append/`, `damage/`, `format/`, `keydir/` and `merge/`.
 
 pub(crate) mod maintain;
 pub(crate) mod rate_limit;

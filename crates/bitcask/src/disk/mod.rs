@@ -28,6 +28,7 @@ mod reserve_file;
 #[cfg(any(test, feature = "sim"))]
 mod sim;
 mod sync_observer;
+mod views;
 
 use std::fmt;
 use std::io;
@@ -39,6 +40,7 @@ pub use real::RealDisk;
 #[cfg(any(test, feature = "sim"))]
 pub use sim::{CrashMode, Fault, FaultKind, Operation, SimDisk, SimWorld, Traced};
 pub use sync_observer::{SyncObserver, observe_syncs};
+pub(crate) use views::Tolerant;
 
 /// One folder of files, without subfolders.
 pub trait Disk: fmt::Debug + Send + Sync {
@@ -56,6 +58,15 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// # Errors
     /// `NotFound` when there is none; anything else the disk says.
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>>;
+
+    /// Opens the file `name` for reading from the medium, past any cache.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    #[doc(hidden)]
+    fn open_uncached(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(name)
+    }
 
     /// Gives the file `from` the name `to`, in place of a file of that name if there is one.
     ///

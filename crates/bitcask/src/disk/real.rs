@@ -16,6 +16,7 @@ use rustix::fs::Advice;
 
 use super::reserve_file::ReserveFile;
 use super::sync_observer::observed;
+use super::views::Uncached;
 use super::{Disk, DiskFile, DiskLock, gradual_removal};
 
 /// Bytes that a new name, or an entry moved within the folder, takes at most: a block of the largest usual size.
@@ -85,6 +86,13 @@ impl Disk for RealDisk {
             opened => opened?,
         };
         Ok(self.file(file))
+    }
+
+    fn open_uncached(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        match Uncached::open(&self.at(name))? {
+            Some(file) => Ok(Arc::new(file)),
+            None => self.open_to_read(name),
+        }
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

@@ -20,7 +20,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, Tolerant};
 use crate::error::{Context, Error, Result};
 use crate::format::codec::{Reader, put_at};
 use crate::format::file_id::FileId;
@@ -119,6 +119,10 @@ pub(crate) struct DataFile {
     is_sealed: AtomicBool,
     /// Some of its bytes cannot be read: a merge must not delete it.
     is_damaged: AtomicBool,
+    /// A read has failed since the file was last inspected.
+    is_suspect: AtomicBool,
+    /// The opening could not tell which records lay in its damaged bytes.
+    has_unnamed_damage: AtomicBool,
     has_hint: AtomicBool,
 }
 
@@ -133,7 +137,7 @@ impl DataFile {
     pub(crate) fn create(folder: &Arc<dyn Disk>, store_id: u128, id: FileId) -> Result<Self> {
         let name = id.data_name();
         let file = folder.create(&name).context("create", || folder.path().join(&name))?;
-        let this = Self::new(folder, store_id, id, file);
+        let this = Self::new(folder, Seed::new(store_id, id.0), id, file);
         this.write_header(store_id)?;
         Ok(this)
     }
@@ -149,25 +153,45 @@ impl DataFile {
     pub(crate) fn open(folder: &Arc<dyn Disk>, store_id: u128, id: FileId) -> Result<Self> {
         let name = id.data_name();
         let file = folder.open(&name).context("open", || folder.path().join(&name))?;
-        let this = Self::new(folder, store_id, id, file);
-        let mut found = [0; HEADER_SIZE];
-        this.file.read_at(&mut found, 0).context("read", || this.path())?;
+        let this = Self::new(folder, Seed::new(store_id, id.0), id, file);
+        let is_whole = this.has_whole_header(store_id)?;
         let len = this.file.file_len().context("read the length of", || this.path())?;
         this.data_end.store(len.max(FILE_HEADER_LEN), Ordering::Release);
-        if found != header(HEADER_MAGIC, store_id, id) && len > FILE_HEADER_LEN {
+        if !is_whole && len > FILE_HEADER_LEN {
             this.note_damage();
         }
         Ok(this)
+    }
+
+    pub(crate) fn has_whole_header(&self, store_id: u128) -> Result<bool> {
+        let mut found = [0; HEADER_SIZE];
+        self.read(&mut found, 0)?;
+        Ok(found == header(HEADER_MAGIC, store_id, self.id))
+    }
+
+    /// Returns the file as it is now, to be read through another handle. What is noted in the result
+    /// is not noted here.
+    pub(crate) fn through(&self, handle: Arc<dyn DiskFile>) -> Self {
+        let view = Self::new(&self.folder, self.seed, self.id, handle);
+        // The end is final once the file is sealed, so the order matters.
+        view.is_sealed.store(self.is_sealed(), Ordering::Release);
+        view.set_data_end(self.data_end());
+        view
+    }
+
+    /// Returns the file with zeros in the place of its unreadable sectors.
+    pub(crate) fn tolerant(&self) -> Self {
+        self.through(Arc::new(Tolerant(self.handle())))
     }
 
     pub(crate) fn handle(&self) -> Arc<dyn DiskFile> {
         Arc::clone(&self.file)
     }
 
-    fn new(folder: &Arc<dyn Disk>, store_id: u128, id: FileId, file: Arc<dyn DiskFile>) -> Self {
+    fn new(folder: &Arc<dyn Disk>, seed: Seed, id: FileId, file: Arc<dyn DiskFile>) -> Self {
         Self {
             id,
-            seed: Seed::new(store_id, id.0),
+            seed,
             file,
             folder: Arc::clone(folder),
             data_end: AtomicU64::new(FILE_HEADER_LEN),
@@ -177,6 +201,8 @@ impl DataFile {
             unpublished_count: AtomicU64::new(0),
             is_sealed: AtomicBool::new(false),
             is_damaged: AtomicBool::new(false),
+            is_suspect: AtomicBool::new(false),
+            has_unnamed_damage: AtomicBool::new(false),
             has_hint: AtomicBool::new(false),
         }
     }
@@ -216,13 +242,18 @@ impl DataFile {
         let Some(offset) = len.checked_sub(FOOTER_LEN).filter(|at| *at >= FILE_HEADER_LEN) else {
             return Ok(None);
         };
-        let mut bytes = [0; FOOTER_SIZE];
-        self.read(&mut bytes, offset)?;
-        let footer = Footer::parse(&bytes, self.seed, offset);
+        let footer = self.footer_at(offset)?;
         if let Some(footer) = footer {
             self.note_sealed(footer.data_end);
         }
         Ok(footer)
+    }
+
+    /// Reads the footer at an offset, if there is a whole one.
+    pub(crate) fn footer_at(&self, offset: u64) -> Result<Option<Footer>> {
+        let mut bytes = [0; FOOTER_SIZE];
+        self.read(&mut bytes, offset)?;
+        Ok(Footer::parse(&bytes, self.seed, offset))
     }
 
     /// Appends the footer and syncs: the file's bytes are final.
@@ -268,6 +299,32 @@ impl DataFile {
 
     pub(crate) fn note_damage(&self) {
         self.is_damaged.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.is_suspect.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn note_suspect(&self) {
+        self.is_suspect.store(true, Ordering::Release);
+    }
+
+    /// Returns whether the file is suspect, for an inspection that begins now.
+    pub(crate) fn take_suspect(&self) -> bool {
+        self.is_suspect.swap(false, Ordering::AcqRel)
+    }
+
+    pub(crate) fn has_unnamed_damage(&self) -> bool {
+        self.has_unnamed_damage.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn note_unnamed_damage(&self) {
+        self.note_damage();
+        self.has_unnamed_damage.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn forget_hint(&self) {
+        self.has_hint.store(false, Ordering::Release);
     }
 
     pub(crate) fn has_hint(&self) -> bool {
@@ -355,6 +412,12 @@ impl DataFile {
     /// Returns the error for damage at `offset`, and notes it.
     pub(crate) fn damaged(&self, offset: u64, what: &'static str) -> Error {
         self.note_damage();
+        Error::Corrupt { path: self.path(), offset, what }
+    }
+
+    /// Returns the error for a read that finds the note of a lost record at `offset`.
+    pub(crate) fn lost(&self, offset: u64) -> Error {
+        let what = "the newest record of this key was damaged";
         Error::Corrupt { path: self.path(), offset, what }
     }
 

@@ -294,6 +294,35 @@ pub(crate) fn len(folder: &Arc<dyn Disk>, id: FileId) -> Option<u64> {
     folder.open(&id.hint_name()).and_then(|file| file.file_len()).ok()
 }
 
+/// Reads a whole hint file, and checks it against its data file's footer.
+fn check(
+    blocks: &mut Blocks<'_>,
+    store_id: u128,
+    footer: &Footer,
+) -> std::result::Result<(), Unusable> {
+    let mut found = [0; HEADER_SIZE];
+    blocks.read(&mut found, 0)?;
+    if found != header(MAGIC, store_id, blocks.data.id) {
+        return Err(Unusable);
+    }
+    let (count, crc) = each_entry(blocks, &mut |info| is_inside(info, footer))?;
+    let is_whole = crc == footer_crc(footer, blocks.data.seed) && count <= footer.record_count;
+    if is_whole { Ok(()) } else { Err(Unusable) }
+}
+
+/// Returns whether the medium has a usable hint file of `data`.
+pub(crate) fn is_whole(
+    folder: &Arc<dyn Disk>,
+    store_id: u128,
+    data: &DataFile,
+    footer: &Footer,
+) -> bool {
+    folder.open_uncached(&data.id.hint_name()).is_ok_and(|file| {
+        let mut blocks = Blocks { data, file, offset: HEADER_LEN, payload: Vec::new() };
+        check(&mut blocks, store_id, footer).is_ok()
+    })
+}
+
 /// Shows `visit` every entry of the hint file of `data`, whose footer is `footer`, after all of it was found whole.
 ///
 /// The file is read twice, first for its checksums, so that no entry of a broken one is ever used.
@@ -305,16 +334,8 @@ pub(crate) fn read(
     visit: &mut dyn FnMut(&RecordInfo<'_>),
 ) -> std::result::Result<(), Unusable> {
     let Ok(file) = folder.open(&data.id.hint_name()) else { return Err(Unusable) };
-    let mut found = [0; HEADER_SIZE];
     let mut blocks = Blocks { data, file, offset: HEADER_LEN, payload: Vec::new() };
-    blocks.read(&mut found, 0)?;
-    if found != header(MAGIC, store_id, data.id) {
-        return Err(Unusable);
-    }
-    let (count, crc) = each_entry(&mut blocks, &mut |info| is_inside(info, footer))?;
-    if crc != footer_crc(footer, data.seed) || count > footer.record_count {
-        return Err(Unusable);
-    }
+    check(&mut blocks, store_id, footer)?;
     blocks.offset = HEADER_LEN;
     let visit_all = &mut |info: &RecordInfo<'_>| {
         visit(info);

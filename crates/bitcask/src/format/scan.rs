@@ -52,7 +52,8 @@ impl Window {
                 self.buf.resize(load_len, 0);
             }
             let place = self.buf.get_mut(..load_len).unwrap_or_default();
-            (self.start, self.len) = (offset, file.read(place, offset)?);
+            let read_len = file.read(place, offset).inspect_err(|_| file.note_suspect())?;
+            (self.start, self.len) = (offset, read_len);
         }
         let from = to_usize(offset - self.start);
         Ok(self.buf.get(from..self.len).unwrap_or_default())

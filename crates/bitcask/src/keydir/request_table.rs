@@ -130,6 +130,12 @@ impl RequestTable {
         self.entries.iter().map(|entry| (entry.request(), entry.lsn))
     }
 
+    /// Returns the entries whose carriers are in a file, each with its lsn and its carrier's offset.
+    pub(crate) fn carried_by(&self, file: FileId) -> impl Iterator<Item = (Request, Lsn, u64)> {
+        let entries = self.entries.iter().filter(move |entry| entry.file == file);
+        entries.map(|entry| (entry.request(), entry.lsn, entry.offset.into()))
+    }
+
     /// Returns whether the record at `place` is the carrier of its client's newest request.
     pub(crate) fn is_carrier(
         &self,

@@ -142,8 +142,10 @@ pub(crate) enum Published {
     Inserted,
     /// The record is newer than this one, which is dead now.
     Replaced(Entry),
-    /// The table has a newer record, or this very one: the offered bytes are dead.
+    /// The table has a newer record: the offered bytes are dead.
     Outdated,
+    /// The table has this record of the same lsn: the offered bytes are dead.
+    Twin(Entry),
 }
 
 /// One slot's keys.
@@ -293,7 +295,7 @@ impl Table {
         }
         self.change(at, winner, older_count);
         if !is_newer {
-            return Published::Outdated;
+            return if new.lsn == old.lsn { Published::Twin(old) } else { Published::Outdated };
         }
         self.set_expiry(at + ENTRY_LEN + key.len(), new, expires_at_ms);
         match bytes.filter(|_| !new.is_tombstone) {
@@ -301,6 +303,31 @@ impl Table {
             None => self.cache.forget(hash),
         }
         Published::Replaced(old)
+    }
+
+    /// Points `key` to `new`, if its newest record has the same lsn. Returns that record, which counts
+    /// as an older one from now on.
+    pub(crate) fn replace_twin(
+        &mut self,
+        hash: u64,
+        key: &[u8],
+        new: (&Entry, Option<u64>),
+        hasher: &RandomState,
+    ) -> Option<Entry> {
+        let at = self.place(hash, key)?;
+        let twin = read_entry(&self.arena, at).filter(|twin| twin.entry.lsn == new.0.lsn)?;
+        let Placed { entry: old, older_count, .. } = twin;
+        let older_count = older_count.saturating_add(u16::from(!old.is_tombstone));
+        if new.1.is_some() && !twin.is_wide() {
+            self.order = None;
+            self.remove(hash, at, hasher);
+            self.insert(hash, key, new, older_count, hasher);
+        } else {
+            self.change(at, new.0, older_count);
+            self.set_expiry(at + ENTRY_LEN + key.len(), new.0, new.1);
+            self.uncache(hash);
+        }
+        Some(old)
     }
 
     /// Removes the entries that a clearing with this lsn ends, and returns them. It must be the newest.

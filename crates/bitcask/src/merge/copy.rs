@@ -9,6 +9,7 @@
 //! | is older than the slot's clearing | leaves it out: no count includes it (R50) |
 //! | is left out, but holds the newest request of its client | writes a record of the request alone, so that a retry is still recognised (R24) |
 //! | belongs to a dropped slot | leaves it out |
+//! | is damaged | fails, unless a [`Salvage`] says that nobody needs it |
 //!
 //! If the merge fails, the records that it left out are still in their files. Then their counts are
 //! [restored](MergeCopier::restore_counts). Until that is done, no [sweep](crate::merge::sweep) runs.
@@ -16,6 +17,7 @@
 //! Records can be published or overwritten while a merge runs. So at its end, [`relocate`] asks the tables again, for each copied record,
 //! whether they still point to an input file.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::engine::Engine;
@@ -36,12 +38,36 @@ use crate::write::Request;
 /// Bytes that are copied before the merge checks its rate.
 const PACED_LEN: u64 = 1 << 16;
 
+/// What the merge of a damaged file needs to know of bytes that it cannot read.
+#[derive(Debug, Default)]
+pub(crate) struct Salvage {
+    /// The damaged ranges, in order. No record in them is needed any more.
+    pub(crate) ranges: Vec<Range<u64>>,
+    /// The newest requests of clients that records in these ranges carried.
+    pub(crate) requests: Vec<(Request, Generation, Lsn)>,
+}
+
+impl Salvage {
+    /// Returns whether an offset is in a damaged range.
+    pub(crate) fn covers(&self, offset: u64) -> bool {
+        let index = self.ranges.partition_point(|range| range.end <= offset);
+        self.ranges.get(index).is_some_and(|range| range.contains(&offset))
+    }
+
+    /// Returns whether one damaged range has all of these bytes.
+    fn covers_all(&self, offset: u64, len: u64) -> bool {
+        let index = self.ranges.partition_point(|range| range.end <= offset);
+        self.ranges.get(index).is_some_and(|it| it.start <= offset && offset + len <= it.end)
+    }
+}
+
 /// Copies records for one merge.
 pub(crate) struct MergeCopier<'a> {
     engine: &'a Engine,
     pub(crate) output: DataFileWriter<'a>,
     pub(crate) copied_len: u64,
     now_ms: u64,
+    salvage: Salvage,
     /// The input files that were read, each with the offset of the last record that was read.
     scanned: Vec<(Arc<DataFile>, u64)>,
 }
@@ -72,10 +98,10 @@ struct Copied {
 }
 
 impl<'a> MergeCopier<'a> {
-    pub(crate) fn new(engine: &'a Engine) -> Self {
+    pub(crate) fn new(engine: &'a Engine, salvage: Salvage) -> Self {
         let output = DataFileWriter::new(engine, engine.config.file_len_max);
         let now_ms = engine.config.clock.merge_ms();
-        Self { engine, output, copied_len: 0, now_ms, scanned: Vec::new() }
+        Self { engine, output, copied_len: 0, now_ms, salvage, scanned: Vec::new() }
     }
 
     pub(crate) fn copy_live_records(&mut self, input: &Arc<DataFile>) -> Result<()> {
@@ -94,6 +120,7 @@ impl<'a> MergeCopier<'a> {
                     }
                     decision
                 }
+                Item::Damage(len) if self.salvage.covers_all(at, len) => Decision::LeftOut,
                 Item::Damage(_) if damage::may_merge_away() => Decision::LeftOut,
                 Item::Damage(_) => return Err(input.damaged(at, "record header")),
             };
@@ -112,6 +139,9 @@ impl<'a> MergeCopier<'a> {
                 paced_at = scan.offset();
                 self.engine.wait_for_merge_rate(done_len)?;
             }
+        }
+        for (request, generation, lsn) in std::mem::take(&mut self.salvage.requests) {
+            self.write(&Head::remembered(request, generation, lsn))?;
         }
         Ok(())
     }

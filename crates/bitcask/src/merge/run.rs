@@ -20,7 +20,7 @@ use crate::error::{Error, Result};
 use crate::format::data_file::{DataFile, FILE_HEADER_LEN};
 use crate::format::manifest::Edit;
 use crate::merge::choice::{Candidate, MergePolicy, choose};
-use crate::merge::copy::{MergeCopier, relocate};
+use crate::merge::copy::{MergeCopier, Salvage, relocate};
 use crate::merge::data_file_writer::{remove_file, remove_input};
 use crate::merge::sweep;
 use crate::rules::merges;
@@ -74,12 +74,31 @@ pub(crate) fn run(engine: &Engine, now: bool) -> Result<Option<MergeReport>> {
     let chosen = choose(&candidates, len_max, &policy);
     let inputs: Vec<_> = files.into_iter().filter(|file| chosen.contains(&file.id)).collect();
     let live_len = inputs.iter().map(|file| file.live_len()).sum();
+    merge_if_it_fits(engine, inputs, live_len, Salvage::default())
+}
+
+/// Merges a damaged file, if its live records fit on the disk. Returns whether the file is gone. The
+/// caller keeps other merges out.
+pub(crate) fn salvage(engine: &Engine, file: &DataFile, salvage: Salvage) -> Result<bool> {
+    if file.has_unpublished() {
+        return Ok(false);
+    }
+    let inputs = vec![Arc::new(file.tolerant())];
+    Ok(merge_if_it_fits(engine, inputs, file.live_len(), salvage)?.is_some())
+}
+
+fn merge_if_it_fits(
+    engine: &Engine,
+    inputs: Vec<Arc<DataFile>>,
+    live_len: u64,
+    salvage: Salvage,
+) -> Result<Option<MergeReport>> {
     if inputs.is_empty() || !has_space(engine, live_len) {
         return Ok(None);
     }
     engine.health.check()?;
     engine.log.keep_for_merge(live_len, &engine.log_context());
-    let merged = merge(engine, inputs);
+    let merged = merge(engine, inputs, salvage);
     engine.log.keep_for_merge(0, &engine.log_context());
     if merged.is_err() {
         engine.counters.merges_failed.fetch_add(1, Ordering::Relaxed);
@@ -156,9 +175,9 @@ fn remove(engine: &Engine, outputs: &[Arc<DataFile>]) {
     outputs.iter().for_each(|file| drop(remove_file(&*engine.disk, file.id)));
 }
 
-fn merge(engine: &Engine, inputs: Vec<Arc<DataFile>>) -> Result<MergeReport> {
+fn merge(engine: &Engine, inputs: Vec<Arc<DataFile>>, salvage: Salvage) -> Result<MergeReport> {
     let _no_appends = mutant!("merge stops writes").then(|| engine.log.hold());
-    let mut copier = MergeCopier::new(engine);
+    let mut copier = MergeCopier::new(engine, salvage);
     let outputs = match copy(engine, &inputs, &mut copier) {
         Ok(outputs) => outputs,
         Err(error) => {

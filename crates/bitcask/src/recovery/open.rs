@@ -21,6 +21,7 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 
 use crate::append::log;
+use crate::damage::removal::{self, SET_ASIDE_SUFFIX};
 use crate::engine::Engine;
 use crate::error::{Context, Error, Result};
 use crate::format::codec::{to_u32, to_usize};
@@ -123,6 +124,7 @@ pub(crate) fn run(engine: &Engine) -> Result<Recovery> {
 fn sort_names(engine: &Engine) -> Result<(Vec<String>, Vec<Edit>)> {
     let mut names = engine.disk.list().context("list", || engine.disk.path().to_owned())?;
     names.sort();
+    removal::load_mark(engine, &names);
     let state = engine.lock_manifest().state.clone();
     for id in &state.files {
         if names.binary_search(&id.data_name()).is_err() {
@@ -226,7 +228,8 @@ fn load(engine: &Engine, file: &Arc<DataFile>, footer: &Footer) -> Result<Recove
             }
             Item::Damage(_) if rules::damage::is_given_up(recovery.damage.len()) => break,
             Item::Damage(len) => {
-                file.note_damage();
+                file.note_unnamed_damage();
+                engine.damage.has_unnamed.store(true, Ordering::Release);
                 recovery.damage.push(damage(file, at, len, "record header"));
             }
         }
@@ -276,6 +279,11 @@ fn salvage(engine: &Engine, file: &Arc<DataFile>) -> Result<Recovery> {
         }
     }
     let outputs = output.finish()?;
+    if !recovery.damage.is_empty() {
+        removal::mark_unnamed(engine)?;
+        // An inspection finds the notes of lost records.
+        outputs.iter().for_each(|file| file.note_suspect());
+    }
     let added = outputs.iter().map(|file| file.id).collect();
     engine.lock_manifest().commit(&[Edit::Merged { removed: vec![file.id], added }])?;
     engine.files.change(&[], &outputs);
@@ -334,7 +342,6 @@ fn write_lost(
     let note = format!("{}@{at}", file.path().display());
     let lost = Head {
         kind: Kind::Lost,
-        expires_at_ms: None,
         value_len: to_u32(note.len()),
         value_crc: crc32fast::hash(note.as_bytes()),
         ..*head
@@ -348,7 +355,7 @@ fn set_aside(engine: &Engine, file: &DataFile, is_kept: bool) -> Result<()> {
         return remove_file(&*engine.disk, file.id);
     }
     let name = file.id.data_name();
-    let renamed = engine.disk.rename(&name, &format!("{name}.damaged"));
+    let renamed = engine.disk.rename(&name, &format!("{name}{SET_ASIDE_SUFFIX}"));
     renamed.context("rename", || file.path())?;
     engine.disk.sync_folder().context("sync", || engine.disk.path().to_owned())
 }

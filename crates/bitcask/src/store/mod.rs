@@ -6,16 +6,18 @@
 //! | `slots` | creating and dropping slots |
 //! | `writing`, `pending`, `slot_commit_points` | the steps of a write |
 //! | `reading`, `client_requests` | what is stored |
+//! | `repairs` | scrubs, and the repair of damaged records |
 //! | `upkeep` | merges, backups and room on the disk |
 //!
 //! **Owns** the engine and its threads.
 //!
-//! **May call** `append/`, `background/`, `disk/`, `format/`, `keydir/`, `merge/`, `recovery/` and
-//! `rules/`.
+//! **May call** `append/`, `background/`, `damage/`, `disk/`, `format/`, `keydir/`, `merge/`,
+//! `recovery/` and `rules/`.
 
 mod client_requests;
 mod pending;
 mod reading;
+mod repairs;
 mod slot_commit_points;
 mod slots;
 mod upkeep;
@@ -34,6 +36,7 @@ use crate::background::threads::{self, Threads};
 use crate::background::trim::Trimmer;
 use crate::backup;
 use crate::config::Config;
+use crate::damage::ledger::Ledger;
 use crate::disk::folder_lock::lock;
 use crate::disk::{Disk, RealDisk};
 use crate::engine::{Counters, Engine};
@@ -47,6 +50,7 @@ use crate::slot_id::SlotId;
 use crate::stats::{SlotStats, Stats};
 
 pub use pending::PendingInfo;
+pub use repairs::{FileInfo, Listed};
 
 /// An open store: slots of keys, whose records have lsns. [`Database`](crate::Database) is simpler.
 ///
@@ -97,6 +101,7 @@ impl Store {
             durability: Durability::default(),
             health: Health::default(),
             counters: Counters::default(),
+            damage: Ledger::default(),
             merge_rate: RateLimit::default(),
             background: Background::default(),
             last_sweep: LastRun::default(),

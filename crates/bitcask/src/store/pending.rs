@@ -104,7 +104,7 @@ impl Store {
     pub fn read_pending(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Result<Option<Record>> {
         let mut buf = Vec::new();
         for _ in 0..MOVED_COUNT_MAX {
-            let (_, locked) = self.engine.keydir.lock_living(slot)?;
+            let (generation, locked) = self.engine.keydir.lock_living(slot)?;
             let Some(pending) = locked.pending.find(lsn, key).copied() else { return Ok(None) };
             drop(locked);
             if pending.content != Content::Key {
@@ -117,7 +117,9 @@ impl Store {
                 let read = read.and_then(|(head, value)| {
                     slot_records::record_of(&self.engine, key, &pending.entry, &head, value)
                 });
-                return read.map(Some);
+                let note =
+                    |cause: &_| self.engine.note_unreadable(generation, key, &pending.entry, cause);
+                return read.inspect_err(note).map(Some);
             }
         }
         unreachable!("a record cannot move so often within one read")

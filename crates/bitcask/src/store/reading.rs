@@ -80,7 +80,7 @@ impl Store {
     ) -> Result<Option<Read>> {
         let hash = self.engine.keydir.hash(key);
         for _ in 0..MOVED_COUNT_MAX {
-            let (_, locked) = self.engine.keydir.lock_living(slot)?;
+            let (generation, locked) = self.engine.keydir.lock_living(slot)?;
             let cached = locked.table.cached(hash);
             if let Some(read) = cached.and_then(|record| copy(record, key, buf)) {
                 check_len(cached.map_or(0, <[u8]>::len), len_max)?;
@@ -92,6 +92,8 @@ impl Store {
             let Some(entry) = found.filter(|entry| !entry.is_tombstone) else { return Ok(None) };
             check_len(entry.record_len as usize, len_max)?;
             let Some(read) = self.read_checked(key, &entry, buf) else { continue };
+            let read = read
+                .inspect_err(|cause| self.engine.note_unreadable(generation, key, &entry, cause));
             let Some(read) = read? else { return Ok(None) };
             if self.has_expired(&read) {
                 return Ok(None);

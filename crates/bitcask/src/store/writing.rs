@@ -5,13 +5,37 @@ use std::sync::atomic::Ordering;
 use crate::append::batch::{Appended, Batch, Prepared};
 use crate::append::durability::Position;
 use crate::config::{Config, SyncPolicy};
+use crate::engine::Engine;
 use crate::error::{Error, Result};
+use crate::format::record::Head;
 use crate::reserved::is_reserved;
 use crate::store::Store;
 use crate::write::{Op, Write};
 
 /// The most bytes one batch may have, so that offsets stay within 32 bits.
 const BATCH_LEN_MAX: usize = 1 << 30;
+
+impl Engine {
+    /// Appends prepared writes, after the manifest has got the version that they need.
+    fn append(&self, prepared: Prepared) -> Result<Appended> {
+        let version = prepared.batch.version;
+        if version as u8 > self.version.load(Ordering::Relaxed) {
+            self.health.check()?;
+            let raised = self.lock_manifest().raise_version(version);
+            self.health.poison_on_failure(raised)?;
+            self.version.fetch_max(version as u8, Ordering::Relaxed);
+        }
+        self.log.append(prepared.batch, &self.log_context())
+    }
+
+    /// Appends one record that was accepted before, so that it may use the reserve of a full disk.
+    pub(crate) fn append_from_reserve(&self, head: &Head<'_>, value: &[u8]) -> Result<Appended> {
+        let mut prepared = Prepared::none();
+        prepared.batch.push_record(head, value);
+        prepared.use_reserve();
+        self.append(prepared)
+    }
+}
 
 impl Store {
     /// Appends `writes` to the log, with one write to the file. Readers see them after [`publish`](Self::publish). They are durable when
@@ -61,14 +85,7 @@ impl Store {
     /// # Errors
     /// As [`append`](Self::append).
     pub fn append_prepared(&self, prepared: Prepared) -> Result<Appended> {
-        let version = prepared.batch.version;
-        if version as u8 > self.engine.version.load(Ordering::Relaxed) {
-            self.engine.health.check()?;
-            let raised = self.engine.lock_manifest().raise_version(version);
-            self.engine.health.poison_on_failure(raised)?;
-            self.engine.version.fetch_max(version as u8, Ordering::Relaxed);
-        }
-        self.engine.log.append(prepared.batch, &self.engine.log_context())
+        self.engine.append(prepared)
     }
 
     /// Checks each write against the limits, and returns the bytes of keys and values.

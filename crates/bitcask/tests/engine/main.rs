@@ -18,6 +18,7 @@ mod memory;
 mod mutants;
 mod oracle;
 mod passing;
+mod repairs;
 mod replica;
 mod requests;
 mod reserved;

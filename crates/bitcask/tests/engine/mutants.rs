@@ -4,10 +4,22 @@ use std::panic::catch_unwind;
 
 use bitcask::{MUTANTS, Planted};
 
-use crate::{clearings, copies, defects as check, ended, requests};
+use crate::{clearings, copies, defects as check, ended, repairs, requests};
 
 /// Which test guards against which defect.
-const GUARDS: [(&str, fn()); 47] = [
+const GUARDS: [(&str, fn()); 50] = [
+    (
+        "a damaged twin wins at opening",
+        repairs::a_repair_outlasts_a_restart_before_the_damaged_file_is_gone,
+    ),
+    (
+        "a file removed before its repair",
+        repairs::a_file_stays_while_it_has_the_place_of_a_record_without_another_copy_r80,
+    ),
+    (
+        "a file with unnamed damage removed",
+        repairs::damage_that_no_hint_file_names_keeps_its_file_until_the_store_is_compared_r81,
+    ),
     (
         "append behind a partial record",
         check::what_is_acknowledged_after_a_failed_append_is_not_lost_behind_its_remains,

@@ -126,6 +126,15 @@ impl Manifest {
         Ok(())
     }
 
+    /// Writes the manifest anew from memory.
+    ///
+    /// # Errors
+    /// As [`raise_version`](Self::raise_version).
+    pub(crate) fn rewrite(&mut self) -> Result<()> {
+        (self.file, self.len) = write_new(&self.folder, self.store_id, &self.state)?;
+        Ok(())
+    }
+
     fn write(&mut self, edits: &[Edit]) -> Result<()> {
         if edits.is_empty() {
             return Ok(());
@@ -167,7 +176,15 @@ impl Manifest {
 
 /// Reads and checks the manifest of `folder`.
 pub(crate) fn load(folder: &Arc<dyn Disk>) -> Result<Parsed> {
-    let file = folder.open(NAME).context("open", || path(folder))?;
+    read(folder, &*folder.open(NAME).context("open", || path(folder))?)
+}
+
+/// Does the same past the page cache.
+pub(crate) fn load_uncached(folder: &Arc<dyn Disk>) -> Result<Parsed> {
+    read(folder, &*folder.open_uncached(NAME).context("open", || path(folder))?)
+}
+
+fn read(folder: &Arc<dyn Disk>, file: &dyn DiskFile) -> Result<Parsed> {
     let len = file.file_len().context("read the length of", || path(folder))?;
     if len > FILE_LEN_MAX {
         return Err(Error::Limit { what: "manifest", len, max: FILE_LEN_MAX });

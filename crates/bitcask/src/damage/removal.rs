@@ -1,0 +1,221 @@
+//! Inspects damaged files, and merges each away when nothing in its damaged bytes is needed (R80).
+//!
+//! The keydir says which records lay in these bytes, also where their heads are unreadable.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crate::damage::check;
+use crate::damage::ledger::Finding;
+use crate::engine::Engine;
+use crate::error::{Context, Error, Result};
+use crate::format::data_file::DataFile;
+use crate::format::record_info::Content;
+use crate::keydir::entry::Entry;
+use crate::merge::copy::Salvage;
+use crate::merge::run;
+use crate::slot_id::{Generation, SlotId};
+
+/// The empty file which says that an opening has set a file with unnamed damage aside.
+const MARKER_NAME: &str = "UNVERIFIED";
+
+/// The end of the name of such a file.
+pub(crate) const SET_ASIDE_SUFFIX: &str = ".damaged";
+
+/// An inspection lists no more records when so many are listed, which takes about 10 MB. It goes on
+/// when those are repaired.
+const LISTED_COUNT_MAX: usize = 1 << 16;
+
+/// Entries that are looked at under one lock.
+const CHUNK_COUNT: usize = 1024;
+
+/// Notes, also for the next opening, that a file with unnamed damage is about to be set aside.
+pub(crate) fn mark_unnamed(engine: &Engine) -> Result<()> {
+    engine.damage.has_unnamed.store(true, Ordering::Release);
+    if !engine.damage.has_marker.swap(true, Ordering::AcqRel) {
+        engine
+            .disk
+            .create(MARKER_NAME)
+            .context("create", || engine.disk.path().join(MARKER_NAME))?;
+        engine.disk.sync_folder().context("sync", || engine.disk.path().to_owned())?;
+    }
+    Ok(())
+}
+
+/// Takes over the mark of an earlier opening, if the folder's `names` have it.
+pub(crate) fn load_mark(engine: &Engine, names: &[String]) {
+    if names.iter().any(|name| name == MARKER_NAME) {
+        engine.damage.has_unnamed.store(true, Ordering::Release);
+        engine.damage.has_marker.store(true, Ordering::Release);
+    }
+}
+
+/// Does what can be done about the store's damage without another copy.
+pub(crate) fn tend(engine: &Engine) -> Result<()> {
+    if !engine.damage.is_tended.load(Ordering::Acquire) {
+        return Ok(());
+    }
+    let mut outcome = engine.damaged_records().try_for_each(|it| engine.repair_from_memory(&it));
+    for file in engine.files.all().iter().filter(|file| file.is_damaged() || file.is_suspect()) {
+        outcome = outcome.and(tend_file(engine, file));
+    }
+    outcome.and(remove_set_aside(engine))
+}
+
+fn tend_file(engine: &Engine, file: &Arc<DataFile>) -> Result<()> {
+    if !file.is_sealed() {
+        engine.log.seal(&engine.log_context())?;
+    }
+    let _no_merges = engine.lock_merging();
+    if engine.files.with(file.id, |_| ()).is_none() {
+        return Ok(());
+    }
+    let known = engine.damage.lock().inspected.get(&file.id).cloned();
+    let ranges = match (file.take_suspect(), known) {
+        (false, Some(ranges)) => ranges,
+        _ => inspect(engine, file).inspect_err(|_| file.note_suspect())?,
+    };
+    let mut salvage = Salvage { ranges, requests: Vec::new() };
+    let is_hit = |entry: &Entry| entry.file == file.id && salvage.covers(entry.offset.into());
+    if !file.is_damaged() || engine.damaged_records().any(|record| is_hit(&record.entry)) {
+        return Ok(());
+    }
+    let is_unnamed = file.has_unnamed_damage() && engine.damage.has_unnamed.load(Ordering::Acquire);
+    if is_unnamed && !mutant!("a file with unnamed damage removed") {
+        return Ok(());
+    }
+
+    let mut is_needed = false;
+    for slot in SlotId::all() {
+        is_needed |= list_damaged_records(engine, file, slot, &mut salvage);
+    }
+    // A snapshot would lose the hint file, and with it the names of the damaged records.
+    let is_held = Arc::strong_count(&engine.damage.snapshots) > 1;
+    if is_needed && !mutant!("a file removed before its repair") || is_held {
+        return Ok(());
+    }
+    // New damage makes the merge fail.
+    if run::salvage(engine, file, salvage).inspect_err(|_| file.note_suspect())? {
+        engine.damage.lock().inspected.remove(&file.id);
+        engine.damage.report(Finding::Removed(file.path()));
+    }
+    Ok(())
+}
+
+/// Reads a file, and returns its damaged ranges.
+fn inspect(engine: &Engine, file: &DataFile) -> Result<Vec<Range<u64>>> {
+    let pace = &mut |len| engine.wait_for_merge_rate(len);
+    let ranges = check::damaged_ranges(engine, &file.tolerant(), pace)?;
+    if !ranges.is_empty() {
+        file.note_damage();
+    }
+    // A read may have failed only once.
+    for record in engine.damaged_records().filter(|record| record.entry.file == file.id) {
+        let is_readable =
+            || engine.read(&record.entry, &mut Vec::new()).is_some_and(|it| it.is_ok());
+        if !ranges.iter().any(|it| it.contains(&record.entry.offset.into())) && is_readable() {
+            engine.damage.remove(record.generation.slot(), &(record.entry.lsn, record.key));
+        }
+    }
+    if file.is_damaged() {
+        let mut lists = engine.damage.lock();
+        let before = lists.inspected.insert(file.id, ranges.clone());
+        if before.is_none() {
+            engine.damage.found_count.fetch_add(1, Ordering::Relaxed);
+        }
+        if before.as_ref() != Some(&ranges) {
+            let offset = ranges.first().map_or(0, |range| range.start);
+            let len = ranges.iter().map(|range| range.end - range.start).sum();
+            lists.findings.push(Finding::Bytes { path: file.path(), offset, len });
+        }
+    }
+    Ok(ranges)
+}
+
+/// Lists a slot's records that lie in a file's damaged bytes, and adds the requests that these bytes
+/// carried to `salvage`. Returns whether the keydir still needs any of the bytes.
+fn list_damaged_records(
+    engine: &Engine,
+    file: &DataFile,
+    slot: SlotId,
+    salvage: &mut Salvage,
+) -> bool {
+    let Ok((generation, locked)) = engine.keydir.lock_living(slot) else { return false };
+    let is_hit = |entry: &Entry| entry.file == file.id && salvage.covers(entry.offset.into());
+    // Pending records come first, so that one which is published meanwhile is not missed.
+    let mut is_needed = false;
+    let mut hit = Vec::new();
+    for (key, pending) in locked.pending.iter().filter(|(_, pending)| is_hit(&pending.entry)) {
+        is_needed = true;
+        if pending.content == Content::Key {
+            hit.push((key.to_vec(), pending.entry));
+        }
+    }
+    drop(locked);
+    hit.extend(published_where(engine, generation, is_hit));
+
+    if let Some(locked) = engine.keydir.lock_current(generation) {
+        let carried = locked.requests.carried_by(file.id);
+        let lost: Vec<_> = carried.filter(|(_, _, offset)| salvage.covers(*offset)).collect();
+        salvage
+            .requests
+            .extend(lost.into_iter().map(|(request, lsn, _)| (request, generation, lsn)));
+    }
+    is_needed |= !hit.is_empty();
+    let room = if is_needed { LISTED_COUNT_MAX.saturating_sub(engine.damage.count()) } else { 0 };
+    for (key, entry) in hit.into_iter().take(room) {
+        let offset = entry.offset.into();
+        let cause = Error::Corrupt { path: file.path(), offset, what: "checksum" };
+        engine.damage.insert(generation, entry.lsn, &key, &cause);
+    }
+    is_needed
+}
+
+/// Returns the published records of a slot for which `is_wanted` holds, or the first of very many.
+fn published_where(
+    engine: &Engine,
+    generation: Generation,
+    is_wanted: impl Fn(&Entry) -> bool,
+) -> Vec<(Vec<u8>, Entry)> {
+    let mut found = Vec::new();
+    let mut at = 0;
+    while let Some(mut slot) = engine.keydir.lock_current(generation) {
+        if at == 0 {
+            slot.table.begin_walk();
+        }
+        let next = slot.table.walk(at, CHUNK_COUNT, |key, entry| {
+            if is_wanted(entry) {
+                found.push((key.to_vec(), *entry));
+            }
+        });
+        let Some(next) = next.filter(|_| found.len() < LISTED_COUNT_MAX) else {
+            slot.table.end_walk(engine.keydir.hasher());
+            break;
+        };
+        at = next;
+    }
+    found
+}
+
+/// Removes the files that openings have set aside, once the store is whole again.
+fn remove_set_aside(engine: &Engine) -> Result<()> {
+    let damage = &engine.damage;
+    if !damage.has_marker.load(Ordering::Acquire)
+        || damage.has_unnamed.load(Ordering::Acquire)
+        || damage.count() > 0
+    {
+        return Ok(());
+    }
+    // What the comparison has brought must be durable first.
+    engine.sync()?;
+    let names = engine.disk.list().context("list", || engine.disk.path().to_owned())?;
+    for name in names.iter().filter(|name| name.ends_with(SET_ASIDE_SUFFIX)) {
+        let path = engine.disk.path().join(name);
+        engine.disk.remove(name).context("remove", || path.clone())?;
+        damage.report(Finding::Removed(path));
+    }
+    engine.disk.remove(MARKER_NAME).context("remove", || engine.disk.path().join(MARKER_NAME))?;
+    damage.has_marker.store(false, Ordering::Release);
+    Ok(())
+}

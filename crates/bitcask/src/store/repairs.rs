@@ -1,0 +1,173 @@
+//! Damage: scrubs, the list of damaged records, their repair, and the listings by which two copies
+//! are compared. [`damage`](crate::damage) has the life of a damaged file.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+
+use crate::damage::check;
+use crate::damage::ledger::{DamageCounts, Finding, RecordName};
+use crate::error::Result;
+use crate::format::file_id::FileId;
+use crate::format::record::{Head, Kind};
+use crate::lsn::Lsn;
+use crate::slot_id::SlotId;
+use crate::store::Store;
+use crate::write::Write;
+
+/// What the keydir knows of a key's newest published record.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Listed {
+    /// The key.
+    pub key: Vec<u8>,
+    /// The record's lsn.
+    pub lsn: Lsn,
+    /// When its value expires, or `u64::MAX` for never. `None` for a tombstone.
+    pub lives_until_ms: Option<u64>,
+}
+
+/// A data file of an open store.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FileInfo {
+    /// The number in its name. Later files have higher ones.
+    pub id: u32,
+    /// Its bytes.
+    pub len: u64,
+    /// Whether it has a hint file.
+    pub has_hint: bool,
+}
+
+#[doc(hidden)]
+impl Store {
+    /// From now on, has the background work inspect damaged files, and remove each one when nothing
+    /// in its damaged bytes is needed. Without this call a damaged file stays as it is.
+    pub fn tend_damage(&self) {
+        self.engine.damage.is_tended.store(true, Ordering::Release);
+    }
+
+    /// Returns the data files, the oldest first.
+    #[must_use]
+    pub fn data_files(&self) -> Vec<FileInfo> {
+        let files = self.engine.files.all().into_iter();
+        files
+            .map(|it| FileInfo { id: it.id.0, len: it.data_end(), has_hint: it.has_hint() })
+            .collect()
+    }
+
+    /// Reads a data file and its hint file from the medium, and notes their damage. `pace` is told
+    /// the bytes that were read, and may end the reading with an error.
+    ///
+    /// # Errors
+    /// That of `pace`; `Io` if the file cannot be opened.
+    pub fn scrub_file(&self, id: u32, pace: &mut dyn FnMut(u64) -> Result<()>) -> Result<()> {
+        let find = || self.engine.files.all().into_iter().find(|file| file.id == FileId(id));
+        let Some(file) = find() else { return Ok(()) };
+        match check::scrub(&self.engine, &file, pace) {
+            // A merge has removed the file meanwhile.
+            Err(crate::Error::Io { .. }) if find().is_none() => Ok(()),
+            scrubbed => scrubbed,
+        }
+    }
+
+    /// Reads the manifest from the medium, and writes it again if it is damaged.
+    ///
+    /// # Errors
+    /// `Full`, `Io`, `Poisoned`, `Closed`.
+    pub fn scrub_manifest(&self) -> Result<()> {
+        check::scrub_manifest(&self.engine)
+    }
+
+    /// Returns the ids of the data files that have damage, or a note that a record was lost.
+    #[must_use]
+    pub fn damaged_files(&self) -> BTreeSet<u32> {
+        let damaged = self.engine.files.all().into_iter().filter(|file| file.is_damaged());
+        let holding = self.engine.damaged_records().map(|record| record.entry.file.0);
+        damaged.map(|file| file.id.0).chain(holding).collect()
+    }
+
+    /// Has a data file inspected, if it exists.
+    pub fn suspect_file(&self, id: u32) {
+        self.engine.files.with(FileId(id), |file| file.note_suspect());
+    }
+
+    /// Returns how much damage the store has.
+    #[must_use]
+    pub fn damage_counts(&self) -> DamageCounts {
+        self.engine.damage_counts()
+    }
+
+    /// Returns whether a file waits for its inspection.
+    #[must_use]
+    pub fn has_suspect_files(&self) -> bool {
+        self.engine.files.all().iter().any(|file| file.is_suspect())
+    }
+
+    /// Returns what was found or removed since the last call.
+    #[must_use]
+    pub fn take_findings(&self) -> Vec<Finding> {
+        self.engine.damage.take_findings()
+    }
+
+    /// Returns the slots with records that are known to be unreadable.
+    #[must_use]
+    pub fn damaged_slots(&self) -> Vec<SlotId> {
+        self.engine.damage.slots()
+    }
+
+    /// Returns how many records of a slot are known to be unreadable. One whose key was written again
+    /// may still count.
+    #[must_use]
+    pub fn damaged_count(&self, slot: SlotId) -> usize {
+        self.engine.damage.count_in(slot)
+    }
+
+    /// Returns the first of these records after a name, pending or published.
+    #[must_use]
+    pub fn next_damaged(&self, slot: SlotId, after: Option<&RecordName>) -> Option<RecordName> {
+        self.engine.next_damaged(slot, after).map(|record| (record.entry.lsn, record.key))
+    }
+
+    /// Appends a record in the place of the one with the same key and lsn, pending or published. If
+    /// there is none, the record must be committed, and is published. It may use the reserve.
+    ///
+    /// # Errors
+    /// As [`append`](Self::append).
+    pub fn repair(&self, write: &Write<'_>) -> Result<()> {
+        let generation = self.engine.keydir.lock_living(write.slot)?.0;
+        let (head, value) = Head::of_write(write, generation);
+        self.engine.replace(&head, value)
+    }
+
+    /// Publishes a note that a committed value was lost, in the place of `write`, whose value says
+    /// where. The record counts as damaged until it is repaired.
+    ///
+    /// # Errors
+    /// As [`append`](Self::append).
+    pub fn note_lost(&self, write: &Write<'_>) -> Result<()> {
+        let generation = self.engine.keydir.lock_living(write.slot)?.0;
+        let (head, value) = Head::of_write(write, generation);
+        self.engine.replace(&Head { kind: Kind::Lost, ..head }, value)
+    }
+
+    /// Notes that the store lacks no record that nobody can name, because it was compared with
+    /// another copy. The files with unnamed damage may go.
+    pub fn note_compared(&self) {
+        self.engine.damage.has_unnamed.store(false, Ordering::Release);
+    }
+
+    /// Lists about `count_max` published records above an lsn, in the order of their lsns. Records of
+    /// one lsn stay together. It reads no file.
+    #[must_use]
+    pub fn list(&self, slot: SlotId, above: Lsn, count_max: usize) -> Vec<Listed> {
+        let keydir = &self.engine.keydir;
+        let table = &mut keydir.lock(slot).table;
+        let entries = table.lowest_above(above, (count_max, usize::MAX));
+        let listed = entries.into_iter().map(|(key, entry)| {
+            let lives_until_ms = table.lives_until_ms(keydir.hash(&key), &key);
+            Listed { key, lsn: entry.lsn, lives_until_ms }
+        });
+        listed.collect()
+    }
+}
