@@ -23,7 +23,7 @@ Builds (with the profile dist) and writes, for this machine's architecture ($mac
   deb    ringcask_VERSION-REVISION_ARCHITECTURE.deb, for Debian and Ubuntu
   tar    ringcask-VERSION-$machine-linux.tar.gz, with static programs; also for containers
 
-Without a word it makes both. docs/INSTALL.md says how to install them.
+Without a word it makes both. docs/guide/install.md says how to install them.
 
 Options:
   --out FOLDER     where to write them [default: target/packages]
@@ -101,9 +101,9 @@ install_programs() {
 install_documents() {
     mkdir -p "$1/docs"
     cp "$top"/{README.md,CHANGELOG.md,CONTRIBUTING.md,LICENSE} "$1"
-    cp "$top"/docs/* "$1/docs"
+    cp -r "$top"/docs/* "$1/docs"
     # The sources are not in a package, so links to them become plain text.
-    sed -Ei 's,\[([^]]*)\]\(\.\./(bin|crates|scripts|tests)/[^)]*\),\1,g' "$1"/docs/*.md
+    sed -Ei 's,\[([^]]*)\]\(\.\./\.\./(bin|crates|scripts|tests)/[^)]*\),\1,g' "$1"/docs/*/*.md
 }
 
 install_man_pages() {

@@ -2,12 +2,13 @@
 //!
 //! One executable holds them all, for linking each file by itself would cost more than running it. A module is
 //! about one behaviour; the package `harness` is what they stand on. Tests that take minutes are `#[ignore]`d with the word
-//! *heavy* and are run by `.ci/run`; docs/TESTING.md says how to run each kind.
+//! *heavy* and are run by `.ci/run`; docs/internals/testing.md says how to run each kind.
 
 #![cfg(test)]
 
 mod cluster;
 mod exclusive;
+mod manual;
 mod operations;
 mod redis;
 mod released;

@@ -79,7 +79,11 @@ install_changed() {
 lint() {
     cd "$here"
     "$clients/requirements/bin/ruff" check --no-cache --quiet
+    "$clients/requirements/bin/ruff" check --no-cache --quiet --config ruff.toml ../../docs/examples
     NODE_PATH="$clients/node/node_modules" "$clients/node/node_modules/.bin/eslint" --max-warnings 0
+    # ESLint takes no file from outside the current folder.
+    cd ../../docs/examples
+    NODE_PATH="$clients/node/node_modules" "$clients/node/node_modules/.bin/eslint" --max-warnings 0 --config "$here/eslint.config.js"
 }
 
 run() {

@@ -11,7 +11,7 @@ use rustix::process::Signal;
 
 use crate::cluster::restarts::{assert_orderly, setup_of, workers_at};
 
-/// Restarts each server `count` times, as OPERATIONS says, under workers and line clients.
+/// Restarts each server `count` times, as the manual says, under workers and line clients.
 fn roll(mut cluster: Cluster, count: usize) {
     let workers = workers_at(&cluster.servers);
     let mut crowd = Crowd::new(DEADLINE);

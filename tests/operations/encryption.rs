@@ -1,4 +1,4 @@
-//! TLS on every port, with clients that are not ours; certificates that change; and the steps of `docs/SECURITY.md`.
+//! TLS on every port, with clients that are not ours; certificates that change; and the steps of `docs/guide/secure.md`.
 
 use crate::redis::replies::redis_address;
 use client::{Client, Outcome};
@@ -214,7 +214,7 @@ fn the_commands_of_the_document_work() {
     if !has_command("redis-cli") {
         return skip("`redis-cli` is needed");
     }
-    let document = fs::read_to_string(top().join("docs/SECURITY.md")).unwrap();
+    let document = fs::read_to_string(top().join("docs/guide/secure.md")).unwrap();
     let (secrets, mut server, mut said) = (Secrets::new(&[]), None, String::new());
     fs::remove_dir_all(secrets.path("certs")).unwrap();
     for line in document.lines().filter_map(|line| line.strip_prefix("$ ")) {
@@ -227,5 +227,5 @@ fn the_commands_of_the_document_work() {
         let mut command = secrets.command(&line.replace("5153", &port.to_string()));
         said += &run_fed(&mut command, b"root-word\n").succeeded().stdout;
     }
-    assert!(said.ends_with("stored cart:1\napples\nset the password of jobs in users\n"), "{said}");
+    assert!(said.ends_with("stored cart:1\napples\n"), "{said}");
 }

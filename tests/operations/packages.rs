@@ -1,7 +1,7 @@
-//! Packages: what `scripts/package.sh` makes works as docs/INSTALL.md says, by the commands that stand there.
+//! Packages: what `scripts/package.sh` makes works as docs/guide/install.md says, by the commands that stand there.
 //!
 //! ```text
-//! scripts/package.sh ──.deb, tarball──▶ a root folder of its own ◀── commands of docs/INSTALL.md, Dockerfile, compose.yaml
+//! scripts/package.sh ──.deb, tarball──▶ a root folder of its own ◀── commands of docs/guide/install.md, Dockerfile, compose.yaml
 //! ```
 //!
 //! `packages/root.sh` makes that folder from this system's files. Changes there are in memory, and processes, network and mounts
@@ -21,7 +21,22 @@ use tempfile::TempDir;
 const NEEDED: [&str; 8] =
     ["apt-get", "curl", "dpkg-deb", "adduser", "ip", "setpriv", "strip", "unshare"];
 
-/// Settings of a cluster on one machine, where docs/INSTALL.md has a machine for each.
+/// The pages whose commands `packages/operations.sh` runs. Other pages have tests of their own.
+const PAGES_FOR_OPERATORS: [&str; 11] = [
+    "guide/back-up",
+    "guide/deploy",
+    "guide/grow",
+    "guide/repair",
+    "guide/upgrade",
+    "reference/ecs-nodes",
+    "reference/redis-clients",
+    "reference/scaling",
+    "reference/server-log",
+    "reference/status",
+    "reference/zones",
+];
+
+/// Settings of a cluster on one machine, where docs/guide/install.md has a machine for each.
 const CLUSTER: &str = r#"
 run 'sudo systemctl stop ringcask-server@main'
 rm -r /var/lib/ringcask/main
@@ -38,7 +53,7 @@ done
 const NODES: &str = r#"
 example=$(dpkg-deb --fsys-tarfile ringcask_VERSION-1_amd64.deb | tar -xO ./etc/ringcask/ecs.conf | grep '^# FLAGS=.*--join')
 for host in 127.0.0.2 127.0.0.3; do
-    flags=$(cut -d '"' -f 2 <<<"$example" | sed "s/10.0.0.4/127.0.0.1/; s/10.0.0.5/$host/")
+    flags=$(cut -d '"' -f 2 <<<"$example" | sed "s/--address 10.0.0.5/--address $host/; s/10.0.0.4/127.0.0.1/; s/10.0.0.5/127.0.0.2/; s/10.0.0.6/127.0.0.3/")
     ecs --dir "/run/$host" $flags >"/var/log/ringcask-$host.log" 2>&1 &
 done
 run 'until kvclient cluster nodes | grep "leads 3 voters"; do sleep 0.1; done'
@@ -53,7 +68,7 @@ run 'until [ "$(pgrep -cx ecs)" = 1 ]; do sleep 0.1; done'
 const INSTALLED: &str = r#"
 same 'owner and mode of the data' "$(stat -c '%U %G %a' /var/lib/ringcask/main)" 'ringcask ringcask 750'
 same 'owner and mode of a file' "$(stat -c '%U %G %a' /var/lib/ringcask/main/data/*.data | sort -u)" 'ringcask ringcask 640'
-for page in /usr/share/doc/ringcask/{,docs/}*.md; do
+for page in $(find /usr/share/doc/ringcask -name '*.md'); do
     for link in $(grep -oP '\]\(\K[^)#:]+(?=[)#])' "$page" || true); do
         [ -e "$(dirname "$page")/$link" ] || fail "$page has a dead link: $link"
     done
@@ -125,15 +140,15 @@ fn package(folder: &Path, words: &[&str]) {
     run(script.env("DPKG_DEB_COMPRESSOR_TYPE", "none").env("GZIP", "-1")).succeeded();
 }
 
-/// Returns a section of docs/INSTALL.md.
+/// Returns a section of docs/guide/install.md.
 fn section(heading: &str) -> String {
-    let text = fs::read_to_string(top().join("docs/INSTALL.md")).expect("it can be read");
+    let text = fs::read_to_string(top().join("docs/guide/install.md")).expect("it can be read");
     let mut parts = text.split("\n#").map(|part| part.trim_start_matches('#').trim_start());
     let section = parts.find(|part| part.starts_with(&format!("{heading}\n")));
     section.unwrap_or_else(|| panic!("no section {heading}")).to_owned()
 }
 
-/// Returns lines that run the commands of a section of docs/INSTALL.md, and expect what it says that they print.
+/// Returns lines that run the commands of a section of docs/guide/install.md, and expect what it says that they print.
 fn documented(heading: &str) -> String {
     let section = section(heading);
     let blocks = section.split("```").skip(1).step_by(2);
@@ -221,19 +236,16 @@ fn the_tarball_starts_a_cluster_where_it_is_unpacked() {
 }
 
 #[test]
-fn the_commands_of_the_readme_and_the_manual_work_as_they_stand() {
+fn the_commands_for_operators_work_as_they_stand() {
     let script = include_str!("../packages/operations.sh");
-    for name in ["README.md", "docs/OPERATIONS.md", "docs/REDIS.md", "docs/REFERENCE.md"] {
-        let text = fs::read_to_string(top().join(name)).unwrap().replace("\\\n", "");
+    for name in PAGES_FOR_OPERATORS {
+        let path = top().join("docs").join(name).with_extension("md");
+        let text = fs::read_to_string(path).unwrap().replace("\\\n", "");
         let in_blocks = text.split("```").skip(1).step_by(2).flat_map(str::lines);
         let in_sentences = text.split('`').filter(|words| words.starts_with("kvclient "));
         for line in in_blocks.chain(in_sentences) {
             let words = line.trim_start_matches("$ ").split_whitespace();
             let command = words.take_while(|word| *word != "#").collect::<Vec<_>>().join(" ");
-            // This one runs this test.
-            if command == "scripts/test.sh" {
-                continue;
-            }
             // Other lines are output, or commands of cargo.
             let is_command = ["kv", "ecs", "redis", "scripts", "target"]
                 .iter()

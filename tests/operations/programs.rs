@@ -258,9 +258,8 @@ fn a_server_that_waits_for_its_ecs_ends_on_a_signal_and_says_why() {
 
 #[test]
 fn every_name_that_info_gives_is_in_the_document() {
-    let document = include_str!("../../docs/PROTOCOL.md");
-    let (_, part) = document.split_once("\n### info\n").expect("it has a part on it");
-    let (part, _) = part.split_once("\n### ").expect("others follow");
+    let document = include_str!("../../docs/reference/info.md");
+    let (part, _) = document.split_once("\n## What to watch").expect("it follows the fields");
     let words: Vec<_> = part.split('`').collect();
     let (alone, cluster) = (Server::start(&[]), Cluster::of(1));
     for info in [alone.ask("info"), cluster.servers[0].ask("info")] {

@@ -1,4 +1,4 @@
-# The commands of README.md, docs/OPERATIONS.md, docs/REDIS.md and docs/REFERENCE.md, in an order in which they make sense. tests/operations/packages.rs checks
+# The commands of the manual's pages for operators, in an order in which they make sense. tests/operations/packages.rs checks
 # that none is missing here. The addresses are those of this script's own network.
 # shellcheck shell=bash
 tar -xzf /mnt/*.tar.gz --strip-components 1
@@ -58,6 +58,7 @@ run 'kvclient export all.jsonl --with-ttl'
 run 'kvclient backup --to all.backup'
 run 'kvclient verify all.backup' 'no damage'
 run 'kvclient restore --cluster all.backup --keep-existing' 'kept 1 existing key'
+run 'kvclient restore --cluster all.backup --replace' 'stored 1 record'
 run 'kvclient local down'
 
 member='--bootstrap 10.0.0.4:5152 --stay --secret-file /etc/ringcask/secret'

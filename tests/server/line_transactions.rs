@@ -48,7 +48,8 @@ fn the_example_of_the_document_runs_with_nc() {
         return skip("there is no nc");
     }
     let server = Server::start(&[]);
-    let (_, part) = include_str!("../../docs/PROTOCOL.md").split_once("\n### txn\n").unwrap();
+    let page = include_str!("../../docs/reference/line-protocol.md");
+    let (_, part) = page.split_once("\n### txn\n").unwrap();
     for step in part.split("```").nth(1).unwrap().split("\n$ ").skip(1) {
         let (command, expected) = step.split_once('\n').unwrap();
         let command = command.replace("5153", &server.address().port().to_string());

@@ -85,13 +85,27 @@ fn read(text: &str) -> (String, Vec<String>) {
     (name, needed)
 }
 
-/// Complains of each package from outside that a manifest names and the document `reasons` does
-/// not.
-pub(crate) fn without_reason(manifest: &str, reasons: &str) -> Vec<String> {
-    let (_, needed) = read(manifest);
-    let is_given = |name: &String| reasons.contains(&format!("`{name}`"));
-    let outside = needed.into_iter().filter(|name| floor(name).is_none() && !is_given(name));
-    outside.map(|name| format!("`{name}` stands without a reason in ARCHITECTURE.md")).collect()
+/// Complains of each package from outside to which a manifest gives a version, without a comment in
+/// the line above.
+pub(crate) fn without_reason(path: &str, manifest: &str) -> Vec<String> {
+    let mut complaints = Vec::new();
+    let mut section = "";
+    let mut previous = "";
+    for line in manifest.lines() {
+        if line.starts_with('[') {
+            section = line;
+        } else if let Some((name, value)) = line.split_once(" = ")
+            && section.ends_with("dependencies]")
+            && !name.starts_with('#')
+            && (value.starts_with('"') || value.contains("version = "))
+            && floor(name).is_none()
+            && !previous.starts_with('#')
+        {
+            complaints.push(format!("{path}: say in a comment above `{name}` what it is for"));
+        }
+        previous = line;
+    }
+    complaints
 }
 
 #[cfg(test)]
@@ -119,6 +133,16 @@ mod tests {
     }
 
     #[test]
+    fn a_package_from_outside_without_a_comment_is_found() {
+        let manifest = "[package]\nname = \"x\"\n[dependencies]\n# Tokens.\nmd-5 = \"1\"\n\
+                        crc = { version = \"3\" }\nlog.workspace = true\nnet = \"1\"";
+        assert_eq!(
+            without_reason("x", manifest),
+            ["x: say in a comment above `crc` what it is for"]
+        );
+    }
+
+    #[test]
     fn every_kind_of_dependency_is_read() {
         for section in ["dev-dependencies", "build-dependencies", "target.'cfg(unix)'.dependencies"]
         {
@@ -137,11 +161,5 @@ mod tests {
         assert_eq!(complaints("shed", ""), 1);
         assert_eq!(complaints("integration", "[dev-dependencies]\nkvserver = \"1\""), 0);
         assert_eq!(misplaced("x/Cargo.toml", "[package]\nname = \"net\"\n").len(), 1);
-    }
-    #[test]
-    fn a_package_from_outside_needs_a_reason() {
-        let workspace = "[workspace.dependencies]\nnet = \"1\"\nlog = \"1\"\nclap = { a = \"b\" }";
-        assert_eq!(without_reason(workspace, "| `log` | x |").len(), 1);
-        assert!(without_reason(workspace, "| `log`, `clap` | x |").is_empty());
     }
 }

@@ -41,7 +41,8 @@ pub(crate) fn names_that_say_nothing(source: &Source) -> Vec<String> {
 /// Complains of each rule that `design` defines and no test names.
 pub(crate) fn rules_without_a_test(sources: &[Source], design: &str) -> Vec<String> {
     let names: Vec<_> = sources.iter().flat_map(test_names).collect();
-    let defined = design.split("**R").skip(1).filter_map(|rest| rest.split_once('.'));
+    let defined = ["### R", "**R"].into_iter().flat_map(|mark| design.split(mark).skip(1));
+    let defined = defined.filter_map(|rest| rest.split_once('.'));
     let rules: Vec<usize> = defined.filter_map(|(number, _)| number.parse().ok()).collect();
     assert!(!rules.is_empty(), "the design defines no rule");
     let is_named = |rule: &usize| names.iter().any(|name| name.ends_with(&format!("_r{rule}")));

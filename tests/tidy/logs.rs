@@ -1,6 +1,6 @@
 //! Lines of the servers' logs that no document explains.
 //!
-//! An operator who reads a line at night looks it up in `docs/REFERENCE.md`, in a table headed `its log says`. There a line
+//! An operator who reads a line at night looks it up in the manual, in a table headed `its log says`. There a line
 //! stands in backquotes, with `…` for what differs each time. Looked at are literals given to `log::info!`, `warn!` and
 //! `error!`; one that says next to nothing by itself (`{error}`) passes on what others said.
 

@@ -45,6 +45,11 @@ fn read(path: &str) -> String {
     fs::read_to_string(top().join(path)).unwrap()
 }
 
+/// Returns all pages of the manual as one text. Any of them may define rules or explain log lines.
+fn manual() -> String {
+    texts(top(), &["docs"], "md").into_iter().map(|(_, text)| text + "\n").collect()
+}
+
 /// Fails with every complaint on a line of its own.
 fn assert_none(complaints: impl IntoIterator<Item = String>) {
     let complaints: Vec<_> = complaints.into_iter().collect();
@@ -79,7 +84,7 @@ fn names_of_tests_are_sentences() {
 
 #[test]
 fn each_rule_of_the_design_is_named_by_a_test() {
-    assert_none(habits::rules_without_a_test(&SOURCES, &read("docs/DESIGN.md")));
+    assert_none(habits::rules_without_a_test(&SOURCES, &manual()));
 }
 
 #[test]
@@ -123,20 +128,20 @@ fn each_folder_fits_on_a_screen_and_says_what_it_owns_and_may_call() {
 
 #[test]
 fn each_package_from_outside_has_its_reason_written_down() {
-    let reasons = read("docs/ARCHITECTURE.md");
-    let all = manifests().into_iter().map(|(_, text)| text).chain([read("Cargo.toml")]);
-    assert_none(all.flat_map(|manifest| floors::without_reason(&manifest, &reasons)));
+    let mut all = manifests();
+    all.push(("Cargo.toml".to_owned(), read("Cargo.toml")));
+    assert_none(all.iter().flat_map(|(path, text)| floors::without_reason(path, text)));
 }
 
 #[test]
 fn each_promise_and_rule_that_a_comment_cites_is_defined() {
-    let design = read("docs/DESIGN.md");
+    let design = manual();
     assert_none(SOURCES.iter().flat_map(|source| remarks::undefined_rules(source, &design)));
 }
 
 #[test]
 fn every_line_that_a_server_logs_is_explained_to_its_operator() {
-    let document = read("docs/REFERENCE.md");
+    let document = manual();
     let packages = ["kvserver", "ecs", "access", "journal", "net", "node", "process", "redis"];
     let is_servers =
         |source: &&Source| source.path.split('/').nth(1).is_some_and(|it| packages.contains(&it));
@@ -145,12 +150,31 @@ fn every_line_that_a_server_logs_is_explained_to_its_operator() {
 }
 
 #[test]
-fn links_between_documents_lead_somewhere() {
+fn links_between_documents_lead_to_a_file_and_a_heading() {
     let mut documents = texts(top(), &["docs"], "md");
-    documents.extend(
-        ["README.md", "CHANGELOG.md", "CONTRIBUTING.md"].map(|path| (path.to_owned(), read(path))),
-    );
+    let others = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "tests/fuzz/README.md"];
+    documents.extend(others.map(|path| (path.to_owned(), read(path))));
     assert_none(documents.iter().flat_map(|(path, text)| links::dead(top(), path, text)));
+}
+
+#[test]
+fn the_index_or_the_list_of_rules_links_to_every_page() {
+    let lists = read("docs/README.md") + &read("docs/internals/promises.md");
+    let targets: Vec<_> = lists.lines().flat_map(links::targets).collect();
+    let pages = texts(top(), &["docs/guide", "docs/reference", "docs/internals"], "md");
+    let is_listed = |path: &str| targets.iter().any(|target| Path::new(path).ends_with(target));
+    let unlisted = pages.iter().filter(|(path, _)| !is_listed(path));
+    assert_none(unlisted.map(|(path, _)| format!("{path} is not in docs/README.md")));
+}
+
+#[test]
+fn the_pages_that_comments_messages_alerts_and_packages_name_exist() {
+    let folders = [".ci", "bin", "crates", "docs", "scripts", "tests"];
+    let mut files = source::all_texts(top(), &folders);
+    // Pages have links, and these tests name pages that do not exist.
+    files.retain(|(path, _)| !path.ends_with("md") && path != "tests/tidy/links.rs");
+    assert!(files.iter().any(|(path, _)| path == "scripts/package/debian/postinst"));
+    assert_none(files.iter().flat_map(|(path, text)| links::dead_mentions(top(), path, text)));
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! What comments must not be: notes to self, banners, code that is switched off, and promises or rules cited by a number (P1,
-//! R13) that `docs/DESIGN.md` does not define.
+//! R13) that the manual does not define.
 
 use crate::source::Source;
 
@@ -44,7 +44,8 @@ pub(crate) fn clutter(source: &Source) -> Vec<String> {
 /// Complains of each rule that the comments of `source` cite and `document` does not define.
 pub(crate) fn undefined_rules(source: &Source, document: &str) -> Vec<String> {
     let is_defined = |word: &str| {
-        [format!("**{word}."), format!("**{word}**")].iter().any(|mark| document.contains(mark))
+        let marks = [format!("### {word}."), format!("**{word}."), format!("**{word}**")];
+        marks.iter().any(|mark| document.contains(mark))
     };
     let cited = words(source, |word| is_rule(word) && !is_defined(word)).into_iter();
     cited.map(|(place, word)| format!("{place}: {word} is not defined")).collect()
@@ -86,7 +87,7 @@ mod tests {
     #[test]
     fn a_rule_that_is_cited_and_not_defined_is_found_with_its_line() {
         let text = "//! Keeps R1 and (P2).\nfn f<P9>() {} // See R3.\n";
-        let document = "| **P2** | … |\n* **R1. The highest lsn wins**";
+        let document = "| **P2** | … |\n### R1. The highest lsn wins";
         let found = undefined_rules(&Source::new("src/a.rs", text), document);
         assert_eq!(found, ["src/a.rs:2: R3 is not defined"]);
     }

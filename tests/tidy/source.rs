@@ -163,19 +163,34 @@ pub(crate) fn read_workspace(top: &Path) -> Vec<Source> {
 
 /// Returns each file below `folders` that ends in `.extension`, build products left out, as (path from `top`, text).
 pub(crate) fn texts(top: &Path, folders: &[&str], extension: &str) -> Vec<(String, String)> {
-    let mut paths = Vec::new();
-    folders.iter().for_each(|folder| find(&top.join(folder), extension, &mut paths));
-    paths.sort();
-    let inside = |path: &Path| path.strip_prefix(top).unwrap().display().to_string();
-    paths.iter().map(|path| (inside(path), fs::read_to_string(path).unwrap())).collect()
+    let mut paths = paths(top, folders);
+    paths.retain(|path| path.extension().is_some_and(|end| end == extension));
+    paths.iter().map(|path| (inside(top, path), fs::read_to_string(path).unwrap())).collect()
 }
 
-fn find(folder: &Path, extension: &str, found: &mut Vec<PathBuf>) {
+/// Returns the path and the text of each file in `folders` that is text.
+pub(crate) fn all_texts(top: &Path, folders: &[&str]) -> Vec<(String, String)> {
+    let text = |path: &PathBuf| Some((inside(top, path), fs::read_to_string(path).ok()?));
+    paths(top, folders).iter().filter_map(text).collect()
+}
+
+fn inside(top: &Path, path: &Path) -> String {
+    path.strip_prefix(top).unwrap().display().to_string()
+}
+
+fn paths(top: &Path, folders: &[&str]) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    folders.iter().for_each(|folder| find(&top.join(folder), &mut paths));
+    paths.sort();
+    paths
+}
+
+fn find(folder: &Path, found: &mut Vec<PathBuf>) {
     for path in fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path()) {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         if path.is_dir() && name != "target" && !name.starts_with('.') {
-            find(&path, extension, found);
-        } else if path.is_file() && path.extension().is_some_and(|end| end == extension) {
+            find(&path, found);
+        } else if path.is_file() {
             found.push(path);
         }
     }

@@ -1,4 +1,4 @@
-//! The sessions in `docs/PROTOCOL.md`: their lines are what this crate reads and writes.
+//! The sessions in the manual's pages on the line protocol: their lines are what this crate reads and writes.
 //!
 //! In a block of the document each line is a request or a reply. A native reply must be written as it stands
 //! there; a request that makes no sense must be followed by exactly its refusal. What a server decides (which
@@ -6,7 +6,12 @@
 
 use protocol::{Dialect, Error, Limits, MultiKeyReply, Reply, Request};
 
-const DOCUMENT: &str = include_str!("../../../docs/PROTOCOL.md");
+const DOCUMENT: &str = concat!(
+    include_str!("../../../docs/reference/line-protocol.md"),
+    include_str!("../../../docs/reference/line-operations.md"),
+    include_str!("../../../docs/reference/info.md"),
+    include_str!("../../../docs/reference/line-dialects.md"),
+);
 
 /// Returns the lines of the document's sessions, each block with the dialect it is in.
 fn sessions() -> Vec<(Dialect, Vec<String>)> {

@@ -24,7 +24,7 @@ with client.pipeline() as pipeline:
     for key in keys:
         pipeline.get(key)
     expect.assertEqual(pipeline.execute(), [f"value of {key}".encode() for key in keys])
-# Each server answers for the whole cluster, and this client adds up the answers. REDIS.md says what to do instead.
+# Each server answers for the whole cluster, and this client adds up the answers. docs/reference/redis-clients.md says what to do instead.
 wanted = sorted(key.encode() for key in [*keys, "redis_py_cluster:counter"])
 expect.assertEqual(sorted(client.scan_iter("redis_py_cluster:*")), sorted(wanted * len(addresses)))
 expect.assertEqual(sorted(client.scan_iter("redis_py_cluster:*", target_nodes=client.get_default_node())), wanted)

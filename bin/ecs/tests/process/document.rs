@@ -1,4 +1,4 @@
-//! `docs/PROTOCOL.md` and `--help` name what there is.
+//! `docs/reference/ecs-commands.md` and `--help` name what there is.
 
 use std::collections::BTreeSet;
 
@@ -6,12 +6,7 @@ use serde_json::Value;
 
 use crate::played::{Played, start};
 
-const DOCUMENT: &str = include_str!("../../../../docs/PROTOCOL.md");
-
-fn part() -> &'static str {
-    let (_, part) = DOCUMENT.split_once("\n## The ECS's commands\n").unwrap();
-    part.split_once("\n## ").unwrap().0
-}
+const DOCUMENT: &str = include_str!("../../../../docs/reference/ecs-commands.md");
 
 /// Adds the names of all fields.
 fn names(value: &Value, found: &mut BTreeSet<String>) {
@@ -35,7 +30,7 @@ fn every_verb_and_every_field_of_its_json_is_in_the_document() {
     let unknown = ecs.ask("nonsense");
     let (_, verbs) = unknown.rsplit_once(": ").unwrap();
     for verb in verbs.split(", ") {
-        assert!(part().contains(&format!("`{verb}")), "{verb}");
+        assert!(DOCUMENT.contains(&format!("`{verb}")), "{verb}");
     }
     let leave = format!("plan leave {:032x}", 1);
     for request in ["status", "ring", "plan", leave.as_str()] {
@@ -45,7 +40,7 @@ fn every_verb_and_every_field_of_its_json_is_in_the_document() {
         names(&serde_json::from_str(json).unwrap(), &mut found);
         assert!(found.len() > 3, "{reply}");
         for name in found {
-            assert!(part().contains(&format!("`{name}`")), "{name} of {request}");
+            assert!(DOCUMENT.contains(&format!("`{name}`")), "{name} of {request}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The examples in `docs/PROTOCOL.md`, in its part on servers: each is read, and written as it
+//! The examples in `docs/internals/wire.md`, in its part on servers: each is read, and written as it
 //! stands there.
 
 use cluster::lines::{
@@ -7,7 +7,7 @@ use cluster::lines::{
 };
 use protocol::Limits;
 
-const DOCUMENT: &str = include_str!("../../../../docs/PROTOCOL.md");
+const DOCUMENT: &str = include_str!("../../../../docs/internals/wire.md");
 
 /// Returns the examples: the last column of the tables that have three and end in code.
 fn examples() -> Vec<&'static str> {

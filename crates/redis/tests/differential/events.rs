@@ -1,5 +1,5 @@
 //! Each command must have the keyspace events that it has in Redis 7.4, in each key's order.
-//! REDIS.md lists the intended differences.
+//! `docs/reference/pubsub.md` lists the intended differences.
 
 use std::collections::BTreeMap;
 

@@ -1,0 +1,24 @@
+# Sidekiq 6. Worker: sidekiq --require ./jobs.rb    Producer: ruby jobs.rb
+require "openssl"
+require "sidekiq"
+
+authority = ENV["RINGCASK_TLS_CA"]
+login = authority ? { username: ENV.fetch("RINGCASK_USER"), password: ENV.fetch("RINGCASK_PASSWORD") } : {}
+sentinels = ENV.fetch("RINGCASK_SERVERS").split(",").map do |server|
+  host, port = server.split(":")
+  { host: host, port: port.to_i, **login }
+end
+options = { url: "redis://mymaster", sentinels: sentinels, role: :master, **login }
+options.update(ssl: true, ssl_params: { ca_file: authority }) if authority
+# A pop that times out loses its job, and a push that times out is sent twice.
+Sidekiq.redis = options.merge(network_timeout: 120)
+
+class Greeting
+  include Sidekiq::Job
+
+  def perform(name)
+    logger.info "Hello, #{name}!"
+  end
+end
+
+Greeting.perform_async("Sidekiq") unless Sidekiq.server?
