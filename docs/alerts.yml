@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. MONITORING.md says how to use them.
+# Alert rules for Prometheus. docs/guide/monitor.md says how to use them.
 groups:
   - name: ringcask
     rules:

@@ -1,4 +1,4 @@
-//! The commands of operators and clients: one line, one reply. `docs/PROTOCOL.md` has a table of the verbs.
+//! The commands of operators and clients: one line, one reply. `docs/reference/ecs-commands.md` has a table of the verbs.
 //!
 //! Replies end in CR LF. Long ones are one line of JSON. A server or node is named by its id, by an unambiguous
 //! beginning of it, or by its address. A node that does not lead answers with the leader's address, and never forwards.

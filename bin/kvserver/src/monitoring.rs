@@ -220,7 +220,7 @@ impl Site for Monitoring {
             }),
             "/readyz" => server.map_or_else(is_starting, |(common, node)| {
                 if node.is_stopping() {
-                    // The configuration of HAProxy in OPERATIONS.md looks for these words.
+                    // The configuration of HAProxy in docs/guide/deploy.md looks for these words.
                     return HttpReply::unavailable("the server is stopping");
                 }
                 match why_not_ready(common.store.poison_cause().is_some(), &node.metrics()) {

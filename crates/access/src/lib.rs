@@ -8,7 +8,7 @@
 //!   ClientFlags ──▶ certificates and a password, for kvclient and kvbench
 //! ```
 //!
-//! `docs/SECURITY.md` describes it for operators.
+//! `docs/reference/security.md` describes it for operators.
 
 mod checker;
 mod client_flags;

@@ -18,7 +18,7 @@
 //! * A [`Server`] holds slots as primary, backup or learner. Replication follows PacificA (Lin et al., 2008), and reads at backups
 //!   follow CRAQ (Terrace and Freedman, 2009).
 //! * [`gossip`] spreads hints between servers. Nothing depends on them for safety.
-//! * The rules that keep the promises of `docs/DESIGN.md` are small functions in `rules/`.
+//! * The rules that keep the promises of `docs/internals/promises.md` are small functions in `rules/`.
 //!
 //! | folder | what it has |
 //! |---|---|
@@ -33,7 +33,7 @@
 //! | `lines/` | messages as lines of text |
 //! | `rules/` | the rules of the design |
 //!
-//! `docs/ARCHITECTURE.md` follows a put, a get, a failover and a join through these machines.
+//! `docs/internals/request-paths.md` follows a put, a get, a failover and a join through these machines.
 //!
 //! Everything is deterministic: no code iterates over a hash map, and random numbers come from a given seed. So a simulated run can be
 //! repeated from its seed. With the feature `mutants`, tests break one rule at a time and check that the simulator notices.

@@ -23,7 +23,7 @@
 //! | `message` | lines between nodes, and the checks that keep nonsense from `raft` |
 //! | `status` | what operators see |
 //!
-//! The rules are R32 to R39 of `docs/DESIGN.md`. Raft is from Ongaro's thesis (2014), as TiKV's crate
+//! The rules are R32 to R39 of `docs/internals/ecs.md`. Raft is from Ongaro's thesis (2014), as TiKV's crate
 //! implements it.
 
 #[macro_use]

@@ -17,7 +17,7 @@
 //!
 //! The requests for several keys have types of their own: [`Transaction`], [`Snapshot`] and [`MultiKeyReply`].
 //!
-//! `docs/PROTOCOL.md` describes the format and every reply.
+//! `docs/reference/line-protocol.md` describes the format and every reply.
 
 mod credentials;
 mod dialect;

@@ -26,7 +26,7 @@
 //! | `glob` | patterns such as `user:*` |
 //!
 //! The commands are those of Redis 7.4. Where 7.0 replies differently, its reply is given.
-//! `docs/REDIS.md` lists the differences.
+//! `docs/reference/redis-differences.md` lists the differences.
 
 #[macro_use]
 extern crate mutant;

@@ -8,7 +8,7 @@
 //! | all | `server_not_responsible`, `server_write_lock`, `server_stopped`, `error what` |
 //!
 //! Requests end in LF, replies in CR LF. This program's keys and values need no escapes, so replies are not unescaped
-//! either: an escape makes a value wrong. See `docs/PROTOCOL.md`.
+//! either: an escape makes a value wrong. See `docs/reference/line-protocol.md`.
 
 use std::io::Write as _;
 

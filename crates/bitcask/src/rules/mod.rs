@@ -1,4 +1,4 @@
-//! The storage rules of `docs/DESIGN.md`, each as a small function that the engine calls.
+//! The storage rules of `docs/internals/storage.md`, each as a small function that the engine calls.
 //!
 //! A function is named for what it decides, and its comment says the rule in words. A `mutant!` inside a function breaks its rule on
 //! purpose, so that the tests can prove that they would notice (see `mutants.rs`). It is false in every ordinary build.

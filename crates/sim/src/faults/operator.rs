@@ -1,7 +1,7 @@
 //! The operators: they start again what said that it cannot go on, change the ring, and take off it who never comes back.
 //!
 //! The last is the one thing that a cluster waits for: while fewer than half of the servers are seen, the coordinator changes
-//! nothing by itself (DESIGN, section 6), since then it is more likely the coordinator that is cut off. Whoever knows that
+//! nothing by itself (`docs/internals/membership.md`), since then it is more likely the coordinator that is cut off. Whoever knows that
 //! they are gone for good says so with the ordinary `leave`. That loses nothing: a slot keeps the members it has, and makes its
 //! lost copies again elsewhere. Nobody here ever forces a slot open whose last complete copy is gone.
 
