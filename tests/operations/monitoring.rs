@@ -280,7 +280,7 @@ fn the_commands_of_the_document_work() {
     if !["curl", "promtool"].into_iter().all(has_command) {
         return skip("`curl` and `promtool` are needed");
     }
-    let document = fs::read_to_string(top().join("docs/MONITORING.md")).unwrap();
+    let document = fs::read_to_string(top().join("docs/guide/monitor.md")).unwrap();
     let commands: Vec<_> = document.lines().filter_map(|line| line.strip_prefix("$ ")).collect();
     let flags = |program: &str| {
         let command = commands.iter().find_map(|line| line.strip_prefix(program)).unwrap();
