@@ -23,7 +23,7 @@ pub(crate) const REPLICAS: usize = 3;
 /// The configuration service of a Ringcask cluster: decides who is on the ring and who holds each slot.
 ///
 /// Servers register here (`kvserver -b ADDRESS`) and receive the map. Reads and writes do not pass through the ECS
-/// and continue while it is down. Start two more with --join, and any one of the three may fail. It prints `listening <ip:port>` when it is ready, and logs to standard error.
+/// and continue while it is down. Start three nodes with the same --join, and any one of them may fail. It prints `listening <ip:port>` when it is ready, and logs to standard error.
 /// SIGTERM or SIGINT ends it cleanly. Exit code: 0 done, 1 failed (one line says why), 2 wrong usage.
 #[derive(Clone, Debug, Parser)]
 #[command(
@@ -65,8 +65,9 @@ pub struct Serve {
     #[arg(short, long, value_name = "PORT", default_value_t = 5152)]
     pub port: u16,
 
-    /// Nodes of an ECS to join instead of founding a cluster; it counts only while the folder belongs to none. Three or five nodes
-    /// decide by majority
+    /// All nodes of the ECS, this one too; give each node the same list. A node on an empty folder joins the others, and the first
+    /// of the list founds a cluster when all are empty. Three or five nodes decide by majority [default: an empty folder founds a
+    /// cluster at once]
     #[arg(long, value_name = "HOST:PORT[,…]", value_delimiter = ',', value_parser = parse_node)]
     pub join: Vec<String>,
 

@@ -90,8 +90,10 @@ pub enum Error {
         /// The number of copies of each slot.
         replica_count: usize,
     },
-    /// The new folder holds a cluster's decisions already.
-    #[error("folder {dir} has a cluster in it already; choose a new folder")]
+    /// The new folder is that of a node already.
+    #[error(
+        "folder {dir} has a cluster in it already, or a node that waits for one; choose a new folder"
+    )]
     Exists {
         /// The folder.
         dir: PathBuf,

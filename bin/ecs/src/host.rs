@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use cluster::coordinator::spawn::Spawned;
 use cluster::coordinator::{Answer, ConnectionId, Coordinator, Objection, Ticket};
-use cluster::lines::{write_from_ecs, write_refusal, write_welcome};
+use cluster::lines::{NO_CLUSTER, write_from_ecs, write_refusal, write_welcome};
 use cluster::{ServerId, Time, ToEcs};
 use consensus::{Action, Event, Message, Node, Outcome, Write};
 use crossbeam_channel::{RecvTimeoutError, Sender as Channel, bounded};
@@ -309,6 +309,9 @@ impl Host {
             }
             Action::Welcome(to, welcome) => {
                 effects.extend(core.send(to, |out| write_welcome(out, &welcome)))
+            }
+            Action::AskCluster(to) => {
+                effects.extend(core.send(to, |out| write_refusal(out, NO_CLUSTER)))
             }
             Action::Announce(to, announcement) => {
                 effects.extend(core.send(to, |out| announcement.write(out)))

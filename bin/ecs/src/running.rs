@@ -81,6 +81,7 @@ impl Running {
         let settings = node_settings(args, address)?;
         let folder = Folder::take(&args.dir)?;
         let (stored, log_len) = open_node(&folder, args)?;
+        log_start(&stored, args, &settings.address);
         let is_ending = Arc::new(AtomicBool::new(false));
         let mut log = Log::open(folder, (&stored, log_len), Arc::clone(&is_ending))?;
         let is_alone = stored.state().is_some_and(|state| state.members.voters.len() == 1);
@@ -190,6 +191,8 @@ fn node_settings(args: &Serve, address: SocketAddr) -> Result<consensus::Setting
         return Err(Error::Unreachable { address });
     }
     let coordinator = Settings {
+        slot_count: args.slots.unwrap_or(hashring::SLOT_COUNT),
+        replica_count: args.replicas.unwrap_or(REPLICAS),
         gather_max: GATHER_MAX,
         token_count: usize::from(args.tokens),
         grace: args.grace_ms,
@@ -235,11 +238,10 @@ fn open_node(folder: &Folder, args: &Serve) -> Result<(Stored, u64), Error> {
         None => {}
     }
     folder.claim(&mut stored, args.moved)?;
-    log_start(&stored, args);
     Ok((stored, log_len))
 }
 
-fn log_start(stored: &Stored, args: &Serve) {
+fn log_start(stored: &Stored, args: &Serve, own_address: &str) {
     let (id, dir) = (stored.id(), args.dir.display());
     let Some(consensus::State { cluster, map, .. }) = stored.state() else {
         return log::info!("node {id} asks to join the ECS at {}", args.join.join(","));
@@ -251,7 +253,7 @@ fn log_start(stored: &Stored, args: &Serve) {
         map.slot_count(),
         map.replica_count(),
     );
-    if stored.is_single() && !args.join.is_empty() {
+    if stored.is_single() && args.join.iter().any(|address| address != own_address) {
         log::warn!("--join is ignored, because folder {dir} has a cluster of its own");
     }
 }

@@ -118,6 +118,9 @@ fn ended(args: &Args, end: Option<End>) -> Result<(), Error> {
             let ecs = args.bootstrap.as_ref().map(ToString::to_string).unwrap_or_default();
             Err(Error::OtherCluster { ecs })
         }
+        Some(End::Contradicted(others)) => {
+            Err(Error::Contradicted { others: others.join(", "), dir: args.dir.clone() })
+        }
     }
 }
 

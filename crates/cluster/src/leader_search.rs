@@ -1,4 +1,4 @@
-//! Finds the leader of the ECS for a server (R35, R39).
+//! Finds the leader of the ECS for a server (R35, R39, R84).
 //!
 //! The server keeps a connection, a *link*, to every node. A node announces on it when it leads, and
 //! closes it when that ends. So a link on which the server speaks belongs to one leadership.
@@ -9,6 +9,10 @@
 //!      ▲               │ refused: once more with the opening of version 0.1.3                      │
 //!      └───────────────┴──────────── closed, too old, or a newer leader ───────────────────────────┘
 //! ```
+//!
+//! A node without `--join` that loses its folder founds a second cluster, which an empty server
+//! joins. Such a server is *contradicted* when the other nodes return: its ECS is a single node,
+//! and most of the addresses that it was given are of another cluster. It stops (R84).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -50,6 +54,10 @@ pub struct KnownGroup {
     pub generation: u64,
     /// The nodes that the leader named.
     pub addresses: Vec<String>,
+    /// The addresses of another cluster for which the server has stopped (R84). Without them a
+    /// restarted server would serve until those nodes have answered again.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub contradicted_by: BTreeSet<String>,
 }
 
 /// An event for the search.
@@ -65,6 +73,8 @@ pub enum Event {
     Refused(LinkId),
     /// A node has refused the opening, perhaps because it is older. The link has ended.
     Misunderstood(LinkId),
+    /// A node belongs to another cluster. The link has ended.
+    OtherCluster(LinkId),
     /// `ecs rebuild` makes a group of this generation.
     Promise(u64),
 }
@@ -91,6 +101,8 @@ pub enum Action {
     Unfollow,
     /// Store [`LeaderSearch::known`].
     Store,
+    /// Stop the server, because it is contradicted (R84). The search does nothing more.
+    Stop,
 }
 
 /// The state of the search.
@@ -101,6 +113,9 @@ pub struct LeaderSearch {
     known: KnownGroup,
     /// The nodes that followers have named while there was no leader.
     hinted: BTreeSet<String>,
+    /// The given addresses whose last welcome was that of another cluster.
+    foreign: BTreeSet<String>,
+    has_stopped: bool,
     nodes: Vec<Node>,
     /// The newest leader that was followed.
     newest: Leadership,
@@ -134,7 +149,13 @@ impl LeaderSearch {
     #[must_use]
     pub fn new(given: Vec<String>, known: KnownGroup) -> Self {
         let (newest, nodes) = (Leadership::default(), Vec::new());
+        let mut foreign = known.contradicted_by.clone();
+        foreign.retain(|address| {
+            given.contains(address) && !mutant!("a contradiction forgotten at a restart")
+        });
         let mut search = Self {
+            foreign,
+            has_stopped: false,
             given,
             known,
             hinted: BTreeSet::new(),
@@ -160,6 +181,13 @@ impl LeaderSearch {
         self.followed
     }
 
+    /// Returns whether most of the given addresses are of another cluster.
+    #[must_use]
+    pub fn is_mostly_foreign(&self) -> bool {
+        let foreign = self.given.iter().filter(|address| self.foreign.contains(*address));
+        2 * foreign.count() > self.given.len()
+    }
+
     /// Returns whether the search still uses a link.
     #[must_use]
     pub fn has_link(&self, id: LinkId) -> bool {
@@ -168,6 +196,9 @@ impl LeaderSearch {
 
     /// Handles an event and appends the actions that follow from it.
     pub fn step(&mut self, now: Time, event: Event, actions: &mut Vec<Action>) {
+        if self.has_stopped {
+            return;
+        }
         match event {
             Event::Tick => {}
             Event::Announced(id, announcement) => self.hear(id, announcement, actions),
@@ -177,10 +208,44 @@ impl LeaderSearch {
                 self.nodes.iter_mut().for_each(|node| node.is_legacy |= node.has(id));
                 self.forget(id, Duration::ZERO, actions);
             }
+            Event::OtherCluster(id) => self.note_other_cluster(id, actions),
             Event::Promise(generation) => self.promise(generation, actions),
         }
-        self.replace_old_links(now, actions);
-        self.dial(now, actions);
+        if !self.has_stopped {
+            self.replace_old_links(now, actions);
+            self.dial(now, actions);
+        }
+    }
+
+    fn note_other_cluster(&mut self, id: LinkId, actions: &mut Vec<Action>) {
+        let Some(address) = self.address_of(id) else { return };
+        if self.given.contains(&address) {
+            self.foreign.insert(address);
+        }
+        self.forget(id, RETRY_REFUSED, actions);
+        if self.known.addresses.is_empty() && self.is_contradicted() {
+            self.stop(actions);
+        }
+    }
+
+    /// Returns whether the given addresses contradict a single node. One address contradicts
+    /// nobody: that node may only lack its disk, and reads and writes go on without it (P4).
+    fn is_contradicted(&self) -> bool {
+        self.given.len() > 1
+            && self.is_mostly_foreign()
+            && !mutant!("a contradicted single node followed")
+    }
+
+    fn stop(&mut self, actions: &mut Vec<Action>) {
+        self.has_stopped = true;
+        self.followed.into_iter().for_each(|id| self.close(id, actions));
+        let known = KnownGroup { contradicted_by: self.foreign.clone(), ..self.known.clone() };
+        self.store(known, actions);
+        actions.push(Action::Stop);
+    }
+
+    fn address_of(&self, id: LinkId) -> Option<String> {
+        self.nodes.iter().find(|node| node.has(id)).map(|node| node.address.clone())
     }
 
     fn hear(&mut self, id: LinkId, announcement: Announcement, actions: &mut Vec<Action>) {
@@ -191,6 +256,12 @@ impl LeaderSearch {
         if leadership.generation < self.known.generation && !mutant!("an old group followed") {
             actions.push(Action::Dismiss(id));
             return self.forget(id, RETRY_REFUSED, actions);
+        }
+        if let Some(address) = self.address_of(id) {
+            self.foreign.remove(&address);
+        }
+        if addresses.is_empty() && self.is_contradicted() {
+            return self.stop(actions);
         }
         if self.followed == Some(id) && (leadership != self.newest || !is_leader) {
             // No node says that: it closes the link when its leadership ends.
@@ -204,7 +275,8 @@ impl LeaderSearch {
         if self.followed == Some(id) {
             self.was_single = addresses.is_empty();
             self.hinted.clear();
-            self.store(KnownGroup { generation: leadership.generation, addresses }, actions);
+            let generation = leadership.generation;
+            self.store(KnownGroup { generation, addresses, ..KnownGroup::default() }, actions);
         } else if self.followed.is_none() && self.hinted.len() < HINT_COUNT_MAX {
             self.hinted.extend(addresses);
         }
@@ -418,6 +490,63 @@ mod tests {
             promised().lead(B, (0, 3), &["a", "b"]) == [Action::Dismiss(B)]
         });
         assert!(promised().lead(B, (1, 2), &[]).contains(&Action::Follow(B)));
+    }
+
+    const C: LinkId = LinkId(3);
+
+    /// Returns a search that has followed the single node `a`, and whether `b` and `c` have stopped it.
+    fn contradicted() -> (Fixture, bool) {
+        let mut it = Fixture::of(&["a", "b", "c"]);
+        assert_eq!(it.lead(A, (0, 2), &[]), [Action::Follow(A)]);
+        assert_eq!(it.step(Event::OtherCluster(B)), []);
+        let stop = [Action::Close(A), Action::Unfollow, Action::Store, Action::Stop];
+        let has_stopped = it.step(Event::OtherCluster(C)) == stop;
+        (it, has_stopped)
+    }
+
+    fn restarted(before: &Fixture, given: &[&str]) -> Fixture {
+        let given = given.iter().map(ToString::to_string).collect();
+        let mut fixture = Fixture(LeaderSearch::new(given, before.0.known().clone()), Time(0));
+        fixture.step(Event::Tick);
+        fixture
+    }
+
+    #[test]
+    fn a_server_stops_when_most_addresses_contradict_its_single_node_r84() {
+        assert_needs("a contradicted single node followed", || contradicted().1);
+        assert_eq!(contradicted().0.wait(WAITING_MAX), []);
+    }
+
+    #[test]
+    fn a_contradicted_server_stops_again_after_a_restart_before_it_follows_r84() {
+        assert_needs("a contradiction forgotten at a restart", || {
+            restarted(&contradicted().0, &["a", "b", "c"]).lead(A, (0, 2), &[]) == [Action::Stop]
+        });
+    }
+
+    #[test]
+    fn a_contradiction_ends_with_other_addresses_or_when_the_node_has_a_group_r84() {
+        for (given, nodes) in [(&["a"][..], &[][..]), (&["a", "b", "c"], &["a", "b", "c"])] {
+            let mut it = restarted(&contradicted().0, given);
+            assert_eq!(it.lead(A, (0, 2), nodes), [Action::Follow(A), Action::Store]);
+            assert_eq!(it.0.known().contradicted_by, BTreeSet::new());
+        }
+    }
+
+    #[test]
+    fn other_clusters_stop_no_server_of_a_group_or_of_one_address_and_half_are_too_few_r84() {
+        for (given, nodes, foreign) in [
+            (&["a", "b", "c"][..], &["a", "b", "c"][..], &[B, C][..]),
+            (&["a"], &[], &[A]),
+            (&["a", "b"], &[], &[B]),
+            (&["a", "b", "c", "d"], &[], &[B, C]),
+        ] {
+            let mut it = Fixture::of(given);
+            it.lead(A, (0, 2), nodes);
+            for link in foreign {
+                assert!(!it.step(Event::OtherCluster(*link)).contains(&Action::Stop), "{given:?}");
+            }
+        }
     }
 
     #[test]

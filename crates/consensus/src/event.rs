@@ -19,13 +19,14 @@ pub struct Settings {
     pub address: String,
     /// Its zone, if an operator has named one.
     pub zone: Option<cluster::Zone>,
-    /// Nodes to ask until it is a member.
+    /// Nodes to ask until it is a member. If the list has the node itself, the listed nodes may found a
+    /// cluster (R83), with the slots and replicas of `coordinator`.
     pub join: Vec<String>,
     /// The flags that decide something, by name. Nodes compare them.
     pub flags: BTreeMap<String, String>,
     /// The version of its program.
     pub program: String,
-    /// The seed of its election timeouts.
+    /// A random number: the seed of its election timeouts, and a part of a new cluster's number.
     pub seed: u64,
 }
 
@@ -52,6 +53,8 @@ pub enum Event {
     Closed(ConnectionId),
     /// A message of a server arrived.
     Received(ConnectionId, ToEcs),
+    /// A server has answered [`Action::AskCluster`]: it has a map of this cluster.
+    ServerCluster(u128),
     /// An operator's command, or the servers' free space, for the coordinator.
     Coordinator(coordinator::Event),
     /// The host has just read [the coordinator](crate::Node::coordinator), and wants to tell an operator.
@@ -69,6 +72,9 @@ pub enum Action {
     ToNode(String, Box<Message>),
     /// Send a server the welcome.
     Welcome(ConnectionId, Welcome),
+    /// Tell a server that this node has no cluster, and wait for its answer. The server closes the
+    /// connection.
+    AskCluster(ConnectionId),
     /// Tell a server the state of the group.
     Announce(ConnectionId, Announcement),
     /// Send a server a message of the coordinator.

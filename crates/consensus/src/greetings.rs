@@ -7,8 +7,10 @@
 //! |---|---|---|
 //! | a node without a group | the leader | a place as a learner (`reconfigure`), or a refusal |
 //! | the same | a follower | the addresses of all nodes |
+//! | the same | an empty node that `--join` lists | that it is empty (`founding`) |
 //! | a node that was removed | any node | that news |
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -24,7 +26,7 @@ use crate::node::Node;
 const HELLO_EVERY: Duration = Duration::from_millis(500);
 
 /// The silence after which a node counts as away: three hellos.
-const UNSEEN_AFTER: Duration = Duration::from_millis(1500);
+pub(crate) const UNSEEN_AFTER: Duration = Duration::from_millis(1500);
 
 /// The most other nodes that are remembered, and the most addresses that a new node asks.
 const PEER_COUNT_MAX: usize = 4 * NODE_COUNT_MAX;
@@ -50,14 +52,17 @@ impl Node {
         self.greeted_at = Some(self.now);
         let (program, flags) = (self.settings.program.clone(), self.settings.flags.clone());
         let zone = self.settings.zone.clone();
-        let hello = Body::Hello(Hello { program, flags, level: Level::OWN, zone });
+        let hello = Hello { asked: None, program, flags, level: Level::OWN, zone };
         if let Some(members) = self.members() {
             let others: Vec<_> =
                 members.addresses.keys().copied().filter(|id| *id != self.id).collect();
-            return others.into_iter().for_each(|id| self.send(id, hello.clone()));
+            return others.into_iter().for_each(|id| self.send(id, Body::Hello(hello.clone())));
         }
         for address in self.seeds.clone() {
-            self.send_to(address, None, hello.clone());
+            if !self.founding.is_own(&address) {
+                let hello = Hello { asked: Some(address.clone()), ..hello.clone() };
+                self.send_to(address, None, Body::Hello(hello));
+            }
         }
     }
 
@@ -87,7 +92,13 @@ impl Node {
         {
             (self.id, self.raft) = (lost, crate::ready::new_raft(lost, Default::default()));
         }
-        if from == self.id || to.is_some_and(|to| to != self.id) {
+        if to.is_some_and(|to| to != self.id) {
+            return;
+        }
+        if from == self.id {
+            if let Body::Hello(Hello { asked: Some(asked), .. }) = body {
+                self.note_own_address(asked);
+            }
             return;
         }
         let own_group = self.state().map(group_of);
@@ -109,12 +120,13 @@ impl Node {
                     }
                 }
             }
+            (Body::Empty(empty), None) if to.is_some() => self.hear_empty(from, address, empty),
             (Body::Nodes(addresses), _) if self.seeds.len() < PEER_COUNT_MAX => {
                 self.seeds.extend(addresses)
             }
             (Body::Refused(why), _) if own_group.is_none() => self.stop(Stop::Refused(why)),
             (Body::Removed, Some(_)) if to.is_some() => self.stop(Stop::Removed),
-            (Body::Nodes(_) | Body::Refused(_) | Body::Removed, _) => {}
+            (Body::Empty(_) | Body::Nodes(_) | Body::Refused(_) | Body::Removed, _) => {}
         }
     }
 
@@ -137,6 +149,9 @@ impl Node {
     }
 
     fn answer_hello(&mut self, from: NodeId, hello: Hello, is_new: bool) {
+        if let Some(asked) = &hello.asked {
+            self.say_empty(from, asked.clone());
+        }
         let answer = self.members().and_then(|members| match () {
             () if members.removed.contains(&from) => Some(Body::Removed),
             () if members.contains(from) || !is_new => None,
@@ -152,22 +167,15 @@ impl Node {
     /// Returns why a node may not join.
     fn refusal(&self, hello: &Hello) -> Option<String> {
         let state = self.state()?;
-        let flag = |name| hello.flags.get(name).and_then(|value| value.parse::<usize>().ok());
-        let (slot_count, replica_count) =
-            (state.map.slot_count().into(), state.map.replica_count());
-        for (name, fixed) in [("--slots", slot_count), ("--replicas", replica_count)] {
-            if let Some(asked) = flag(name).filter(|asked| *asked != fixed) {
-                return Some(format!("the cluster has {name} {fixed}, not {asked}; omit the flag"));
-            }
+        let map = &state.map;
+        if let Some(why) = flag_refusal(&hello.flags, map.slot_count(), map.replica_count()) {
+            return Some(why);
         }
         let own = self.settings.address.parse::<SocketAddr>();
         let learners_seen = state.members.learners().all(|id| self.is_seen(self.now, id));
         Some(match () {
             () if hello.level < state.map.level() => {
                 format!("the cluster has {}: upgrade this node", state.map.level())
-            }
-            () if flag("--min-copies") > Some(replica_count) => {
-                format!("--min-copies is more than the cluster's --replicas {replica_count}")
             }
             () if own.is_ok_and(|own| own.ip().is_unspecified()) => {
                 "the leader listens on all addresses; restart it with --advertise".into()
@@ -207,4 +215,20 @@ impl Node {
             self.actions.push(Action::Warn(what.to_owned()));
         }
     }
+}
+
+/// Returns why a node's flags contradict a cluster of this shape.
+pub(crate) fn flag_refusal(
+    flags: &BTreeMap<String, String>,
+    slot_count: u16,
+    replica_count: usize,
+) -> Option<String> {
+    let flag = |name| flags.get(name).and_then(|value| value.parse::<usize>().ok());
+    for (name, fixed) in [("--slots", slot_count.into()), ("--replicas", replica_count)] {
+        if let Some(asked) = flag(name).filter(|asked| *asked != fixed) {
+            return Some(format!("the cluster has {name} {fixed}, not {asked}; omit the flag"));
+        }
+    }
+    (flag("--min-copies") > Some(replica_count))
+        .then(|| format!("--min-copies is more than the cluster's --replicas {replica_count}"))
 }

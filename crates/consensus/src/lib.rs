@@ -17,13 +17,14 @@
 //! | `ready` | drives the crate `raft`: time, messages, syncs, committed entries |
 //! | `leader` | one leadership: the coordinator, and its output that waits |
 //! | `servers` | connections of servers |
+//! | `founding` | how empty nodes with the same flags found a cluster |
 //! | `greetings`, `reconfigure` | how nodes find each other; who joins, votes and leaves |
 //! | `members`, `state` | what the log changes |
 //! | `log`, `stored` | the log in memory, and in the folder (RCECS2) |
 //! | `message` | lines between nodes, and the checks that keep nonsense from `raft` |
 //! | `status` | what operators see |
 //!
-//! The rules are R32 to R39 of `docs/internals/ecs.md`. Raft is from Ongaro's thesis (2014), as TiKV's crate
+//! The rules are R32 to R39 and R83 of `docs/internals/ecs.md`. Raft is from Ongaro's thesis (2014), as TiKV's crate
 //! implements it.
 
 #[macro_use]
@@ -31,6 +32,7 @@ extern crate mutant;
 
 mod error;
 mod event;
+mod founding;
 mod greetings;
 mod leader;
 mod log;

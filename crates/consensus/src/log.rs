@@ -54,6 +54,8 @@ pub(crate) struct Log {
     /// `None` until the node has got its first snapshot.
     pub(crate) state: Option<State>,
     pub(crate) hard_state: HardState,
+    /// The cluster of a server that called before this node had one (R83), as 32 hexadecimal digits.
+    pub(crate) server_cluster: Option<String>,
     /// The index and term of the entry before the first.
     base: (u64, u64),
     entries: Vec<eraftpb::Entry>,

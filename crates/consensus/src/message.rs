@@ -44,6 +44,9 @@ pub(crate) enum Body {
     Raft(RaftMessage),
     /// A sign of life. From a node without a group, it asks to join.
     Hello(Hello),
+    /// The answer of a node that may found a cluster to a hello with `asked` (R83). Older versions
+    /// send no such hello.
+    Empty(Empty),
     /// A follower's answer to a node that wants to join: all addresses.
     Nodes(Vec<String>),
     /// The leader's answer to a node that may not join.
@@ -54,6 +57,9 @@ pub(crate) enum Body {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Hello {
+    /// From a node without a group: the address to which it has sent this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) asked: Option<String>,
     pub(crate) program: String,
     pub(crate) flags: BTreeMap<String, String>,
     /// The highest format level that the node can store (R48).
@@ -61,6 +67,18 @@ pub(crate) struct Hello {
     pub(crate) level: Level,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) zone: Option<cluster::Zone>,
+}
+
+/// A node's word that it has no cluster.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Empty {
+    /// The address at which it was asked.
+    pub(crate) asked: String,
+    /// Its `--join`.
+    pub(crate) join: Vec<String>,
+    pub(crate) flags: BTreeMap<String, String>,
+    /// The cluster of a server with a map that has called it.
+    pub(crate) old_cluster: Option<String>,
 }
 
 /// The messages of `raft` that nodes exchange. Proposals and reads are never forwarded (R33).
@@ -131,10 +149,14 @@ impl Message {
     pub fn from_line(line: &[u8]) -> Result<Self, String> {
         let message: Self = serde_json::from_slice(line).map_err(|error| error.to_string())?;
         let is_valid = match &message.body {
-            Body::Hello(Hello { program, flags, .. }) => {
-                are_short(flags.keys().chain(flags.values()).chain([program]))
+            Body::Hello(Hello { asked, program, flags, .. }) => {
+                are_short(flags.keys().chain(flags.values()).chain([program]).chain(asked))
             }
-            Body::Nodes(all) => all.len() <= NODE_COUNT_MAX && all.iter().all(|it| is_address(it)),
+            Body::Empty(Empty { asked, join, flags, old_cluster }) => {
+                let texts = flags.keys().chain(flags.values()).chain([asked]).chain(old_cluster);
+                are_short(texts) && are_node_addresses(join)
+            }
+            Body::Nodes(all) => are_node_addresses(all),
             Body::Refused(why) => are_short([why].into_iter()),
             Body::Raft(_) | Body::Removed => true,
         };
@@ -155,6 +177,10 @@ impl Message {
             _ => None,
         }
     }
+}
+
+fn are_node_addresses(all: &[String]) -> bool {
+    all.len() <= NODE_COUNT_MAX && all.iter().all(|address| is_address(address))
 }
 
 fn are_short<'a>(mut texts: impl Iterator<Item = &'a String>) -> bool {

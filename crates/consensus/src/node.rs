@@ -10,6 +10,7 @@ use raft::{RawNode, eraftpb};
 
 use crate::error::Stop;
 use crate::event::{Action, Event, Settings};
+use crate::founding::Founding;
 use crate::greetings::Peer;
 use crate::leader::Leader;
 use crate::log::Log;
@@ -39,6 +40,7 @@ pub struct Node {
     pub(crate) peers: BTreeMap<NodeId, Peer>,
     /// The addresses that a node without a group asks.
     pub(crate) seeds: BTreeSet<String>,
+    pub(crate) founding: Founding,
     pub(crate) greeted_at: Option<Time>,
     pub(crate) warned_at: Option<Time>,
     /// The last term in which a leader was known.
@@ -70,6 +72,7 @@ impl Node {
             servers: BTreeMap::new(),
             peers: BTreeMap::new(),
             seeds: settings.join.iter().cloned().collect(),
+            founding: Founding::new(now, &settings),
             greeted_at: None,
             warned_at: None,
             led_term: None,
@@ -94,6 +97,7 @@ impl Node {
             Event::Connected { connection, is_legacy } => self.connect(connection, is_legacy),
             Event::Closed(connection) => self.disconnect(connection),
             Event::Received(connection, message) => self.hear_server(connection, message),
+            Event::ServerCluster(cluster) => self.note_server_cluster(cluster),
             Event::Coordinator(event) => self.coordinate(event),
             Event::Confirm(ticket) => self.confirm(ticket),
             Event::Remove(ticket, id) => self.remove(ticket, id),

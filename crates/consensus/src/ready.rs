@@ -20,7 +20,7 @@ use crate::log::{Log, change_of};
 use crate::members::NodeId;
 use crate::message::{Body, RaftMessage};
 use crate::node::Node;
-use crate::state::Change;
+use crate::state::{Change, State};
 use crate::stored::{log_line, snapshot_text};
 
 const HEARTBEAT_TICKS: usize = 3;
@@ -163,10 +163,14 @@ impl Node {
         self.raft.tick();
         self.check_leadership();
         self.greet();
+        self.tick_founding();
     }
 
     /// Gives `raft` a message, unless it contradicts the log.
     fn step_raft(&mut self, message: eraftpb::Message) {
+        if self.is_barred(&message) {
+            return;
+        }
         let raft = &self.raft.raft;
         let (stored, is_current) = (raft.raft_log.last_index(), message.term >= raft.term);
         let is_beyond = match message.msg_type {
@@ -194,6 +198,10 @@ impl Node {
         messages.extend(ready.take_persisted_messages());
         let committed = ready.take_committed_entries();
         let snapshot = serde_json::from_slice(&ready.snapshot().data).ok();
+        if snapshot.is_some() && self.state().is_none() {
+            // These passed when the node had no group, so they may be of another one.
+            self.inbox.clear();
+        }
         let (has_snapshot, log) = (snapshot.is_some(), self.raft.mut_store());
         snapshot.into_iter().for_each(|state| log.restore(state));
         ready.entries().iter().for_each(|entry| log.append(entry.clone()));
@@ -233,6 +241,24 @@ impl Node {
             state.map = coordinator.map().clone();
         }
         let write = Write::Compact(snapshot_text(self.id, self.serial, &log));
+        self.begin_write(write, Storing { since: self.now, ..Storing::default() });
+    }
+
+    /// Starts the log of an empty node with a new cluster's first state, and stores it.
+    pub(crate) fn begin_log(&mut self, state: State) {
+        let mut log = self.raft.store().clone();
+        // The node may have voted in a founding whose first node has lost its folder since.
+        log.hard_state.term = log.hard_state.term.max(state.term);
+        log.hard_state.commit = state.index;
+        log.restore(state);
+        self.raft = new_raft(self.id, log);
+        self.inbox.clear();
+        self.store_snapshot();
+    }
+
+    /// Replaces the folder's content by the log in memory.
+    pub(crate) fn store_snapshot(&mut self) {
+        let write = Write::Replace(snapshot_text(self.id, self.serial, self.raft.store()));
         self.begin_write(write, Storing { since: self.now, ..Storing::default() });
     }
 

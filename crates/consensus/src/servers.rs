@@ -16,10 +16,11 @@ const TOO_OLD: &str = "an ECS of several nodes needs servers of version 0.1.4 or
 
 impl Node {
     pub(crate) fn connect(&mut self, connection: ConnectionId, is_legacy: bool) {
-        let Some(state) = self.state() else {
-            return self
-                .actions
-                .push(Action::Refuse(connection, "this node has not joined the ECS yet"));
+        let Some(state) = self.state().filter(|_| self.is_founded()) else {
+            return self.actions.push(match is_legacy {
+                true => Action::Refuse(connection, "this node has not joined the ECS yet"),
+                false => Action::AskCluster(connection),
+            });
         };
         if is_legacy && !state.members.has_single_voter() {
             return self.actions.push(Action::Refuse(connection, TOO_OLD));

@@ -10,6 +10,9 @@ use crate::members::{Members, NodeChange, NodeId};
 /// The highest index, term or version: exact in JSON, and far from an overflow.
 pub(crate) const NUMBER_MAX: u64 = 1 << 53;
 
+/// The index of a group's first state. No entry of the log has it.
+pub(crate) const FIRST_INDEX: u64 = 1;
+
 /// The committed state of a group. A snapshot is this, and never a coordinator's map (R34).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "Snapshot", try_from = "Snapshot")]
@@ -61,7 +64,7 @@ impl State {
     pub fn first(cluster: u128, generation: u64, map: Map, id: NodeId, address: String) -> Self {
         let (members, memory) = (Members::single(id, address), Memory::default());
         // A node that joins lacks entry 1, so it is always sent a snapshot.
-        Self { cluster, generation, index: 1, term: 1, members, map, memory }
+        Self { cluster, generation, index: FIRST_INDEX, term: 1, members, map, memory }
     }
 
     /// Returns the cluster's number and shape.

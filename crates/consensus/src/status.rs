@@ -29,6 +29,7 @@ impl Node {
             sync_us: number(self.timers.sync(now).max(self.sync_age(now)).as_micros()),
             ..GroupStatus::default()
         };
+        status.hints.extend(self.founding_obstacle(now).map(|obstacle| obstacle.to_string()));
         let Some(members) = self.members() else { return status };
         status.nodes =
             members.addresses.keys().map(|id| self.node_status(now, members, *id)).collect();
@@ -40,7 +41,8 @@ impl Node {
         });
         status.spare_count = spare_counts.into_iter().min().unwrap_or(0);
         status.differing_flags = self.differing_flags(members);
-        status.hints = self.hints(now, members, &status);
+        let hints = self.hints(now, members, &status);
+        status.hints.extend(hints);
         status
     }
 

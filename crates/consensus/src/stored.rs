@@ -9,6 +9,7 @@
 //!
 //! One line of the log is one sync, so a crash keeps all of it or nothing. An entry cuts off an earlier
 //! one with its index, and all after that. Lines whose serial number the snapshot includes are skipped.
+//! The second line also has `server_cluster` if a server with a map has barred a founding (R83).
 //! Older versions fail on the snapshot's first line, and their error shows it.
 
 use raft::eraftpb::{self, HardState};
@@ -47,6 +48,8 @@ struct Record {
 struct Head {
     id: NodeId,
     record: Record,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    server_cluster: Option<String>,
 }
 
 impl Stored {
@@ -73,8 +76,9 @@ impl Stored {
         if format != FORMAT {
             return Err(at(false, 1)(format!("this version cannot read {format:.100}")));
         }
-        let Head { id, record } = parse(head).map_err(at(false, 2))?;
+        let Head { id, record, server_cluster } = parse(head).map_err(at(false, 2))?;
         let mut stored = Self::new(id, parse(state).map_err(at(false, 3))?);
+        stored.log.server_cluster = server_cluster;
         stored.take(&record).map_err(at(false, 2))?;
         let mut last = None;
         for (text, line) in log.iter().zip(1..) {
@@ -173,7 +177,8 @@ pub(crate) fn snapshot_text(id: NodeId, serial: u64, log: &Log) -> String {
     if mutant!("a snapshot without term and vote") {
         (record.term, record.vote) = (log.state.as_ref().map_or(0, |state| state.term), 0);
     }
-    format!("{FORMAT}\n{}\n{}\n", json(&Head { id, record }), json(&log.state))
+    let head = Head { id, record, server_cluster: log.server_cluster.clone() };
+    format!("{FORMAT}\n{}\n{}\n", json(&head), json(&log.state))
 }
 
 fn record(serial: u64, log: &Log, entries: &[eraftpb::Entry]) -> Record {

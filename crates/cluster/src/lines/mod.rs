@@ -120,4 +120,7 @@ pub use opening::{
 };
 pub use peer_lines::{write_message, write_message_unescaped};
 pub use reader::{Consumed, Reader};
-pub use welcome::{REPLICA_COUNT_MAX, Welcome, read_welcome, write_welcome};
+pub use welcome::{
+    NO_CLUSTER, REPLICA_COUNT_MAX, Welcome, read_belongs, read_welcome, write_belongs,
+    write_welcome,
+};

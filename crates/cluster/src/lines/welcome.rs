@@ -7,6 +7,9 @@
 //! `<cluster>` is a random number, 32 hexadecimal digits, drawn when the coordinator's folder was created. A server stores it with
 //! its map, and refuses the coordinator of another cluster: maps of different clusters have the same version numbers but nothing
 //! else in common. Slots and replicas never change in a cluster. A server without a map begins with an empty one of this shape.
+//!
+//! A node without a cluster refuses with [`NO_CLUSTER`] instead. A server that has a map answers
+//! `belongs <cluster>`, so that the node founds no second cluster (R83).
 
 use super::error::{Fault, LineError};
 use super::peer_lines::refusal;
@@ -16,6 +19,9 @@ use crate::types::ServerId;
 
 /// The most copies of a slot. Each write waits for all of them.
 pub const REPLICA_COUNT_MAX: u64 = 16;
+
+/// The refusal of a node that has no cluster, and waits for the server's answer.
+pub const NO_CLUSTER: &str = "this node has not joined the ECS yet, nor founded a cluster";
 
 /// The cluster's number and shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +70,21 @@ pub fn read_welcome(line: &[u8]) -> Result<Welcome, LineError> {
     })
 }
 
+/// Appends a server's answer to [`NO_CLUSTER`], as a line with its end (LF).
+pub fn write_belongs(out: &mut Vec<u8>, cluster: u128) {
+    out.extend_from_slice(b"belongs");
+    text::server(out, ServerId(cluster));
+    out.push(b'\n');
+}
+
+/// Parses such a line without its end, and returns the cluster. `None` if it is no such line.
+#[must_use]
+pub fn read_belongs(line: &[u8]) -> Option<u128> {
+    let mut words = Words::new(line.strip_prefix(b"belongs ")?);
+    let cluster = words.server("cluster").ok()?;
+    words.end("belongs").ok().map(|()| cluster.0)
+}
+
 /// Parses a number from 1 to `max`.
 fn within(words: &mut Words<'_>, part: &'static str, max: u64) -> Result<u64, LineError> {
     let before = *words;
@@ -77,6 +98,17 @@ fn within(words: &mut Words<'_>, part: &'static str, max: u64) -> Result<u64, Li
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_cluster_of_a_server_is_read_as_it_was_written() {
+        let mut line = Vec::new();
+        write_belongs(&mut line, 0xAB);
+        assert_eq!(line, b"belongs 000000000000000000000000000000ab\n");
+        assert_eq!(read_belongs(line.trim_ascii_end()), Some(0xAB));
+        for bad in ["belongs", "belongs ab", "belongs 000000000000000000000000000000ab 1"] {
+            assert_eq!(read_belongs(bad.as_bytes()), None, "{bad}");
+        }
+    }
 
     #[test]
     fn a_welcome_is_read_as_it_was_written_and_nothing_else_is() {

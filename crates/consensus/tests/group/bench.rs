@@ -20,7 +20,11 @@ pub(crate) struct Machine {
     pub(crate) node: Option<Node>,
     pub(crate) folder: Folder,
     pub(crate) flags: BTreeMap<String, String>,
+    /// Its `--join`. By default it asks machine 0, which asks machine 1.
+    pub(crate) join: Option<Vec<String>>,
     pub(crate) stop: Option<Stop>,
+    /// Its notes and warnings.
+    pub(crate) log: Vec<String>,
     writing: Option<(Write, Time)>,
 }
 
@@ -87,7 +91,10 @@ impl Bench {
             coordinator: coordinator::Settings::default(),
             address: format!("n{at}"),
             zone: None,
-            join: vec![format!("n{}", usize::from(at == 0))],
+            join: machine
+                .join
+                .clone()
+                .unwrap_or_else(|| vec![format!("n{}", usize::from(at == 0))]),
             flags: machine.flags.clone(),
             program: "test".into(),
             seed: self.count,
@@ -180,7 +187,8 @@ impl Bench {
                     assert_eq!(self.answers.insert(ticket, outcome), None)
                 }
                 Action::Stop(why) => (machine.node, machine.stop) = (None, Some(why)),
-                Action::Decided(_) | Action::Note(_) | Action::Warn(_) => {}
+                Action::Note(line) | Action::Warn(line) => machine.log.push(line),
+                Action::Decided(_) => {}
                 action => self.to_servers.push(action),
             }
         }

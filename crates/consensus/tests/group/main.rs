@@ -7,6 +7,7 @@
 )]
 
 mod bench;
+mod founding;
 mod leading;
 mod nodes;
 mod nonsense;

@@ -6,7 +6,8 @@
 //!
 //! The search is stepped under the server's lock, so no message of a former leader gets in after a
 //! change (R35). Reads and writes continue without the ECS (P4). A server that has a map ignores the
-//! ECS of another cluster; a server without a map stops.
+//! ECS of another cluster, unless that contradicts its own single node (R84). A server without a map
+//! stops if most nodes are of another cluster.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,8 +17,8 @@ use std::time::Duration;
 
 use cluster::leader_search::{Action, Event as SearchEvent, KnownGroup, LeaderSearch, LinkId};
 use cluster::lines::{
-    Announcement, Fault, read_from_ecs, read_welcome, write_level, write_refusal, write_to_ecs,
-    write_zone,
+    Announcement, Fault, read_from_ecs, read_welcome, write_belongs, write_level, write_refusal,
+    write_to_ecs, write_zone,
 };
 use cluster::{Event, Level, ToEcs, Version, Zone};
 use net::{Next, Peer, Refusal, Replies};
@@ -25,7 +26,7 @@ use net::{Next, Peer, Refusal, Replies};
 use crate::clock;
 use crate::ecs::address::EcsAddress;
 use crate::ecs::outage::EcsOutage;
-use crate::ecs::welcome::{dial, send_opening};
+use crate::ecs::welcome::{dial, has_no_cluster, send_opening};
 use crate::host::lifecycle::End;
 use crate::host::machine::Core;
 use crate::node::Node;
@@ -80,6 +81,7 @@ enum Chore {
     Close(OpenLink),
     Dismiss(OpenLink, u64),
     Store,
+    End(End),
 }
 
 impl EcsConnections {
@@ -136,6 +138,10 @@ impl EcsConnections {
 }
 
 impl Core {
+    fn has_map(&self) -> bool {
+        self.machine().map().version() > Version(0)
+    }
+
     /// Steps the search, and tells the state machine of a change of leader.
     fn search_leader(&mut self, event: SearchEvent, address: &EcsAddress) -> Vec<Chore> {
         let Some(mut links) = self.ecs.links.take() else { return Vec::new() };
@@ -144,12 +150,19 @@ impl Core {
             SearchEvent::Announced(id, announcement) => {
                 links.open.entry(*id).and_modify(|link| link.level = Some(announcement.level));
             }
-            SearchEvent::Closed(id) | SearchEvent::Refused(id) | SearchEvent::Misunderstood(id) => {
-                drop(links.open.remove(id))
-            }
+            SearchEvent::Closed(id)
+            | SearchEvent::Refused(id)
+            | SearchEvent::Misunderstood(id)
+            | SearchEvent::OtherCluster(id) => drop(links.open.remove(id)),
             SearchEvent::Tick | SearchEvent::Promise(_) => {}
         }
+        let is_other_cluster = matches!(event, SearchEvent::OtherCluster(_));
         links.search.step(clock::now(), event, &mut actions);
+        if is_other_cluster && !self.has_map() && links.search.is_mostly_foreign() {
+            // Nothing is stored, because the next start asks again which cluster this is.
+            actions.retain(|action| !matches!(action, Action::Store | Action::Stop));
+            chores.push(Chore::End(End::OtherCluster));
+        }
         for action in actions {
             let generation = links.search.known().generation;
             match action {
@@ -161,6 +174,10 @@ impl Core {
                     chores.extend(links.open.remove(&id).map(|it| Chore::Dismiss(it, generation)));
                 }
                 Action::Store => chores.push(Chore::Store),
+                Action::Stop => {
+                    let others = links.search.known().contradicted_by.iter().cloned().collect();
+                    chores.push(Chore::End(End::Contradicted(others)));
+                }
                 Action::Follow(id) => {
                     let link = links.open.get(&id).inspect(|link| address.note(link.remote));
                     // An older ECS would refuse these lines.
@@ -236,6 +253,13 @@ impl Node {
                     ecs.outage.log_replaced(&link.address);
                 }
                 Chore::Store => must_store = true,
+                Chore::End(end) => {
+                    // The process may end before this thread goes on.
+                    if std::mem::take(&mut must_store) {
+                        self.store_known_group();
+                    }
+                    self.report_end(end);
+                }
             }
         }
         must_store
@@ -357,30 +381,45 @@ impl EcsSession {
                 self.has_welcome = true;
                 return if *is_legacy { self.hear(Announcement::LEGACY) } else { Next::Continue };
             }
+            Err(error) if has_no_cluster(&error) => {
+                ecs.outage.log_no_cluster(address);
+                return self.tell_cluster();
+            }
             // The first refusal may only mean that the ECS is older than the opening.
             Err(_) if !is_legacy => {
                 self.ending = SearchEvent::Misunderstood;
                 return Next::Close;
             }
-            Ok(_) => self.refuse_other_cluster(),
+            Ok(_) => return self.refuse_other_cluster(),
             Err(error) => ecs.outage.log_refused(address, &error),
         }
         self.ending = SearchEvent::Refused;
         Next::Close
     }
 
-    /// Handles an ECS of another cluster. A server without a map stops. A server with a map continues without an ECS
-    /// (P4: reads and writes do not need it), because the ECS's folder may only be missing a mount.
-    fn refuse_other_cluster(&self) {
+    /// Tells a node without a cluster that this server has one, so that it founds no other (R83).
+    fn tell_cluster(&self) -> Next {
+        let node = &self.link.node;
+        if node.inspect(Core::has_map) {
+            self.sender.queue(|line| write_belongs(line, node.welcome.cluster));
+            self.sender.flush();
+        }
+        Next::Close
+    }
+
+    /// Handles a node of another cluster. The search decides whether the server goes on.
+    fn refuse_other_cluster(&mut self) -> Next {
+        self.ending = SearchEvent::OtherCluster;
         let Link { node, ecs, address, .. } = &self.link;
         let version = node.inspect(|core| core.machine().map().version());
-        if version == Version(0) {
-            return node.report_end(End::OtherCluster);
+        if version > Version(0) {
+            let cluster = node.welcome.cluster;
+            let why =
+                format!("the server belongs to cluster {cluster:032x} and has its map {version}");
+            refuse(&self.sender, &why);
         }
-        let cluster = node.welcome.cluster;
-        let why = format!("the server belongs to cluster {cluster:032x} and has its map {version}");
-        refuse(&self.sender, &why);
         ecs.outage.log_other_cluster(address);
+        Next::Close
     }
 
     /// Handles an announcement. A node that does not know the map's level would admit older servers,

@@ -39,6 +39,12 @@ impl EcsOutage {
         self.log(Level::Warn, address, &format!("refuses this server: {error}; retrying"));
     }
 
+    /// Logs that a node has no cluster yet. That may end at any moment.
+    pub(crate) fn log_no_cluster(&self, address: &str) {
+        self.is_refused.store(false, Ordering::Relaxed);
+        self.log(Level::Warn, address, "has no cluster yet (its log says why); retrying");
+    }
+
     /// Logs that the address belongs to the ECS of another cluster.
     pub(crate) fn log_other_cluster(&self, address: &str) {
         self.log(

@@ -8,9 +8,10 @@ use std::time::Duration;
 use cluster::ServerId;
 use cluster::leader_search::OPENING_MAX;
 use cluster::lines::{
-    FROM_ECS_LEN_MAX, GroupOpening, Opening, Secret, Welcome, read_welcome, write_opening,
+    FROM_ECS_LEN_MAX, Fault, GroupOpening, LineError, NO_CLUSTER, Opening, Secret, Welcome,
+    read_welcome, write_opening,
 };
-use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use net::{Next, Peer, Refusal, Replies};
 
 use crate::ecs::address::EcsAddress;
@@ -47,7 +48,13 @@ pub(crate) fn send_opening(
     to.flush();
 }
 
-/// Asks all nodes for their welcome, and returns the first. `None` if there is none; `outage` logs the reasons.
+/// Returns whether a node has refused because it has no cluster.
+pub(crate) fn has_no_cluster(error: &LineError) -> bool {
+    matches!(&error.fault, Fault::Refused { what } if what == NO_CLUSTER)
+}
+
+/// Asks all nodes for their welcome, and returns the one that most give. `None` if there is none;
+/// `outage` logs the reasons.
 pub(crate) fn ask_welcome(
     ecs: &EcsAddress,
     from: ServerId,
@@ -55,7 +62,7 @@ pub(crate) fn ask_welcome(
     tls: Option<&tls::Connector>,
     outage: &Arc<EcsOutage>,
 ) -> Option<Welcome> {
-    let (answer, answers) = bounded(1);
+    let (answer, answers) = bounded(ecs.nodes().count());
     let is_reached = Arc::new(AtomicBool::new(false));
     for address in ecs.nodes() {
         let question = Question {
@@ -78,7 +85,24 @@ pub(crate) fn ask_welcome(
             false => outage.log_unreachable(ecs.as_given(), &"its name is still being looked up"),
         }
     }
-    answer.ok()
+    answer.ok().map(|first| most_common(first, &answers, ecs.nodes().count()))
+}
+
+/// Waits for further welcomes until most nodes agree, and returns the most common one. The node that
+/// answers first may have lost its folder, and founded a second cluster (R84).
+fn most_common(first: Welcome, answers: &Receiver<Welcome>, node_count: usize) -> Welcome {
+    let mut welcomes = vec![first];
+    let mut best = first;
+    let count = |all: &[Welcome], one: Welcome| all.iter().filter(|it| **it == one).count();
+    while 2 * count(&welcomes, best) <= node_count
+        && let Ok(next) = answers.recv_timeout(CONNECT_TIMEOUT)
+    {
+        welcomes.push(next);
+        if count(&welcomes, next) > count(&welcomes, best) {
+            best = next;
+        }
+    }
+    best
 }
 
 /// Requests one node's welcome, and passes it on.
@@ -121,9 +145,26 @@ impl net::Session for Question {
         let line = lines.split(|byte| *byte == b'\n').next().unwrap_or_default();
         match read_welcome(line) {
             Ok(welcome) => self.answer.try_send(welcome).unwrap_or_default(),
+            Err(error) if has_no_cluster(&error) => self.outage.log_no_cluster(&self.address),
             Err(_) if !self.is_legacy => Self { is_legacy: true, ..self.clone() }.ask(),
             Err(error) => self.outage.log_refused(&self.address, &error),
         }
         Next::Close
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_server_takes_the_cluster_that_most_nodes_name_r84() {
+        let welcome = |cluster| Welcome { cluster, slot_count: 16, replica_count: 3 };
+        for (later, chosen) in [(&[2, 2][..], 2), (&[2, 1], 1), (&[2], 1), (&[], 1)] {
+            let (answer, answers) = bounded(2);
+            later.iter().for_each(|cluster| answer.send(welcome(*cluster)).unwrap());
+            drop(answer);
+            assert_eq!(most_common(welcome(1), &answers, 3), welcome(chosen), "{later:?}");
+        }
     }
 }

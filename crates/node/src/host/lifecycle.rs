@@ -23,12 +23,14 @@ const BEGIN_MAX: Duration = Duration::from_secs(5);
 const STOP_CHECK_EVERY: Duration = Duration::from_millis(10);
 
 /// Why a server in a cluster stops.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
     /// The state machine decided so.
     StateMachine(StopReason),
     /// The ECS is that of another cluster.
     OtherCluster,
+    /// Its ECS is a single node, and these addresses, most of the given ones, are of another cluster (R84).
+    Contradicted(Vec<String>),
 }
 
 impl Node {

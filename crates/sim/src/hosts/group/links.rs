@@ -68,6 +68,9 @@ impl World {
                     self.step(node, cluster::Event::EcsClosed);
                 }
                 Action::Store => {}
+                Action::Stop => {
+                    self.fail(format!("R84: s{} stops, and there is one cluster", node + 1))
+                }
             }
         }
     }

@@ -330,7 +330,10 @@ impl World {
                 self.send_to_server(to, Parcel::Announce(announcement))
             }
             Action::ToServer(to, message) => self.send_to_server(to, Parcel::FromEcs(message)),
-            Action::Refuse(to, _) | Action::Object(to, ..) | Action::Close(to) => {
+            Action::AskCluster(to)
+            | Action::Refuse(to, _)
+            | Action::Object(to, ..)
+            | Action::Close(to) => {
                 self.net.close(to.0 as usize, 1, self.now, &mut self.queue);
             }
             Action::Note(note) | Action::Warn(note) => {
