@@ -115,3 +115,39 @@ fn servers_with_zones_work_with_a_released_ecs_and_their_copies_spread_after_its
     });
     replace_values(&cluster, Some("before"), "after");
 }
+
+#[test]
+fn health_exits_with_0_only_when_the_next_zone_may_go() {
+    let flags = ["--min-copies", "2", "--rejoin-grace-ms", "1000"];
+    let mut cluster = Setup::of(0).with_ecs(&flags).start_only();
+    for zone in ["a", "a", "b", "c", "c"] {
+        cluster.start_server(in_zone(Launch::new(&[]), zone));
+    }
+    cluster.wait_until_level();
+    replace_values(&cluster, None, "before");
+    cluster.servers[2].kill();
+    eventually("zones a and c have all copies", || {
+        let status = cluster.status();
+        status.ring_server_count() == 4 && status.slots.complete == usize::from(status.slot_count)
+    });
+    let early = operate(&cluster, "health");
+    assert!(early.code() == 1 && early.stderr.contains("would stop writes"), "{early:?}");
+
+    cluster.servers[2].start_again();
+    operate(&cluster, "health --wait 150").succeeded();
+    // The ECS could otherwise mend the loss, with new copies in the other zones.
+    let patient = Launch::new(&["--min-copies", "2", "--rejoin-grace-ms", "3600000"]);
+    let launch = patient.of("ecs").at(cluster.ecs.address());
+    cluster.ecs.kill();
+    cluster.servers[3..].iter_mut().for_each(harness::Server::kill);
+    cluster.ecs.start_again_as(launch);
+    replace_values(&cluster, Some("before"), "after");
+}
+
+#[test]
+fn health_misses_a_server_that_has_just_fallen_silent() {
+    let cluster = Cluster::steady(3);
+    operate(&cluster, "health --wait 150").succeeded();
+    cluster.servers[2].pause();
+    assert_ne!(operate(&cluster, "health").code(), 0);
+}

@@ -2,8 +2,8 @@
 //!
 //! | exit code | means |
 //! |---|---|
-//! | 0 | every slot is served and has all its copies, and every voter of the ECS is there |
-//! | 1 | every slot is served, but copies or voters of the ECS are missing: another failure may do more harm. With `--settled` also: slots are moving |
+//! | 0 | every slot is served and has all its copies, and every voter of the ECS is there. The next server or zone may go, if the layout allows that at all |
+//! | 1 | every slot is served, but copies or voters of the ECS are missing, or copies are not in their zones yet: another failure may do more harm. With `--settled` also: slots are moving |
 //! | 2 | some slots cannot be read or written, or the state is unknown because the ECS cannot be reached |
 //!
 //! A standalone server has all its copies while it takes writes.
@@ -27,8 +27,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// How long servers may take to connect to an ECS that has just started.
 const START_MAX: Duration = Duration::from_secs(5);
 
-/// How long the ECS may take to miss a node that has died, also with slow disks.
+/// How long the ECS may take to miss a node or a server that has died, also with slow disks.
 const NOTICE_MAX: Duration = Duration::from_secs(6);
+
+/// The fewest voters of which one may fail.
+const VOTER_COUNT_MIN: usize = 3;
 
 /// Reports the cluster's health, after waiting for up to `wait` for it to be healthy. Its servers may be about to start.
 pub(super) fn answer(
@@ -42,10 +45,10 @@ pub(super) fn answer(
         let waited = start.elapsed();
         let found = find(args, session)
             .and_then(|mut ecs| request_json::<coordinator::Status>(&mut ecs, "status"));
-        // A node that died just before this command still counts as seen. So all is well only when
-        // each voter has been heard since.
-        let is_confirmed = waited >= NOTICE_MAX
-            || found.iter().flat_map(voters).all(|node| was_heard_within(node, waited));
+        // A machine that died just before this command still counts as seen. So all is well only
+        // when each voter, and each server with copies, has been heard since.
+        let is_confirmed =
+            waited >= NOTICE_MAX || found.iter().all(|status| were_heard_within(status, waited));
         let (answer, patience) = match found {
             Ok(status) if status.is_starting => {
                 (judged(&status, must_be_settled), wait.max(START_MAX))
@@ -85,6 +88,9 @@ fn verdict(found: &coordinator::Status) -> String {
     for node in voters(found).filter(|node| !node.is_seen) {
         line += &format!("; but the ECS's node at {} is away", printable(&node.address));
     }
+    if is_ecs_growing(found) {
+        line += "; but the ECS's new nodes do not vote yet";
+    }
     line
 }
 
@@ -94,8 +100,30 @@ fn voters(found: &coordinator::Status) -> impl Iterator<Item = &NodeStatus> {
     nodes.filter(|node| node.role != NodeRole::Learner)
 }
 
-fn was_heard_within(node: &NodeStatus, time: Duration) -> bool {
-    node.silent_ms.map_or(node.is_seen, |silent_ms| Duration::from_millis(silent_ms) <= time)
+/// Returns whether all voters, and all servers with copies, were heard within `time`.
+fn were_heard_within(found: &coordinator::Status, time: Duration) -> bool {
+    let holders = found.servers.iter().filter(|server| server.primary + server.backup > 0);
+    let of_servers = holders.map(|server| (server.is_seen, server.silent_ms));
+    let of_voters = voters(found).map(|node| (node.is_seen, node.silent_ms));
+    of_servers.chain(of_voters).all(|(is_seen, silent_ms)| {
+        silent_ms.map_or(is_seen, |silent_ms| Duration::from_millis(silent_ms) <= time)
+    })
+}
+
+/// Returns whether the ECS has enough nodes to lose one, but not all of them vote yet.
+fn is_ecs_growing(found: &coordinator::Status) -> bool {
+    let nodes = found.group.iter().flat_map(|group| &group.nodes);
+    let seen_count = nodes.filter(|node| node.is_seen).count();
+    voters(found).count() < VOTER_COUNT_MIN && seen_count >= VOTER_COUNT_MIN
+}
+
+/// Returns whether slots still depend on a zone that the layout allows to go. An ECS before version
+/// 0.1.13 does not say so: there any slot that lacks one of its places may.
+fn has_unready_zone(found: &coordinator::Status) -> bool {
+    let zones: Vec<_> = found.zones.iter().filter(|zone| zone.server_count > 0).collect();
+    let is_copying = found.moves.iter().any(|moved| moved.to_do > 0);
+    zones.len() > 1
+        && zones.iter().any(|zone| zone.slots_not_ready.map_or(is_copying, |count| count > 0))
 }
 
 /// Returns whether every slot is where it belongs, and no server waits for its share.
@@ -141,6 +169,8 @@ fn of(found: &coordinator::Status) -> Status {
         || servers.clone().any(|server| server.is_stopping && server.primary + server.backup > 0)
         || servers.any(|server| is_down(server) && server.backup > 0)
         || voters(found).any(|node| !node.is_seen)
+        || is_ecs_growing(found)
+        || has_unready_zone(found)
     {
         Status::Refused
     } else {

@@ -92,9 +92,14 @@ fn versions(status: &Status) -> Vec<String> {
 /// Returns what keeps the format level from rising, if anything does.
 fn level_obstacles(status: &Status) -> Vec<String> {
     let waiting = match status.level {
-        Some(Level::COLLECTIONS) => "zones",
+        None | Some(Level::BASE) => "transactions over several slots",
         Some(Level::TRANSACTIONS) => "collections and databases",
-        _ => "transactions over several slots",
+        Some(Level::COLLECTIONS) => "zones",
+        Some(Level::ZONES) => "large transactions and drains of full disks",
+        Some(Level::BACKLOGS) => "keyspace notifications and expiring fields",
+        Some(Level::EVENTS) => "repairs of single records and comparisons of copies",
+        // The ECS is newer than this program.
+        Some(_) => "new features",
     };
     let head = format!("{waiting} wait for a higher format level:");
     let obstacles = status.level_obstacles.iter().map(|it| format!("  {}", printable(it)));
@@ -189,6 +194,11 @@ pub(super) fn verdict(status: &Status) -> String {
     if let Some(zone) = riskiest.filter(|zone| zone.slots_at_risk > 0) {
         let lost = count(zone.slots_at_risk, "slot");
         line += &format!("; losing zone {} would lose {lost}", printable(&zone.name));
+    } else if let Some(zone) = status.zones.iter().max_by_key(|zone| zone.slots_not_ready)
+        && let Some(slot_count @ 1..) = zone.slots_not_ready
+    {
+        let slots = count(slot_count, "slot");
+        line += &format!("; losing zone {} would stop writes to {slots}", printable(&zone.name));
     }
     line
 }

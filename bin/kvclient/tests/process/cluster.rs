@@ -127,6 +127,43 @@ fn health_is_the_worst_that_the_status_tells() {
 }
 
 #[test]
+fn health_is_not_0_while_slots_depend_on_a_zone_that_may_go_or_an_older_ecs_copies_between_zones() {
+    let ecs = FakeEcs::start(&[]);
+    let copying = format!(
+        r#""moves":[{{"to":"{ID}","done":1,"to_do":9,"bytes_to_do":0,"hand_overs":0,"from":[]}}"#
+    );
+    for (not_ready, moves, code, said) in [
+        (r#","slots_not_ready":0"#, copying.as_str(), 0, "have their 2 copies\n"),
+        (r#","slots_not_ready":7"#, r#""moves":["#, 1, "zone b would stop writes to 7 slots"),
+        ("", copying.as_str(), 1, "have their 2 copies"),
+        ("", r#""moves":["#, 0, "have their 2 copies\n"),
+    ] {
+        let figures =
+            r#""server_count":1,"voter_count":0,"slots_at_risk":0,"is_ecs_at_risk":false"#;
+        let zone = |name| format!(r#"{{"name":"{name}",{figures}{not_ready}}}"#);
+        let zones = format!(r#""zones":[{},{}]"#, zone("a"), zone("b"));
+        ecs.set("status", &two_servers(&[(r#""later":1"#, &zones), (r#""moves":["#, moves)]));
+        let ran = run(&["cluster", "--ecs", &ecs.address, "health"]);
+        assert_eq!(ran.code, code, "{zones} {moves}: {ran:?}");
+        assert!((ran.stdout + &ran.stderr).contains(said), "{zones}");
+    }
+}
+
+#[test]
+fn the_status_names_what_the_next_format_level_brings() {
+    let ecs = FakeEcs::start(&[]);
+    let features =
+        ["transactions over", "collections", "zones", "large trans", "keyspace", "repairs", "new"];
+    for (level, waiting) in features.into_iter().enumerate() {
+        let held_back = format!(r#""level":{level},"level_obstacles":["upgrade it"]"#);
+        ecs.set("status", &two_servers(&[(r#""later":1"#, &held_back)]));
+        let shown = run(&["cluster", "--ecs", &ecs.address, "status"]).stdout;
+        let head = shown.lines().find(|line| line.ends_with("a higher format level:"));
+        assert!(head.is_some_and(|head| head.starts_with(waiting)), "{shown}");
+    }
+}
+
+#[test]
 fn moves_count_only_on_request_and_versions_are_shown_if_they_differ() {
     let ecs = FakeEcs::start(&[(
         "status",

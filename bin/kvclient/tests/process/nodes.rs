@@ -66,6 +66,18 @@ fn health_misses_a_voter_of_the_ecs_and_no_learner() {
 }
 
 #[test]
+fn health_waits_for_new_nodes_whose_votes_let_the_ecs_lose_one() {
+    let ecs = FakeEcs::start(&[]);
+    let voting = group("\"h:1\"", 3).replace(r#"false,"silent_ms":7100"#, "true");
+    for (group, code) in [(voting.replace("follower", "learner"), 1), (voting, 0)] {
+        ecs.set("status", &status_with(&group).replace("replica_count\":3", "replica_count\":1"));
+        let ran = run(&["cluster", "--ecs", &ecs.address, "health"]);
+        assert_eq!(ran.code, code, "{ran:?}");
+        assert_eq!(ran.stderr.contains("do not vote yet"), code == 1, "{ran:?}");
+    }
+}
+
+#[test]
 fn without_a_leader_the_nodes_are_still_shown() {
     let (dead, group) = (nobody(), group("null", 3));
     let no_leader = format!("error no leader; the nodes are {}", dead.address);

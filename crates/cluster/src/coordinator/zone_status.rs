@@ -2,6 +2,9 @@
 //!
 //! Slots count by their present members, so a copy that is still being made does not. Nothing is at
 //! risk in a cluster of one zone, whose operator knows what its loss means.
+//!
+//! The *layout* is the zones of the servers that are on the ring or away. It allows a zone to go if
+//! copies that are spread over it (R59) leave each slot `--min-copies` members in other zones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::coordinator_machine::Coordinator;
 use super::group_status::{GroupStatus, NodeRole, NodeStatus};
 use super::status::{ServerStatus, Status};
+use crate::map::level::Level;
 use crate::map::listed::Standing;
 use crate::map::zone::host_of;
 
@@ -24,6 +28,10 @@ pub struct ZoneStatus {
     pub voter_count: usize,
     /// Slots whose members are all in this zone, although other zones have servers.
     pub slots_at_risk: usize,
+    /// Slots that would take no writes without this zone, although the layout allows it to go. `None`
+    /// in a cluster of one zone, and from an ECS before version 0.1.13.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slots_not_ready: Option<usize>,
     /// Whether it is one of several zones, and the voters of the others are no majority.
     pub is_ecs_at_risk: bool,
 }
@@ -44,8 +52,51 @@ impl Coordinator {
                     zones.entry(first).or_default().slots_at_risk += 1;
                 }
             }
+            let not_ready = self.slots_not_ready();
+            for (name, zone) in &mut zones {
+                zone.slots_not_ready = Some(not_ready.get(name).copied().unwrap_or(0));
+            }
         }
         zones.into_iter().map(|(name, zone)| ZoneStatus { name: name.to_owned(), ..zone }).collect()
+    }
+
+    /// Returns how many slots still depend on each zone that the layout allows to go.
+    fn slots_not_ready(&self) -> BTreeMap<&str, usize> {
+        let dispensable = self.dispensable_zones();
+        let mut counts = BTreeMap::new();
+        for (_, slot) in self.map.slots() {
+            let names: Vec<_> = slot.members().map(|member| self.zone_of(member)).collect();
+            let own_zones: BTreeSet<_> = names.iter().copied().collect();
+            for zone in own_zones.intersection(&dispensable) {
+                if names.iter().filter(|name| *name != zone).count() < self.copies_needed() {
+                    *counts.entry(*zone).or_default() += 1;
+                }
+            }
+        }
+        counts
+    }
+
+    /// Returns the zones that the layout allows to go. Below format level 3 copies cannot be spread.
+    fn dispensable_zones(&self) -> BTreeSet<&str> {
+        if self.map.level() < Level::ZONES {
+            return BTreeSet::new();
+        }
+        let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
+        for (id, _) in self.map.servers().iter().filter(|(_, it)| it.is_on_ring_or_away()) {
+            *sizes.entry(self.zone_of(*id)).or_default() += 1;
+        }
+        let copy_count = self.map.replica_count().min(sizes.values().sum());
+        // An even spread gives no zone more copies of a slot than it must.
+        let fits =
+            |share: &usize| sizes.values().map(|size| size.min(share)).sum::<usize>() >= copy_count;
+        let share_max = (1..=copy_count).find(fits).unwrap_or(copy_count);
+        let may_go = |size: usize| copy_count - size.min(share_max) >= self.copies_needed();
+        sizes.iter().filter(|(_, size)| may_go(**size)).map(|(name, _)| *name).collect()
+    }
+
+    /// Returns how many members a slot needs to take writes.
+    fn copies_needed(&self) -> usize {
+        self.settings.min_copies.max(1)
     }
 }
 
@@ -57,6 +108,14 @@ pub(super) fn hints(zones: &[ZoneStatus], misplaced_count: usize) -> Vec<String>
         hints.push(format!(
             "losing zone {name} would lose {count} slots: they have no copy in another zone"
         ));
+    }
+    for zone in zones.iter().filter(|zone| zone.slots_at_risk == 0) {
+        if let Some(count @ 1..) = zone.slots_not_ready {
+            hints.push(format!(
+                "do not stop zone {} yet: {count} slots would have fewer copies than `ecs --min-copies` requires",
+                zone.name
+            ));
+        }
     }
     if misplaced_count > 0 {
         hints.push(format!(

@@ -47,6 +47,11 @@ impl Server {
     pub fn zone_name(&self) -> &str {
         self.zone.as_ref().map_or_else(|| host_of(&self.address), Zone::as_str)
     }
+
+    /// Returns whether the server is on the ring, or joins it when it comes back.
+    pub(crate) fn is_on_ring_or_away(&self) -> bool {
+        matches!(self.standing, Standing::Serving | Standing::Away)
+    }
 }
 
 /// The servers that hold a slot.

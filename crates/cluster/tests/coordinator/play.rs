@@ -37,6 +37,8 @@ pub struct Play {
     pub zones: BTreeMap<ServerId, cluster::Zone>,
     /// The hosts of servers that are not at 127.0.0.1.
     pub hosts: BTreeMap<ServerId, String>,
+    /// The addresses of servers whose port is not their name.
+    pub addresses: BTreeMap<ServerId, String>,
     pub machine: Coordinator,
     pub settings: Settings,
     pub now: Time,
@@ -116,6 +118,7 @@ impl Play {
             upgraded: Vec::new(),
             zones: BTreeMap::new(),
             hosts: BTreeMap::new(),
+            addresses: BTreeMap::new(),
         }
     }
 
@@ -340,13 +343,11 @@ impl Play {
 
     pub fn registration(&self, server: ServerId) -> ToEcs {
         let actor = self.actor(server);
+        let host = self.hosts.get(&server).map_or("127.0.0.1", |it| it);
+        let usual_address = format!("{host}:{}", server.0);
         ToEcs::Register {
             server,
-            address: format!(
-                "{}:{}",
-                self.hosts.get(&server).map_or("127.0.0.1", |it| it),
-                server.0
-            ),
+            address: self.addresses.get(&server).cloned().unwrap_or(usual_address),
             life: actor.life,
             is_complete: actor.is_complete,
             is_standby: actor.is_standby,
@@ -385,6 +386,21 @@ impl Play {
         let Some(connection) = self.actor(server).connection else { return };
         let request = self.request(server, changes);
         self.step(Event::Received(connection, request));
+        self.deliver_all();
+    }
+
+    /// The other members of a server's slots have it removed, as they do after the failure timeout.
+    pub fn remove_absent(&mut self, absent: ServerId) {
+        let mut changes: BTreeMap<ServerId, Vec<Change>> = BTreeMap::new();
+        for (slot, listed) in self.map().slots().filter(|(_, it)| it.is_member(absent)) {
+            let Some(asker) = listed.members().find(|member| *member != absent) else { continue };
+            let epoch = listed.epoch;
+            changes.entry(asker).or_default().push(match listed.primary_id() == Some(absent) {
+                true => Change::Depose { slot, epoch },
+                false => Change::Remove { slot, epoch, member: absent },
+            });
+        }
+        changes.into_iter().for_each(|(asker, changes)| self.ask(asker, changes));
         self.deliver_all();
     }
 

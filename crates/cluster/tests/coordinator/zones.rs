@@ -256,3 +256,67 @@ fn the_status_names_each_of_several_zones_without_which_the_ecs_has_no_majority(
         assert_eq!(status.hints.len(), at_risk.len(), "{:?}", status.hints);
     }
 }
+
+/// Returns the zones that slots still depend on, although the layout allows them to go.
+fn unready_zones(play: &Play) -> String {
+    let zones = status(play).zones.into_iter();
+    zones.filter(|zone| zone.slots_not_ready > Some(0)).map(|zone| zone.name).collect()
+}
+
+/// Returns whether every slot keeps `--min-copies` members without a zone.
+fn may_go(play: &Play, zone: &str) -> bool {
+    let is_elsewhere = |member: &ServerId| play.hosts[member] != zone;
+    let mut slots = play.map().slots();
+    slots.all(|(_, slot)| slot.members().filter(is_elsewhere).count() >= play.settings.min_copies)
+}
+
+#[test]
+fn zones_are_not_ready_while_another_is_away_and_until_it_has_its_copies_again() {
+    let mut play = founded(Settings { min_copies: 2, learner_count_max: 1, ..settings() }, "aabcc");
+    assert_eq!(unready_zones(&play), "");
+    play.cut(id(3));
+    play.remove_absent(id(3));
+    play.wait(ms(12_000));
+    play.settle();
+    assert_eq!((status(&play).slots.short_of_copies, unready_zones(&play).as_str()), (0, "ac"));
+    assert!(status(&play).hints.iter().any(|hint| hint.starts_with("do not stop zone c yet")));
+
+    play.start(id(3));
+    let mut step_count = 0;
+    while play.machine.moves().count() > 0 {
+        for zone in ["a", "b", "c"] {
+            assert_eq!(unready_zones(&play).contains(zone), !may_go(&play, zone), "zone {zone}");
+        }
+        step_count += usize::from(!unready_zones(&play).is_empty());
+        for server in (1..=5).map(id) {
+            let wishes = play.wishes(server);
+            play.ask(server, wishes);
+        }
+        play.wait(ms(100));
+    }
+    assert!(step_count > 0);
+    assert_eq!(unready_zones(&play), "");
+}
+
+#[test]
+fn a_zone_that_is_gone_for_good_no_longer_counts_when_its_server_has_left() {
+    let mut play = founded(Settings { min_copies: 2, ..settings() }, "aabcc");
+    play.cut(id(3));
+    play.remove_absent(id(3));
+    assert_eq!(play.command(Command::Leave(id(3))), Answer::Done);
+    play.settle();
+    assert_eq!(unready_zones(&play), "");
+}
+
+#[test]
+fn every_zone_of_a_settled_cluster_is_ready_whatever_the_layout() {
+    for hosts in ["ab", "aab", "aaab", "aabb", "abc", "aaaabc", "aabbcc", "aaabbcd", "abcde"] {
+        for replica_count in 1..=5 {
+            for min_copies in 1..=replica_count {
+                let small = Settings { slot_count: 16, ..settings() };
+                let play = founded(Settings { replica_count, min_copies, ..small }, hosts);
+                assert_eq!(unready_zones(&play), "", "{hosts}: {min_copies} of {replica_count}");
+            }
+        }
+    }
+}
