@@ -4,6 +4,7 @@ mod clocks;
 mod comings_and_goings;
 mod ecs_group;
 pub(crate) mod elastic;
+mod empty_machines;
 mod failing_copies;
 mod forming;
 mod gossip;

@@ -220,6 +220,7 @@ impl Coordinator {
             self.follow_up(now, actions);
         }
         if is_tick {
+            self.forget_replaced(now, actions);
             self.scale(now, actions);
         }
         self.send_reply(due, actions);

@@ -20,6 +20,7 @@
 //! | `slot_changes` | the changes that one slot's members can go through |
 //! | `learners`, `copy_quota` | names learners, gives them up, and takes absent servers off the ring |
 //! | `recover` | recovery of slots whose members are all lost |
+//! | `replaced` | forgets servers whose address another one has taken |
 //! | `moves` | counts the slots that do not have all their members yet |
 //! | `elastic` | decides whether the ring should grow, shrink or be levelled: a pure function |
 //! | `scale` | carries these steps out, or suggests them |
@@ -61,6 +62,7 @@ mod outgoing;
 mod peers;
 mod recover;
 mod register;
+mod replaced;
 mod request;
 mod ring_planner;
 mod scale;

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::coordinator_machine::Coordinator;
 use super::elastic::By;
 use super::group_status::GroupStatus;
+use super::replaced::without_replaced;
 use super::scale::{Decided, Next};
 use super::spawn::Spawned;
 use super::zone_status::{self, ZoneStatus};
@@ -41,7 +42,7 @@ pub struct Status {
     pub slot_count: u16,
     /// How many members each slot should have.
     pub replica_count: usize,
-    /// Every registered server, by id.
+    /// Every registered server, by id, except those that were replaced (R85).
     pub servers: Vec<ServerStatus>,
     /// How many slots are in which state.
     pub slots: SlotsStatus,
@@ -285,7 +286,7 @@ impl Coordinator {
     /// Returns the state of the cluster with this number.
     #[must_use]
     pub fn status(&self, now: Time, cluster: u128) -> Status {
-        let servers = self.servers_status(now);
+        let servers = without_replaced(self.servers_status(now));
         let (slots, is_stopped) = (self.slots_status(), !self.is_half_seen(now));
         let (moves, mut hints) = (self.copies(self.map.ring()), self.hints(now, &servers, &slots));
         hints.extend(self.hints_of_unreached(&servers, &moves));

@@ -15,6 +15,7 @@ mod random;
 mod recovery;
 mod registration;
 mod relief;
+mod replaced;
 mod requests;
 mod scaling;
 mod spawning;

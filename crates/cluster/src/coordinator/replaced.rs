@@ -1,0 +1,72 @@
+//! Forgets a server whose address another one has taken (R85).
+//!
+//! A machine that loses its disk comes back as a new server. The old one would stay in the status as
+//! *away* for good, and hold back the format level. So it leaves as by an operator's `leave`, when
+//! no slot needs it any more. If its folder turns up after all, it joins like a new server.
+
+use std::collections::BTreeSet;
+
+use super::coordinator_machine::Coordinator;
+use super::draft::Draft;
+use super::event::Action;
+use super::register::set_standing;
+use super::status::ServerStatus;
+use crate::map::listed::{Server, Standing};
+use crate::types::{ServerId, Time};
+
+impl Coordinator {
+    /// Lets the replaced servers leave, if all slots have their copies.
+    pub(super) fn forget_replaced(&mut self, now: Time, actions: &mut Vec<Action>) {
+        let replaced = self.replaced_servers(now);
+        if replaced.is_empty() || !self.has_all_copies() {
+            return;
+        }
+        for id in replaced {
+            if !self.holds(id) {
+                let mut draft = Draft::new(&self.map);
+                set_standing(id, Standing::Leaving, &mut draft);
+                let entry = draft.finish(&format!("{id} is replaced by a server at its address"));
+                self.commit(now, entry, actions);
+            }
+        }
+    }
+
+    /// Returns the servers that are off the ring and absent, while another is seen at their address.
+    fn replaced_servers(&self, now: Time) -> Vec<ServerId> {
+        let servers = self.map.servers();
+        let is_absent = |(id, server): &(&ServerId, &Server)| {
+            matches!(server.standing, Standing::Away | Standing::Standby)
+                && !self.is_seen(now, **id)
+                && self.is_unheard(now, **id, self.settings.rejoin_grace)
+        };
+        let absent: Vec<_> = servers.iter().filter(is_absent).collect();
+        if absent.is_empty() {
+            return Vec::new();
+        }
+        let seen = servers.iter().filter(|(id, _)| self.is_seen(now, **id));
+        let taken: BTreeSet<_> = seen.map(|(_, server)| &server.address).collect();
+        let replaced = absent.into_iter().filter(|(_, server)| taken.contains(&server.address));
+        replaced.map(|(id, _)| *id).collect()
+    }
+
+    /// Returns whether every slot has all its copies. A cluster with few addresses has fewer.
+    fn has_all_copies(&self) -> bool {
+        let servers = self.map.servers().values().filter(|server| server.is_on_ring_or_away());
+        let addresses: BTreeSet<_> = servers.map(|server| &server.address).collect();
+        let copy_count = self.map.replica_count().min(addresses.len());
+        self.map.slots().all(|(_, slot)| slot.members().count() >= copy_count)
+            || mutant!("a replaced server forgotten while copies are missing")
+    }
+}
+
+/// Drops the servers that have left, and whose address belongs to another one now.
+pub(super) fn without_replaced(mut servers: Vec<ServerStatus>) -> Vec<ServerStatus> {
+    let staying = servers.iter().filter(|server| server.standing != Standing::Leaving);
+    let taken: BTreeSet<_> = staying.map(|server| server.address.clone()).collect();
+    servers.retain(|server| {
+        let holds = server.primary + server.backup + server.learner > 0;
+        let has_left = server.standing == Standing::Leaving && !server.is_seen && !holds;
+        !(has_left && taken.contains(&server.address))
+    });
+    servers
+}

@@ -1,0 +1,85 @@
+//! A server whose address an empty one has taken is forgotten (R85).
+
+use cluster::coordinator::Settings;
+use cluster::{Planted, Standing};
+
+use crate::play::{Play, id, ms, small};
+
+/// Starts an empty server at the address of another.
+fn replace(play: &mut Play, old: u128, new: u128) {
+    play.addresses.insert(id(new), play.map().servers()[&id(old)].address.clone());
+    play.start(id(new));
+}
+
+fn listed(play: &Play) -> Vec<u128> {
+    play.machine.status(play.now, 0).servers.iter().map(|server| server.id.0).collect()
+}
+
+/// Returns a cluster from which the third server has been away for longer than the rejoin grace.
+fn without_third(names: &[u128]) -> Play {
+    let mut play = Play::with_servers(names);
+    play.cut(id(3));
+    play.remove_absent(id(3));
+    play.wait(ms(12_000));
+    play.settle();
+    assert_eq!(play.map().servers()[&id(3)].standing, Standing::Away);
+    play
+}
+
+#[test]
+fn a_replaced_server_is_forgotten_when_all_slots_have_their_copies_and_not_before_r85() {
+    let is_kept_until_copied = || {
+        let mut play = without_third(&[1, 2, 3]);
+        replace(&mut play, 3, 4);
+        play.wait(ms(1000));
+        let was_kept = listed(&play) == [1, 2, 3, 4];
+        play.settle();
+        assert_eq!(listed(&play), [1, 2, 4]);
+        assert_eq!(play.machine.status(play.now, 0).hints, [""; 0]);
+        was_kept
+    };
+    assert!(is_kept_until_copied());
+    let _planted = Planted::new("a replaced server forgotten while copies are missing");
+    assert!(!is_kept_until_copied());
+}
+
+#[test]
+fn a_server_stays_listed_if_the_new_one_has_another_address_r85() {
+    let mut play = without_third(&[1, 2, 3]);
+    play.start(id(4));
+    play.settle();
+    assert_eq!(listed(&play), [1, 2, 3, 4]);
+}
+
+#[test]
+fn a_cluster_with_fewer_servers_than_copies_forgets_a_replaced_one_too_r85() {
+    let mut play = without_third(&[1, 3]);
+    replace(&mut play, 3, 4);
+    play.settle();
+    assert_eq!(listed(&play), [1, 4]);
+}
+
+#[test]
+fn a_replaced_server_with_the_only_copy_of_a_slot_is_not_forgotten_r85() {
+    let settings = Settings { replica_count: 1, ..small() };
+    let mut play = Play::with_settings(settings, &[1, 2, 3]);
+    play.cut(id(3));
+    replace(&mut play, 3, 4);
+    play.wait(ms(12_000));
+    play.settle();
+    assert_eq!(play.map().servers()[&id(3)].standing, Standing::Away);
+}
+
+#[test]
+fn a_replaced_standby_is_forgotten_and_a_forgotten_server_can_join_again_r85() {
+    let mut play = Play::with_servers(&[1, 2, 3]);
+    play.start_as(id(4), true, true);
+    play.cut(id(4));
+    replace(&mut play, 4, 5);
+    play.settle();
+    play.wait(ms(12_000));
+    assert_eq!(listed(&play), [1, 2, 3, 5]);
+    play.cut(id(5));
+    play.start(id(4));
+    assert_eq!(play.map().servers()[&id(4)].standing, Standing::Serving);
+}
