@@ -17,9 +17,9 @@ trap clean_up EXIT
 said=$("$binaries/kvclient" local up 4 --dir "$dir/cluster")
 page=$(grep -om1 'http://[^ ]*' <<<"$said")
 server=$(awk '$1 == 1 { print $2; exit }' <<<"$said")
-"$binaries/kvbench" -s "$server" --load --keys 5k --mix a --duration 1 >/dev/null
+seq 2000 | sed 's/.*/put session:& a value/' | "$binaries/kvclient" -s "$server" import - >/dev/null
 "$binaries/kvclient" -s "$server" backup --to "$dir/backup"
-"$binaries/kvbench" -s "$server" --keys 5k --mix a --connections 4 --rate 500 --duration 600 >/dev/null &
+"$binaries/kvbench" -s "$server" --keys 1k --mix set --connections 2 --rate 200 --duration 600 >/dev/null &
 load=$!
 
 # Servers count their keys only while the page asks, and the rates need two samples.
@@ -30,5 +30,5 @@ done
 flags=(--headless --disable-gpu --disable-background-networking --disable-component-update --no-first-run --hide-scrollbars)
 # Chromium does not start as root otherwise.
 [ "$(id -u)" != 0 ] || flags+=(--no-sandbox)
-chromium "${flags[@]}" --user-data-dir="$dir/browser" --window-size=1100,760 --virtual-time-budget=1500 \
+chromium "${flags[@]}" --user-data-dir="$dir/browser" --window-size=1100,870 --virtual-time-budget=1500 \
     --screenshot="$top/docs/pictures/page.png" "$page" 2>/dev/null

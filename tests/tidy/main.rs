@@ -171,8 +171,9 @@ fn the_index_or_the_list_of_rules_links_to_every_page() {
 fn the_pages_that_comments_messages_alerts_and_packages_name_exist() {
     let folders = [".ci", "bin", "crates", "docs", "scripts", "tests"];
     let mut files = source::all_texts(top(), &folders);
-    // Pages have links, and these tests name pages that do not exist.
-    files.retain(|(path, _)| !path.ends_with("md") && path != "tests/tidy/links.rs");
+    // The links of pages are checked above, generated ones too. The other file plants dead links.
+    let exempt = ["tests/manual/generated.rs", "tests/tidy/links.rs"];
+    files.retain(|(path, _)| !path.ends_with("md") && !exempt.contains(&path.as_str()));
     assert!(files.iter().any(|(path, _)| path == "scripts/package/debian/postinst"));
     assert_none(files.iter().flat_map(|(path, text)| links::dead_mentions(top(), path, text)));
 }
