@@ -6,6 +6,8 @@
 //! | no outcome is unknown | R26 |
 //! | records do not pile up on the way to a peer | R26 |
 //! | small writes get through while large ones wait | R26 |
+//!
+//! Every twentieth seed has heavy load and no fault.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -8,6 +8,9 @@
 //! | a server ends as a member where it is the last or `--min-copies` needs it, and nowhere else | rolling restarts |
 //! | the ring stays as it is, and no other server becomes a learner | rolling restarts |
 //! | no routed command has an unknown outcome | rolling restarts with a copy to spare |
+//!
+//! In every fourth seed, servers get SIGTERM among the faults. Every twentieth seed has only
+//! restarts: rolling ones, of all servers together, or while the ECS is down.
 
 use cluster::coordinator::Settings;
 use cluster::{Event, Reply, ServerId};

@@ -1,4 +1,7 @@
 //! What slows a cluster down or sets its servers apart, without being a fault.
+//!
+//! Seeds differ in bandwidth, the cost of a step, the lengths of leases, firewalls that refuse
+//! connections, and servers without heartbeats.
 
 use fastrand::Rng;
 

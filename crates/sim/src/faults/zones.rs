@@ -1,4 +1,7 @@
 //! Zones: servers state them, some change theirs, and every ring must spread the copies (R59).
+//!
+//! Half of the seeds with faults put the servers into up to four zones. In some of them a server
+//! changes its zone at each start.
 
 use std::collections::BTreeMap;
 

@@ -2,6 +2,12 @@
 //!
 //! A server without syncs promises only that writes survive a kill. So its disk may be full, but it
 //! neither fails nor loses power.
+//!
+//! Four times in a seed the server is killed or loses power, often in the middle of a write. One
+//! seed in five has `--sync never`. In half of the seeds, transactions of two keys count as large.
+//! Nothing that was acknowledged or read may be lost (R3), and no atomic batch be torn (R25). A
+//! start must leave no vote open (R69), and write in an epoch above all that have survived (R19).
+//! Every request is answered, and is executed unless the disk has failed or was full.
 
 use bitcask::{CrashMode, Fault, FaultKind, Store};
 

@@ -8,6 +8,8 @@
 //! | R24 | a write that was answered *done* is in its list once, an *unknown* one at most once, any other never |
 //! | R30 | a connection's writes are in a list in their order. A command sees its connection's earlier writes and no later one. A new kind of command on another key waits for all before it |
 //! | R31 | no write of a pipeline that may be repeated is in any list |
+//!
+//! Every third seed has such connections.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! What the nodes of the ECS must not do.
+//!
+//! Every map that any node commits is compared with the first of its version. In every tenth seed
+//! only nodes fail, and then no server may lose its place.
 
 use cluster::coordinator::{Answer, Entry};
 use cluster::{FromEcs, Map, Standing};

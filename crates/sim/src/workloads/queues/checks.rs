@@ -7,6 +7,10 @@
 //! | R57 | at the end each pushed job is in its list or was in one reply |
 //! | R56 | a subscriber gets a publisher's messages once, in order, and only those of committed writes |
 //! | R56 | it gets all that were published after it had subscribed, or it is disconnected |
+//!
+//! A client may sleep beside a job for 100 ms, or for 14 s if hints are lost. The clients
+//! themselves check that a scan returns every element that stays, and that a rank reads 12 pages at
+//! most (R52). Each seed with lists runs these clients too. Their servers do not crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};

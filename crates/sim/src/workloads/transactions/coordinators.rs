@@ -1,4 +1,10 @@
 //! The host of transactions and settlements, which does what `node` does in a real server.
+//!
+//! Two seeds in five have transactions. Four connections send scripts, snapshots, gets and puts for
+//! up to eight keys of up to four slots. A run is a coroutine, so other requests and faults come
+//! between its reads. A third of the requests have tiny thresholds: a few keys take several waves
+//! and count as long, and a few pages are staged (R60 to R63). No lock or vote may be left 2 s
+//! after the cluster is whole, and no commit record after 4 s.
 
 use std::collections::BTreeMap;
 

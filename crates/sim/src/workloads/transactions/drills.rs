@@ -3,6 +3,9 @@
 //!
 //! Its thresholds are so small that a dozen elements are staged, and voted on in parts. The checks
 //! are those of drawn runs.
+//!
+//! Another drill works a queue off on full disks (R65). In a tenth of the drawn seeds, full disks
+//! have a reserve for that too.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,9 @@
 //! The host of the shipped [`Registry`] and [`Group`], which does what `node` does in a real server
 //! (R66 to R68).
+//!
+//! With `--crowds`, seven connections at two servers send scripts or list commands, often with tiny
+//! limits. Such a seed has 2 s of dense faults. `--transactions`, `--lists` or `--standalone` give
+//! it their longer seeds.
 
 use std::cell::RefCell;
 use std::rc::Rc;

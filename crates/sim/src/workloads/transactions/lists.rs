@@ -3,6 +3,11 @@
 //! A run is logged like any other, with the heads that it has read and written, and with its real
 //! reply. Its number is appended to each head that it writes, and taken off again for the next
 //! command. So the checks of transactions apply to heads. Pages are stored as they are.
+//!
+//! One seed in five has lists in place of scripts, on five keys of two databases. Three pages are
+//! enough to detach subtrees, and 1,000 bytes of changes for a rebuild (R64). One such seed in six
+//! has lists of over 256 pages. No garbage may be left 35 s after the cluster is whole, which
+//! allows 30 s for an abandoned lock. The other collections use the same tree.
 
 use std::sync::Arc;
 
