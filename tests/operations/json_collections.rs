@@ -28,7 +28,7 @@ fn objects_types_databases_and_an_early_expiry_are_read_as_meant() {
         (&databases, "SELECT 1,GET k", "one", ""),
         (&[TYPED], "LRANGE k 0 -1", "a b", "ttl has no unit"),
         (&[r#"{"key":"k","type":"list","db":"crm","value":"a"}"#], "GET k", "a", "db, type"),
-        (&[r#"{"key":"k","type":"set","value":{"on":1}}"#], "GET k", r#"{"on":1}"#, "type"),
+        (&[r#"{"key":"k","type":"set","value":{"on":1}}"#], "GET k", r#"{"on":1}"#, "not fit"),
         (&[r#"{"key":"k","type":"list","db":-3,"value":[]}"#], "GET k", "[]", "db, type"),
         (&[r#"{"key":"k","db":"crm","list":["a"]}"#], "LPOP k", "a", "db"),
         (&[r#"{"key":"k","hash":{"name":"Ann"}}"#], "HGETALL k", "name Ann", ""),
@@ -64,6 +64,10 @@ fn a_key_that_is_cut_or_invalid_leaves_the_old_one_and_fails_a_dry_run_too() {
         (&[FIRST, &long], "line 1: the value has 2001 bytes"),
         (&[falling], "line 1: the ids of a stream must rise, but 4-1 follows 5-1"),
         (&[r#"{"key":"k","consumers":[["g","ann"]]}"#], "the stream has no group g"),
+        (&[r#"{"key":"k","type":"hash","value":{"phone":null}}"#], "phone of hash: for the value"),
+        (&[r#"{"key":"k","type":"list","value":["a",null]}"#], "not null; --as-strings"),
+        (&[r#"{"key":"k","type":"zset","value":{"m":"high"}}"#], "for the score"),
+        (&[r#"{"key":"k","type":"stream","value":[["*","f","v"]]}"#], "expected an id"),
         (&[r#"{"key":"k","db":16,"value":"v"}"#], "db is no number from 0 to 15; --as-strings"),
     ] {
         for options in [&[][..], &["--dry-run"]] {

@@ -19,7 +19,7 @@ use crate::cluster::{self, Verb};
 use crate::compare::{self, audit};
 use crate::data::redis_address::Redis;
 use crate::exit_status::{Status, complain};
-use crate::follow;
+use crate::follow::{self, unfinished::Unfinished};
 use crate::session::Session;
 use crate::shell::contents;
 use crate::signals::Signals;
@@ -88,12 +88,14 @@ fn run_with_files(
 ) -> io::Result<Status> {
     match command {
         OneShot::Backup { to: Some(file), .. } => {
-            with_client(session, |client| pull::run(client, &file))
+            let status = with_client(session, |client| pull::run(client, &file))?;
+            Ok(note_moves(session, status))
         }
         OneShot::Backup { folder: Some(folder), .. } => {
             Signals::take_all(interrupt)?.finish(|| {
                 let copied = session.client().and_then(|client| copy_cluster::run(client, &folder));
-                write(&copied.unwrap_or_else(|answer| answer))
+                let status = write(&copied.unwrap_or_else(|answer| answer))?;
+                Ok(note_moves(session, status))
             })
         }
         OneShot::Verify { folder } => verify_cluster::run(&folder, &mut io::stdout().lock()),
@@ -132,6 +134,20 @@ fn run_with_files(
         }
         other => unreachable!("{other:?} is run by the caller"),
     }
+}
+
+/// Warns if a backup that ended with `status` has the keys of an unfinished move.
+fn note_moves(session: &mut Session, status: Status) -> Status {
+    const EFFECT: &str =
+        "Expiry times in this backup are 1,115 years late; make another one after --finish";
+    if status == Status::Done
+        && let Ok(client) = session.client()
+    {
+        for note in Unfinished::find(client).notes(EFFECT) {
+            complain(&note);
+        }
+    }
+    status
 }
 
 fn with_client(

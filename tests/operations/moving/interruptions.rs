@@ -61,7 +61,7 @@ fn a_killed_copy_flush_or_finish_is_repeated_and_its_late_batch_does_nothing_r74
     redis.kvclient(target, "import --finish").ends(1, "the first copy is not complete");
     Redis::start("").unwrap().kvclient(target, "import --follow").ends(1, "--start-over");
     redis.write("DEL gone");
-    let late = kill_at(&redis, "RPUSH", "--follow");
+    let late = kill_at(&redis, "RPUSH", "--follow --start-over");
     redis.write("RPUSH jobs b");
     drop(redis.follow(target));
     late.deliver();

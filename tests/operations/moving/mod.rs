@@ -3,7 +3,10 @@
 
 mod following;
 mod interruptions;
+mod old_versions;
+mod omissions;
 mod relay;
+mod safety;
 mod scans;
 
 use harness::binaries::binary;
@@ -11,10 +14,10 @@ use harness::cluster::free_address;
 use harness::resp::Resp;
 use harness::tool::Group;
 use harness::wait::DEADLINE;
-use harness::{Ended, Server, eventually, eventually_some, folder, has_command, run, skip};
+use harness::{Ended, Server, eventually, eventually_some, folder, has_command, peer, run, skip};
 use std::fs::{self, File};
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
@@ -48,6 +51,13 @@ impl Running {
         assert_eq!(status.code(), Some(code), "{}", self.output());
         self.says(text);
     }
+
+    /// Waits until it has exited with 1, and returns its output.
+    fn failure(mut self) -> String {
+        let status = eventually_some("the program ends", || self.group.ended());
+        assert_eq!(status.code(), Some(1), "{}", self.output());
+        self.output()
+    }
 }
 
 /// A real Redis, with a connection.
@@ -55,7 +65,7 @@ pub(crate) struct Redis {
     pub(crate) address: SocketAddr,
     connection: Resp,
     _process: Running,
-    _home: TempDir,
+    home: TempDir,
 }
 
 impl Redis {
@@ -75,7 +85,18 @@ impl Redis {
         command.args(["--save", "", "--repl-diskless-sync-delay", "0", "--hz", "50"]);
         command.args(flags.split_whitespace()).current_dir(&home);
         let process = Running::start(&mut command).says("Ready to accept");
-        Self { address, connection: Resp::connect(address), _process: process, _home: home }
+        Self { address, connection: Resp::connect(address), _process: process, home }
+    }
+
+    /// Starts a replica of this Redis, and waits until it has the data.
+    fn replica(&self, program: &Path) -> Self {
+        let mut replica = Self::of(program, "", folder());
+        replica.write(&format!("CONFIG SET replica-announce-ip {}", replica.address.ip()));
+        replica.write(&format!("REPLICAOF {} {}", self.address.ip(), self.address.port()));
+        eventually("the replica has the data", || {
+            replica.connection.words("INFO replication").contains("master_link_status:up")
+        });
+        replica
     }
 
     /// Executes requests that are separated by commas.
@@ -107,7 +128,7 @@ impl Redis {
     fn wait_for_follower(&mut self, follower: &mut Running) {
         eventually("the follower has all changes", || {
             assert!(follower.group.ended().is_none(), "{}", follower.output());
-            self.connection.number("WAIT 1 200") > Some(0)
+            self.connection.number("WAIT 1 10000") > Some(0)
         });
     }
 
@@ -123,6 +144,16 @@ fn kvclient(target: SocketAddr, words: &str) -> Command {
     command.args(["-s", &target.to_string(), "--timeout", &DEADLINE.as_secs().to_string()]);
     command.args(words.split(' '));
     command
+}
+
+/// Returns the programs of Redis 6.2, 7.0, 7.4 and 8 and of Valkey that can be had.
+fn versions() -> Vec<PathBuf> {
+    if !has_command("redis-server") {
+        skip("one source is Debian's package redis-server");
+        return Vec::new();
+    }
+    let others = ["redis6", "redis74", "redis8", "valkey9"].into_iter().filter_map(peer);
+    [PathBuf::from("redis-server")].into_iter().chain(others).collect()
 }
 
 fn standalone() -> Server {

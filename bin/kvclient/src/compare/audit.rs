@@ -29,6 +29,11 @@ pub(crate) fn around(
         return Ok(status);
     }
     let after = redis.connect().and_then(|mut connection| connection.info());
+    let was_linked = before.as_ref().is_ok_and(|info| info.missed_writes().is_none());
+    if was_linked && let Some(missed) = after.as_ref().ok().and_then(Info::missed_writes) {
+        complain(&format!("not imported: {missed}"));
+        status = status.max(Status::Refused);
+    }
     match before.ok().zip(after.ok()).and_then(|(before, after)| has_changed(&before, &after)) {
         Some(false) => {}
         Some(true) => {

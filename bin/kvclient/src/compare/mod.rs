@@ -75,6 +75,9 @@ fn compare(client: &mut Client, redis: &Redis, tolerance: Duration) -> io::Resul
         sides.visit_extra_keys(|key| report(key, summary::ONLY_IN_TARGET))?;
     }
     bar.finish_and_clear();
+    for note in sides.notes() {
+        complain(&format!("note: {note}"));
+    }
     let unread = sides.unread();
     for line in &unread {
         complain(&format!("not compared: {line}"));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use client::Client;
 
 use crate::data::redis_address::Redis;
-use crate::data::redis_connection::{RedisConnection, Scanned, integer};
+use crate::data::redis_connection::{RedisConnection, Scanned, integer, is_moved};
 use crate::data::redis_databases::Survey;
 use crate::data::redis_keys::RedisKeys;
 use crate::data::source::Source as _;
@@ -99,9 +99,14 @@ impl Sides {
             }
             if has_source {
                 let source = self.source.connection();
-                let mut counts =
-                    source.ask_each(self.source_database, b"EXISTS", &keys, integer)?.into_iter();
-                keys.retain(|_| counts.next() == Some(0));
+                // A key of another node is that node's to have or to lack.
+                let is_missing = |reply: &resp::Reply<'_>| {
+                    if is_moved(reply) { Some(false) } else { integer(reply).map(|it| it == 0) }
+                };
+                let mut are_missing = source
+                    .ask_each(self.source_database, b"EXISTS", &keys, is_missing)?
+                    .into_iter();
+                keys.retain(|_| are_missing.next() == Some(true));
             }
             // It may have expired on both sides since the scan.
             let counts = target.ask_each(self.target_database, b"EXISTS", &keys, integer)?;
@@ -113,10 +118,31 @@ impl Sides {
         Ok(())
     }
 
+    /// Returns what was not meant to be compared, one line each.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let Survey { unchosen, functions, is_cluster_node, notes, .. } = &self.survey;
+        let mut notes = notes.clone();
+        notes.extend(unchosen.iter().chain(functions).map(|what| format!("not compared: {what}")));
+        if *is_cluster_node {
+            notes.push(
+                "this is one node of a Redis Cluster, and only its slots were compared; compare each of its primaries".to_owned(),
+            );
+        }
+        notes
+    }
+
     /// Returns what could not be read, one line each.
-    pub(super) fn unread(&self) -> Vec<String> {
-        let all = [self.survey.left_out.clone(), self.source.left_out(), self.target.left_out()];
-        all.into_iter().flatten().chain(self.survey.doubt.clone()).collect()
+    pub(super) fn unread(&mut self) -> Vec<String> {
+        let mut lines =
+            [self.survey.left_out.clone(), self.source.left_out(), self.target.left_out()].concat();
+        lines.extend(self.survey.doubt.clone());
+        // A replica may have lost its link meanwhile.
+        if let Some(missed) = self.source.connection().info().ok().and_then(|it| it.missed_writes())
+            && !lines.iter().any(|line| line == missed)
+        {
+            lines.push(missed.to_owned());
+        }
+        lines
     }
 }
 

@@ -12,28 +12,6 @@ use super::reading::Form;
 /// How many lines are looked at.
 const LINE_COUNT: usize = 20;
 
-/// What to do with a file of Redis that cannot be read.
-pub(super) const OF_REDIS: &str =
-    "start a redis-server on it, and run `kvclient import redis://HOST:PORT`";
-
-/// Files that cannot be read: how they begin, what they are, and what to do.
-const FOREIGN: [(&[u8], &str, &str); 8] = [
-    (b"*2\r\n$6\r\nSELECT", "a Redis log (AOF)", OF_REDIS),
-    (b"PK\x03\x04", "a ZIP archive or a spreadsheet", "unpack it, or save it as CSV"),
-    (b"\xd0\xcf\x11\xe0", "an Excel workbook", "save it as CSV"),
-    (b"\x28\xb5\x2f\xfd", "compressed with zstd", "unpack it, or compress it with gzip"),
-    (b"\xfd7zXZ", "compressed with xz", "unpack it, or compress it with gzip"),
-    (b"BZh91AY", "compressed with bzip2", "unpack it, or compress it with gzip"),
-    (b"SQLite format 3\0", "an SQLite database", "export a table with sqlite3 -csv -header"),
-    (b"RCDATA", "a data file of Ringcask", "use `kvclient restore` with its folder"),
-];
-
-/// Returns why a file that begins like this cannot be read, if it is of a known kind.
-pub(crate) fn foreign(begin: &[u8]) -> Option<String> {
-    let (_, what, advice) = FOREIGN.iter().find(|(mark, ..)| begin.starts_with(mark))?;
-    Some(format!("this is {what}, which cannot be imported; {advice}"))
-}
-
 /// Returns whether the input is a Redis dump. An empty file with such a name is one that is cut off.
 pub(super) fn is_dump(input: &mut Input, named: Format) -> io::Result<bool> {
     let is_open = |text: &[u8]| text.len() < rdb::HEADER_LEN && !text.iter().any(is_line_end);

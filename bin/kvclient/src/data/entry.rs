@@ -98,6 +98,17 @@ pub(crate) enum Found {
     End,
 }
 
+impl Found {
+    /// Returns the database and the key of an entry or a piece.
+    pub(crate) fn key(&self) -> Option<(u8, &[u8])> {
+        match self {
+            Self::Entry(entry) => Some((0, &entry.key)),
+            Self::Piece(piece) => Some((piece.database, &piece.key)),
+            _ => None,
+        }
+    }
+}
+
 impl From<Piece> for Found {
     /// Returns an entry if the piece is a string of database 0.
     fn from(piece: Piece) -> Self {

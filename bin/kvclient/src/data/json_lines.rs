@@ -45,6 +45,8 @@ pub(crate) struct JsonLines {
     other_value_count: u64,
     /// The lines whose value got a type or a database from another field.
     labelled: LineCount,
+    /// The lines whose value is stored as a string, although `type` names a collection.
+    unfitting: LineCount,
 }
 
 impl JsonLines {
@@ -55,6 +57,7 @@ impl JsonLines {
             expiries: Expiries::default(),
             unused: BTreeSet::new(),
             labelled: LineCount::default(),
+            unfitting: LineCount::default(),
             line: Vec::new(),
             number: 0,
             other_value_count: 0,
@@ -69,7 +72,11 @@ impl JsonLines {
         let key = fields.bytes(&self.form.key)?;
         let part = fields.part(&self.form)?;
         let has_labels = part.is_none() && !self.form.as_strings && self.form.value == VALUE;
-        let typed = if has_labels { fields.typed_value(&self.form) } else { None };
+        let named_type = if has_labels { fields.named_type(&self.form) } else { None };
+        let typed = named_type.map_or(Ok(None), |part| fields.typed_value(part))?;
+        if named_type.is_some() && typed.is_none() {
+            self.unfitting.add(self.number);
+        }
         let database_name = fields.database_name(&self.form);
         // Only a piece's `database` must be a number. Elsewhere anything else is the user's own data.
         let is_number = fields.text(database_name, "").is_ok_and(|it| it.parse::<u64>().is_ok());
@@ -172,11 +179,15 @@ impl Source for JsonLines {
         let labelled = self.labelled.note(
             "a type or a database beside the value, which was taken for that of the key. With --as-strings all values are strings of database 0",
         );
+        let unfitting = self
+            .unfitting
+            .note("a value that does not fit its type, or is empty, and was stored as a string");
         let ttl = self.unused.contains(TTL).then(|| {
             format!("{TTL} has no unit and no start, so it lets no key expire; a time in {EXPIRES_AT} does")
         });
         note.into_iter()
             .chain(labelled)
+            .chain(unfitting)
             .chain(self.expiries.notes())
             .chain(unused)
             .chain(ttl)
@@ -225,17 +236,30 @@ impl<'j> Fields<'j> {
         }
     }
 
-    /// Returns the part and the rows if `type` names a collection, and the value is one.
-    fn typed_value(&self, form: &Form) -> Option<(Part, Vec<Row>)> {
+    /// Returns the collection that `type` names.
+    fn named_type(&self, form: &Form) -> Option<Part> {
         let name = self.text(TYPE, "").ok()?;
         let part = Part::ALL.into_iter().find(|part| part.name().eq_ignore_ascii_case(name))?;
-        let value = self.one(VALUE).ok()??;
         let is_collection = part != Part::String && part.name() == part.type_name();
-        let has_elements = value.get().starts_with(['[', '{']);
-        if !is_collection || !has_elements || form.key == TYPE {
-            return None;
+        (is_collection && form.key != TYPE).then_some(part)
+    }
+
+    /// Returns the part and the rows if the value has the outer form of this collection. A wrong
+    /// element is an error: it must not make a string of one key among many collections.
+    fn typed_value(&self, part: Part) -> Result<Option<(Part, Vec<Row>)>, String> {
+        let Some(value) = self.one(VALUE)? else { return Ok(None) };
+        let inside = match value.get().split_at_checked(1) {
+            Some(("[", inside)) => inside,
+            Some(("{", inside)) if matches!(part, Part::Hash | Part::SortedSet) => inside,
+            _ => return Ok(None),
+        };
+        if part != Part::Stream && matches!(inside.trim_start(), "]" | "}") {
+            return Ok(None);
         }
-        Some((part, json_pieces::read(part, value).ok()?))
+        match json_pieces::read(part, value) {
+            Ok(rows) => Ok(Some((part, rows))),
+            Err(why) => Err(format!("{why}; --as-strings stores all values as strings")),
+        }
     }
 
     /// Returns the name of the field that may have the database.

@@ -28,6 +28,7 @@ mod detect;
 pub(crate) mod entry;
 pub(crate) mod entry_writer;
 mod expiries;
+mod foreign;
 pub(crate) mod format;
 mod header;
 mod held_key;
@@ -93,9 +94,12 @@ pub(crate) fn open(path: &Path, reading: Reading) -> io::Result<Opened> {
 
 fn open_file(path: &Path, reading: Reading) -> io::Result<Opened> {
     let Reading { form, limits, interrupt, from_line, redis, .. } = reading;
+    if let Some(why) = foreign::folder(path) {
+        return Ok(Err(why));
+    }
     let (mut input, len) = Input::open(path, interrupt, limits)?;
     let amount = len.map_or(Amount::Unknown, Amount::Bytes);
-    if let Some(why) = detect::foreign(input.text()) {
+    if let Some(why) = foreign::file(input.text()) {
         return Ok(Err(why));
     }
     let is_gzip = path.extension().is_some_and(|last| last.eq_ignore_ascii_case("gz"));

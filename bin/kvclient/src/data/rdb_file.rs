@@ -1,7 +1,7 @@
 //! Opens a Redis dump (RDB) for an import. It is read twice, so that a cut or damaged one is refused
 //! before anything is stored. What comes through a pipe waits in a temporary file meanwhile.
 
-use std::io::{self, BufRead as _, BufReader, Read, Write as _};
+use std::io::{self, BufReader, Read, Write as _};
 
 use indicatif::ProgressBar;
 use protocol::Limits;
@@ -9,7 +9,7 @@ use rdb::{FileReader, Item, Spool};
 
 use crate::{progress, show};
 
-use super::detect::OF_REDIS;
+use super::foreign::{OF_REDIS, OF_REDIS_LOG};
 use super::input::Input;
 use super::rdb_source::RdbSource;
 use super::redis_databases::DatabaseMap;
@@ -17,6 +17,9 @@ use super::{Amount, Opened};
 
 /// How many bytes are read at once.
 const READ_LEN: usize = 256 * 1024;
+
+/// The hexadecimal digits that end a diskless transfer. `redis-cli --rdb -` cannot remove them.
+const MARK_LEN: usize = 40;
 
 /// The first reading of the input.
 struct FirstPass {
@@ -65,9 +68,13 @@ fn check(pass: &mut FirstPass) -> Result<u64, String> {
             }
         }
     }
-    if !file.get_mut().fill_buf().map_err(|error| error.to_string())?.is_empty() {
+    let mut rest = Vec::new();
+    let read = file.get_mut().take(MARK_LEN as u64 + 1).read_to_end(&mut rest);
+    read.map_err(|error| error.to_string())?;
+    let is_mark = rest.len() == MARK_LEN && rest.iter().all(u8::is_ascii_hexdigit);
+    if !rest.is_empty() && !is_mark {
         return Err(format!(
-            "bytes follow the dump's end; if this is a Redis log (AOF), {OF_REDIS}"
+            "bytes follow the dump's end; if this is a Redis log (AOF), {OF_REDIS_LOG}"
         ));
     }
     Ok(file.offset())

@@ -12,9 +12,10 @@ use rdb::{Element, FileReader, Item, Key, Kind};
 use crate::show;
 
 use super::entry::{End, Entry, Found, Place};
+use super::foreign::OF_REDIS_LOG;
 use super::held_key::HeldKey;
 use super::piece::{Part, Row, Tally};
-use super::redis_databases::DatabaseMap;
+use super::redis_databases::{DatabaseMap, function_library};
 use super::source::Source;
 
 /// A dump that is being read.
@@ -29,6 +30,8 @@ pub(crate) struct RdbSource<R> {
     foreign_keys: Tally,
     /// The number of keys in each database that Ringcask lacks.
     high_databases: BTreeMap<u64, u64>,
+    /// The number of keys in each database that is not wanted.
+    unchosen_databases: BTreeMap<u32, u64>,
     left_out: BTreeSet<String>,
     notes: BTreeSet<String>,
 }
@@ -44,6 +47,7 @@ impl<R: Read> RdbSource<R> {
             databases,
             foreign_keys: Tally::default(),
             high_databases: BTreeMap::new(),
+            unchosen_databases: BTreeMap::new(),
             left_out: BTreeSet::new(),
             notes: BTreeSet::new(),
         })
@@ -51,9 +55,12 @@ impl<R: Read> RdbSource<R> {
 
     /// Returns the database that a key gets, or counts the key as left out.
     fn database_of(&mut self, key: &Key) -> Option<u8> {
-        let target = self.databases.target_of(key.database.try_into().unwrap_or(u32::MAX));
-        if target.is_err() {
-            *self.high_databases.entry(key.database).or_default() += 1;
+        let source = key.database.try_into().unwrap_or(u32::MAX);
+        let target = self.databases.target_of(source);
+        match target {
+            Ok(Some(_)) => {}
+            Ok(None) => *self.unchosen_databases.entry(source).or_default() += 1,
+            Err(_) => *self.high_databases.entry(key.database).or_default() += 1,
         }
         target.unwrap_or(None)
     }
@@ -91,16 +98,20 @@ impl<R: Read> RdbSource<R> {
                 }
             }
             Item::Functions(name) => {
-                self.left_out.insert(format!("the function library {name}; Ringcask has no functions"));
+                self.left_out.insert(function_library(&name));
             }
             Item::KeyMetadata => {
                 self.left_out.insert("the data that a module has attached to keys".to_owned());
             }
             // The modules that come with Redis 8 save a state even if nobody uses them.
-            Item::ModuleState(name) => self.note(&format!("the state of the module {name} was skipped")),
-            Item::Property(name, value) if name == b"aof-base" && value == b"1" => self.note(
-                "this is the base of a Redis log (AOF); it lacks the writes in the log's other files",
-            ),
+            Item::ModuleState(name) => {
+                self.note(&format!("the state of the module {name} was skipped"))
+            }
+            Item::Property(name, value) if name == b"aof-base" && value == b"1" => {
+                self.left_out.insert(format!(
+                    "the later writes, because this is only the base of a Redis log (AOF); {OF_REDIS_LOG}"
+                ));
+            }
             Item::Property(..) => {}
         }
         Ok(None)
@@ -139,7 +150,9 @@ impl<R: Read> Source for RdbSource<R> {
     }
 
     fn notes(&self) -> Vec<String> {
-        self.notes.iter().cloned().collect()
+        let unchosen = self.databases.unchosen(self.unchosen_databases.clone().into_iter());
+        let unchosen = unchosen.iter().map(|keys| format!("not imported: {keys}"));
+        self.notes.iter().cloned().chain(unchosen).collect()
     }
 
     fn left_out(&self) -> Vec<String> {

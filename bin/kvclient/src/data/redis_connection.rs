@@ -44,6 +44,26 @@ impl Info {
     pub(crate) fn number(&self, name: &str) -> Option<u64> {
         self.field(name)?.parse().ok()
     }
+
+    pub(crate) fn is_replica(&self) -> bool {
+        self.field("role") == Some("slave")
+    }
+
+    /// Returns the databases that have keys, from lines such as `db0:keys=7,expires=0`.
+    pub(crate) fn key_counts(&self) -> impl Iterator<Item = (u32, u64)> {
+        self.0.lines().filter_map(|line| {
+            let (number, rest) = line.strip_prefix("db")?.split_once(":keys=")?;
+            number.parse().ok().zip(rest.split(',').next()?.parse().ok())
+        })
+    }
+
+    /// Returns what a replica lacks, if it does not get its primary's writes.
+    pub(crate) fn missed_writes(&self) -> Option<&'static str> {
+        let is_cut_off = self.is_replica() && self.field("master_link_status") != Some("up");
+        is_cut_off.then_some(
+            "the writes that this replica has missed, because the link to its primary is down; name the primary, unless that is lost",
+        )
+    }
 }
 
 /// A connection.
@@ -253,6 +273,11 @@ pub(crate) fn prefix_pattern(prefix: &[u8]) -> Vec<u8> {
 /// Returns a reply that is a number.
 pub(crate) fn integer(reply: &Reply<'_>) -> Option<i64> {
     if let Reply::Integer(number) = reply { Some(*number) } else { None }
+}
+
+/// Returns whether a node of a Redis Cluster says that a key belongs to another node.
+pub(crate) fn is_moved(reply: &Reply<'_>) -> bool {
+    matches!(reply, Reply::Error(why) if why.starts_with(b"MOVED "))
 }
 
 /// Returns whether another try may succeed: the connection failed, or the server cannot serve now.

@@ -5,6 +5,7 @@ use std::io;
 use std::str::FromStr;
 
 use names::DATABASE_COUNT;
+use resp::Reply;
 use serde::{Deserialize, Serialize};
 
 use crate::show;
@@ -38,6 +39,23 @@ impl DatabaseMap {
     /// Returns the numbers in Ringcask.
     pub(crate) fn targets(&self) -> Vec<u8> {
         self.pairs().into_iter().map(|(_, target)| target).collect()
+    }
+
+    /// Returns whether this database of Ringcask gets keys.
+    pub(crate) fn has_target(&self, target: u8) -> bool {
+        !self.is_chosen() || self.0.values().any(|number| *number == target)
+    }
+
+    /// Returns the option that makes this choice, after a space, or nothing.
+    pub(crate) fn option(&self) -> String {
+        let pairs: Vec<_> = self.0.iter().map(|(from, to)| format!("{from}:{to}")).collect();
+        if self.is_chosen() { format!(" --map-db {}", pairs.join(",")) } else { String::new() }
+    }
+
+    /// Names those of a source's databases, with their numbers of keys, that are not wanted.
+    pub(crate) fn unchosen(&self, key_counts: impl Iterator<Item = (u32, u64)>) -> Vec<String> {
+        let others = key_counts.filter(|(number, _)| self.target_of(*number) == Ok(None));
+        others.map(|(number, count)| keys_in(number, count)).collect()
     }
 
     /// Returns a database's new number, or `None` if it is not wanted. It is an error if it is
@@ -79,6 +97,12 @@ pub(crate) struct Survey {
     pub(crate) key_counts: BTreeMap<u32, u64>,
     /// What is wanted and cannot be read, one line each.
     pub(crate) left_out: Vec<String>,
+    /// The keys in databases that are not wanted, one line each.
+    pub(crate) unchosen: Vec<String>,
+    /// The libraries of functions, one line each.
+    pub(crate) functions: Vec<String>,
+    /// Whether the Redis is a primary of a Redis Cluster.
+    pub(crate) is_cluster_node: bool,
     pub(crate) notes: Vec<String>,
     /// Why some of the wanted databases may have keys that nobody has counted.
     pub(crate) doubt: Option<String>,
@@ -96,7 +120,12 @@ impl Survey {
         }
         let info = match connection.info() {
             Ok(info) => info,
-            Err(_) if map.is_chosen() => return Ok(survey),
+            Err(error) if map.is_chosen() => {
+                survey.notes.push(format!(
+                    "the Redis does not tell whether it has other databases or functions, or is a replica: {error}"
+                ));
+                return Ok(survey);
+            }
             Err(error) => {
                 let count = show::count(survey.key_counts.len(), "database");
                 survey.doubt = Some(format!(
@@ -105,23 +134,32 @@ impl Survey {
                 return Ok(survey);
             }
         };
-        for (number, key_count) in info.0.lines().filter_map(parse_keyspace) {
+        survey.unchosen = map.unchosen(info.key_counts());
+        for (number, key_count) in info.key_counts() {
             if !survey.key_counts.contains_key(&number) {
-                survey.note_other(number, key_count, map);
+                survey.note_unreadable(number, key_count, map);
             }
         }
-        if info.field("cluster_enabled") == Some("1") && info.field("ringcask_version").is_none() {
-            survey.notes.push(
-                "this is one node of a Redis Cluster; import each of its primaries".to_owned(),
-            );
+        survey.is_cluster_node =
+            info.field("cluster_enabled") == Some("1") && info.field("ringcask_version").is_none();
+        if survey.is_cluster_node && info.is_replica() {
+            return Err(io::Error::other("this is a replica in a Redis Cluster; name its primary"));
+        }
+        if let Some(missed) = info.missed_writes() {
+            survey.left_out.push(missed.to_owned());
+        } else if info.is_replica() {
+            survey.notes.push("this Redis is a replica, which may lag behind its primary".into());
+        }
+        if info.number("number_of_libraries").is_some_and(|count| count > 0) {
+            survey.functions = functions_of(connection);
         }
         Ok(survey)
     }
 
-    fn note_other(&mut self, number: u32, key_count: u64, map: &DatabaseMap) {
-        let keys = format!("{} in database {number}", show::count(key_count, "key"));
+    fn note_unreadable(&mut self, number: u32, key_count: u64, map: &DatabaseMap) {
+        let keys = keys_in(number, key_count);
         match map.target_of(number) {
-            Ok(None) => self.notes.push(format!("not imported: {keys}")),
+            Ok(None) => {}
             Ok(Some(_)) => self.left_out.push(format!("{keys}, which this user cannot select")),
             Err(_) => self.left_out.push(format!(
                 "{keys}, and Ringcask has databases 0 to 15; --map-db {number}:1 reads that one into database 1"
@@ -130,10 +168,27 @@ impl Survey {
     }
 }
 
-/// Returns the database and its number of keys from a line such as `db0:keys=7,expires=0`.
-fn parse_keyspace(line: &str) -> Option<(u32, u64)> {
-    let (number, rest) = line.strip_prefix("db")?.split_once(":keys=")?;
-    number.parse().ok().zip(rest.split(',').next()?.parse().ok())
+fn keys_in(database: u32, key_count: u64) -> String {
+    format!("{} in database {database}", show::count(key_count, "key"))
+}
+
+/// Returns the line for a library of functions that is left out.
+pub(super) fn function_library(name: &str) -> String {
+    format!("the function library {name}; Ringcask has no functions")
+}
+
+/// Returns a line for each library of a Redis that has some, or one for all if it does not list them.
+fn functions_of(connection: &mut RedisConnection) -> Vec<String> {
+    let line = |library: &Reply<'_>| {
+        let Reply::Array(fields) = library else { return None };
+        let [Reply::Bulk(b"library_name"), Reply::Bulk(name), ..] = **fields else { return None };
+        Some(function_library(&name.escape_ascii().to_string()))
+    };
+    let listed = connection.call(&[b"FUNCTION", b"LIST"], |reply| match reply {
+        Reply::Array(libraries) => libraries.iter().map(line).collect(),
+        _ => None,
+    });
+    listed.unwrap_or_else(|_| vec!["libraries of functions; Ringcask has no functions".to_owned()])
 }
 
 #[cfg(test)]

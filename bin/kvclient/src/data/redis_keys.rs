@@ -81,8 +81,12 @@ impl RedisKeys {
     /// Connects to a Redis. Also returns how many keys will be read.
     pub(crate) fn open(redis: &Redis, value_len_max: usize) -> io::Result<(Self, u64)> {
         let mut connection = redis.connect()?;
-        let Survey { key_counts, left_out, notes, doubt } =
+        let Survey { key_counts, left_out, unchosen, functions, is_cluster_node, mut notes, doubt } =
             Survey::of(&mut connection, &redis.databases)?;
+        notes.extend(unchosen.iter().map(|keys| format!("not imported: {keys}")));
+        if is_cluster_node {
+            notes.push("this is one node of a Redis Cluster; import each of its primaries".into());
+        }
         // One byte more than is allowed shows that a value is too long.
         let values =
             ValueReader::new(connection, false, value_len_max.to_string()).without_transactions();
@@ -90,7 +94,7 @@ impl RedisKeys {
         databases.retain(|(number, _)| key_counts.get(number).is_some_and(|count| *count > 0));
         let keys = Self {
             databases: databases.into(),
-            left_out,
+            left_out: [left_out, functions].concat(),
             notes: doubt.into_iter().chain(notes).collect(),
             ..Self::new(values, Wanted::All, b"", value_len_max)
         };
@@ -99,8 +103,9 @@ impl RedisKeys {
 
     /// Returns a reader that scans nothing, and reads the keys of each [`demand`](Self::demand).
     pub(crate) fn on_demand(mut connection: RedisConnection) -> Self {
-        // Redis has this command since 7.0.
-        let has_own_clock = connection.call(&[b"PEXPIRETIME", b"-"], |_| Some(())).is_ok();
+        // Redis has this command since 7.0. A node of a cluster redirects only a known command.
+        let asked = connection.call(&[b"PEXPIRETIME", b"-"], |_| Some(()));
+        let has_own_clock = asked.err().is_none_or(|error| error.to_string().starts_with("MOVED "));
         let values =
             ValueReader::new(connection, has_own_clock, "-1".to_owned()).without_transactions();
         Self::new(values, Wanted::All, b"", usize::MAX)

@@ -49,6 +49,16 @@ pub(crate) struct Checkpoint {
     pub(super) nonce: u64,
 }
 
+impl Checkpoint {
+    /// Returns the command that ends this move and deletes nothing, for messages.
+    pub(super) fn ending_command(&self) -> String {
+        format!(
+            "`kvclient import redis://HOST{} --finish --without-source`",
+            self.databases.option()
+        )
+    }
+}
+
 /// What to do with a batch.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {

@@ -1,28 +1,27 @@
 //! `import --finish`: waits for the last changes, stops the follower, and shifts deadlines back.
 //!
-//! It reads the replication stream too, but only to see what the follower must still apply, and
-//! whether a client has written after the command began.
+//! A Redis before 7.0 replicates times to live, which grow by the time that they wait in its
+//! backlog. So finishing asks such a Redis what its keys have left.
 
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use resp::Reply;
 
-use crate::data::entry::Found;
+use crate::data::entry::{End, Found};
 use crate::data::redis_address::Redis;
 use crate::data::redis_connection::integer;
 use crate::data::redis_keys::RedisKeys;
 use crate::data::source::Source as _;
+use crate::exit_status::complain;
 use crate::{progress, show};
 
 use super::batches::Unit;
 use super::checkpoint::{Checkpoint, Phase};
 use super::deadlines::shift_back;
-use super::link::{self, Link, SILENCE_MAX};
-use super::stream::Stream;
 use super::target::Target;
 use super::translate::number;
-use super::units::Change;
+use super::watch::Watch;
 use super::{FollowArgs, Stop, say};
 
 /// How long no client may have written. It finds a busy writer while nothing is lost yet, and is
@@ -32,26 +31,36 @@ const QUIET_TIME: Duration = Duration::from_millis(100);
 /// The time between two looks at the follower's progress.
 const POLL_PAUSE: Duration = Duration::from_millis(10);
 
+/// The reply of `PTTL` for a key that does not exist.
+const NO_KEY: i64 = -2;
+
+const NOT_WATCHED: &str = "note: the Redis does not tell whether a client has written since the first --finish; check with `kvclient compare`";
+
 /// Finishes the move.
 pub(super) fn run(redis: &Redis, target: &mut Target, args: &FollowArgs) -> Result<(), Stop> {
     let stored = target.checkpoint.clone();
     let stored =
         stored.ok_or("no move is under way: it is finished, or --follow has not begun one")?;
-    let watch = match stored.phase {
-        Phase::Copying => {
-            return Err("the first copy is not complete; let --follow catch up".into());
-        }
-        Phase::Following if !args.without_source => Some(wait_for_last(redis, target, &stored)?),
-        Phase::Following | Phase::Finishing => None,
-    };
+    if stored.phase == Phase::Copying {
+        return end_first_copy(redis, target, args);
+    }
+    let mut watch = None;
+    if !args.without_source {
+        note_other_databases(redis);
+        watch = match stored.phase {
+            Phase::Following => Some(wait_for_last(redis, target, &stored)?),
+            // All changes were applied before, so the Redis may be gone by now.
+            _ => Watch::open(redis, &stored).inspect_err(|_| complain(&NOT_WATCHED)).ok(),
+        };
+    }
     target.take_over(|checkpoint| checkpoint.phase = Phase::Finishing)?;
-    let count = restore_deadlines(target, &redis.databases.targets())?;
+    let count = restore_deadlines(redis, target, watch.as_mut())?;
     target.replace(None)?;
     say(&format!(
         "finished: restored {}; clients may use Ringcask now",
         show::count(count, "expiry time")
     ));
-    if let Some(write) = watch.map_or(Ok(None), |mut watch| watch.client_write(redis))? {
+    if let Some(write) = watch.as_mut().map_or(Ok(None), |watch| watch.client_write(redis))? {
         return Err(format!(
             "a client wrote to the Redis meanwhile ({write}), which Ringcask may lack; `kvclient compare` names the keys"
         ).into());
@@ -59,39 +68,35 @@ pub(super) fn run(redis: &Redis, target: &mut Target, args: &FollowArgs) -> Resu
     Ok(())
 }
 
-/// The changes of the Redis since the checkpoint.
-struct Watch {
-    stream: Stream,
-    offset: u64,
+/// Ends a move whose first copy is not complete, and keeps all keys (R86). The phase stays, so that
+/// a repeated run does not take the copy for a complete one.
+fn end_first_copy(redis: &Redis, target: &mut Target, args: &FollowArgs) -> Result<(), Stop> {
+    if !args.without_source {
+        return Err("the first copy is not complete; let --follow catch up, or add --without-source to keep only the keys that are there".into());
+    }
+    target.take_over(|_| {})?;
+    let count = restore_deadlines(redis, target, None)?;
+    target.replace(None)?;
+    Err(format!(
+        "ended the move and restored {}, but its first copy was not complete, so keys may be missing or cut short; `kvclient compare` names them",
+        show::count(count, "expiry time")
+    ).into())
 }
 
-impl Watch {
-    /// Visits the changes that the Redis has made up to now.
-    fn advance(&mut self, redis: &Redis, mut visit: impl FnMut(&Change)) -> Result<(), Stop> {
-        let goal_offset = link::offset_of(redis)?;
-        while self.offset < goal_offset {
-            let change = self.stream.next(SILENCE_MAX)?.ok_or("the Redis sends no changes")?;
-            self.offset = change.end.offset;
-            visit(&change);
-        }
-        Ok(())
-    }
-
-    /// Names the first write of a client since the last call.
-    fn client_write(&mut self, redis: &Redis) -> Result<Option<String>, Stop> {
-        let mut first = None;
-        self.advance(redis, |change| first = first.take().or_else(|| change.client_write()))?;
-        Ok(first)
+/// Names the databases that stay behind. A Redis that cannot tell fails the next step.
+fn note_other_databases(redis: &Redis) {
+    let Ok(info) = redis.connect().and_then(|mut connection| connection.info()) else { return };
+    for keys in redis.databases.unchosen(info.key_counts()) {
+        complain(&format!("note: not imported: {keys}"));
     }
 }
 
 /// Waits until all changes are applied, and checks that no more come.
 fn wait_for_last(redis: &Redis, target: &mut Target, stored: &Checkpoint) -> Result<Watch, Stop> {
     let offset = stored.position.offset;
-    let link = Link::resume(redis, &stored.replication_id, offset).map_err(|error| {
+    let mut watch = Watch::open(redis, stored).map_err(|error| {
         format!("not finished. If --follow still shows a lag, wait for 0; if the Redis is lost, add --without-source. The cause: {error}")
     })?;
-    let mut watch = Watch { stream: Stream::start(redis, link, stored.position.database)?, offset };
     let mut goal_offset = offset;
     watch.advance(redis, |change| {
         if !change.is_empty() {
@@ -129,25 +134,35 @@ fn wait_for_last(redis: &Redis, target: &mut Target, stored: &Checkpoint) -> Res
 }
 
 /// Shifts the deadlines of all keys and fields back, and returns their number.
-fn restore_deadlines(target: &mut Target, databases: &[u8]) -> Result<u64, Stop> {
+fn restore_deadlines(
+    redis: &Redis,
+    target: &mut Target,
+    watch: Option<&mut Watch>,
+) -> Result<u64, Stop> {
     let has_fields = target.checkpoint.as_ref().is_some_and(|stored| stored.has_field_deadlines);
+    let mut old_redis = match watch {
+        Some(watch) if watch.has_relative_times => Some((redis.connect().map_err(lost)?, watch)),
+        _ => None,
+    };
     let bar = progress::bar(progress::KEYS_SO_FAR, "finishing", None);
     let mut count = 0;
-    for &database in databases {
+    for (source, database) in redis.databases.pairs() {
         target.scan(database, |target, keys| {
             if has_fields {
                 count += restore_fields(target, database, &keys)?;
             }
-            let deadlines =
-                target.retry(|it| it.ask_each(database.into(), b"PEXPIRETIME", &keys, integer))?;
-            for (key, stored_ms) in keys.iter().zip(deadlines) {
-                if let Some(at_ms) = u64::try_from(stored_ms).ok().and_then(shift_back) {
-                    target.push(Unit::of(
-                        database,
-                        &[b"PEXPIREAT", key, at_ms.to_string().as_bytes()],
-                    ))?;
-                    count += 1;
-                }
+            let mut expiring = Expiring::among(target, database, &keys)?;
+            if let Some((connection, watch)) = &mut old_redis {
+                let ttls = connection.ask_each(source, b"PTTL", &expiring.keys, integer);
+                let ttls = ttls.map_err(lost)?;
+                // A missing key has expired only if nobody has flushed or restarted the Redis.
+                let have_expired = ttls.contains(&NO_KEY) && watch.client_write(redis)?.is_none();
+                expiring.shorten(&ttls, have_expired);
+            }
+            for (key, at_ms) in expiring.keys.iter().zip(expiring.deadlines_ms) {
+                let at = at_ms.to_string();
+                target.push(Unit::of(database, &[b"PEXPIREAT", key, at.as_bytes()]))?;
+                count += 1;
             }
             bar.inc(keys.len() as u64);
             Ok(())
@@ -156,6 +171,42 @@ fn restore_deadlines(target: &mut Target, databases: &[u8]) -> Result<u64, Stop>
     target.flush()?;
     bar.finish_and_clear();
     Ok(count)
+}
+
+fn lost(error: io::Error) -> Stop {
+    format!("not finished: the Redis: {error}. Run --finish again, with --without-source if the Redis is lost").into()
+}
+
+/// Keys with shifted deadlines, and their real ones.
+#[derive(Default)]
+struct Expiring {
+    keys: Vec<Vec<u8>>,
+    deadlines_ms: Vec<u64>,
+}
+
+impl Expiring {
+    fn among(target: &mut Target, database: u8, keys: &[Vec<u8>]) -> Result<Self, Stop> {
+        let all = target.retry(|it| it.ask_each(database.into(), b"PEXPIRETIME", keys, integer))?;
+        let mut expiring = Self::default();
+        for (key, stored_ms) in keys.iter().zip(all) {
+            if let Some(at_ms) = u64::try_from(stored_ms).ok().and_then(shift_back) {
+                expiring.keys.push(key.clone());
+                expiring.deadlines_ms.push(at_ms);
+            }
+        }
+        Ok(expiring)
+    }
+
+    /// Takes the Redis's replies to `PTTL`, and whether the keys that it lacks `have_expired`. Both
+    /// deadlines of a key can only be late, so the earlier one counts.
+    fn shorten(&mut self, ttls_ms: &[i64], have_expired: bool) {
+        let End(now_ms) = End::after(Duration::ZERO);
+        for (at_ms, &ttl_ms) in self.deadlines_ms.iter_mut().zip(ttls_ms) {
+            if ttl_ms >= 0 || ttl_ms == NO_KEY && have_expired {
+                *at_ms = now_ms.saturating_add_signed(ttl_ms).min(*at_ms);
+            }
+        }
+    }
 }
 
 /// Shifts back the deadlines of fields in the hashes among `keys`, and returns their number.

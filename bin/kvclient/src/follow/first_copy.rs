@@ -1,11 +1,13 @@
 //! Stores the snapshot with which a move begins.
 //!
 //! Its batches are conditional like all others, so none from a process that was killed can land in
-//! the next copy. A copy that was interrupted begins again, because its snapshot is gone.
+//! the next copy. A copy that was interrupted must begin again, because its snapshot is gone.
+//! Only `--start-over` deletes what it has left.
 
 use std::io::BufReader;
+use std::time::Duration;
 
-use crate::data::entry::Found;
+use crate::data::entry::{End, Found};
 use crate::data::piece::Piece;
 use crate::data::rdb_source::RdbSource;
 use crate::data::redis_address::Redis;
@@ -14,25 +16,21 @@ use crate::exit_status::complain;
 use crate::{progress, show};
 
 use super::batches::Unit;
-use super::checkpoint::{Checkpoint, Phase, Position};
+use super::checkpoint::{self, Checkpoint, Phase, Position};
 use super::link::{Link, READ_LEN};
 use super::stream::Stream;
 use super::target::Target;
 use super::translate::Translator;
-use super::{FollowArgs, Stop, say};
+use super::{FollowArgs, START_OVER, Stop, say};
 
 /// Makes the copy, and returns the changes that follow it.
 pub(super) fn run(redis: &Redis, target: &mut Target, args: &FollowArgs) -> Result<Stream, Stop> {
-    let earlier = target.checkpoint.clone();
-    if earlier.is_none() {
+    let may_delete = args.start_over && target.checkpoint.is_some();
+    if !may_delete {
         check_empty(redis, target)?;
     }
     say("waiting for the Redis's snapshot");
     let mut link = Link::begin(redis)?;
-    let is_other = |earlier: &Checkpoint| earlier.replication_id != link.replication_id;
-    if earlier.as_ref().is_some_and(is_other) && !args.start_over {
-        return Err("an interrupted copy is there, of another Redis or from long ago; --start-over deletes all keys in its databases".into());
-    }
     let first = Checkpoint {
         replication_id: link.replication_id.clone(),
         // A primary selects a database before its first write.
@@ -40,18 +38,27 @@ pub(super) fn run(redis: &Redis, target: &mut Target, args: &FollowArgs) -> Resu
         databases: redis.databases.clone(),
         ..Checkpoint::default()
     };
-    let (snapshot, len) =
-        link.snapshot().map_err(|error| format!("cannot receive the snapshot: {error}"))?;
+    let (snapshot, len) = link.snapshot().map_err(|error| {
+        format!("cannot receive the snapshot: {}", link.explain_loss(redis, &error))
+    })?;
     let stream = Stream::start(redis, link, first.position.database)?;
     let snapshot = BufReader::with_capacity(READ_LEN, snapshot);
     let mut source = RdbSource::open(snapshot, target.config.limits, redis.databases.clone())?;
-    if earlier.is_some() {
-        say("deleting the earlier copy");
-        target.take_over(|checkpoint| checkpoint.clone_from(&first))?;
-        redis.databases.targets().into_iter().try_for_each(|database| target.clear(database))?;
-    } else {
+    if target.checkpoint.is_none() {
         check_empty(redis, target)?;
         target.replace(Some(first))?;
+    } else {
+        // From here on, no late batch of the earlier copy can add a key.
+        target.take_over(|checkpoint| {
+            let has_field_deadlines = checkpoint.has_field_deadlines && !may_delete;
+            *checkpoint = Checkpoint { has_field_deadlines, ..first.clone() };
+        })?;
+        if may_delete {
+            say("deleting the earlier copy");
+            redis.databases.targets().into_iter().try_for_each(|it| target.clear(it))?;
+        } else {
+            check_empty(redis, target)?;
+        }
     }
     let key_count = store(&mut source, len, target)?;
     target.update(|checkpoint| checkpoint.phase = Phase::Following)?;
@@ -59,14 +66,22 @@ pub(super) fn run(redis: &Redis, target: &mut Target, args: &FollowArgs) -> Resu
     Ok(stream)
 }
 
-/// Checks that the move cannot delete or change a key that is not its own.
+/// Checks that the move cannot delete or change a key. Nothing tells the keys of an earlier copy
+/// from those that clients have written since, so both count (R86).
 fn check_empty(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
+    let home = checkpoint::home(&redis.databases);
     for database in redis.databases.targets() {
-        if target.key_count(database)? > 0 {
-            return Err(format!(
-                "database {database} of Ringcask has keys, and --follow needs it empty; --map-db chooses other databases"
-            ).into());
+        let checkpoint_count = u64::from(database == home && target.checkpoint.is_some());
+        if target.key_count(database)? <= checkpoint_count {
+            continue;
         }
+        let why = match target.checkpoint {
+            None => ", and --follow needs it empty; --map-db chooses other databases".to_owned(),
+            Some(_) => format!(
+                " of a first copy that is not complete, or of clients. --finish --without-source keeps them and ends the move. {START_OVER}"
+            ),
+        };
+        return Err(format!("database {database} of Ringcask has keys{why}").into());
     }
     Ok(())
 }
@@ -87,7 +102,8 @@ fn store(source: &mut dyn Source, len: u64, target: &mut Target) -> Result<u64, 
         };
         key_count += u64::from(piece.is_last);
         let mut unit = Unit::default();
-        Translator { database: piece.database, out: &mut unit.commands }
+        let received_at = End::after(Duration::ZERO);
+        Translator { database: piece.database, received_at, out: &mut unit.commands }
             .store(&piece, target.config.limits)
             .map_err(refusal)?;
         target.push(unit)?;

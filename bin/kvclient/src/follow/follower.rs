@@ -80,10 +80,16 @@ fn follow(stream: &mut Stream, target: &mut Target, goal_offset: u64) -> Result<
 /// Gives changes to the target until a batch is full. Returns `true` if they have run out before.
 fn collect(stream: &mut Stream, target: &mut Target) -> Result<bool, Stop> {
     let mut wait = IDLE_PAUSE;
+    let mut is_all_applied = true;
     while let Some(change) = stream.next(std::mem::take(&mut wait))? {
         // Another follower has applied it between this one's `PSYNC` and its taking over.
         if change.end.offset <= target.offset() {
             continue;
+        }
+        // A client's `WAIT` waits for a change without commands, which needs no commit.
+        is_all_applied &= change.is_empty();
+        if is_all_applied {
+            stream.state().applied_offset = change.end.offset;
         }
         adopt_id(stream, target)?;
         // The checkpoint passes a flush only after its last delete.

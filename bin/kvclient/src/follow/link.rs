@@ -17,9 +17,10 @@ use resp::write_request;
 use tls::Socket;
 
 use crate::data::redis_address::Redis;
-use crate::data::redis_connection::is_transient;
+use crate::data::redis_connection::{Info, is_transient};
 use crate::progress;
 
+use super::START_OVER;
 use super::spool::Spool;
 
 /// How long a Redis may be silent. It pings every 10 s, and gives its replicas the same minute.
@@ -33,7 +34,8 @@ const LINE_LEN_MAX: u64 = 4096;
 
 const BY_FILE: &str = "stop the writers, get a dump.rdb from the Redis or its provider, and run `kvclient import dump.rdb`";
 
-const BACKLOG_GONE: &str = "the Redis's backlog no longer has the changes that come next, or it is another Redis; raise its repl-backlog-size, and copy again with --follow --start-over";
+/// The field of `INFO` that counts the clients that were dropped at their limit, since Redis 7.4.
+const DROP_COUNT: &str = "client_output_buffer_limit_disconnections";
 
 /// The connection.
 #[derive(Debug)]
@@ -42,30 +44,63 @@ pub(super) struct Link {
     pub(super) replication_id: String,
     /// The offset after which its commands begin.
     pub(super) offset: u64,
+    /// What the Redis said just before `PSYNC`.
+    info: Info,
 }
 
 impl Link {
     /// Asks for a snapshot, and the changes after it.
     pub(super) fn begin(redis: &Redis) -> io::Result<Self> {
-        let (reader, reply) = handshake(redis, "?", "-1")?;
+        let (reader, reply, info) = handshake(redis, "?", "-1")?;
         let parsed = reply.strip_prefix("+FULLRESYNC ").and_then(|rest| {
             let (id, offset) = rest.split_once(' ')?;
-            Some(Self { reader, replication_id: id.to_owned(), offset: offset.parse().ok()? })
+            Some(Self { reader, replication_id: id.to_owned(), offset: offset.parse().ok()?, info })
         });
         parsed.ok_or_else(|| unexpected(&reply))
     }
 
     /// Asks for the changes after `offset`.
     pub(super) fn resume(redis: &Redis, id: &str, offset: u64) -> io::Result<Self> {
-        let (reader, reply) = handshake(redis, id, &offset.saturating_add(1).to_string())?;
+        let (reader, reply, info) = handshake(redis, id, &offset.saturating_add(1).to_string())?;
         let id = match reply.split_once(' ') {
             None if reply == "+CONTINUE" => id,
             // After a failover the same history has a new id.
             Some(("+CONTINUE", id)) => id,
-            Some(("+FULLRESYNC", _)) => return Err(io::Error::other(BACKLOG_GONE)),
+            Some(("+FULLRESYNC", _)) => return Err(backlog_gone(&info, id)),
             _ => return Err(unexpected(&reply)),
         };
-        Ok(Self { reader, replication_id: id.to_owned(), offset })
+        Ok(Self { reader, replication_id: id.to_owned(), offset, info })
+    }
+
+    /// Returns whether the Redis replicates times to live instead of deadlines, as before 7.0.
+    pub(super) fn has_relative_times(&self) -> bool {
+        let major = self.info.field("redis_version").and_then(|text| text.split('.').next());
+        major.and_then(|major| major.parse::<u32>().ok()).is_some_and(|major| major < 7)
+    }
+
+    /// Returns whether the Redis was itself a replica when the link was made.
+    pub(super) fn is_to_replica(&self) -> bool {
+        self.info.is_replica()
+    }
+
+    /// Says why the link has broken with `error`. A Redis gives no reason when it drops a replica.
+    pub(super) fn explain_loss(&self, redis: &Redis, error: &io::Error) -> String {
+        use ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+        if !matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof) {
+            return error.to_string();
+        }
+        let now = match redis.connect().and_then(|mut connection| connection.info()) {
+            Ok(now) if now.field("run_id") == self.info.field("run_id") => now,
+            _ => return error.to_string(),
+        };
+        let cause = match self.info.number(DROP_COUNT).zip(now.number(DROP_COUNT)) {
+            Some((before, after)) if before == after => {
+                return "the Redis has closed it".to_owned();
+            }
+            Some(_) => "at its client-output-buffer-limit",
+            None => "perhaps at its client-output-buffer-limit, which its log would say",
+        };
+        format!("the Redis has dropped this replica, {cause}; raise that limit for replicas")
     }
 
     /// Receives the snapshot as fast as it comes, and returns it with its length.
@@ -111,9 +146,12 @@ impl Link {
         }
     }
 
-    /// Tells the Redis what has been applied.
-    pub(super) fn acknowledge(&mut self, offset: u64) -> io::Result<()> {
-        send(self.reader.get_mut(), &["REPLCONF", "ACK", &offset.to_string()])
+    /// Tells the Redis what has been applied, less one byte (R86). `FAILOVER` picks a replica that
+    /// is at the very end of the stream, which this one then never is. `WAIT` adds a request to the
+    /// stream, and is content with an offset inside that.
+    pub(super) fn acknowledge(&mut self, applied_offset: u64) -> io::Result<()> {
+        let offset = applied_offset.saturating_sub(1);
+        send(self.reader.get_mut(), &[&["REPLCONF", "ACK", &offset.to_string()]])
     }
 }
 
@@ -124,7 +162,7 @@ pub(super) fn offset_of(redis: &Redis) -> io::Result<u64> {
         "the source is a Ringcask server, which has no PSYNC; use `kvclient export dump.rdb` there"
     } else if info.field("cluster_enabled") == Some("1") {
         "a Redis Cluster cannot be followed; stop the writers, and import each of its primaries"
-    } else if info.field("role") == Some("slave") {
+    } else if info.is_replica() {
         "this Redis is a replica, which may itself lag; follow its primary"
     } else if let Some(offset) = info.number("master_repl_offset") {
         return Ok(offset);
@@ -134,25 +172,53 @@ pub(super) fn offset_of(redis: &Redis) -> io::Result<u64> {
     Err(io::Error::other(why))
 }
 
-/// Returns the connection, and the reply to `PSYNC`.
-fn handshake(redis: &Redis, id: &str, offset: &str) -> io::Result<(BufReader<Socket>, String)> {
-    let socket = redis.connect()?.into_socket();
+/// Returns the connection, and the replies to `PSYNC` and `INFO`.
+fn handshake(
+    redis: &Redis,
+    id: &str,
+    offset: &str,
+) -> io::Result<(BufReader<Socket>, String, Info)> {
+    let mut connection = redis.connect()?;
+    let info = connection.info().map_err(|error| refusal("INFO", error))?;
+    let socket = connection.into_socket();
     socket.tcp().set_read_timeout(Some(SILENCE_MAX.max(redis.timeout)))?;
     let mut reader = BufReader::with_capacity(READ_LEN, socket);
-    let mut ask = |words: &[&str]| {
-        send(reader.get_mut(), words)?;
+    let mut ask = |requests: &[&[&str]]| {
+        send(reader.get_mut(), requests)?;
         read_line(&mut reader)
     };
     // Valkey sends the expiry of fields only to replicas of this version. Redis refuses the option.
-    ask(&["REPLCONF", "version", "9.0.0"])?;
-    let mut reply = ask(&["REPLCONF", "capa", "eof", "capa", "psync2"])?;
+    ask(&[&["REPLCONF", "version", "9.0.0"]])?;
+    let mut reply = ask(&[&["REPLCONF", "capa", "eof", "capa", "psync2"]])?;
     if !reply.starts_with('-') {
-        reply = ask(&["PSYNC", id, offset])?;
+        let psync = ["PSYNC", id, offset];
+        // A new replica counts as being at offset 0, so `FAILOVER` would pick it while the stream
+        // is empty. No command ends at offset 1.
+        reply = match info.number("master_repl_offset") {
+            Some(0) => ask(&[&psync, &["REPLCONF", "ACK", "1"]])?,
+            _ => ask(&[&psync])?,
+        };
     }
     match reply.strip_prefix('-') {
         Some(why) => Err(refusal("PSYNC", io::Error::other(why))),
-        None => Ok((reader, reply)),
+        None => Ok((reader, reply, info)),
     }
+}
+
+/// Explains that the history `id` cannot be continued. The Redis may have lost its data, so the
+/// advice that keeps Ringcask's copy comes first (R86).
+fn backlog_gone(info: &Info, id: &str) -> io::Error {
+    const KEEP: &str = "--finish --without-source keeps Ringcask's keys and ends the move";
+    let is_same = ["master_replid", "master_replid2"].iter().any(|it| info.field(it) == Some(id));
+    let cause = if is_same { "" } else { ": it may have restarted, or be another Redis" };
+    let advice = if info.key_counts().next().is_none() {
+        format!("The Redis has no keys, so Ringcask may have the only copy. {KEEP}")
+    } else {
+        format!("{KEEP}. If the Redis has all data, raise its repl-backlog-size; then {START_OVER}")
+    };
+    io::Error::other(format!(
+        "the Redis's backlog no longer has the changes that come next{cause}. {advice}"
+    ))
 }
 
 fn refusal(command: &str, error: io::Error) -> io::Error {
@@ -164,10 +230,12 @@ fn refusal(command: &str, error: io::Error) -> io::Error {
     ))
 }
 
-fn send(socket: &mut Socket, words: &[&str]) -> io::Result<()> {
-    let mut request = Vec::new();
-    write_request(&mut request, words.iter().map(|word| word.as_bytes()));
-    socket.write_all(&request)
+fn send(socket: &mut Socket, requests: &[&[&str]]) -> io::Result<()> {
+    let mut bytes = Vec::new();
+    for words in requests {
+        write_request(&mut bytes, words.iter().map(|word| word.as_bytes()));
+    }
+    socket.write_all(&bytes)
 }
 
 /// Returns the next line that is not empty.

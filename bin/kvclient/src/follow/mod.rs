@@ -8,7 +8,8 @@
 //!
 //! `follower` and `finish` run the two commands. All that they must remember is the `checkpoint`,
 //! a key that commits with each batch. So they may be killed at any moment, and handle no signal.
-//! `deadlines` keeps keys from expiring until the move is finished.
+//! `deadlines` keeps keys from expiring until the move is finished. `unfinished` shows such a move
+//! to other commands.
 //!
 //! **Owns** the link to the Redis, its temporary files, and the checkpoint.
 //!
@@ -26,7 +27,9 @@ mod spool;
 mod stream;
 mod target;
 mod translate;
+pub(crate) mod unfinished;
 mod units;
+mod watch;
 
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -38,6 +41,9 @@ use crate::exit_status::{Status, complain};
 
 use checkpoint::Checkpoint;
 use target::Target;
+
+/// Advice for a move that cannot continue. It follows the way that deletes nothing (R86).
+const START_OVER: &str = "--follow --start-over deletes all keys in the databases of the move, also those that clients have written, and copies again";
 
 /// The options of `import` for a Redis that stays in use.
 #[derive(Clone, Debug, clap::Args)]
@@ -51,7 +57,7 @@ pub(crate) struct FollowArgs {
     /// End a --follow after the writers have stopped: wait for the last changes, and let keys expire.
     #[arg(long, conflicts_with_all = ["follow", "dry_run", "keep_going", "from_line"])]
     finish: bool,
-    /// With --finish: do not ask the Redis, and give up any changes that have not been applied.
+    /// With --finish: do not ask the Redis, keep the keys that Ringcask has, and give up any changes that have not been applied.
     #[arg(long, requires = "finish", conflicts_with = "follow")]
     without_source: bool,
 }

@@ -3,12 +3,17 @@
 //! A thread moves them from the link to the spool, sends acknowledgements, and connects again when
 //! the link breaks. It continues after the last byte that it has received, so the Redis's backlog
 //! must cover only the interruption, and not the lag.
+//!
+//! ```text
+//!   a record of the spool:   time of arrival (8 bytes) │ length (8 bytes) │ bytes of the stream
+//! ```
 
 use std::io::{self, Read as _};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::data::entry::End;
 use crate::data::redis_address::Redis;
 use crate::data::redis_connection::is_transient;
 use crate::exit_status::complain;
@@ -73,7 +78,7 @@ impl Stream {
             receiver.lock().failure = failure;
             receiver.arrival.notify_one();
         })?;
-        Ok(Self { shared, units, buffer: vec![0; READ_LEN], replication_id })
+        Ok(Self { shared, units, buffer: Vec::new(), replication_id })
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
@@ -91,11 +96,11 @@ impl Stream {
             let waited = self.shared.arrival.wait_timeout_while(self.shared.lock(), wait, is_idle);
             let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
             self.replication_id.clone_from(&state.replication_id);
-            let len = state.spool.read(&mut self.buffer)?;
-            if len == 0 {
+            if state.spool.is_empty() {
                 return state.failure.take().map_or(Ok(None), |error| Err(error.into()));
             }
-            self.units.feed(self.buffer.split_at(len).0);
+            let received_at = pop_record(&mut state.spool, &mut self.buffer)?;
+            self.units.feed(&self.buffer, received_at);
         }
     }
 }
@@ -111,12 +116,18 @@ impl Shared {
             self.lock().is_connected = false;
             match received {
                 Err(error) if is_transient(&error) => {
-                    complain(&format!("the link to the Redis broke: {error}; connecting again"));
+                    let why = link.explain_loss(redis, &error);
+                    complain(&format!("the link to the Redis broke: {why}; connecting again"));
                 }
                 other => return other,
             }
             let offset = self.lock().received_offset;
             link = reconnect(redis, &link.replication_id, offset)?;
+            if link.is_to_replica() {
+                complain(
+                    &"note: the Redis is a replica now, and its own lag is not shown; name its primary for --finish, or to run --follow again",
+                );
+            }
             let mut state = self.lock();
             state.replication_id.clone_from(&link.replication_id);
             state.is_connected = true;
@@ -138,7 +149,7 @@ impl Shared {
             if len > 0 {
                 heard_at = Instant::now();
                 let mut state = self.lock();
-                state.spool.push(buffer.split_at(len).0)?;
+                push_record(&mut state.spool, buffer.split_at(len).0)?;
                 state.received_offset += len as u64;
                 self.arrival.notify_one();
             } else if heard_at.elapsed() > SILENCE_MAX {
@@ -146,6 +157,22 @@ impl Shared {
             }
         }
     }
+}
+
+/// Appends bytes that have just arrived.
+fn push_record(spool: &mut Spool, bytes: &[u8]) -> io::Result<()> {
+    let End(now_ms) = End::after(Duration::ZERO);
+    spool.push(&[&now_ms.to_le_bytes(), &(bytes.len() as u64).to_le_bytes(), bytes].concat())
+}
+
+/// Moves the bytes of the oldest record into `buffer`, and returns their time of arrival.
+fn pop_record(spool: &mut Spool, buffer: &mut Vec<u8>) -> io::Result<End> {
+    let mut head = [[0; 8]; 2];
+    spool.read_exact(head.as_flattened_mut())?;
+    let [at_ms, len] = head.map(u64::from_le_bytes);
+    buffer.resize(usize::try_from(len).map_err(io::Error::other)?, 0);
+    spool.read_exact(buffer)?;
+    Ok(End(at_ms))
 }
 
 fn reconnect(redis: &Redis, replication_id: &str, offset: u64) -> io::Result<Link> {

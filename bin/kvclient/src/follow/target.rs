@@ -70,8 +70,11 @@ impl Target {
             batches: Batches::default(),
         };
         target.checkpoint = target.read_checkpoint()?;
-        if target.checkpoint.as_ref().is_some_and(|stored| stored.databases != *databases) {
-            return Err("a move of other databases is under way; give the same address and --map-db as then".into());
+        if let Some(stored) = target.checkpoint.as_ref().filter(|it| it.databases != *databases) {
+            let option = stored.databases.option();
+            return Err(format!(
+                "a move of other databases is under way; name its Redis as redis://HOST:PORT{option}"
+            ).into());
         }
         Ok(target)
     }

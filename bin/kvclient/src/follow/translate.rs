@@ -5,7 +5,6 @@
 //! dropped. Those of `HPEXPIREAT` stay, because they hold field by field.
 
 use std::str::FromStr;
-use std::time::Duration;
 
 use protocol::Limits;
 use rdb::{Element, Kind, PayloadReader, PayloadWriter};
@@ -26,6 +25,21 @@ const SET_FIELD: &[u8] =
     redis.call('HSET', KEYS[1], ARGV[1], ARGV[2]) \
     if at > 0 then redis.call('HPEXPIREAT', KEYS[1], at, 'FIELDS', 1, ARGV[1]) end";
 
+/// Moves a group (ARGV 1) to an id (ARGV 3) by reading as a consumer (ARGV 2), so that its count of
+/// reads grows. Redis 7.0 and older replicate a read only as `XCLAIM … LASTID`, which leaves the
+/// count behind, and with it the group's lag too high.
+const ADVANCE_GROUP: &[u8] = b"local key, group, consumer, goal = KEYS[1], unpack(ARGV) \
+    local last = goal \
+    for _, it in ipairs(redis.call('XINFO', 'GROUPS', key)) do \
+      if it[2] == group then last = it[8] end \
+    end \
+    while last ~= goal do \
+      local ahead = redis.call('XRANGE', key, '(' .. last, goal, 'COUNT', 16) \
+      if #ahead == 0 then return redis.call('XCLAIM', key, group, consumer, 0, goal, 'LASTID', goal) end \
+      redis.call('XREADGROUP', 'GROUP', group, consumer, 'COUNT', #ahead, 'NOACK', 'STREAMS', key, '>') \
+      last = ahead[#ahead][1] \
+    end";
+
 const UNKNOWN_FORM: &str = "this form of the command is not known";
 
 type Words<'a> = &'a [&'a [u8]];
@@ -41,6 +55,8 @@ enum Expiry {
 /// Collects the commands for one database of the target.
 pub(super) struct Translator<'a> {
     pub(super) database: u8,
+    /// When the write arrived. A time to live counts from then, however long it has waited since.
+    pub(super) received_at: End,
     pub(super) out: &'a mut Vec<Command>,
 }
 
@@ -49,6 +65,7 @@ impl Translator<'_> {
     pub(super) fn route(
         databases: &DatabaseMap,
         source: u32,
+        received_at: End,
         name: &[u8],
         args: Words<'_>,
         out: &mut Vec<Command>,
@@ -62,7 +79,9 @@ impl Translator<'_> {
             let from = databases.target_of(source)?;
             let to = destination.map_or(Ok(from), |word| databases.target_of(number(word)?))?;
             match (from, to) {
-                (Some(database), to) => Translator { database, out }.write_to(to, name, args),
+                (Some(database), to) => {
+                    Translator { database, received_at, out }.write_to(to, name, args)
+                }
                 (None, Some(_)) => Err(format!("database {source} is not followed")),
                 (None, None) => Ok(()),
             }
@@ -94,27 +113,32 @@ impl Translator<'_> {
     fn write(&mut self, name: &[u8], args: Words<'_>) -> Result<(), String> {
         match (name, args) {
             (_, [KEY, ..]) => return Err("the move keeps its checkpoint in this key".to_owned()),
-            (b"SET", [key, value, options @ ..]) => self.set(key, value, &expiry_in(options)?),
+            (b"SET", [key, value, options @ ..]) => self.set(key, value, &self.expiry_in(options)?),
             (b"SETEX" | b"PSETEX", [key, time, value]) => {
-                self.set(key, value, &Expiry::At(deadline(name, time)?));
+                self.set(key, value, &Expiry::At(self.deadline(name, time)?));
             }
             (b"MSETEX", args) => {
                 let (pairs, options) = counted(args, 2)?;
-                let expiry = expiry_in(options)?;
+                let expiry = self.expiry_in(options)?;
                 for [key, value] in pairs.as_chunks().0 {
                     self.set(key, value, &expiry);
                 }
             }
             (b"EXPIRE" | b"PEXPIRE" | b"EXPIREAT" | b"PEXPIREAT", [key, time, ..]) => {
-                self.add(&[b"PEXPIREAT", key, &deadline(name, time)?]);
+                self.add(&[b"PEXPIREAT", key, &self.deadline(name, time)?]);
             }
             (b"HEXPIRE" | b"HPEXPIRE" | b"HEXPIREAT" | b"HPEXPIREAT", [key, time, rest @ ..]) => {
                 let (fields, conditions) = fields_in(rest, 1)?;
-                self.expire_fields(key, &deadline(name.split_at(1).1, time)?, &conditions, fields);
+                self.expire_fields(
+                    key,
+                    &self.deadline(name.split_at(1).1, time)?,
+                    &conditions,
+                    fields,
+                );
             }
             (b"HSETEX", [key, rest @ ..]) => {
                 let (pairs, options) = fields_in(rest, 2)?;
-                self.set_fields(key, pairs, expiry_in(&options)?);
+                self.set_fields(key, pairs, self.expiry_in(&options)?);
             }
             (b"HGETDEL", [key, rest @ ..]) => {
                 self.add(&[&[b"HDEL", *key], fields_in(rest, 1)?.0].concat())
@@ -125,11 +149,28 @@ impl Translator<'_> {
             (b"XADD" | b"XTRIM", [key, rest @ ..]) => {
                 self.add(&[vec![name, key], plain_trim(rest)].concat())
             }
+            (b"XCLAIM", [key, group, consumer, _, id, .., b"LASTID", last_id]) if id == last_id => {
+                self.cancel_advance(key, group);
+                self.add(&[&[name], args.split_at(args.len() - 2).0].concat());
+                self.add(&[b"EVAL", ADVANCE_GROUP, b"1", key, group, consumer, id]);
+            }
+            (b"XGROUP", [b"SETID", key, group, ..]) => {
+                self.cancel_advance(key, group);
+                self.add(&[&[name], args].concat());
+            }
             // No known version replicates these as they are, and their deadlines must not pass.
             (b"GETEX" | b"HGETEX", _) => return Err(UNKNOWN_FORM.to_owned()),
             _ => self.add(&[&[name], args].concat()),
         }
         Ok(())
+    }
+
+    /// Drops the last command if it advances this group, because the next one takes it further.
+    fn cancel_advance(&mut self, key: &[u8], group: &[u8]) {
+        let start = [b"EVAL", ADVANCE_GROUP, b"1", key, group];
+        self.out.pop_if(|last| {
+            last.database == self.database && last.words.iter().take(start.len()).eq(start)
+        });
     }
 
     fn set(&mut self, key: &[u8], value: &[u8], expiry: &Expiry) {
@@ -171,11 +212,40 @@ impl Translator<'_> {
     ) -> Result<(), String> {
         let is_absolute = options.iter().any(|option| option.eq_ignore_ascii_case(b"ABSTTL"));
         let unit: &[u8] = if is_absolute { b"PXAT" } else { b"PX" };
-        let at = if time == b"0" { None } else { Some(deadline(unit, time)?) };
+        let at = if time == b"0" { None } else { Some(self.deadline(unit, time)?) };
         let shifted = shift_fields(payload)?;
         let payload = shifted.as_deref().unwrap_or(payload);
         self.add(&[b"RESTORE", key, at.as_deref().unwrap_or(b"0"), payload, b"REPLACE", b"ABSTTL"]);
         Ok(())
+    }
+
+    /// Returns the shifted deadline for the time after a command's or an option's `name`. That begins
+    /// with `P` for milliseconds, and ends with `AT` for a point in time.
+    fn deadline(&self, name: &[u8], time: &[u8]) -> Result<Vec<u8>, String> {
+        let unit_ms = if name.starts_with(b"P") { 1 } else { 1000 };
+        let base_ms = if name.ends_with(b"AT") { 0 } else { self.received_at.0 };
+        let at_ms = base_ms.saturating_add_signed(number::<i64>(time)?.saturating_mul(unit_ms));
+        Ok(deadlines::shift(at_ms)?.to_string().into_bytes())
+    }
+
+    /// Reads the options of `SET`, `MSETEX` or `HSETEX`.
+    fn expiry_in(&self, options: Words<'_>) -> Result<Expiry, String> {
+        let mut expiry = Expiry::Remove;
+        let mut words = options.iter();
+        while let Some(option) = words.next() {
+            match option.to_ascii_uppercase().as_slice() {
+                name @ (b"EX" | b"PX" | b"EXAT" | b"PXAT") => {
+                    expiry = Expiry::At(self.deadline(name, words.next().ok_or(UNKNOWN_FORM)?)?);
+                }
+                b"KEEPTTL" => expiry = Expiry::Keep,
+                b"NX" | b"XX" | b"FNX" | b"FXX" | b"GET" => {}
+                b"IFEQ" | b"IFNE" | b"IFDEQ" | b"IFDNE" => {
+                    words.next();
+                }
+                _ => return Err(UNKNOWN_FORM.to_owned()),
+            }
+        }
+        Ok(expiry)
     }
 
     /// Adds the commands that store a piece of a key.
@@ -218,35 +288,6 @@ fn shift_fields(payload: &[u8]) -> Result<Option<Vec<u8>>, String> {
 pub(super) fn number<T: FromStr>(word: &[u8]) -> Result<T, String> {
     let parsed = str::from_utf8(word).ok().and_then(|text| text.parse().ok());
     parsed.ok_or_else(|| UNKNOWN_FORM.to_owned())
-}
-
-/// Returns the shifted deadline for the time after a command's or an option's `name`. That begins
-/// with `P` for milliseconds, and ends with `AT` for a point in time.
-fn deadline(name: &[u8], time: &[u8]) -> Result<Vec<u8>, String> {
-    let unit_ms = if name.starts_with(b"P") { 1 } else { 1000 };
-    let base_ms = if name.ends_with(b"AT") { 0 } else { End::after(Duration::ZERO).0 };
-    let at_ms = base_ms.saturating_add_signed(number::<i64>(time)?.saturating_mul(unit_ms));
-    Ok(deadlines::shift(at_ms)?.to_string().into_bytes())
-}
-
-/// Reads the options of `SET`, `MSETEX` or `HSETEX`.
-fn expiry_in(options: Words<'_>) -> Result<Expiry, String> {
-    let mut expiry = Expiry::Remove;
-    let mut words = options.iter();
-    while let Some(option) = words.next() {
-        match option.to_ascii_uppercase().as_slice() {
-            name @ (b"EX" | b"PX" | b"EXAT" | b"PXAT") => {
-                expiry = Expiry::At(deadline(name, words.next().ok_or(UNKNOWN_FORM)?)?);
-            }
-            b"KEEPTTL" => expiry = Expiry::Keep,
-            b"NX" | b"XX" | b"FNX" | b"FXX" | b"GET" => {}
-            b"IFEQ" | b"IFNE" | b"IFDEQ" | b"IFDNE" => {
-                words.next();
-            }
-            _ => return Err(UNKNOWN_FORM.to_owned()),
-        }
-    }
-    Ok(expiry)
 }
 
 /// Reads a count and so many items of `width` words. Returns their words, and the rest.

@@ -3,6 +3,7 @@
 
 use resp::{Limits, RequestReader};
 
+use crate::data::entry::End;
 use crate::data::redis_databases::DatabaseMap;
 
 use super::batches::Command;
@@ -46,6 +47,8 @@ pub(super) struct Units {
     reader: RequestReader,
     input: Vec<u8>,
     parsed_len: usize,
+    /// When the last bytes of `input` arrived.
+    received_at: End,
     databases: DatabaseMap,
     position: Position,
     is_in_transaction: bool,
@@ -58,6 +61,7 @@ impl Units {
             reader: RequestReader::new(LIMITS),
             input: Vec::new(),
             parsed_len: 0,
+            received_at: End(0),
             databases,
             position,
             is_in_transaction: false,
@@ -65,7 +69,9 @@ impl Units {
         }
     }
 
-    pub(super) fn feed(&mut self, bytes: &[u8]) {
+    /// Takes more bytes, after all changes of the earlier ones have been returned.
+    pub(super) fn feed(&mut self, bytes: &[u8], received_at: End) {
+        self.received_at = received_at;
         self.input.drain(..std::mem::take(&mut self.parsed_len));
         self.input.extend_from_slice(bytes);
     }
@@ -111,6 +117,7 @@ impl Units {
                 _ => Translator::route(
                     &self.databases,
                     source,
+                    self.received_at,
                     &name,
                     &args,
                     &mut self.change.commands,
@@ -146,9 +153,9 @@ mod tests {
         let bytes = encode("multi,incr a,select 2,publish c m,incr b,exec");
         for cut in 0..bytes.len() {
             let mut units = Units::new(Position { offset: 7, database: 1 }, DatabaseMap::default());
-            units.feed(&bytes[..cut]);
+            units.feed(&bytes[..cut], End(0));
             assert_eq!(units.next(), Ok(None));
-            units.feed(&bytes[cut..]);
+            units.feed(&bytes[cut..], End(0));
             let change = units.next().unwrap().unwrap();
             let commands = [Command::new(1, &[b"INCR", b"a"]), Command::new(2, &[b"INCR", b"b"])];
             assert_eq!(change.commands, commands);
@@ -159,7 +166,7 @@ mod tests {
     /// Returns what the target gets for a command in `database`, if 0 becomes 5 and 1 becomes 6.
     fn translate(database: u32, command: &str) -> Result<String, String> {
         let mut units = Units::new(Position { offset: 0, database }, "0:5,1:6".parse().unwrap());
-        units.feed(&encode(command));
+        units.feed(&encode(command), End(2000));
         let commands = units.next()?.unwrap().commands;
         let texts: Vec<_> = commands.iter().map(|command| command.words.join(&b' ')).collect();
         let shifted = crate::follow::deadlines::shift(7000).unwrap().to_string();
@@ -190,16 +197,22 @@ mod tests {
     }
 
     #[test]
-    fn a_time_to_live_from_an_old_redis_counts_from_now() {
-        let now_ms = || crate::data::entry::End::after(std::time::Duration::ZERO).0;
+    fn a_time_to_live_from_an_old_redis_counts_from_its_arrival() {
         for command in
-            ["expire a 7", "pexpire a 7000", "setex a 7 b", "psetex a 7000 b", "set a b ex 7"]
+            ["expire a 5", "pexpire a 5000", "setex a 5 b", "psetex a 5000 b", "set a b ex 5"]
         {
-            let before_ms = now_ms();
-            let stored = translate(0, command).unwrap().rsplit(' ').next().unwrap().parse();
-            let at_ms = crate::follow::deadlines::shift_back(stored.unwrap()).unwrap();
-            assert!((before_ms..=now_ms()).contains(&(at_ms - 7000)), "{command}");
+            assert!(translate(0, command).unwrap().ends_with(" <7000>"), "{command}");
         }
+    }
+
+    #[test]
+    fn deliveries_of_one_read_are_counted_once_and_only_if_the_redis_does_not_tell_the_count() {
+        let read = "multi,XCLAIM s g c 0 1-0 LASTID 1-0,XCLAIM s g c 0 2-0 LASTID 2-0";
+        let counted = translate(0, &format!("{read},exec")).unwrap();
+        assert!(counted.starts_with("XCLAIM s g c 0 1-0,XCLAIM s g c 0 2-0,EVAL "), "{counted}");
+        assert!(counted.ends_with(" 1 s g c 2-0"), "{counted}");
+        let told = translate(0, &format!("{read},XGROUP SETID s g 2-0 ENTRIESREAD 2,exec"));
+        assert!(!told.unwrap().contains("EVAL"));
     }
 
     #[test]

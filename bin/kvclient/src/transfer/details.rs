@@ -40,7 +40,7 @@ impl Details {
         &mut self,
         client: &mut Client,
         entries: Vec<(Vec<u8>, Vec<u8>)>,
-        write: &mut dyn FnMut(&Entry) -> io::Result<()>,
+        write: &mut dyn FnMut(Entry) -> io::Result<()>,
     ) -> io::Result<()> {
         let mut entries: VecDeque<Entry> = entries
             .into_iter()
@@ -61,7 +61,7 @@ impl Details {
             entries = found;
         }
         let Some(ends) = &mut self.ends else {
-            return entries.iter().try_for_each(write);
+            return entries.into_iter().try_for_each(write);
         };
         let mut keys = entries.iter().map(|entry| entry.key.clone()).collect();
         for entry in entries {
@@ -73,7 +73,7 @@ impl Details {
                 }
             };
             if let Some((key, Held::Text(value, end))) = held.transpose()? {
-                write(&Entry { key, value, end, ..entry })?;
+                write(Entry { key, value, end, ..entry })?;
             }
         }
         Ok(())

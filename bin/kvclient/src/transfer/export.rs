@@ -33,6 +33,7 @@ use crate::data::redis_connection::RedisConnection;
 use crate::data::redis_keys::{RedisKeys, Wanted};
 use crate::data::source::Source as _;
 use crate::exit_status::{Status, complain};
+use crate::follow::unfinished::Unfinished;
 use crate::part::Part;
 use crate::transfer::details::Details;
 use crate::transfer::export_dump;
@@ -248,6 +249,8 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
     let info = client.info().map_err(io::Error::other)?;
     // The limits may have been lowered since a key was stored.
     client.set_limits(server_info::CEILINGS);
+    let has_pieces = server_info::knows_collections(&info);
+    let mut moves = if has_pieces { Unfinished::find(client) } else { Unfinished::default() };
     let mut details = Details::open(client, form.extras)?;
     let output = BufWriter::with_capacity(WRITE_LEN, output);
     let mut output = EntryWriter::new(output, form.format, form.extras)?;
@@ -261,9 +264,11 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
         let page_len = page.entries.iter().map(|(key, value)| key.len() + value.len()).sum();
         let entry_count = page.entries.len();
         page.entries.retain(|(key, _)| key.starts_with(form.prefix));
-        let mut write = |entry: &Entry| {
-            output.write(entry)?;
-            count = count.saturating_add(1);
+        let mut write = |entry: Entry| {
+            if let Found::Entry(entry) = moves.as_finished(Found::Entry(entry)) {
+                output.write(&entry)?;
+                count = count.saturating_add(1);
+            }
             Ok(())
         };
         details.add(client, std::mem::take(&mut page.entries), &mut write)?;
@@ -276,9 +281,10 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
     }
     let left_out = left_out.iter().map(ToString::to_string).collect();
     let mut written = Written { count, left_out, notes: Vec::new() };
-    if server_info::knows_collections(&info) {
-        export_pieces(client, &mut output, form, &mut written, &progress)?;
+    if has_pieces {
+        export_pieces(client, &mut output, form, &mut moves, &mut written, &progress)?;
     }
+    written.notes = moves.notes_of_export();
     output.finish()?;
     Ok(written)
 }
@@ -288,6 +294,7 @@ fn export_pieces(
     client: &mut Client,
     output: &mut EntryWriter<impl Write>,
     form: Form<'_>,
+    moves: &mut Unfinished,
     written: &mut Written,
     progress: &ProgressBar,
 ) -> io::Result<()> {
@@ -306,7 +313,7 @@ fn export_pieces(
     };
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     while !interrupt.is_raised() {
-        match keys.next() {
+        match keys.next().map(|found| moves.as_finished(found)) {
             Ok(Found::Piece(piece)) => {
                 output.write_piece(&piece)?;
                 written.count += u64::from(piece.is_last);

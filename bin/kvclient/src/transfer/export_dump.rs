@@ -8,6 +8,7 @@ use client::Client;
 use crate::data::entry::Found;
 use crate::data::rdb_sink::RdbSink;
 use crate::data::source::Source as _;
+use crate::follow::unfinished::Unfinished;
 use crate::progress;
 use crate::whole::pulled_copy::PulledCopy;
 
@@ -15,22 +16,31 @@ use super::export::{Form, Written};
 
 /// Writes the keys into an empty file.
 pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::Result<Written> {
+    // A move that ends before the cut leaves no shifted deadline, so looking early is safe.
+    let mut moves = Unfinished::find(client);
     let mut copy = PulledCopy::open(client, form.prefix).map_err(io::Error::other)?;
     let progress = progress::bar(progress::RECORDS, "exporting", Some(copy.key_count));
     let mut sink = RdbSink::new(file, form.loader)?;
+    let mut count = 0;
     loop {
-        match copy.next()? {
-            Found::Entry(entry) => sink.write(entry)?,
-            Found::Piece(piece) => sink.write_piece(piece)?,
+        match moves.as_finished(copy.next()?) {
+            Found::Entry(entry) => {
+                count += 1;
+                sink.write(entry)?;
+            }
+            Found::Piece(piece) => {
+                count += u64::from(piece.is_last);
+                sink.write_piece(piece)?;
+            }
             Found::Nothing => {}
             Found::Bad(why) | Found::Hopeless(why) => return Err(io::Error::other(why)),
             Found::End => break,
         }
         progress.set_position(copy.position());
     }
-    let mut notes = copy.notes();
+    let mut notes = [copy.notes(), moves.notes_of_export()].concat();
     notes.push(format!("note: loading this dump needs {}", sink.finish()?));
-    Ok(Written { count: copy.position(), left_out: copy.left_out(), notes })
+    Ok(Written { count, left_out: copy.left_out(), notes })
 }
 
 /// Writes them to a pipe. The dump's header is written last, so it is made in a temporary file.

@@ -26,14 +26,16 @@ use protocol::TOO_MANY_CONNECTIONS;
 use crate::answer;
 use crate::data::entry::{Entry, Found, Place};
 use crate::data::piece::{Piece, Tally};
-use crate::data::piece_writer::{Existing, PieceWriter, Written};
+use crate::data::piece_writer::{self, Existing, PieceWriter, Written};
 use crate::data::reading::{Form, Reading};
 use crate::data::redis_address::{RedisOptions, shown};
 use crate::data::source::Source;
 use crate::data::{self, Amount};
 use crate::exit_status::{Status, complain};
 use crate::follow::FollowArgs;
+use crate::follow::unfinished::Unfinished;
 use crate::transfer::dry_run;
+use crate::transfer::kept_keys::KeptKeys;
 use crate::{progress, server_info, show};
 
 /// The arguments of `import`.
@@ -84,7 +86,14 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
         return Ok(Status::Refused);
     };
     let Some((source, amount)) = open(args, client.config()) else { return Ok(Status::Refused) };
+    let moves = if has_pieces { Unfinished::find(client) } else { Unfinished::default() };
+    for note in
+        moves.notes("Its keys do not expire; --finish --without-source ends it and keeps them")
+    {
+        complain(&note);
+    }
     let rules = Rules {
+        moves,
         from: args.from_line,
         keep_going: args.keep_going,
         has_pieces,
@@ -94,8 +103,10 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
 }
 
 /// Which entries are stored.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) struct Rules {
+    /// The moves whose databases must not be written.
+    pub(crate) moves: Unfinished,
     /// The number of the first place that is not skipped.
     pub(crate) from: u64,
     pub(crate) keep_going: bool,
@@ -110,7 +121,7 @@ pub(crate) fn store(
     source: Box<dyn Source>,
     amount: Amount,
     path: &Path,
-    Rules { from, keep_going, has_pieces, existing }: Rules,
+    Rules { moves, from, keep_going, has_pieces, existing }: Rules,
 ) -> io::Result<Status> {
     let (server, config) = (client.server().unwrap_or_default(), client.config());
     let writer = has_pieces.then(|| PieceWriter::new(server.to_owned(), config.clone(), existing));
@@ -138,6 +149,8 @@ pub(crate) fn store(
         progress: progress::bar(form, "storing", len),
         keep_going,
         existing,
+        kept: KeptKeys::default(),
+        moves,
         from,
         interrupt,
         places: VecDeque::new(),
@@ -194,10 +207,12 @@ struct Import<'c> {
     progress: ProgressBar,
     keep_going: bool,
     existing: Existing,
+    kept: KeptKeys,
+    moves: Unfinished,
     from: u64,
     interrupt: Interrupt,
-    /// Where the requests that wait for answers were found.
-    places: VecDeque<Place>,
+    /// Where the requests that wait for answers were found, and their keys if they may be kept.
+    places: VecDeque<(Place, Option<Vec<u8>>)>,
     counts: Counts,
     status: Status,
     /// Whether no more entries are sent.
@@ -228,7 +243,8 @@ impl Import<'_> {
             };
             let place = self.source.place();
             let is_skipped = place.is_before(self.from);
-            match found {
+            let refusal = found.key().and_then(|(database, _)| self.moves.refusal(database));
+            match refusal.filter(|_| !is_skipped).map_or(found, Found::Hopeless) {
                 Found::Hopeless(why) => {
                     self.refused(&place, &why, false);
                     self.end_at(&place);
@@ -272,7 +288,10 @@ impl Import<'_> {
         };
         let options = PutOptions { ttl: ttl.flatten(), condition };
         match self.pipeline.put_with(&entry.key, &entry.value, options) {
-            Ok(()) => self.places.push_back(place),
+            Ok(()) => {
+                let key = (self.existing == Existing::Keep).then(|| entry.key.clone());
+                self.places.push_back((place, key));
+            }
             Err(error) => self.refused(&place, &error, false),
         }
     }
@@ -297,6 +316,9 @@ impl Import<'_> {
             }
             let is_wanted = !self.is_key_dropped && !self.has_ended;
             let Some(writer) = self.writer.as_mut().filter(|_| is_wanted) else { return };
+            if self.existing == Existing::Keep {
+                self.kept.send(&piece);
+            }
             if let Err(error) = writer.add(place.clone(), piece) {
                 self.refused(place, &error, true);
             }
@@ -308,29 +330,37 @@ impl Import<'_> {
         while !self.places.is_empty() {
             self.take();
         }
-        for (place, written) in self.writer.as_mut().map(PieceWriter::flush).unwrap_or_default() {
+        let outcomes = self.writer.as_mut().map(PieceWriter::flush).unwrap_or_default();
+        for piece_writer::Outcome { place, database, key, written } in outcomes {
             match written {
                 Written::Stored { has_replaced } => {
                     self.counts.stored += 1;
                     self.counts.replaced += u64::from(has_replaced);
                 }
                 Written::Unsent => self.end_at(&place),
-                Written::Kept => self.counts.kept += 1,
+                Written::Kept => {
+                    self.counts.kept += 1;
+                    self.kept.keep(database, key);
+                }
                 Written::Refused(why) => self.refused(&place, &why, false),
                 Written::Unknown(why) => self.unknown(&place, &why, true),
             }
         }
+        self.kept.end_batch();
     }
 
     /// Reads the answer to the oldest waiting entry.
     fn take(&mut self) {
-        let Some(place) = self.places.pop_front() else { return };
+        let Some((place, key)) = self.places.pop_front() else { return };
         match self.pipeline.next() {
             Some(Answer::Put(Outcome::Done(stored))) => {
                 self.counts.stored += 1;
                 self.counts.replaced += u64::from(stored == Stored::Replaced);
             }
-            Some(Answer::Put(Outcome::Refused(Error::Conflict { .. }))) => self.counts.kept += 1,
+            Some(Answer::Put(Outcome::Refused(Error::Conflict { .. }))) => {
+                self.counts.kept += 1;
+                self.kept.keep_entry(&key.unwrap_or_default());
+            }
             Some(Answer::Put(Outcome::Refused(error))) => {
                 let is_lost = match &error {
                     Error::Broken { .. } | Error::Interrupted { .. } => true,
@@ -389,7 +419,7 @@ impl Import<'_> {
     fn finish(self, path: &Path, read: io::Result<()>) -> io::Result<Status> {
         let (source, mut status) = (&self.source, self.status);
         self.progress.finish_and_clear();
-        for note in source.notes() {
+        for note in source.notes().into_iter().chain(self.kept.notes()) {
             complain(&format!("note: {note}"));
         }
         if self.counts.replaced > 0 {
@@ -432,8 +462,9 @@ impl Import<'_> {
         }
         if counts.unknown > 0 {
             let count = show::count(counts.unknown, "record");
-            summary +=
-                &format!(", {count} may or may not be stored; importing the file again is safe");
+            summary += &format!(
+                ", {count} may or may not be stored; importing the file again is safe unless clients have changed its keys"
+            );
         }
         if counts.expired > 0 {
             summary += &format!(

@@ -21,7 +21,8 @@
 //!
 //! **Owns** the file `cluster.json`, and the file of a pulled backup.
 //!
-//! **May call** the crate `client`, and `data/` and `transfer/` to store entries.
+//! **May call** the crate `client`, `data/` and `transfer/` to store entries, and `follow/` to
+//! recognise an unfinished move.
 
 mod backup_file;
 pub(crate) mod backup_manifest;

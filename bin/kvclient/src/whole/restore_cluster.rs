@@ -10,6 +10,7 @@ use crate::data::Amount;
 use crate::data::redis_connection::RedisConnection;
 use crate::data::source::Source;
 use crate::exit_status::{Status, complain};
+use crate::follow::unfinished::Unfinished;
 use crate::signals::Signals;
 use crate::transfer::import;
 use crate::{offline, server_info, show};
@@ -50,8 +51,17 @@ pub(crate) fn run(
         return Ok(refuse(&why));
     }
     let existing = selection.existing();
-    let rules = import::Rules { from: from_part, keep_going: false, has_pieces, existing };
-    let source = Box::new(Selected { source, selection });
+    // The move may have come with an earlier part of this restore, so it is no reason to refuse.
+    if has_pieces {
+        for note in
+            Unfinished::find(client).notes("Only its follower should write to its databases")
+        {
+            complain(&note);
+        }
+    }
+    let moves = Unfinished::default();
+    let rules = import::Rules { moves, from: from_part, keep_going: false, has_pieces, existing };
+    let source = Box::new(Selected { source, selection, moves: Unfinished::default() });
     let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
     signals.finish(|| import::store(client, source, amount, path, rules))
 }
@@ -84,7 +94,7 @@ fn open_folder(folder: &Path, from_part: u64) -> Result<Opened, String> {
     let first_part = first_part(&copies);
     if from_part > 1 && from_part / PART_COUNT_MAX != first_part / PART_COUNT_MAX {
         return Err(
-            "nothing was restored: other copies are there, or whole, than in the restore that ended at this part. Begin again with --replace instead of --from-part".into(),
+            "nothing was restored: other copies are there, or whole, than in the restore that ended at this part. Begin again without --from-part. --keep-existing overwrites nothing, and so keeps a collection that a restore without it has cut short; --replace overwrites all keys that the backup has".into(),
         );
     }
     let count = copies.iter().map(|chosen| expected_count(&manifest, chosen)).sum();

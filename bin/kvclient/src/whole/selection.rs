@@ -6,6 +6,7 @@ use std::io;
 use crate::data::entry::{Found, Place};
 use crate::data::piece_writer::Existing;
 use crate::data::source::Source;
+use crate::follow::unfinished::Unfinished;
 use crate::keys::parse_database;
 
 /// The options of a restore into a cluster that has data.
@@ -46,17 +47,19 @@ impl Selection {
 pub(super) struct Selected {
     pub(super) source: Box<dyn Source>,
     pub(super) selection: Selection,
+    /// The moves from a Redis during which the backup was made.
+    pub(super) moves: Unfinished,
 }
 
 impl Source for Selected {
     fn next(&mut self) -> io::Result<Found> {
-        Ok(match self.source.next()? {
-            Found::Entry(entry) if !self.selection.has(0, &entry.key) => Found::Nothing,
-            Found::Piece(piece) if !self.selection.has(piece.database, &piece.key) => {
-                Found::Nothing
-            }
-            found => found,
-        })
+        let mut found = self.source.next()?;
+        self.moves.look_for_checkpoint(&found);
+        if found.key().is_some_and(|(database, key)| !self.selection.has(database, key)) {
+            return Ok(Found::Nothing);
+        }
+        self.moves.count_shifted(&mut found);
+        Ok(found)
     }
 
     fn place(&self) -> Place {
@@ -67,7 +70,11 @@ impl Source for Selected {
         self.source.position()
     }
 
+    fn notes(&self) -> Vec<String> {
+        self.source.notes()
+    }
+
     fn left_out(&self) -> Vec<String> {
-        self.source.left_out()
+        [self.source.left_out(), self.moves.left_out_of_restore()].concat()
     }
 }

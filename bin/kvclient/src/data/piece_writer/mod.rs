@@ -51,6 +51,15 @@ pub(crate) enum Written {
     Unsent,
 }
 
+/// A key, and what became of it.
+#[derive(Debug)]
+pub(crate) struct Outcome {
+    pub(crate) place: Place,
+    pub(crate) database: u8,
+    pub(crate) key: Vec<u8>,
+    pub(crate) written: Written,
+}
+
 /// Writes pieces to one server.
 #[derive(Debug)]
 pub(crate) struct PieceWriter {
@@ -95,13 +104,19 @@ impl PieceWriter {
 
     /// Stores the batch. Returns the keys that are complete now, and the first failure of each other
     /// one, in the order in which they were added.
-    pub(crate) fn flush(&mut self) -> Vec<(Place, Written)> {
+    pub(crate) fn flush(&mut self) -> Vec<Outcome> {
         let shares = std::mem::take(&mut self.batch).into_shares(self.lanes.len());
         let mut work: Vec<_> = self.lanes.iter_mut().zip(&shares).collect();
         work.retain(|(_, writes)| !writes.is_empty());
         let outcomes = at_once(&mut work, |(lane, writes)| lane.store(writes));
         let mut outcomes: Vec<_> = outcomes.into_iter().flatten().collect();
         outcomes.sort_by_key(|(write, _)| write.index);
-        outcomes.into_iter().map(|(write, written)| (write.place.clone(), written)).collect()
+        let outcomes = outcomes.into_iter().map(|(write, written)| Outcome {
+            place: write.place.clone(),
+            database: write.database,
+            key: write.key.clone(),
+            written,
+        });
+        outcomes.collect()
     }
 }
