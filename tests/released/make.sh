@@ -3,7 +3,7 @@
 #
 #   tests/released/make.sh BINARIES FOLDER
 #
-# BINARIES is the folder of `kvserver`, `ecs` and `kvclient` of that version, 0.1.6 or later. FOLDER is new, and is named after the commit. It gets:
+# BINARIES is the folder of `kvserver`, `ecs` and `kvclient` of that version, 0.1.12 or later. FOLDER is new, and is named after the commit. It gets:
 #
 #   {stopped,killed}/alone     a standalone server
 #   {stopped,killed}/cluster   three servers and their ECS
@@ -11,9 +11,10 @@
 #   */*/replies                what the servers answered to `read` for every key
 #   */*/redis-replies          what they answered to the requests in `redis-reads`
 #   backup, export.jsonl       a backup and an export of stopped/cluster
+#   all.backup                 the file of its `backup --to`
 set -euo pipefail
 if [ $# != 2 ] || [ -e "$2" ]; then
-    sed -n '2,13s/^# \{0,1\}//p' "$0" >&2
+    sed -n '2,14s/^# \{0,1\}//p' "$0" >&2
     exit 2
 fi
 binaries=$(cd "$1" && pwd)
@@ -113,6 +114,24 @@ DEL deleted
 END
 }
 
+# Hashes with expiring fields, and notifications. Some fields expire a minute later, when the servers have ended.
+field_writes() {
+    local n fields=()
+    for n in {1..100}; do fields+=("field$n" "member-of-a-collection-$n"); done
+    cat <<END
+CONFIG SET notify-keyspace-events Eh
+HSET fields:small name Ada token secret due soon
+HPEXPIREAT fields:small 5000000000004 FIELDS 1 token
+HEXPIRE fields:small 60 FIELDS 1 due
+HSET fields:paged ${fields[*]}
+HPEXPIREAT fields:paged 5000000000005 FIELDS 1 field7
+HPEXPIREAT fields:paged 5000000000006 FIELDS 1 field77
+HEXPIRE fields:paged 60 FIELDS 2 field1 field99
+HSET fields:due only soon
+HEXPIRE fields:due 60 FIELDS 1 only
+END
+}
+
 redis_reads() {
     local size
     for size in small paged; do
@@ -151,6 +170,7 @@ END
 record() {
     local at=$2
     redis_writes | ask_redis >/dev/null
+    field_writes | ask_redis >/dev/null
     ask_redis <redis-reads >"$1/redis-replies"
     for at in "${@:2}"; do reads | ask; done >"$work/lines"
     grep -av ^server_ "$work/lines" | sort -u >"$1/replies"
@@ -195,6 +215,7 @@ for signal in TERM KILL; do
     if [ $signal = TERM ]; then
         "$binaries/kvclient" -s "$at" backup --cluster "$work/backup" >/dev/null
         cp -r "$work/backup" .
+        "$binaries/kvclient" -s "$at" backup --to all.backup >/dev/null
         "$binaries/kvclient" -s "$at" export --format jsonl --with-ttl export.jsonl
     fi
     end $signal

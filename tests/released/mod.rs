@@ -4,7 +4,9 @@
 //! of a cluster with its ECS, stopped in good order and killed. Beside each stands what the old servers answered to `read`
 //! of every key: value and version. Today's must answer the same.
 
+mod fields;
 mod history;
+mod level_six;
 mod queues;
 mod types;
 
@@ -32,7 +34,7 @@ use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 
 /// The commits that were released.
-const RELEASED: [&str; 3] = ["e85dd80", "23c9d8a", "bac2199"];
+const RELEASED: [&str; 4] = ["e85dd80", "23c9d8a", "bac2199", "6522e09"];
 /// Numbers of keys that only a value tells of.
 const PLANTED: std::ops::Range<u32> = 0..32;
 /// Milliseconds of eighty years: `session` was put to live for some fifteen more.

@@ -33,7 +33,7 @@ fn releases() -> impl Iterator<Item = PathBuf> {
 }
 
 /// Sends a request until it is not refused: servers may still wait for their leases.
-fn ask(client: &mut Resp, request: &str) -> Vec<u8> {
+pub(super) fn ask(client: &mut Resp, request: &str) -> Vec<u8> {
     let words: Vec<_> = request.split(' ').collect();
     eventually_some(request, || {
         let reply = client.ask(&words);
@@ -52,7 +52,7 @@ fn expiry(request: &str, reply: &[u8]) -> Option<Duration> {
 
 /// Asserts that `server` answers as the old servers of the release's folder `kind` did, and that
 /// the keys can be changed. Keys may expire up to `drift_max` earlier or later.
-fn assert_all_types(release: &Path, kind: &str, server: &Server, drift_max: Duration) {
+pub(super) fn assert_all_types(release: &Path, kind: &str, server: &Server, drift_max: Duration) {
     let reads = fs::read_to_string(release.join("redis-reads")).unwrap();
     let replies = fs::read(release.join(kind).join("redis-replies")).unwrap();
     let mut replies = replies.as_slice();

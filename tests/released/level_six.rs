@@ -1,0 +1,107 @@
+//! A cluster of 6522e09 with three nodes is upgraded while it serves. Until the last process is
+//! upgraded, each can go back.
+
+use std::path::Path;
+use std::thread;
+
+use cluster::Level;
+use harness::binaries::released;
+use harness::oracle::End;
+use harness::resp::Resp;
+use harness::wait::{DEADLINE, skip};
+use harness::{Cluster, Launch, Server, Setup, assert_serves_while, eventually, kvclient};
+
+use super::fields::assert_notifies;
+use super::types::ask;
+use super::{Counting, RELEASED, wait_for_format_level};
+
+/// A process of the cluster, by its index.
+#[derive(Clone, Copy, Debug)]
+enum Process {
+    Server(usize),
+    Node(usize),
+}
+
+impl Process {
+    fn of(self, cluster: &mut Cluster) -> &mut Server {
+        match self {
+            Self::Server(index) => &mut cluster.servers[index],
+            Self::Node(index) => cluster.node_mut(index),
+        }
+    }
+
+    /// Stops the process, and starts it with the programs in `binaries`, or else with today's.
+    fn restart(self, cluster: &mut Cluster, binaries: Option<&Path>) {
+        let mut launch = match self {
+            Self::Server(_) => cluster.launch(),
+            Self::Node(index) => cluster.joining(cluster.node(index).given_address()),
+        };
+        if let Some(binaries) = binaries {
+            launch = launch.of_version(binaries);
+        }
+        assert_eq!(self.of(cluster).terminate().code(), Some(0), "{self:?}");
+        self.of(cluster).start_again_as(launch);
+    }
+}
+
+/// Returns a released cluster with an expiring field and notifications.
+fn released_group(old: &Path) -> Cluster {
+    let mut cluster = Setup::of(0).of_version(old).with_nodes(3).start_only();
+    (1..3).for_each(|index| Process::Node(index).restart(&mut cluster, Some(old)));
+    for _ in 0..3 {
+        cluster.start_server(Launch::new(&[]).of_version(old));
+    }
+    wait_until_healthy(&cluster);
+    let client = &mut Resp::connect(cluster.servers[0].address());
+    ask(client, "HSET session token secret");
+    ask(client, "HPEXPIREAT session 5000000000000 FIELDS 1 token");
+    eventually("notifications are on", || {
+        client.words("CONFIG SET notify-keyspace-events Eh") == "+OK\r\n"
+    });
+    cluster
+}
+
+fn wait_until_healthy(cluster: &Cluster) {
+    cluster.wait_until_level();
+    kvclient(&cluster.servers[0], &["cluster", "health", "--wait", "150"]).succeeded();
+}
+
+#[test]
+#[ignore = "heavy: builds the released version"]
+fn a_released_cluster_reaches_level_6_while_it_serves_and_can_go_back_until_then_r48() {
+    let Some(old) = released(RELEASED[3]) else {
+        return skip("this clone has no history to build the released version from");
+    };
+    let servers = [0, 1, 2].map(Process::Server);
+    let nodes = [0, 1, 2].map(Process::Node);
+    for order in [[servers, nodes].concat(), [nodes, servers].concat()] {
+        let mut cluster = released_group(&old);
+        // The first of each kind goes back once, when all others of its kind are upgraded.
+        let mut steps: Vec<_> = order.iter().map(|process| (*process, None)).collect();
+        steps.splice(5..5, [(order[3], Some(old.as_path())), (order[3], None)]);
+        steps.splice(3..3, [(order[0], Some(old.as_path())), (order[0], None)]);
+        assert_serves_while(&mut cluster, DEADLINE, |cluster, progress| {
+            let counting = &Counting::default();
+            *counting.addresses.lock().unwrap() =
+                cluster.servers.iter().map(Server::address).collect();
+            thread::scope(|scope| {
+                (0..3).for_each(|index| drop(scope.spawn(move || counting.count(index))));
+                let _end = End(&counting.is_over);
+                for (process, binaries) in steps {
+                    assert_eq!(cluster.status().level, Some(Level::EVENTS), "before {process:?}");
+                    process.restart(cluster, binaries);
+                    wait_until_healthy(cluster);
+                    counting.follow(cluster);
+                    progress.wait_for(20);
+                }
+                wait_for_format_level(cluster);
+                counting.follow(cluster);
+            });
+            assert!(cluster.status().level >= Some(Level::REPAIRS));
+            let client = &mut Resp::connect(cluster.servers[1].address());
+            let deadline = ask(client, "HPEXPIRETIME session FIELDS 1 token");
+            assert_eq!(deadline, b"*1\r\n:5000000000000\r\n");
+            assert_notifies(&cluster.servers[2]);
+        });
+    }
+}
