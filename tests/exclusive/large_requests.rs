@@ -9,7 +9,7 @@ use crate::redis::sweeps::{await_pages, page_count, push};
 use crate::server::line_transactions::{cluster, many};
 
 /// Makes 3,000 jobs, each of which names another key, sorts them, and removes them.
-fn use_many_keys(client: &mut Resp) {
+pub(super) fn use_many_keys(client: &mut Resp) {
     let fill = "for n = 1, 3000 do redis.call('rpush', 'q', n) redis.call('set', 'data:' .. n, -n)
         redis.call('hset', 'job:' .. n, 'data', 'data:' .. n) end return redis.call('llen', 'q')";
     assert_eq!(eval(client, fill), ":3000\r\n");
@@ -22,7 +22,7 @@ fn use_many_keys(client: &mut Resp) {
 }
 
 /// Grows a list by 20 MB at once, and searches, moves, trims and empties it.
-fn use_many_pages(client: &mut Resp) {
+pub(super) fn use_many_pages(client: &mut Resp) {
     for (count, len) in [(10, 10), (2000, 2010)] {
         let push = format!(
             "local text = string.rep('x', 10000) for n = 1, {count} do

@@ -7,6 +7,7 @@
 mod backups;
 mod clients;
 mod connections;
+mod default_timers;
 mod groups;
 mod large_requests;
 mod liveness;
