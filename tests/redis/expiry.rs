@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use harness::resp::Resp;
 use harness::shim::Shim;
-use harness::{Cluster, Line, Setup, eventually};
+use harness::{Cluster, Line, Server, Setup, eventually};
 
 /// Time to send a few commands before a deadline. A try that misses it is repeated with more.
 const LEAD_MS: u64 = 400;
@@ -89,6 +89,89 @@ fn every_server_tells_both_protocols_that_a_value_has_expired_r76() {
     for server in &cluster.servers {
         assert_eq!(server.ask("get lease"), answer.replace("never", "lease"));
         assert_eq!(Resp::connect(server.address()).last_of("GET lease"), "$-1");
+    }
+}
+
+#[test]
+fn the_time_to_live_of_a_put_that_waits_for_a_script_counts_from_its_execution() {
+    const SCRIPT: &str = "local n = 0 for i = 1, tonumber(ARGV[1]) do n = n + i end
+        redis.call('set', KEYS[1], 'script') redis.call('set', KEYS[2], 'script')";
+    const TTL_MS: u64 = 1_000_000;
+    let server = Server::start(&["--max-script-ms", "30000"]);
+    let connect = || Resp::connect(server.address());
+    let [mut runner, mut writer, mut reader] = [connect(), connect(), connect()];
+    let mut line = server.connect();
+    let mut loop_count = 25_000_000_u64;
+    let mut lead_ms = 0;
+    eventually("both puts have waited for the script", || {
+        loop_count *= 2;
+        writer.words("DEL a b");
+        runner.send(&["EVAL", SCRIPT, "2", "a", "b", &loop_count.to_string()]);
+        // By then the script should run under the locks of its keys. A busy machine needs more tries.
+        lead_ms += LEAD_MS;
+        pass(now_ms() + lead_ms);
+        writer.send(&["PSETEX", "a", &TTL_MS.to_string(), "v"]);
+        line.send(format!("with ttl={TTL_MS} put b v\n"));
+        pass(now_ms() + 100);
+        let waiting_at_ms = now_ms();
+        let have_waited =
+            reader.number("EXISTS a") == Some(0) && reader.number("EXISTS b") == Some(0);
+        assert_eq!([runner.gist(), writer.gist()], ["$-1", "+OK"]);
+        assert!(line.line().starts_with("put_"));
+        if !have_waited {
+            return false;
+        }
+        for key in ["a", "b"] {
+            let deadline_ms = writer.number(&format!("PEXPIRETIME {key}")).unwrap().unsigned_abs();
+            assert!(deadline_ms >= waiting_at_ms + TTL_MS, "{key}");
+        }
+        true
+    });
+}
+
+#[test]
+fn a_watch_fails_for_what_expires_after_it_and_not_for_the_sweep_of_the_rest_r45() {
+    let alone = Server::start(&[]);
+    let cluster = Cluster::steady(3);
+    // The hash and the string have their primaries elsewhere, so the requests are forwarded.
+    let keys = (0..).map(|number| format!("k{number}")).filter(|key| cluster.primary(key) != 0);
+    let [hash, string] = <[_; 2]>::try_from(keys.take(2).collect::<Vec<_>>()).unwrap();
+    for server in [&alone, &cluster.servers[0]] {
+        let client = &mut Resp::connect(server.address());
+        let exec = format!("MULTI,HINCRBY {hash} n 1,EXEC");
+        let expire = |client: &mut Resp| {
+            let deadline_ms = now_ms() + LEAD_MS;
+            client.last_of(&format!(
+                "HSET {hash} n 1 stays 1,HPEXPIREAT {hash} {deadline_ms} FIELDS 1 n"
+            ));
+            deadline_ms
+        };
+        eventually("the field is watched in time", || {
+            let deadline_ms = expire(client);
+            let is_in_time = client.last_of(&format!("WATCH {hash},HEXISTS {hash} n")) == ":1";
+            pass(deadline_ms);
+            let reply = client.last_of(&exec);
+            assert!(!is_in_time || reply == "*-1", "{reply}");
+            is_in_time
+        });
+
+        let deadline_ms = expire(client);
+        client.last_of(&format!("SET {string} v PXAT {deadline_ms}"));
+        pass(deadline_ms);
+        assert_eq!(client.last_of(&format!("WATCH {hash} {string}")), "+OK");
+        // With these events on, expired values are deleted. Later ones show that the sweeps have run.
+        let listener = &mut Resp::connect(server.address());
+        assert_eq!(listener.last_of("CONFIG SET notify-keyspace-events Kxh"), "+OK");
+        listener.last_of("SUBSCRIBE __keyspace@0__:later");
+        let other = &mut Resp::connect(server.address());
+        for (requests, event) in [
+            ("SET later v PX 1", " expired"),
+            ("HSET later n 1 stays 1,HPEXPIRE later 1 FIELDS 1 n", " hexpired"),
+        ] {
+            other.last_of(requests);
+            eventually(event, || listener.gist().ends_with(event));
+        }
+        assert_eq!(client.last_of(&exec), ":1");
     }
 }
 

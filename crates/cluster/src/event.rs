@@ -105,6 +105,17 @@ pub enum Ask {
         /// The client's id and number, for retries (R24).
         request: Option<(u64, u64)>,
     },
+    /// Stores a value whose time to live counts from when it is stored, however long it waits.
+    TimedPut {
+        /// The value.
+        value: Bytes,
+        /// Its time to live.
+        ttl_ms: u64,
+        /// The condition, if any.
+        condition: Option<Condition>,
+        /// The client's id and number, for retries (R24).
+        request: Option<(u64, u64)>,
+    },
     /// Deletes the key.
     Delete {
         /// The client's id and number, for retries (R24).

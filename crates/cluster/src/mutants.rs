@@ -356,6 +356,8 @@ pub const EXPIRY_MUTANTS: &[(&str, &str)] = &[
     ("a snapshot that lets a value expire", "R76"),
     ("a field's expiry told under a lock", "R76"),
     ("a field renewed under a late lock", "R76"),
+    ("a watch that outlasts a field", "R45"),
+    ("a watch that takes a sweep for a change", "R45"),
     ("keys listed before the slot is served", "R77"),
     ("keys listed before a pending renewal", "R77"),
     ("keys listed over a vote", "R77"),

@@ -8,7 +8,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use names::PagesId;
+use names::{Deadlines, PagesId};
 
 use crate::event::Refusal;
 use crate::feed::Announcement;
@@ -113,6 +113,16 @@ pub trait Records {
     #[doc(hidden)]
     fn may_expire(&mut self, _slot: SlotId, _key: &[u8], _now_ms: u64) -> bool {
         false
+    }
+
+    /// Returns the deadlines of a key's newest value, even if they have passed. Only a primary knows
+    /// them, and it tells them from format level 6 on. It reads no long value.
+    ///
+    /// # Errors
+    /// Why the update is refused.
+    #[doc(hidden)]
+    fn deadlines(&mut self, _slot: SlotId, _key: &[u8]) -> Result<Deadlines, Refusal> {
+        Ok(Deadlines::default())
     }
 
     /// Returns the slot's commit point. Whatever is written from now on gets a higher lsn.

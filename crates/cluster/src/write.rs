@@ -2,6 +2,7 @@
 
 use crate::event::{Condition, Outcome, Reply};
 use crate::request_id::RequestId;
+use crate::storage::Storage;
 use crate::types::Lsn;
 
 /// A write, borrowed from a client's request line.
@@ -28,6 +29,12 @@ pub(crate) enum Effect {
 }
 
 impl Write<'_> {
+    /// Returns it with a value that expires `ttl_ms` from now.
+    #[must_use]
+    pub fn with_ttl(self, ttl_ms: u64, storage: &dyn Storage) -> Self {
+        Self { expires_at_ms: Some(storage.now_ms().saturating_add(ttl_ms)), ..self }
+    }
+
     pub(crate) fn request_id(&self) -> Option<RequestId> {
         self.request.map(RequestId::from)
     }

@@ -25,6 +25,24 @@ pub struct FieldExpiry {
     pub key_ms: Option<u64>,
 }
 
+/// When a stored value and its fields expire or have expired. Times are Unix milliseconds.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Deadlines {
+    /// The deadline of its record.
+    pub value_ms: Option<u64>,
+    /// The earliest deadline of a stored field, if it is a hash.
+    pub first_field_ms: Option<u64>,
+}
+
+impl Deadlines {
+    /// Returns those of a record that expires at `value_ms`, and has these expiring fields.
+    #[must_use]
+    pub fn new(value_ms: Option<u64>, fields: Option<FieldExpiry>) -> Self {
+        Self { value_ms, first_field_ms: fields.map(|fields| fields.first_ms) }
+    }
+}
+
 impl FieldExpiry {
     /// Returns it if `value` is the head of a hash with expiring fields. It allocates nothing.
     #[must_use]

@@ -21,7 +21,7 @@ use hashring::{SlotId, Token};
 
 #[doc(hidden)]
 pub use cut::{Cut, Subtree};
-pub use field_expiry::FieldExpiry;
+pub use field_expiry::{Deadlines, FieldExpiry};
 
 /// The number of databases.
 pub const DATABASE_COUNT: u8 = 16;

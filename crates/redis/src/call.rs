@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bitcask::reserved::DATABASE_PREFIX_LEN;
 use resp::{Arg, Protocol, Writer, parse_integer};
 
-use crate::command::{Command, Run, Wait};
+use crate::command::{Command, PutArgs, Run, Wait};
 use crate::connection::hits;
 use crate::execution::change::{Change, Current};
 use crate::execution::run_time::RunTime;
@@ -355,8 +355,16 @@ impl<'a> Call<'a> {
     /// Returns the value and its expiry if it only stores them and replies `OK`.
     #[inline]
     pub(crate) fn as_put(&self) -> Option<(&[u8], Option<u64>)> {
-        let (index, expires_at_ms) = (self.command.as_put?)(self)?;
-        Some((self.arg(index), expires_at_ms)).filter(|(value, _)| !names::is_head(value))
+        let (value, put) = self.put_args()?;
+        Some((value, put.expires_at_ms))
+    }
+
+    /// Returns the value of such a call, and its other arguments.
+    #[inline]
+    pub(crate) fn put_args(&self) -> Option<(&[u8], PutArgs)> {
+        let put = (self.command.as_put?)(self)?;
+        let value = self.arg(put.value_index);
+        if names::is_head(value) { None } else { Some((value, put)) }
     }
 
     /// Returns the bytes of its arguments, with the source of its script.

@@ -52,8 +52,17 @@ pub enum Merge {
     Sum,
 }
 
-/// Returns the index of the value and its expiry, if a call only stores them and replies `OK`.
-pub(crate) type AsPut = fn(&Call<'_>) -> Option<(usize, Option<u64>)>;
+/// Returns what a call stores, if it does nothing else and replies `OK`.
+pub(crate) type AsPut = fn(&Call<'_>) -> Option<PutArgs>;
+
+/// The arguments of a call that only stores a value.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PutArgs {
+    pub(crate) value_index: usize,
+    pub(crate) expires_at_ms: Option<u64>,
+    /// Whether that counts from the time of the call.
+    pub(crate) is_relative: bool,
+}
 
 /// Returns the reply to a call of which only the change is known (R24).
 pub(crate) type Repeated = fn(&Call<'_>) -> Option<&'static [u8]>;

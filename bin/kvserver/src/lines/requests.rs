@@ -34,7 +34,7 @@ pub(super) struct ClientRequest<'a> {
     pub(super) slot: SlotId,
     pub(super) key: Cow<'a, [u8]>,
     pub(super) value: Option<Cow<'a, [u8]>>,
-    pub(super) expires_at_ms: Option<u64>,
+    pub(super) ttl_ms: Option<u64>,
     pub(super) condition: Option<Condition>,
     pub(super) request: Option<(u64, u64)>,
     /// The value that a delete removes, if the dialect shows it.
@@ -57,21 +57,17 @@ type Echo<'a> = (Kind, &'a [u8], Option<&'a [u8]>);
 impl<'a> ClientRequest<'a> {
     /// Returns a read.
     pub(super) fn read(kind: Kind, slot: SlotId, key: Cow<'a, [u8]>) -> Self {
-        let (value, expires_at_ms, condition, request, old) = Default::default();
-        Self { kind, slot, key, value, expires_at_ms, condition, request, old }
+        let (value, ttl_ms, condition, request, old) = Default::default();
+        Self { kind, slot, key, value, ttl_ms, condition, request, old }
     }
 
     fn task(&self) -> Task<'_> {
-        let Self { kind, ref key, ref value, expires_at_ms, condition, request, .. } = *self;
-        match kind {
-            Kind::Get | Kind::Read => Task::Get(key),
-            Kind::Put | Kind::Delete => Task::Write(Write {
-                key,
-                value: value.as_deref(),
-                expires_at_ms,
-                condition,
-                request,
-            }),
+        let Self { kind, ref key, ref value, ttl_ms, condition, request, .. } = *self;
+        let write = Write { key, value: value.as_deref(), expires_at_ms: None, condition, request };
+        match (kind, ttl_ms) {
+            (Kind::Get | Kind::Read, _) => Task::Get(key),
+            (Kind::Put, Some(ttl_ms)) => Task::Timed { write, ttl_ms, is_blind: false },
+            (Kind::Put | Kind::Delete, _) => Task::Write(write),
         }
     }
 

@@ -13,7 +13,6 @@ use cluster::Time;
 use hashring::Token;
 use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
 use node::request_counts;
-use node::wall_clock::now_ms;
 use node::{BATCH_COUNT_MAX, Batch, KeyRead, MultiKey, Node, Outcome, Pipeline, engine_slot};
 use protocol::{Condition, Error, Framer, Range, Reply, Request, With, write_ranges};
 
@@ -411,7 +410,6 @@ impl LineSession {
             Condition::Absent => cluster::Condition::Absent,
             Condition::Version(version) => cluster::Condition::Version(cluster::Lsn(version)),
         });
-        let expires_at_ms = ttl_ms.map(|ttl| now_ms().saturating_add(ttl));
         // An earlier read must not see it.
         if requests.read_tokens.contains(&token) {
             self.submit(requests, replies);
@@ -419,8 +417,7 @@ impl LineSession {
         self.unsettled_reads.wait_for(token, replies);
         requests.write_tokens.push(token);
         let slot = self.node.slot_of(token);
-        let request =
-            ClientRequest { kind, slot, key, value, expires_at_ms, condition, request: id, old };
+        let request = ClientRequest { kind, slot, key, value, ttl_ms, condition, request: id, old };
         self.gather(request, requests, replies);
     }
 

@@ -167,7 +167,10 @@ impl Routable for Job<'_> {
         let Attempt { request, is_retry, .. } = attempt;
         match self.request.as_put() {
             Some((value, expires_at_ms)) if !self.meets_full_disk => {
-                attempt.put(key, value, expires_at_ms)
+                match expires_at_ms.and_then(|_| self.request.as_timed_put()) {
+                    Some((_, ttl_ms)) => attempt.timed_put(key, value, ttl_ms),
+                    None => attempt.put(key, value, expires_at_ms),
+                }
             }
             _ => Task::Run { key, program: self, request, is_retry },
         }

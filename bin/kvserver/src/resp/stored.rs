@@ -100,6 +100,15 @@ impl redis::Records for Stored<'_> {
         self.records.commit_point(self.records.slot_of(key)).0
     }
 
+    fn deadlines(&mut self, key: &[u8]) -> redis::Outcome<names::Deadlines> {
+        self.records.deadlines(self.records.slot_of(key), key).map_err(failure)
+    }
+
+    /// A tombstone is final, so a clock that has jumped forward must not decide (R29).
+    fn may_delete_expired(&self, expires_at_ms: u64) -> bool {
+        expires_at_ms <= self.now_ms.min(wall_clock::merge_ms())
+    }
+
     fn slot_of(&self, key: &[u8]) -> SlotId {
         self.records.slot_of(key)
     }

@@ -178,6 +178,18 @@ fn an_attempt_begins_again_if_a_field_expires_before_its_hash_is_locked_r76() {
 }
 
 #[test]
+fn the_time_to_live_of_a_put_that_waits_for_a_lock_counts_from_its_end() {
+    let mut host = alone();
+    take(&mut host, [lock(1, "k")]);
+    let value = Bytes::from(*b"new");
+    let put = Ask::TimedPut { value, ttl_ms: 2, condition: None, request: None };
+    assert_eq!(host.ask("k", put), None);
+    pass_deadline(&mut host);
+    take(&mut host, [Step::Resolve(name(1), false)]);
+    assert_eq!(host.storage.expires_at_ms(slot(0), b"k"), Some(DEADLINE_MS + 2));
+}
+
+#[test]
 fn a_primary_lists_no_keys_before_it_has_reconciled_r77() {
     assert_caught(&["keys listed before the slot is served"], || {
         mark(&Host::new(led(1, ME, B))).is_none() && mark(&replicated()).is_some()

@@ -259,6 +259,11 @@ impl Core {
             let reply = match task {
                 Task::Write(write) => self.machine.write_alone(slot, &write, &mut self.storage),
                 Task::Put(write) => self.machine.put_alone(slot, &write, &mut self.storage),
+                Task::Timed { write, ttl_ms, is_blind } => {
+                    let write = write.with_ttl(ttl_ms, &self.storage);
+                    let execute = if is_blind { Server::put_alone } else { Server::write_alone };
+                    execute(&mut self.machine, slot, &write, &mut self.storage)
+                }
                 Task::Run { key, program, request, is_retry: false } if !is_late => {
                     self.machine.update_alone(slot, key, program, request, &mut self.storage)
                 }

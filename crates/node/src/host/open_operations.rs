@@ -67,6 +67,14 @@ impl Queued {
                 };
                 (key, value.map_or(0, <[u8]>::len), value.map_or(Ask::Delete { request }, put))
             }
+            Task::Timed { write: Write { key, value, condition, request, .. }, ttl_ms, .. } => {
+                let value = value.unwrap_or_default();
+                (
+                    key,
+                    value.len(),
+                    Ask::TimedPut { value: value.into(), ttl_ms, condition, request },
+                )
+            }
             Task::Run { key, program, request, is_retry } => (
                 key,
                 program.byte_len(),

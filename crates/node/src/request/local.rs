@@ -55,7 +55,7 @@ impl Node {
             let task = if attempt.is_update { Some(request.task(attempt)) } else { None };
             let len = match task {
                 // A blind put does not read the present value.
-                Some(Task::Put(_)) => 0,
+                Some(Task::Put(_) | Task::Timed { .. }) => 0,
                 Some(_) => self.fetch_short_values(request, &mut buf),
                 None => self.stored_len(request),
             };

@@ -21,6 +21,15 @@ pub enum Task<'a> {
     Write(Write<'a>),
     /// Stores a value without a condition. Its reply may say that it has replaced one when it has not.
     Put(Write<'a>),
+    /// Stores a value whose time to live counts from when it is stored.
+    Timed {
+        /// The put, without a deadline.
+        write: Write<'a>,
+        /// The time to live.
+        ttl_ms: u64,
+        /// Whether it is a [`Put`](Self::Put) otherwise, and not a [`Write`](Self::Write).
+        is_blind: bool,
+    },
     /// Runs an update.
     Run {
         /// Its first key.
@@ -53,7 +62,7 @@ impl Operation<'_> {
         match self.task {
             Task::Get(_) => false,
             Task::Step(step) => step.is_write(),
-            Task::Write(_) | Task::Put(_) | Task::Run { .. } => true,
+            Task::Write(_) | Task::Put(_) | Task::Timed { .. } | Task::Run { .. } => true,
         }
     }
 

@@ -108,13 +108,18 @@ impl Attempt {
     /// Returns the task of a put that does not depend on the present value.
     #[must_use]
     pub fn put<'a>(self, key: &'a [u8], value: &'a [u8], expires_at_ms: Option<u64>) -> Task<'a> {
-        Task::Put(Write {
-            key,
-            value: Some(value),
-            expires_at_ms,
-            condition: None,
-            request: self.request,
-        })
+        Task::Put(Write { expires_at_ms, ..self.write(key, value) })
+    }
+
+    /// Returns the same with a time to live, which counts from when the value is stored.
+    #[must_use]
+    pub fn timed_put<'a>(self, key: &'a [u8], value: &'a [u8], ttl_ms: u64) -> Task<'a> {
+        Task::Timed { write: self.write(key, value), ttl_ms, is_blind: true }
+    }
+
+    fn write<'a>(self, key: &'a [u8], value: &'a [u8]) -> Write<'a> {
+        let request = self.request;
+        Write { key, value: Some(value), expires_at_ms: None, condition: None, request }
     }
 }
 

@@ -5,7 +5,7 @@ use resp::{Arg, Writer};
 use super::expiry::{ExpiryOption, Unit};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::One;
-use crate::command::{Command, KeyUse, command};
+use crate::command::{Command, KeyUse, PutArgs, command};
 use crate::events::letters::GENERIC;
 use crate::events::log::KeyEvents;
 use crate::execution::change::{Change, Current};
@@ -149,21 +149,27 @@ fn set_key_use(set: &Call<'_>, _: usize) -> KeyUse {
     if has_get(set) { KeyUse::Both } else { KeyUse::Write }
 }
 
-fn set_as_put(call: &Call<'_>) -> Option<(usize, Option<u64>)> {
+fn set_as_put(call: &Call<'_>) -> Option<PutArgs> {
     match call.args_from(3) {
-        [] => Some((2, None)),
-        [option, time] => Some((2, Some(future_ms(call, ExpiryOption::parse(option)?, time)?))),
+        [] => Some(PutArgs { value_index: 2, expires_at_ms: None, is_relative: false }),
+        [option, time] => expiring_put(call, 2, ExpiryOption::parse(option)?, time),
         _ => None,
     }
 }
 
-fn timed_put(call: &Call<'_>, unit: Unit) -> Option<(usize, Option<u64>)> {
-    Some((3, Some(future_ms(call, ExpiryOption { unit, is_absolute: false }, call.arg(2))?)))
+fn timed_put(call: &Call<'_>, unit: Unit) -> Option<PutArgs> {
+    expiring_put(call, 3, ExpiryOption { unit, is_absolute: false }, call.arg(2))
 }
 
-/// Returns an expiry time, if it is valid and has not come yet.
-fn future_ms(call: &Call<'_>, option: ExpiryOption, time: &[u8]) -> Option<u64> {
-    option.expires_at_ms(time, call).ok().filter(|expires_at_ms| *expires_at_ms > call.cx.now_ms)
+/// Returns a put with a deadline, if that is valid and has not come yet.
+fn expiring_put(
+    call: &Call<'_>,
+    value_index: usize,
+    option: ExpiryOption,
+    time: &[u8],
+) -> Option<PutArgs> {
+    let at_ms = option.expires_at_ms(time, call).ok().filter(|at_ms| *at_ms > call.cx.now_ms)?;
+    Some(PutArgs { value_index, expires_at_ms: Some(at_ms), is_relative: !option.is_absolute })
 }
 
 fn setnx(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {

@@ -12,7 +12,7 @@ use crate::command::{Command, KeyUse, command};
 use crate::connection::permissions;
 use crate::connection::session::Context;
 use crate::execution::keyspace::CHANGES_LEN_MAX;
-use crate::execution::request::Request;
+use crate::execution::watch;
 use crate::flag::Flag::{AllowBusy, Fast, Loading, NoScript, ReadOnly, SkipSlowlog, Stale};
 use crate::flag::{Flag, Group, Origin};
 
@@ -30,7 +30,7 @@ pub(super) static COMMANDS: &[Command] = &[
 pub(crate) static EXEC: Command =
     command("exec", 1, &[], (0, 0, 0), Session(exec), Origin::INTERNAL, "");
 
-/// Returns the version of a key, for `WATCH`. Clients cannot send it, and [`Request::run`] answers it.
+/// Returns the version of a key, for `WATCH`. Clients cannot send it, and [`Request::run`](crate::Request::run) answers it.
 /// Replicas drop tombstones at their own times, so only the primary's version can be compared.
 pub(crate) static VERSION: Command = command(
     "version",
@@ -154,9 +154,9 @@ fn watch(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
         return Err("ERR WATCH inside MULTI is not allowed".into());
     }
     let keys = call.args_from(1);
-    let questions = keys.iter().map(|key| Request::of(Call::of(&VERSION, [&**key], call.cx)));
+    let replies = watch::versions_of(keys, call.cx, &mut |requests| cx.server.execute(requests));
     let mut first_error = None;
-    for (key, reply) in keys.iter().zip(cx.server.execute(questions.collect())) {
+    for (key, reply) in keys.iter().zip(replies) {
         let known = cx.session.queue.watched.entry(call.cx.name(key).into_owned()).or_default();
         if let Ok(Some((Reply::Bulk(version), _))) = read_reply(&reply) {
             // A key that is watched twice must still have the first version.

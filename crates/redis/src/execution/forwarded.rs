@@ -20,6 +20,7 @@ use crate::commands::all_keys::CLEAR;
 use crate::commands::members::field_expiry::REMOVE_EXPIRED;
 use crate::commands::transactions::{EXEC, VERSION};
 use crate::execution::request::{KEY_COUNT_MAX, Request, Scope, Step, Transaction};
+use crate::execution::watch::DELETE_EXPIRED;
 use crate::flag::Flag;
 use crate::table::find;
 
@@ -58,7 +59,9 @@ fn read_call<'a>(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Call<'a>> {
         // Its key is reserved, which the check of keys would refuse.
         return Ok(Call { command: &CLEAR, args, cx, script: None });
     }
-    let internal = [&VERSION, &REMOVE_EXPIRED].into_iter().find(|it| it.name.as_bytes() == name);
+    let internal = [&VERSION, &DELETE_EXPIRED, &REMOVE_EXPIRED]
+        .into_iter()
+        .find(|it| it.name.as_bytes() == name);
     let command = internal.or_else(|| find(name));
     let command = command.filter(|command| {
         let is_whole = command.has_right_arity(args.len() + usize::from(command.is(Flag::Sub)));

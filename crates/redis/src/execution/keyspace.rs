@@ -1,7 +1,7 @@
 //! The keys that commands work on: the stored [`Records`], and a [`Keyspace`] with changes on top.
 
 use hashring::SlotId;
-use names::PagesId;
+use names::{Deadlines, PagesId};
 use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome};
@@ -84,6 +84,21 @@ pub trait Records {
     /// Returns a version that every later write of the key will exceed, although it has no value now.
     fn mark(&self, _key: &[u8]) -> u64 {
         0
+    }
+
+    /// Returns the deadlines of a key's stored value, even if they have passed.
+    ///
+    /// # Errors
+    /// It cannot be read.
+    #[doc(hidden)]
+    fn deadlines(&mut self, _key: &[u8]) -> Outcome<Deadlines> {
+        Ok(Deadlines::default())
+    }
+
+    /// Returns whether a value with this deadline may be deleted for good.
+    #[doc(hidden)]
+    fn may_delete_expired(&self, _expires_at_ms: u64) -> bool {
+        false
     }
 
     /// Returns the slot of a key.

@@ -8,6 +8,7 @@
 //! | `page_changes` | drops needless changes of pages, and fits the others into their slots |
 //! | `memory` | the memory that it reserves |
 //! | `drains` | whether a full disk takes it |
+//! | `watch` | the versions that `WATCH` notes and `EXEC` compares |
 //! | `forwarded` | a request as servers send it to each other |
 //!
 //! **Owns** the changes of one run. The caller commits them.
@@ -27,3 +28,6 @@ pub(crate) mod request;
 pub(crate) mod run_time;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod watch;
+#[cfg(test)]
+mod watch_tests;

@@ -20,9 +20,7 @@ use crate::connection::permissions::{
 };
 use crate::execution::change::Current;
 use crate::execution::drains::DrainCheck;
-use crate::execution::keyspace::{
-    CHANGES_LEN_MAX, Guarded, Keyspace as _, Records, Use, Version, execute,
-};
+use crate::execution::keyspace::{CHANGES_LEN_MAX, Guarded, Keyspace as _, Records, Use, execute};
 use crate::execution::overlay::Overlay;
 use crate::execution::read_cache::ReadCache;
 use crate::execution::run_time::{RunTime, write_time};
@@ -65,7 +63,7 @@ pub(crate) enum Scope {
 /// What `EXEC` executes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transaction<'a> {
-    /// Names of keys with the versions that they must still have, as [`Version::to_text`] writes them.
+    /// Names of keys with the versions that they must still have, in the form of [`watch`](super::watch).
     pub(crate) watched: Vec<(Vec<u8>, Vec<u8>)>,
     pub(crate) steps: Vec<Step<'a>>,
 }
@@ -79,25 +77,6 @@ pub(crate) enum Step<'a> {
     Time,
     /// `ABORTONERROR`, which is the first step.
     AbortOnError,
-}
-
-impl Version {
-    /// Returns it as text: the number, with a minus sign if there is no value.
-    pub(crate) fn to_text(self) -> String {
-        format!("{}{}", if self.is_live { "" } else { "-" }, self.number)
-    }
-
-    /// Returns whether nothing was written since the key had the version `text`.
-    fn is_still(self, text: &[u8]) -> bool {
-        let number = |digits| str::from_utf8(digits).ok()?.parse::<u64>().ok();
-        match text {
-            // Servers of version 0.1.1 say only that there is no value.
-            b"0" => !self.is_live,
-            // The tombstone may be gone by now, and the number is then one that it was below.
-            [b'-', digits @ ..] => !self.is_live && Some(self.number) <= number(digits),
-            digits => self.is_live && Some(self.number) == number(digits),
-        }
-    }
 }
 
 impl<'a> Request<'a> {
@@ -287,6 +266,15 @@ impl<'a> Request<'a> {
         self.call.as_put()
     }
 
+    /// Returns the value and its time to live, if it is such a request and that time counts from
+    /// its execution.
+    #[must_use]
+    #[inline]
+    pub fn as_timed_put(&self) -> Option<(&[u8], u64)> {
+        let (value, put) = self.call.put_args().filter(|(_, put)| put.is_relative)?;
+        Some((value, put.expires_at_ms? - self.now_ms()))
+    }
+
     /// Returns a number that is equal for requests with the same commands and scripts.
     #[must_use]
     #[inline]
@@ -431,15 +419,6 @@ impl<'a> Request<'a> {
         Ok(())
     }
 
-    /// Returns the version of its key, for `WATCH`.
-    fn version_in(&self, records: &mut dyn Records, now_ms: u64) -> Outcome<Version> {
-        let mut version = records.version(self.key(), now_ms)?;
-        if !version.is_live {
-            version.number = version.number.max(records.mark(self.key()));
-        }
-        Ok(version)
-    }
-
     fn run_steps(
         &self,
         time: RunTime,
@@ -455,11 +434,10 @@ impl<'a> Request<'a> {
             return Ok(());
         }
         if self.call.command.is(Flag::AtPrimary) {
-            Writer::new(out, protocol).bulk(self.version_in(records, now_ms)?.to_text());
-            return Ok(());
+            return self.run_for_watch(time, records, &mut Writer::new(out, protocol));
         }
         for (key, version) in self.transaction.iter().flat_map(|transaction| &transaction.watched) {
-            if !records.version(key, now_ms)?.is_still(version) {
+            if !records.version(key, now_ms)?.is_still(version, now_ms) {
                 Writer::new(out, protocol).null_array();
                 return Ok(());
             }
@@ -480,7 +458,7 @@ impl<'a> Request<'a> {
         self.run_on_overlay(time, records, out, notices)
     }
 
-    fn overlay_on<'r>(&self, records: &'r mut dyn Records, now_ms: u64) -> Overlay<'r> {
+    pub(super) fn overlay_on<'r>(&self, records: &'r mut dyn Records, now_ms: u64) -> Overlay<'r> {
         let event_log = records.wants_events().then(Box::default);
         let mut overlay = Overlay::new(ReadCache::new(records), CHANGES_LEN_MAX);
         overlay.event_log = event_log;

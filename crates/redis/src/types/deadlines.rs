@@ -118,6 +118,11 @@ impl Collection<'_> {
         true
     }
 
+    /// Returns the earliest deadline that has not passed.
+    pub(crate) fn next_deadline(&self) -> Option<u64> {
+        self.deadline_at(self.expired_count()).map(|(at_ms, _)| at_ms)
+    }
+
     /// Returns a deadline and its field, by its position among all deadlines.
     fn deadline_at(&self, index: usize) -> Option<(u64, Vec<u8>)> {
         let (key, _) = self.second.at(index)?;

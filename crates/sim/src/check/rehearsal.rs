@@ -156,11 +156,11 @@ impl World {
             }
             Ask::Put { value, condition, request, .. } => (Some(value), *condition, *request),
             Ask::Delete { request } | Ask::Update { request, .. } => (None, None, *request),
-            Ask::Step(_) => unreachable!("no client takes steps"),
+            Ask::TimedPut { .. } | Ask::Step(_) => unreachable!("no client asks for {ask:?}"),
         };
         let ends = match ask {
             Ask::Put { expires_at_ms, .. } => expires_at_ms.map(|end_ms| end_ms * MS),
-            Ask::Get | Ask::Delete { .. } | Ask::Update { .. } | Ask::Step(_) => None,
+            _ => None,
         };
         if let Some((client, number)) = request
             && !has(Flaw::NoRequests)

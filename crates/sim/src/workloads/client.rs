@@ -441,11 +441,13 @@ fn describe(client: u32, key: Bytes, ask: &Ask, now: u64) -> Operation {
             (Kind::Cas, Some(value.clone()), Some(condition), *request)
         }
         Ask::Delete { request } => (Kind::Delete, None, None, *request),
-        Ask::Update { .. } | Ask::Step(_) => unreachable!("clients of the simulator do not update"),
+        Ask::TimedPut { .. } | Ask::Update { .. } | Ask::Step(_) => {
+            unreachable!("no client asks for {ask:?}")
+        }
     };
     let ends = match ask {
         Ask::Put { expires_at_ms, .. } => expires_at_ms.map(|end_ms| end_ms * MS),
-        Ask::Get | Ask::Delete { .. } | Ask::Update { .. } | Ask::Step(_) => None,
+        _ => None,
     };
     Operation {
         client,

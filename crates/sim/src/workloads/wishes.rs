@@ -239,7 +239,7 @@ impl Wishes {
             Ask::Put { value, condition, request, .. } => {
                 Ask::Put { value, expires_at_ms: Some(end_ms), condition, request }
             }
-            Ask::Get | Ask::Delete { .. } | Ask::Update { .. } | Ask::Step(_) => ask,
+            _ => ask,
         }
     }
 

@@ -32,7 +32,10 @@ fn no_value_comes_back_when_deadlines_fall_inside_commits_r76() {
 
 #[test]
 fn every_planted_defect_of_expiry_is_found() {
-    let by_hand = include_str!("../../../cluster/tests/machine/expiry.rs");
+    let by_hand = concat!(
+        include_str!("../../../cluster/tests/machine/expiry.rs"),
+        include_str!("../../../redis/src/execution/watch_tests.rs"),
+    );
     for (name, _) in EXPIRY_MUTANTS {
         let Some(&(_, first)) = FOUND_BY.iter().find(|(found, _)| found == name) else {
             assert!(by_hand.contains(name), "no test plants {name:?}");

@@ -54,7 +54,9 @@ impl Waiting {
         match &self.asked.ask {
             Ask::Get => false,
             Ask::Step(step) => step.is_write(),
-            Ask::Put { .. } | Ask::Delete { .. } | Ask::Update { .. } => true,
+            Ask::Put { .. } | Ask::TimedPut { .. } | Ask::Delete { .. } | Ask::Update { .. } => {
+                true
+            }
         }
     }
 

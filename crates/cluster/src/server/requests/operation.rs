@@ -3,6 +3,7 @@
 use crate::event::{Ask, OpId, Reply};
 use crate::request_id::RequestId;
 use crate::server::server_machine::{Context, Server};
+use crate::storage::Storage;
 use crate::types::{Bytes, SlotId};
 use crate::write::Write;
 
@@ -24,12 +25,18 @@ pub(crate) enum Begun {
 }
 
 impl Operation {
-    /// Returns the operation as a write, if its effect does not depend on a computation.
-    pub(super) fn write(&self) -> Option<Write<'_>> {
+    /// Returns the operation as a write that is executed now, if its effect does not depend on a
+    /// computation.
+    pub(super) fn write(&self, storage: &dyn Storage) -> Option<Write<'_>> {
         let key = &*self.key;
         match self.ask {
             Ask::Put { ref value, expires_at_ms, condition, request } => {
                 Some(Write { key, value: Some(value), expires_at_ms, condition, request })
+            }
+            Ask::TimedPut { ref value, ttl_ms, condition, request } => {
+                let put =
+                    Write { key, value: Some(value), expires_at_ms: None, condition, request };
+                Some(put.with_ttl(ttl_ms, storage))
             }
             Ask::Delete { request } => {
                 Some(Write { key, value: None, expires_at_ms: None, condition: None, request })
@@ -42,9 +49,10 @@ impl Operation {
     pub(super) fn request(&self) -> Option<RequestId> {
         match &self.ask {
             Ask::Get | Ask::Step(_) => None,
-            Ask::Put { request, .. } | Ask::Delete { request } | Ask::Update { request, .. } => {
-                request.map(RequestId::from)
-            }
+            Ask::Put { request, .. }
+            | Ask::TimedPut { request, .. }
+            | Ask::Delete { request }
+            | Ask::Update { request, .. } => request.map(RequestId::from),
         }
     }
 
@@ -56,7 +64,7 @@ impl Operation {
     /// Returns the bytes of its key and its value.
     pub(super) fn byte_len(&self) -> usize {
         let value_len = match &self.ask {
-            Ask::Put { value, .. } => value.len(),
+            Ask::Put { value, .. } | Ask::TimedPut { value, .. } => value.len(),
             Ask::Update { update, .. } => update.0.byte_len(),
             Ask::Step(step) => step.byte_len(),
             Ask::Get | Ask::Delete { .. } => 0,
@@ -71,7 +79,7 @@ impl Server {
         let op = asked.op;
         let begun = match asked.ask {
             Ask::Get => self.begin_read(op, slot, asked.key, cx),
-            Ask::Put { .. } | Ask::Delete { .. } | Ask::Update { .. } => {
+            Ask::Put { .. } | Ask::TimedPut { .. } | Ask::Delete { .. } | Ask::Update { .. } => {
                 self.begin_write(slot, asked, cx)
             }
             Ask::Step(step) => self.take_step(slot, op, *step, cx),

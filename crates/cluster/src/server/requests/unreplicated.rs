@@ -29,7 +29,7 @@ impl Server {
             Ask::Update { update, request } => {
                 self.update_alone(slot, &asked.key, &*update.0, *request, cx.storage)
             }
-            _ => self.write_alone(slot, &asked.write()?, cx.storage),
+            _ => self.write_alone(slot, &asked.write(cx.storage)?, cx.storage),
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use names::{is_page, token_of};
+use names::{Deadlines, FieldExpiry, is_page, token_of};
 use smallvec::SmallVec;
 
 use super::full_disks::ChangeSize;
@@ -293,6 +293,20 @@ impl Records for Run<'_> {
         !self.server.is_locked(slot, key, Intent::Write)
             && (self.server.has_expired(slot, key, now_ms, self.storage)
                 || mutant!("a value expired without a second look"))
+    }
+
+    fn deadlines(&mut self, slot: SlotId, key: &[u8]) -> Result<Deadlines, Refusal> {
+        // Older servers would not understand what `WATCH` makes of them.
+        if self.server.map.level() < Level::REPAIRS {
+            return Ok(Deadlines::default());
+        }
+        let Some(newest) = self.pending(slot, key)? else {
+            let fields = self.storage.field_expiry(slot, key);
+            return Ok(Deadlines::new(self.storage.expires_at_ms(slot, key), fields));
+        };
+        let Some(record) = self.value_of(key, newest)? else { return Ok(Deadlines::default()) };
+        let fields = record.value.as_deref().and_then(FieldExpiry::in_head);
+        Ok(Deadlines::new(record.expires_at_ms, fields))
     }
 
     fn commit_point(&self, slot: SlotId) -> Lsn {

@@ -25,7 +25,7 @@ impl Server {
         let writable = self.may_write(slot);
         // An update that turns out to change nothing is a read.
         let may_only_read = matches!(writable, Err(Refusal::FewCopies | Refusal::Broken));
-        if !may_only_read || asked.write().is_some() {
+        if !may_only_read || asked.write(cx.storage).is_some() {
             writable?;
         }
         if let Some(request) = asked.request()
@@ -62,7 +62,7 @@ impl Server {
         }
         let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
         let newest = replica.newest_now(&asked.key, cx.storage);
-        let Some(write) = asked.write() else { unreachable!("reads do not come here") };
+        let Some(write) = asked.write(cx.storage) else { unreachable!("reads do not come here") };
         if write.value.is_some() && self.has_full_disk(slot, cx.storage) {
             return Err(Refusal::Full);
         }
@@ -78,7 +78,7 @@ impl Server {
         let expires_at_ms = write.expires_at_ms;
         let events = self.events_of_write(slot, &write, cx.storage);
         let value = match asked.ask {
-            Ask::Put { value, .. } => Some(value),
+            Ask::Put { value, .. } | Ask::TimedPut { value, .. } => Some(value),
             Ask::Get | Ask::Delete { .. } | Ask::Update { .. } | Ask::Step(_) => None,
         };
         let lsn =
