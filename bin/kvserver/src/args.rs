@@ -50,7 +50,7 @@ pub struct Args {
     #[arg(long, value_name = "NAME", default_value = "mymaster", value_delimiter = ',', value_parser = parse_sentinel_name)]
     pub sentinel_name: Vec<String>,
 
-    /// In a cluster, execute all commands of a Redis client's pipeline in order [default: a run of equal commands may overlap on different keys]
+    /// In a cluster, execute all commands of a Redis client's pipeline in order [default: a series of equal commands may overlap on different keys]
     #[arg(long)]
     pub ordered_pipelines: bool,
 

@@ -54,7 +54,7 @@ pub(super) fn keep_reads_together(round: &mut [Routed]) {
     }
 }
 
-/// Returns whether two commands of a run must take effect in order. On a standalone server all
+/// Returns whether two commands of a series must take effect in order. On a standalone server all
 /// must.
 fn must_keep_order(a: &Command, b: &Command, settings: Settings) -> bool {
     settings.is_standalone || may_share_key(a, b)

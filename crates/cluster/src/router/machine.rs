@@ -11,7 +11,7 @@ use super::event::{Access, Action, Command, Event, Outcome, Place, Settings, Try
 use super::key_order;
 use super::offers::{self, Grouped, Rest};
 use super::routed::{NextRound, Routed, State};
-use super::runs::Runs;
+use super::series::Series;
 use crate::event::{Refusal, Reply};
 use crate::request_id::RequestId;
 use crate::rules::pipelines;
@@ -40,13 +40,13 @@ pub struct Router {
     settings: Settings,
     /// The id of its last write. All its writes have this client (R24).
     last_request: RequestId,
-    runs: Runs,
+    series: Series,
     commands: Vec<Routed>,
     /// How many of them are answered.
     answered_count: usize,
     phase: Phase,
     round: u64,
-    /// Since when the first open run has waited, and since when its tries have failed.
+    /// Since when the first open series has waited, and since when its tries have failed.
     waiting_since: Time,
     failing_since: Option<Time>,
     /// Since when it has waited for long transactions.
@@ -95,7 +95,7 @@ impl Router {
         Self {
             settings,
             last_request: ids.into(),
-            runs: Runs::default(),
+            series: Series::default(),
             commands: Vec::new(),
             answered_count: 0,
             phase: Phase::Idle,
@@ -180,13 +180,13 @@ impl Router {
         }
     }
 
-    /// Returns the next command in its run.
+    /// Returns the next command in its series.
     fn route(&mut self, command: Command) -> Routed {
         // A round has no more writes than a slot keeps replies (R47).
         if (self.commands.len() as u64).is_multiple_of(REPLY_COUNT) {
-            self.runs.end();
+            self.series.end();
         }
-        Routed::new(command, self.runs.add(&command, self.settings))
+        Routed::new(command, self.series.add(&command, self.settings))
     }
 
     fn restart_timeout(&mut self, now: Time) {
@@ -198,8 +198,9 @@ impl Router {
     /// Returns the pause before the next round. While a long transaction has a key, that grows and
     /// the time limit does not run.
     fn begin_pause(&mut self, now: Time) -> Duration {
-        let run = first_run(&mut self.commands, self.answered_count);
-        let is_occupied = run.iter().any(|routed| routed.state == State::Open(Refusal::Occupied));
+        let series = first_series(&mut self.commands, self.answered_count);
+        let is_occupied =
+            series.iter().any(|routed| routed.state == State::Open(Refusal::Occupied));
         if !is_occupied || mutant!("a client refused for a long transaction") {
             return Self::RETRY_PAUSE;
         }
@@ -333,12 +334,12 @@ impl Router {
 
     /// Gives up the failed commands that cannot be tried again, and repeats reads that came too
     /// early. `stalled_for` is how long the round may have held up a server. Returns whether the
-    /// run has ended.
+    /// series has ended.
     fn settle_failures(&mut self, stalled_for: Duration) -> bool {
-        let run = first_run(&mut self.commands, self.answered_count);
+        let series = first_series(&mut self.commands, self.answered_count);
         // From the last to the first, because a write that is given up overtakes those before it.
-        for index in (0..run.len()).rev() {
-            let (earlier, [routed, later @ ..]) = run.split_at_mut(index) else { continue };
+        for index in (0..series.len()).rev() {
+            let (earlier, [routed, later @ ..]) = series.split_at_mut(index) else { continue };
             if routed.is_ended() {
                 continue;
             }
@@ -354,7 +355,7 @@ impl Router {
                 key_order::repeat_early_reads(&routed.command, later, self.settings);
             }
         }
-        run.iter().all(Routed::is_ended)
+        series.iter().all(Routed::is_ended)
     }
 
     /// Answers the first commands as far as they have ended.
@@ -372,7 +373,7 @@ impl Router {
             self.answered_count += 1;
         }
         self.commands.clear();
-        self.runs.end();
+        self.series.end();
         self.answered_count = 0;
         self.phase = Phase::Idle;
     }
@@ -408,7 +409,7 @@ impl Router {
 
     /// Sends a try for each open command of the round whose slot has a primary. Returns how many.
     fn send_tries(&mut self, view: View<'_>, actions: &mut Vec<Action>) -> usize {
-        let round = first_round(first_run(&mut self.commands, self.answered_count));
+        let round = first_round(first_series(&mut self.commands, self.answered_count));
         // Reads go with the round's writes, so that they keep their order.
         let is_update =
             round.iter().any(|routed| routed.is_open() && routed.command.access != Access::Read);
@@ -454,20 +455,20 @@ impl Router {
     }
 }
 
-/// Returns the commands of the first run that is not answered yet.
-fn first_run(commands: &mut [Routed], answered_count: usize) -> &mut [Routed] {
+/// Returns the commands of the first series that is not answered yet.
+fn first_series(commands: &mut [Routed], answered_count: usize) -> &mut [Routed] {
     let rest = commands.get_mut(answered_count..).unwrap_or_default();
-    rest.chunk_by_mut(|a, b| a.run == b.run).next().unwrap_or_default()
+    rest.chunk_by_mut(|a, b| a.series == b.series).next().unwrap_or_default()
 }
 
-/// Returns the first commands of a run that can be tried together. A transaction has a round of its
-/// own. So has a large value, so that one at most is in memory.
-fn first_round(run: &mut [Routed]) -> &mut [Routed] {
+/// Returns the first commands of a series that can be tried together. A transaction has a round of
+/// its own. So has a large value, so that one at most is in memory.
+fn first_round(series: &mut [Routed]) -> &mut [Routed] {
     let is_apart =
         |routed: &Routed| matches!(routed.state, State::Large(_)) || routed.command.is_spanning;
-    let count = match run.first() {
+    let count = match series.first() {
         Some(first) if first.claimed_len.is_some() || first.command.is_spanning => 1,
-        _ => run.iter().position(is_apart).unwrap_or(run.len()),
+        _ => series.iter().position(is_apart).unwrap_or(series.len()),
     };
-    run.get_mut(..count).unwrap_or_default()
+    series.get_mut(..count).unwrap_or_default()
 }

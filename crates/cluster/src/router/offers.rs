@@ -11,8 +11,8 @@ use crate::map::level::Level;
 /// The syncs that a transaction waits for: its votes, and its commit.
 const TRANSACTION_SYNC_COUNT: usize = 2;
 
-/// Runs with so many commands for each sync stay as they are. Locks and votes would cost more than
-/// their syncs do.
+/// Series with so many commands for each sync stay as they are. Locks and votes would cost more
+/// than their syncs do.
 const COMMANDS_PER_SYNC_MAX: usize = 64;
 
 /// Commands that may run in a group.
@@ -57,10 +57,11 @@ pub(super) fn choose(all: &[Routed], first: usize, map: &Map, settings: Settings
     let waiting = all.get(first..)?;
     let count = waiting.iter().take_while(|routed| routed.may_join && routed.is_open()).count();
     let candidates = waiting.get(..count)?;
-    let sync_count: usize = candidates.chunk_by(|a, b| a.run == b.run).map(sync_count_of).sum();
+    let sync_count: usize =
+        candidates.chunk_by(|a, b| a.series == b.series).map(sync_count_of).sum();
     let is_group =
         sync_count > TRANSACTION_SYNC_COUNT && count < sync_count * COMMANDS_PER_SYNC_MAX;
-    let count = if is_group { count } else { crowd_run(waiting, map, settings)?.len() };
+    let count = if is_group { count } else { crowd_series(waiting, map, settings)?.len() };
     // Only its own primary can tell whether a lost write was done, and only until the connection
     // commits a higher number there (R24).
     let has_lost =
@@ -72,16 +73,16 @@ pub(super) fn choose(all: &[Routed], first: usize, map: &Map, settings: Settings
     Some(Offer { indexes: first..first + count, is_group, is_for_primary, request: None })
 }
 
-/// Returns how many syncs a run waits for, one after the other.
-fn sync_count_of(run: &[Routed]) -> usize {
-    let writes = || run.iter().filter(|routed| routed.is_write());
+/// Returns how many syncs a series waits for, one after the other.
+fn sync_count_of(series: &[Routed]) -> usize {
+    let writes = || series.iter().filter(|routed| routed.is_write());
     let transaction_count = writes().filter(|routed| routed.command.is_spanning).count();
     let has_others = writes().any(|routed| !routed.command.is_spanning);
     transaction_count * TRANSACTION_SYNC_COUNT + usize::from(has_others)
 }
 
-/// Returns the first run, if it gains by sharing a commit with other connections.
-fn crowd_run<'r>(waiting: &'r [Routed], map: &Map, settings: Settings) -> Option<&'r [Routed]> {
+/// Returns the first series, if it gains by sharing a commit with other connections.
+fn crowd_series<'r>(waiting: &'r [Routed], map: &Map, settings: Settings) -> Option<&'r [Routed]> {
     let first = waiting.first()?;
     if !gains_in_a_crowd(first) {
         return None;
@@ -90,12 +91,12 @@ fn crowd_run<'r>(waiting: &'r [Routed], map: &Map, settings: Settings) -> Option
         return waiting.get(..1);
     }
     let slot = first.command.slot;
-    let run = waiting.chunk_by(|a, b| a.run == b.run).next()?;
+    let series = waiting.chunk_by(|a, b| a.series == b.series).next()?;
     // Commands of several slots would need votes. Without a copy here, each page would need a
     // round trip. Both cost more than the primary's own work.
-    let has_one_slot = run.iter().all(|routed| routed.command.slot == slot);
+    let has_one_slot = series.iter().all(|routed| routed.command.slot == slot);
     let has_copy = settings.is_standalone || map.slot(slot).is_member(settings.own);
-    if has_one_slot && has_copy { Some(run) } else { None }
+    if has_one_slot && has_copy { Some(series) } else { None }
 }
 
 /// Writes of one string share their syncs anyway, and have no pages to share.

@@ -9,7 +9,7 @@ use crate::request_id::RequestId;
 #[derive(Debug)]
 pub(super) struct Routed {
     pub(super) command: Command,
-    pub(super) run: u64,
+    pub(super) series: u64,
     pub(super) state: State,
     pub(super) request: Option<RequestId>,
     /// Whether it is a write that an earlier try may have executed.
@@ -40,10 +40,10 @@ pub(super) enum NextRound {
 }
 
 impl Routed {
-    pub(super) fn new(command: Command, run: u64) -> Self {
+    pub(super) fn new(command: Command, series: u64) -> Self {
         Self {
             command,
-            run,
+            series,
             state: State::Open(Refusal::Stopped),
             request: None,
             is_lost: false,

@@ -1,8 +1,8 @@
 //! The order of a connection's commands (R30), and what may be repeated (R24, R31).
 
-/// Returns whether a run of commands waits until the run before it has ended. It does, or a lock
-/// would be released before the write that it guards (R30).
-pub(crate) fn waits_for_earlier_run() -> bool {
+/// Returns whether a series of commands waits until the series before it has ended. It does, or a
+/// lock would be released before the write that it guards (R30).
+pub(crate) fn waits_for_earlier_series() -> bool {
     !mutant!("a run that overlaps the one before it")
 }
 

@@ -1,22 +1,22 @@
-//! Cuts a connection's commands into *runs*. A run begins when the one before it has ended, and
-//! only commands of one run overlap (R30).
+//! Divides a connection's commands into *series*. A series begins when the one before it has ended,
+//! and only commands of one series overlap (R30).
 //!
-//! A run repeats a pattern: a command, and follow-ups on the key of the command before them. All
+//! A series repeats a pattern: a command, and follow-ups on the key of the command before them. All
 //! reads count as the same command.
 //!
-//! | pipeline | runs |
+//! | pipeline | series |
 //! |---|---|
 //! | `SET a`, `EXPIRE a`, `SET b`, `EXPIRE b` | one |
 //! | `SET n`, `DEL lock` | two |
-//! | `MSET a b`, `MSET c d` | two: a transaction over several slots is a run of its own |
+//! | `MSET a b`, `MSET c d` | two: a transaction over several slots is a series of its own |
 //! | `GET n`, `SET n`, `GET lock`, `DEL lock` | two: the follow-ups differ |
 
 use super::event::{Access, Command, Settings};
 use crate::rules::pipelines;
 
-/// The run that the last command belongs to.
+/// The series that the last command belongs to.
 #[derive(Debug, Default)]
-pub(super) struct Runs {
+pub(super) struct Series {
     number: u64,
     /// The shapes of its first command and of the follow-ups.
     pattern: Vec<Shape>,
@@ -35,13 +35,13 @@ enum Shape {
     Write(u64),
 }
 
-impl Runs {
-    /// Makes the next command begin a run.
+impl Series {
+    /// Makes the next command begin a series.
     pub(super) fn end(&mut self) {
         self.pattern.clear();
     }
 
-    /// Returns the number of the next command's run.
+    /// Returns the number of the next command's series.
     pub(super) fn add(&mut self, command: &Command, settings: Settings) -> u64 {
         if settings.is_standalone {
             return self.number;
@@ -64,12 +64,12 @@ impl Runs {
                 self.pattern.push(shape);
             }
         } else {
-            if pipelines::waits_for_earlier_run() {
+            if pipelines::waits_for_earlier_series() {
                 self.number += 1;
             }
             self.position = 0;
             self.pattern.clear();
-            // No command can join a run that has no pattern.
+            // No command can join a series that has no pattern.
             if !command.is_spanning {
                 self.pattern.push(shape);
             }
