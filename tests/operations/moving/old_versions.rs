@@ -87,8 +87,8 @@ fn a_consumer_group_has_the_lag_that_it_has_in_the_redis() {
         let mut redis = Redis::of(&program, "", folder());
         (1..=60).for_each(|id| redis.write(&format!("XADD s {id} f v")));
         redis.write("XGROUP CREATE s g 0, XREADGROUP GROUP g ann COUNT 1 STREAMS s >");
-        // Redis 6 has no counter to copy, so it must be one that begins during the move.
         let mut follower = redis.follow(target);
+        // Redis 6 has no count of reads to copy, so only a group from after the snapshot has a lag.
         redis.write("XGROUP CREATE s new 0, XREADGROUP GROUP new ann COUNT 1 STREAMS s >");
         let counts_reads = ask(redis.address, "XINFO GROUPS s").contains("entries-read");
         for (read, lag) in [("COUNT 1 ", 58), ("COUNT 40 ", 18), ("", 0)] {

@@ -2,7 +2,7 @@
 
 use super::{Redis, Running, ask, kvclient, standalone, versions};
 use harness::cluster::free_address;
-use harness::{eventually, folder, run, run_fed};
+use harness::{Server, eventually, folder, run, run_fed};
 use std::fs;
 use std::process::Command;
 
@@ -183,4 +183,15 @@ fn a_restore_names_the_keys_that_it_leaves_out_and_the_largest_of_each_type_firs
         }
         assert!(said.find("RENAME").unwrap() < said.find("--replace").unwrap(), "{said}");
     }
+}
+
+#[test]
+fn a_restore_that_keeps_keys_warns_against_continuing_without_its_options() {
+    let server = standalone();
+    ask(server.address(), "SET a long");
+    let backup = kvclient(server.address(), "backup --to -").output().unwrap().stdout;
+    let strict = Server::start(&["--sync", "never", "--max-value-bytes", "1"]);
+    let mut restore = kvclient(strict.address(), "restore --cluster --keep-existing -");
+    let said = run_fed(&mut restore, &backup).stderr;
+    assert!(said.contains("continues there with the same options, and overwrites"), "{said}");
 }

@@ -478,6 +478,9 @@ impl Import<'_> {
         }
         if let Some((number, option)) = self.continue_at {
             summary += &format!("; {option} {number} continues there");
+            if self.existing == Existing::Keep {
+                summary += " with the same options, and overwrites existing keys without them";
+            }
         }
         if self.has_ended {
             summary += "; the rest was not imported";
