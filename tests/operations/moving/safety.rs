@@ -100,10 +100,10 @@ fn the_advice_for_a_redis_that_has_lost_its_data_keeps_the_copy_r86() {
 #[test]
 fn a_redis_that_drops_the_follower_at_its_buffer_limit_is_named() {
     for program in versions() {
-        // The snapshot takes a minute, and changes wait in the Redis meanwhile.
+        // The snapshot takes ten seconds, and changes wait in the Redis meanwhile.
         let flags = "--repl-backlog-size 16384 --rdb-key-save-delay 100000";
         let mut redis = Redis::of(&program, flags, folder());
-        redis.fill(600, 1);
+        redis.fill(100, 1);
         let limit = ["CONFIG", "SET", "client-output-buffer-limit", "replica 65536 0 0"];
         assert_eq!(redis.connection.ask(&limit), b"+OK\r\n");
         let server = standalone();

@@ -85,8 +85,10 @@ impl Link {
 
     /// Says why the link has broken with `error`. A Redis gives no reason when it drops a replica.
     pub(super) fn explain_loss(&self, redis: &Redis, error: &io::Error) -> String {
-        use ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
-        if !matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof) {
+        use ErrorKind::{BrokenPipe, ConnectionReset, TimedOut, UnexpectedEof, WouldBlock};
+        // In Redis 6, the process that writes a snapshot keeps a dropped link open and silent.
+        let is_silent = matches!(error.kind(), TimedOut | WouldBlock);
+        if !is_silent && !matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof) {
             return error.to_string();
         }
         let now = match redis.connect().and_then(|mut connection| connection.info()) {
@@ -95,7 +97,7 @@ impl Link {
         };
         let cause = match self.info.number(DROP_COUNT).zip(now.number(DROP_COUNT)) {
             Some((before, after)) if before == after => {
-                return "the Redis has closed it".to_owned();
+                return error.to_string();
             }
             Some(_) => "at its client-output-buffer-limit",
             None => "perhaps at its client-output-buffer-limit, which its log would say",
