@@ -137,7 +137,7 @@ groups:
             flags. Restart the nodes with the same ones, one at a time.
 
       - alert: RingcaskDiskFailed
-        expr: ringcask_disk_failed == 1 or ringcask_damaged_files > 0
+        expr: ringcask_disk_failed == 1
         labels:
           severity: critical
         annotations:
@@ -145,6 +145,26 @@ groups:
           description: >-
             Look at the disk, then start the server again on the same folder. In a cluster others serve its data meanwhile. Replace
             one disk at a time, and keep the old one until all copies are complete.
+
+      - alert: RingcaskDamageRemains
+        expr: ringcask_damaged_files > 0 or ringcask_damaged_records > 0 or ringcask_damage_unnamed == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has damaged data that is not repaired"
+          description: >-
+            No other server has supplied the damaged records. Start the servers that are away. The server's log names the keys:
+            write or delete each one that is lost.
+
+      - alert: RingcaskDamageFound
+        expr: increase(ringcask_damage_found_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "the disk of {{ $labels.instance }} has damaged a file"
+          description: >-
+            In a cluster other servers supply the records. Look at the disk, and replace it if this happens again.
 
       - alert: RingcaskDiskFull
         expr: ringcask_disk_full == 1

@@ -2,6 +2,7 @@
 
 mod clocks;
 mod comings_and_goings;
+mod damage;
 mod ecs_group;
 pub(crate) mod elastic;
 mod empty_machines;

@@ -112,6 +112,8 @@ fn each_alert_comes_when_it_should_and_not_before() {
         ("RingcaskEcsElectsOften", "ringcask_ecs_elections_total", "0x50 5x9 5+1x60"),
         ("RingcaskEcsFlagsDiffer", "ringcask_cluster_ecs_differing_flags", "0x60 1x60"),
         ("RingcaskDiskFailed", "ringcask_disk_failed", "0x60 1x60"),
+        ("RingcaskDamageRemains", "ringcask_damaged_records", "0x60 1x60"),
+        ("RingcaskDamageFound", "ringcask_damage_found_total", "0x60 0+1x60"),
         ("RingcaskDiskFull", "ringcask_disk_full", "0x60 1x60"),
         ("RingcaskDiskFillsUp", "ringcask_disk_free_bytes", "1000000-2000x60 880000-10000x60"),
         (

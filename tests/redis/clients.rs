@@ -382,7 +382,7 @@ fn a_server_answers_reads_from_its_own_copies_and_notices_their_damage_r4() {
     }
     eventually("the backup reports the damage", || {
         assert!(connection.words(&format!("GET {key}")).contains(&mark));
-        cluster.servers[0].log().contains("a read failed")
+        cluster.servers[0].log().contains(&format!("key {key} of database 0 cannot be read"))
     });
 }
 

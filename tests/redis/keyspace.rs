@@ -124,7 +124,7 @@ fn a_page_that_is_damaged_at_the_primary_comes_from_another_copy_r4() {
         assert_eq!(connection.number(&push), Some(1));
         damage(primary, "v<a>");
         assert!(connection.words(request).ends_with("v<a>\r\n"), "{request}");
-        eventually("it has given up its copy", || cluster.ecs.log().contains("resign"));
+        assert_eq!(figure(&primary.ask("info"), "records_repaired"), 1, "{request}");
     }
 }
 

@@ -23,6 +23,8 @@ pub(crate) struct ServerFacts {
     request_count: u64,
     /// Whether other machines can use it without authentication.
     pub(crate) is_open: bool,
+    /// Whether damage has taken records from its copies.
+    pub(crate) lacks_records: bool,
     pub(crate) warnings: Vec<String>,
     pub(crate) last_backup_at_s: Option<u64>,
     /// The keys of each database in the slots that it leads, if it was asked for them.
@@ -47,6 +49,7 @@ impl ServerFacts {
             request_rate,
             request_count,
             is_open: is_exposed && !is_yes(info, "authentication"),
+            lacks_records: lacks_records(info),
             warnings: warnings(address, info),
             last_backup_at_s: number(info, "last_backup_at_s"),
             key_counts: None,
@@ -78,7 +81,7 @@ fn program(info: &Info) -> Option<String> {
     })
 }
 
-/// Returns the warnings about a server's disk, clock, certificate and votes.
+/// Returns the warnings about a server's disk, damage, clock, certificate and votes.
 fn warnings(address: &str, info: &Info) -> Vec<String> {
     let ms = |name: &str| number(info, name).unwrap_or(0_i64) / 1000;
     let slow = is_yes(info, "disk_slow").then(|| {
@@ -90,7 +93,38 @@ fn warnings(address: &str, info: &Info) -> Vec<String> {
         format!("the clock of {address} is {seconds} s {side}: synchronize the clocks (NTP)")
     });
     let certificate = certificate_warning(address, number(info, "certificate_expires_at_s"));
-    [slow, skew, certificate, stuck_votes(address, info)].into_iter().flatten().collect()
+    [slow, skew, certificate, damage(address, info), stuck_votes(address, info)]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+/// Returns whether a server's copies may lack records.
+fn lacks_records(info: &Info) -> bool {
+    number(info, "damaged_records").unwrap_or(0_u64) > 0 || is_yes(info, "damage_unnamed")
+}
+
+/// Returns a warning if the server has damage, or has had some since its start.
+fn damage(address: &str, info: &Info) -> Option<String> {
+    let count = |name| number(info, name).unwrap_or(0_u64);
+    let files = count("damaged_files");
+    if is_yes(info, "damage_unnamed") {
+        Some(format!(
+            "{address} has damage that may hide any record, and serves a slot only when it has compared it with another member"
+        ))
+    } else if lacks_records(info) || files > 0 {
+        let records = count("damaged_records");
+        Some(format!(
+            "{address} has damage that is not repaired yet (records: {records}, files: {files}): its log names the keys"
+        ))
+    } else if count("damage_found") > 0 {
+        let found = count("damage_found");
+        Some(format!(
+            "the disk of {address} has damaged files since the server's start ({found}). All is repaired, but check the disk"
+        ))
+    } else {
+        None
+    }
 }
 
 /// Returns a warning if the server has votes that stay open.

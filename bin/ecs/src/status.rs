@@ -22,6 +22,7 @@ pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswer
     for server in &mut status.servers {
         let Some(facts) = facts.get(&server.id) else { continue };
         server.program.clone_from(&facts.program);
+        server.lacks_records = facts.lacks_records;
         status.hints.extend_from_slice(&facts.warnings);
     }
     let expiry = host.open_ports.security.certificate().map(|terms| terms.expires_at_s());

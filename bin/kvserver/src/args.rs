@@ -207,6 +207,14 @@ pub struct Args {
     #[arg(long, value_name = "BYTES", default_value = "64MiB", value_parser = parse_rate)]
     pub merge_rate: u64,
 
+    /// Read all files once in so many seconds, to find and repair damage; 0: only for `kvclient cluster verify`
+    #[arg(long, value_name = "SECONDS", default_value_t = 7 * 24 * 60 * 60)]
+    pub scrub_interval_s: u64,
+
+    /// Rate at which the scrub reads files, in bytes a second
+    #[arg(long, value_name = "BYTES", default_value = "16MiB", value_parser = parse_rate)]
+    pub scrub_rate: u64,
+
     /// TLS and users
     #[command(flatten)]
     pub access: access::ServerFlags,
@@ -222,6 +230,16 @@ pub enum RedisMode {
 }
 
 impl Args {
+    /// Returns the settings of the scrub.
+    #[must_use]
+    pub fn scrub_settings(&self) -> node::ScrubSettings {
+        let interval = Duration::from_secs(self.scrub_interval_s);
+        node::ScrubSettings {
+            interval: Some(interval).filter(|it| !it.is_zero()),
+            rate: self.scrub_rate,
+        }
+    }
+
     /// Reads a command line, the program's name first.
     ///
     /// The parser's error, or the requested help. It knows its stream and exit code.

@@ -295,6 +295,7 @@ fn start_node(
         long_run_max: Duration::from_millis(args.max_script_ms),
         connections: listener.counters(),
         run_id: fastrand::u64(1..),
+        scrub: args.scrub_settings(),
     };
     let metadata = match &args.bootstrap {
         None if Metadata::belongs_to_member(&args.dir).map_err(Error::Metadata)? => {

@@ -47,6 +47,8 @@ pub struct Config {
     pub transfer_count_max: usize,
     /// Approximate bytes in one chunk of a transfer.
     pub chunk_len: usize,
+    /// About how many records are in one part of a comparison of two copies (R81).
+    pub compared_count_max: usize,
     /// How many writes of one slot may wait for their commit; an atomic batch is one. Further ones are refused.
     pub pending_count_max: usize,
     /// The most bytes of these writes. The last one may exceed it.
@@ -108,6 +110,7 @@ impl Default for Config {
             is_standalone: false,
             retry_every: Duration::from_millis(100),
             move_rate: 64 << 20,
+            compared_count_max: 1024,
             transfer_count_max: 64,
             chunk_len: 64 << 10,
             pending_count_max: 16_384,

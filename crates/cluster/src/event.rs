@@ -404,6 +404,9 @@ pub enum Event {
         /// The client.
         client: u64,
     },
+    /// An operator asks this server to compare its replicas with their primaries. The result is its
+    /// [`verification`](crate::Server::verification).
+    Verify,
     /// An operator or a signal asks this server to leave the ring.
     Leave,
     /// A signal asks this server to stop. It gives up its roles, and then sends [`Action::Stop`].

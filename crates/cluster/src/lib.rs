@@ -63,6 +63,7 @@ mod message;
 mod mutants;
 mod pauses;
 mod permit;
+mod repair_messages;
 mod request_id;
 pub mod router;
 mod rules;
@@ -99,13 +100,15 @@ pub use mutant::is_planted;
 #[cfg(feature = "mutants")]
 pub use mutants::{
     COLLECTION_MUTANTS, ELASTIC_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS, GOSSIP_MUTANTS,
-    GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS,
+    TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
+pub use repair_messages::{ListRequest, Listing, RecordName, RepairMessage};
 #[doc(hidden)]
 pub use rules::expiry::has_just_expired;
 pub use server::{
-    Identity, ListMark, ListState, Role, Server, SlotStatus, TransactionCounts, Waits,
+    Identity, ListMark, ListState, Role, Server, SlotStatus, TransactionCounts, Verification, Waits,
 };
 pub use slot_copies::SlotCopy;
 pub use storage::Storage;

@@ -33,6 +33,7 @@ use std::time::Duration;
 
 use crate::capabilities::Capabilities;
 use crate::map::Delta;
+use crate::repair_messages::RepairMessage;
 use crate::types::{
     Epoch, Incarnation, Lsn, Number, Record, Request, ServerId, Session, SlotId, SlotLoad, Time,
     Version,
@@ -107,6 +108,7 @@ impl Message {
                 ..
             } => records,
             Self::Slot { body: SlotMessage::State(state), .. } => &state.records,
+            Self::Slot { body: SlotMessage::Repair(message), .. } => message.records(),
             Self::Commits(points) => return HEAD_LEN + size_of_val(points.as_slice()),
             _ => &[],
         };
@@ -187,6 +189,14 @@ pub enum SlotMessage {
         /// The slot's epoch at the acceptor.
         known: Epoch,
     },
+    /// Between any holders of the slot: a message that repairs or compares copies (R80, R81).
+    Repair(Box<RepairMessage>),
+}
+
+impl From<RepairMessage> for SlotMessage {
+    fn from(message: RepairMessage) -> Self {
+        Self::Repair(Box::new(message))
+    }
 }
 
 impl SlotMessage {
@@ -202,6 +212,7 @@ impl SlotMessage {
                 [Some(*commit), Some(*floor), Some(*request_floor)]
             }
             Self::State(state) => [Some(state.commit), Some(state.held), last(&state.records)],
+            Self::Repair(message) => [Some(message.newest()), None, None],
             Self::Fresh | Self::StopReads | Self::ReadsStopped | Self::Refused { .. } => [None; 3],
         };
         named.into_iter().flatten().max().unwrap_or_default()

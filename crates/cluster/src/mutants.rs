@@ -311,6 +311,20 @@ pub const STANDALONE_MUTANTS: &[(&str, &str)] = &[
     ("a vote settled by its first part", "R69"),
 ];
 
+/// Every defect of repairs and comparisons that can be planted, with the rule that it breaks.
+#[doc(hidden)]
+pub const REPAIR_MUTANTS: &[(&str, &str)] = &[
+    ("a record fetched from members only", "R80"),
+    ("a late repair stored", "R80"),
+    ("a damaged copy given up", "R80"),
+    ("an old copy dropped unread", "R80"),
+    ("unnamed damage ignored", "R81"),
+    ("an unverified replica reads", "R81"),
+    ("an unverified copy removes the last other member", "R81"),
+    ("copies compared at two commit points", "R81"),
+    ("a record ended on an unverified word", "R81"),
+];
+
 /// Every defect of group commit that can be planted, with the rule that it breaks.
 #[doc(hidden)]
 pub const GROUP_COMMIT_MUTANTS: &[(&str, &str)] = &[
@@ -382,6 +396,7 @@ impl Planted {
             TRANSACTION_MUTANTS,
             COLLECTION_MUTANTS,
             GOSSIP_MUTANTS,
+            REPAIR_MUTANTS,
             GROUP_MUTANTS,
             LOST_FOLDER_MUTANTS,
             GROUP_COMMIT_MUTANTS,

@@ -14,12 +14,13 @@
 //! that is created or commit point that is kept after them. A crash before that undoes them completely.
 //!
 //! A record that exists but cannot be read is **never** silently left out (R4). [`Storage::read`] and [`Storage::read_pending`]
-//! return `None` for a record that is known in memory, and a page is marked as incomplete. The state machine then gives the copy
-//! up.
+//! return `None` for a record that is known in memory, and a page is marked as incomplete. The storage lists such a record as
+//! *damaged*, and the state machine fetches it from another server (R80).
 
 use names::FieldExpiry;
 
 use crate::message::RequestEntry;
+use crate::repair_messages::RecordName;
 use crate::storage_types::{Entry, Page, PendingInfo, Position, Refused};
 use crate::types::{Bytes, Lsn, Record, Request, SlotId};
 use crate::update::Current;
@@ -165,6 +166,46 @@ pub trait Storage {
     }
     /// Returns published records above an lsn, in lsn order, about `len_max` bytes of them.
     fn page(&self, slot: SlotId, above: Lsn, len_max: usize) -> Page;
+
+    /// Returns the slots with records that are known to be unreadable.
+    fn damaged_slots(&self) -> Vec<SlotId> {
+        Vec::new()
+    }
+    /// Returns how many such records a slot has. One whose key was written again may count until
+    /// [`next_damaged`](Self::next_damaged) has passed it.
+    fn damaged_count(&self, _slot: SlotId) -> usize {
+        0
+    }
+    /// Returns the first such record after a name, pending or published.
+    fn next_damaged(&self, _slot: SlotId, _after: Option<&RecordName>) -> Option<RecordName> {
+        None
+    }
+    /// Stores a record in the place of the one with its key and lsn, pending or published. If there is
+    /// none, the record is committed, and is published. Durable later, but before any damaged file goes.
+    ///
+    /// # Errors
+    /// As [`append`](Self::append).
+    fn repair(&mut self, _slot: SlotId, _record: &Record) -> Result<(), Refused> {
+        Err(Refused::Full)
+    }
+    /// Publishes a committed record whose value is missing, as a damaged one. Durable like a repair.
+    ///
+    /// # Errors
+    /// As [`append`](Self::append).
+    fn note_lost(&mut self, _slot: SlotId, _record: &Record) -> Result<(), Refused> {
+        Err(Refused::Full)
+    }
+    /// Returns whether records may be missing that nobody can name (R81).
+    fn has_unnamed_damage(&self) -> bool {
+        false
+    }
+    /// Notes that all slots have been compared with other copies, so no such record is missing.
+    fn note_compared(&mut self) {}
+    /// Returns about `count_max` published records above an lsn, in lsn order and without their
+    /// request ids. Values are left empty, so this only reads memory. Records of one lsn stay together.
+    fn list(&self, _slot: SlotId, _above: Lsn, _count_max: usize) -> Vec<Record> {
+        Vec::new()
+    }
 
     /// Returns the last request of a client among published records, by lsn.
     fn request(&self, slot: SlotId, client: u64) -> Option<RequestEntry>;

@@ -136,6 +136,12 @@ impl Record {
     /// Approximate bytes of a record besides its key and value: lsn, lengths, request id.
     pub(crate) const HEAD_LEN: usize = 48;
 
+    /// Returns a tombstone without a request id.
+    #[must_use]
+    pub fn tombstone(lsn: Lsn, key: Bytes) -> Self {
+        Self { lsn, key, value: None, expires_at_ms: None, request: None }
+    }
+
     /// Returns its approximate number of bytes in memory and on the network.
     #[must_use]
     pub fn byte_len(&self) -> usize {

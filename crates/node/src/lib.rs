@@ -16,6 +16,7 @@
 //! | `peer/` | the connections with other servers |
 //! | `ecs/` | the connections to the ECS, and the ECS of a standalone server |
 //! | `storage/` | the storage engine, syncs, metadata and backups |
+//! | `scrub/` | reads all files now and then, and logs damage |
 //! | `feed/` | keyspace notifications: their setting, their way to all servers, and expiry |
 //! | `metrics/` | counts and times, and what operators can ask |
 //!
@@ -33,6 +34,7 @@ mod metrics;
 mod node;
 mod peer;
 mod request;
+mod scrub;
 #[doc(hidden)]
 pub mod simulation;
 mod storage;
@@ -64,6 +66,8 @@ pub use request::permitted_reads::KeyRead;
 pub use request::pipeline::Pipeline;
 pub use request::pool::Pool;
 pub use request::routable::{Attempt, Client, Routable};
+pub use scrub::ScrubSettings;
+pub use scrub::report::VerifyReport;
 pub use storage::adapter::{NodeStorage, engine_slot};
 pub use storage::backups::{Cut, CutProgress};
 #[doc(hidden)]

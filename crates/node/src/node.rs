@@ -16,6 +16,7 @@ use crate::host::Host;
 use crate::metrics::ranges::RangeCache;
 use crate::peer::Peers;
 use crate::request::Requests;
+use crate::scrub::Scrub;
 use crate::storage::Disk;
 
 /// A server in a cluster, or a standalone one.
@@ -42,6 +43,7 @@ pub struct Node {
     /// `None` for a standalone server.
     pub(crate) ecs: Option<Arc<EcsConnector>>,
     pub(crate) disk: Disk,
+    pub(crate) scrub: Scrub,
     pub(crate) notifications: Notifications,
     pub(crate) ranges: RangeCache,
 }

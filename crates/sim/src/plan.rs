@@ -169,6 +169,8 @@ pub struct Plan {
     pub drill: Option<Drill>,
     /// Whether those requests may form groups, and come from more connections at fewer servers.
     pub has_crowds: bool,
+    /// Whether bits flip in several copies at once.
+    pub has_rot: bool,
     /// Whether keyspace notifications are switched on.
     pub has_events: bool,
     /// What slows the cluster down or sets its servers apart.
@@ -251,6 +253,7 @@ impl Plan {
             has_reserves: false,
             drill: None,
             has_crowds: false,
+            has_rot: false,
             has_events: false,
             strain,
             is_traced: false,

@@ -131,20 +131,16 @@ impl World {
             let host = self.servers.iter().find(|host| host.id == id);
             host.is_some_and(|host| host.state == State::Lost)
         };
-        // What cannot be read at the only member can be read nowhere.
-        let is_torn = |member, slot| {
-            let host = self.servers.iter().find(|host| host.id == member);
-            host.is_some_and(|host| host.disk.is_damaged(slot))
-        };
         for (id, slot) in self.ecs.map.slots() {
             let may_forget = self.plan.policy != Policy::Always;
             let is_gone = match slot.primary {
                 None => {
                     slot.epoch > Epoch(0) && (may_forget || slot.former.iter().any(|f| is_lost(*f)))
                 }
-                Some(_) => slot.members().all(|member| is_lost(member) || is_torn(member, id)),
+                Some(_) => slot.members().all(is_lost),
             };
-            self.truth[usize::from(id.index())].is_excused |= is_gone;
+            let is_excused = is_gone || self.is_beyond_repair(id);
+            self.truth[usize::from(id.index())].is_excused |= is_excused;
         }
     }
 

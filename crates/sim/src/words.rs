@@ -111,6 +111,7 @@ fn body(body: &SlotMessage) -> String {
         SlotMessage::Fresh
         | SlotMessage::StopReads
         | SlotMessage::ReadsStopped
+        | SlotMessage::Repair(_)
         | SlotMessage::Refused { .. } => format!("{body:?}"),
     }
 }

@@ -85,6 +85,9 @@ fn verdict(found: &coordinator::Status) -> String {
             line += &format!("; but the disk of {} has failed", printable(&server.address));
         }
     }
+    for server in found.servers.iter().filter(|server| server.lacks_records) {
+        line += &format!("; but {} has damaged records", printable(&server.address));
+    }
     for node in voters(found).filter(|node| !node.is_seen) {
         line += &format!("; but the ECS's node at {} is away", printable(&node.address));
     }
@@ -142,12 +145,14 @@ fn of_standalone(session: &mut Session) -> Option<Answer> {
     }
     let info = client.info().ok().filter(|info| figure::<String>(info, "cluster").is_none())?;
     let is = |name, text: &str| figure::<String>(&info, name).is_some_and(|found| found == text);
-    let (status, state) = match figure(&info, "damaged_files").unwrap_or(0_u64) {
+    let damage =
+        ["damaged_files", "damaged_records"].map(|name| figure(&info, name).unwrap_or(0_u64));
+    let (status, state) = match damage {
         _ if is("writes", "refused") => {
             (Status::Unserved, "refuses writes, because its disk failed")
         }
         _ if is("disk_full", "yes") => (Status::Unserved, "refuses puts, because its disk is full"),
-        0 => (Status::Done, "serves all keys, from its one copy"),
+        [0, 0] => (Status::Done, "serves all keys, from its one copy"),
         _ => (Status::Unserved, "has damaged files, so some keys may not be readable"),
     };
     Some(Answer { status, ..Answer::done(format!("the standalone server {state}")) })
@@ -167,6 +172,7 @@ fn of(found: &coordinator::Status) -> Status {
     } else if slots.short_of_copies > 0
         || found.ring_server_count() < found.replica_count
         || servers.clone().any(|server| server.is_stopping && server.primary + server.backup > 0)
+        || servers.clone().any(|server| server.lacks_records)
         || servers.any(|server| is_down(server) && server.backup > 0)
         || voters(found).any(|node| !node.is_seen)
         || is_ecs_growing(found)

@@ -15,6 +15,7 @@ mod recover;
 pub(crate) mod ring;
 mod status;
 pub(crate) mod table;
+mod verify;
 mod watch;
 
 use std::time::Duration;
@@ -126,6 +127,8 @@ pub(crate) enum Verb {
         #[arg(value_name = "SERVER")]
         lost: Vec<String>,
     },
+    /// Have all servers read all their files now, repair damage, and compare the copies of each slot. Exit code: 0 all are whole and equal, 1 otherwise.
+    Verify,
     /// Show the status until Ctrl-C or q.
     Watch,
 }
@@ -198,6 +201,7 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
             let done = "copies are placed by zones; `cluster watch` shows what is still moving";
             order(&mut find(args, session)?, "spread", done)
         }
+        Verb::Verify => verify::run(args, session),
         Verb::Recover { yes, lost } => recover::run(&mut find(args, session)?, lost, *yes),
         Verb::Rebalance { by } => {
             let done = "shares are being levelled; `cluster watch` shows the progress";

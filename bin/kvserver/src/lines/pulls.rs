@@ -46,8 +46,13 @@ impl Pull {
             return Ok(self.choose(&decode(bits)?, node).to_string());
         }
         let answer = match step.strip_prefix(b"read ") {
-            Some(requests) => self.read(&decode(requests)?).ok_or(MALFORMED)?,
-            None if step == b"keys" => self.keys().map_err(|error| error.to_string())?,
+            Some(requests) => self.read(&decode(requests)?, node).ok_or(MALFORMED)?,
+            None if step == b"keys" => self.keys(node).map_err(|error| {
+                node.note_failed_backup(&error);
+                format!(
+                    "{error}; try again, unless `kvclient cluster verify` says that this is lost"
+                )
+            })?,
             None => return Err("the next step was choose, keys, read or end".into()),
         };
         Ok(format!("\"{}\"", BASE64.encode(answer)))
@@ -68,14 +73,19 @@ impl Pull {
     }
 
     /// Returns the next keys, all of one pass. Only the answer after the last key is empty.
-    fn keys(&mut self) -> bitcask::Result<Vec<u8>> {
+    fn keys(&mut self, node: &Node) -> bitcask::Result<Vec<u8>> {
         let mut out = Vec::new();
         loop {
             if let Some(pass) = &mut self.pass {
-                while out.len() < ANSWER_LEN_GOAL
-                    && let Some((slot, record)) = pass.next_key()?
-                {
-                    write_key(pass, slot, &record, self.cx, &mut out);
+                while out.len() < ANSWER_LEN_GOAL {
+                    match pass.next_key() {
+                        Ok(Some((slot, record))) => {
+                            write_key(pass, slot, &record, self.cx, &mut out)
+                        }
+                        Ok(None) => break,
+                        Err(_) if node.repair_copy(&pass.store) => {}
+                        Err(error) => return Err(error),
+                    }
                 }
             }
             if !out.is_empty() {
@@ -92,7 +102,7 @@ impl Pull {
 
     /// Executes the first requests, at least one. Each is an array of slot, database and a
     /// command's words. Returns `None` if they are malformed.
-    fn read(&self, mut requests: &[u8]) -> Option<Vec<u8>> {
+    fn read(&self, mut requests: &[u8], node: &Node) -> Option<Vec<u8>> {
         let store = &self.pass.as_ref()?.store;
         let mut out = Vec::new();
         while !requests.is_empty() && out.len() < ANSWER_LEN_GOAL {
@@ -108,8 +118,13 @@ impl Pull {
                 Reply::Bulk(word) => Some(word.to_vec()),
                 _ => None,
             });
-            let records = &mut SlotRecords::new(store, slot, cx);
-            out.extend(execute(records, cx, words.collect::<Option<_>>()?));
+            let words: Vec<Vec<u8>> = words.collect::<Option<_>>()?;
+            let read = || execute(&mut SlotRecords::new(store, slot, cx), cx, words.clone());
+            let mut reply = read();
+            while node.repair_copy(store) {
+                reply = read();
+            }
+            out.extend(reply);
         }
         Some(out)
     }

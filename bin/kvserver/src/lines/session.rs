@@ -40,6 +40,9 @@ const PROMISE_REQUEST: &[u8] = b"promise ";
 /// A step of a cluster's backup.
 const CUT_REQUEST: &[u8] = b"cut ";
 
+/// Begins the request for a step of `kvclient cluster verify`.
+const VERIFY_REQUEST: &[u8] = b"verify ";
+
 /// The request for this server's view of the others; operators use it while the ECS is down.
 const MEMBERS_REQUEST: &[u8] = b"members";
 
@@ -181,6 +184,7 @@ impl LineSession {
             return Next::Continue;
         }
         if line.starts_with(CUT_REQUEST)
+            || line.starts_with(VERIFY_REQUEST)
             || !commands.is_empty() && line.starts_with(PROMISE_REQUEST)
         {
             self.submit(requests, replies);
@@ -252,12 +256,22 @@ impl LineSession {
         request.answer(&self.node, self.pipeline.get_or_insert_with(new), replies);
     }
 
-    /// Executes the request `cut <step>` or `promise <generation>`, and returns its reply.
+    /// Executes the request `cut <step>`, `verify <step>` or `promise <generation>`, and returns its reply.
     fn administer(&mut self, line: &[u8], replies: &mut Replies) -> Result<String, String> {
         if let Some(step) = line.strip_prefix(CUT_REQUEST) {
             self.backup.check(step, &self.login).map_err(|denial| denial.to_string())?;
             let json = self.backup.step(step, &self.node, &self.common, replies)?;
             return Ok(format!("cut_success {json}"));
+        }
+        if let Some(step) = line.strip_prefix(VERIFY_REQUEST) {
+            self.login.check(Need::Admin).map_err(|denial| denial.to_string())?;
+            let report = match step {
+                b"start" => self.node.begin_verifying(),
+                b"status" => self.node.verify_report(),
+                _ => return Err("usage: verify start|status".into()),
+            };
+            let json = serde_json::to_string(&report).map_err(|error| error.to_string())?;
+            return Ok(format!("verify_success {json}"));
         }
         let generation = line.strip_prefix(PROMISE_REQUEST).unwrap_or_default();
         let need = if self.login.is_cluster() { Need::Login } else { Need::Admin };

@@ -84,6 +84,10 @@ pub struct Args {
     #[arg(long = "deadlines", global = true, conflicts_with = "is_standalone")]
     pub has_close_deadlines: bool,
 
+    /// Flip bits in several copies of a slot at once
+    #[arg(long = "rot", global = true, conflicts_with_all = ["is_standalone", "storage"])]
+    pub has_rot: bool,
+
     /// Run a standalone server in place of a cluster, on the engine itself
     #[arg(long = "standalone", global = true, conflicts_with_all = [
         "storage", "is_elastic", "has_group", "has_restarts", "has_pairs", "has_clearings", "has_transactions",

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cluster::{
     COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MUTANTS,
-    Planted, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 
 use crate::args::Args;
@@ -37,6 +37,7 @@ pub fn run(args: &Args, words: &[String], seeds_max: u64) -> Outcome {
     let known = match (args.has_group, args.has_transactions) {
         _ if args.has_events => FEED_MUTANTS,
         _ if args.has_close_deadlines => EXPIRY_MUTANTS,
+        _ if args.has_rot => REPAIR_MUTANTS,
         _ if args.has_crowds => GROUP_COMMIT_MUTANTS,
         _ if args.is_standalone => STANDALONE_MUTANTS,
         _ if args.has_lists => COLLECTION_MUTANTS,

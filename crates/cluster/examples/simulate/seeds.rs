@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use cluster::{
     COLLECTION_MUTANTS, FEED_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted,
-    STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -70,6 +70,9 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
             ..plan
         };
     }
+    if args.has_rot {
+        return Plan::with_rot(seed);
+    }
     if args.has_clearings {
         return Plan::with_clearings(seed);
     }
@@ -114,6 +117,7 @@ fn known_mutant(name: &str) -> Result<&'static str, String> {
         STANDALONE_MUTANTS,
         GROUP_COMMIT_MUTANTS,
         FEED_MUTANTS,
+        REPAIR_MUTANTS,
     ];
     let known = known.into_iter().flatten().map(|(known, _)| *known);
     known.clone().find(|known| *known == name).ok_or_else(|| {
@@ -187,12 +191,13 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let crowds = if args.has_crowds { " --crowds" } else { "" };
     let events = if args.has_events { " --events" } else { "" };
     let deadlines = if args.has_close_deadlines { " --deadlines" } else { "" };
+    let rot = if args.has_rot { " --rot" } else { "" };
     let restarts = if args.has_restarts { " --restarts" } else { "" };
     let ecs = if args.has_group { " --ecs" } else { "" };
     let standalone = if args.is_standalone { " --standalone" } else { "" };
     let elastic = if args.is_elastic { " --elastic" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{deadlines}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{deadlines}{rot}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
     ));
 }
 

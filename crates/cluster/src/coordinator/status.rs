@@ -126,6 +126,9 @@ pub struct ServerStatus {
     /// Whether its disk is full.
     #[serde(default)]
     pub is_full: bool,
+    /// Whether damage has taken records from its copies. The host fills this in.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_records: bool,
     /// Its newest incarnation.
     pub incarnation: Incarnation,
     /// The slots that the ring gives it: its share.
@@ -397,6 +400,7 @@ impl Coordinator {
                 is_stopping: known.is_stopping,
                 silent_ms: heard_at.map(|heard_at| millis(now.since(heard_at))),
                 has_failed: self.has_failed(*id),
+                lacks_records: false,
                 is_full: self.is_full(*id),
                 incarnation: known.incarnation,
                 owned: owned.remove(id).unwrap_or_default(),

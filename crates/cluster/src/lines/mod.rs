@@ -34,6 +34,11 @@
 //! | `state <slot> <epoch> <commit> <held> <marks> <count>`, then `count` lines `record <record>` | `empty`, `last` | `State` |
 //! | `reads_stopped <slot> <epoch>` | | `ReadsStopped` |
 //! | `refused <slot> <epoch> <known>` | | `Refused` |
+//! | `fetch <slot> <epoch> <lsn> <key>` | | `Repair`, as are the next four |
+//! | `fetched <slot> <epoch> <lsn> <key> <count>`, then `count` lines `record <record>` | | the count is 0 or 1 |
+//! | `list <slot> <epoch> <above> <floor> <marks>` | `names`, `unverified` | |
+//! | `listing <slot> <epoch> <commit> <above> <upto> <floor> <now_ms> <digest> <marks> <count>`, then `count` lines `record <record>` | `names`, `unverified` | values are left empty |
+//! | `unlisted <slot> <epoch>` | | |
 //! | `ack <upto>` | | `Ack` |
 //!
 //! | record | meaning |
@@ -99,6 +104,7 @@ mod opening;
 mod peer_lines;
 mod reader;
 mod record;
+mod repair_lines;
 mod text;
 mod welcome;
 mod words;

@@ -7,8 +7,9 @@ use protocol::Limits;
 use super::error::{Fault, LineError};
 use super::limits::{COMMIT_COUNT_MAX, RECORD_COUNT_MAX, TOLD_LEN_MAX};
 use super::words::Words;
-use super::{beacon, delta, heartbeat, record, text};
+use super::{beacon, delta, heartbeat, record, repair_lines, text};
 use crate::message::{CommitPoint, Message, SlotMessage, State};
+use crate::repair_messages::RepairMessage;
 use crate::types::{Bytes, Epoch, Incarnation, Lsn, Record, Session, SlotId};
 
 /// The shortest value that is sent unescaped. Escaping a shorter one takes a fifth of a millisecond at most.
@@ -123,6 +124,10 @@ fn write_slot(
             records = &state.records;
         }
         SlotMessage::Refused { known } => text::number(out, known.0),
+        SlotMessage::Repair(message) => {
+            repair_lines::write(out, message);
+            records = message.records();
+        }
         SlotMessage::Fresh | SlotMessage::StopReads | SlotMessage::ReadsStopped => {}
     }
     out.push(b'\n');
@@ -153,6 +158,7 @@ fn verb(body: &SlotMessage) -> &'static [u8] {
         SlotMessage::State(_) => b"state",
         SlotMessage::ReadsStopped => b"reads_stopped",
         SlotMessage::Refused { .. } => b"refused",
+        SlotMessage::Repair(message) => repair_lines::verb(message),
     }
 }
 
@@ -214,6 +220,11 @@ fn read_slot(verb: &[u8], before: Words<'_>, mut words: Words<'_>) -> Result<Beg
         b"state" => read_state,
         b"reads_stopped" => |_| Ok((SlotMessage::ReadsStopped, 0)),
         b"refused" => read_refused,
+        b"fetch" => repair_lines::read_fetch,
+        b"fetched" => repair_lines::read_fetched,
+        b"list" => repair_lines::read_list,
+        b"listing" => repair_lines::read_listing,
+        b"unlisted" => |_| Ok((RepairMessage::Unlisted.into(), 0)),
         _ => return Err(before.error(Fault::Unknown, "message")),
     };
     let (slot, epoch) = slot(&mut words)?;

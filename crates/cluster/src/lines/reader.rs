@@ -176,14 +176,15 @@ impl Partial {
     fn whole(self) -> Message {
         assert!(self.records.len() <= RECORD_COUNT_MAX, "more records than can be announced");
         let mut message = self.message;
-        if let Message::Slot {
-            body:
-                SlotMessage::Chunk { records, .. }
-                | SlotMessage::Group { records, .. }
-                | SlotMessage::State(State { records, .. }),
-            ..
-        } = &mut message
-        {
+        let Message::Slot { body, .. } = &mut message else { return message };
+        let records = match body {
+            SlotMessage::Chunk { records, .. }
+            | SlotMessage::Group { records, .. }
+            | SlotMessage::State(State { records, .. }) => Some(records),
+            SlotMessage::Repair(message) => message.records_mut(),
+            _ => None,
+        };
+        if let Some(records) = records {
             *records = self.records;
         }
         message

@@ -7,6 +7,7 @@
 //! | `server_machine` | the shared state, and which mechanism handles each event |
 //! | `requests/` | reads, writes and updates of clients, and their waits |
 //! | `replication/` | records, commits, and copies for other servers |
+//! | `repair/` | repairs of damaged records, and comparisons of copies |
 //! | `liveness/` | leases, heartbeats and failure detection |
 //! | `membership/` | maps, requests to the ECS, changes of members, and the stop |
 //! | `txn/` | locks, votes and commits of transactions |
@@ -29,6 +30,7 @@ mod events;
 mod liveness;
 mod membership;
 mod peer;
+mod repair;
 mod replication;
 mod requests;
 mod server_machine;
@@ -36,6 +38,7 @@ mod slot_set;
 mod slot_status;
 mod txn;
 
+pub use repair::Verification;
 pub use requests::{ListMark, ListState, Waits};
 pub use server_machine::{Identity, Server};
 pub use slot_status::{Role, SlotStatus};

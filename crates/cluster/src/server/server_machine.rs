@@ -11,6 +11,7 @@ use super::events::EventLog;
 use super::liveness::Liveness;
 use super::membership::Membership;
 use super::peer::Peer;
+use super::repair::Repairs;
 use super::replication::{Phase, Primary, Replica, Replication};
 use super::requests::{Operation, Requests};
 use super::slot_set::SlotSet;
@@ -18,6 +19,8 @@ use super::txn::Transactions;
 use crate::config::Config;
 use crate::event::{Action, Event, OpId, Refusal, Reply};
 use crate::map::Map;
+use crate::map::level::Level;
+use crate::map::listed::Standing;
 use crate::permit::Permits;
 use crate::storage::Storage;
 use crate::types::{Epoch, ServerId, SlotId, Time, Version};
@@ -38,6 +41,21 @@ pub struct Identity {
     pub is_standby: bool,
     /// The highest epoch in data that it had before it joined this cluster; 0 if it had none.
     pub brings: Epoch,
+}
+
+impl Identity {
+    /// Returns whether a server whose storage has unnamed damage may still register as complete: in
+    /// the map from its folder, each of its slots has another member to compare with (R81). One that
+    /// an operator has told to leave may never come back.
+    #[must_use]
+    pub fn can_verify_copies(server: ServerId, map: &Map) -> bool {
+        let stays = |id: ServerId| {
+            id != server
+                && map.servers().get(&id).is_some_and(|it| it.standing != Standing::Leaving)
+        };
+        map.level() >= Level::REPAIRS
+            && map.slots().all(|(_, slot)| !slot.is_member(server) || slot.members().any(stays))
+    }
 }
 
 /// The environment of a step: the time, the storage, and the list of actions.
@@ -83,6 +101,7 @@ pub struct Server {
     pub(super) events: EventLog,
     pub(super) liveness: Liveness,
     pub(super) membership: Membership,
+    pub(super) repairs: Repairs,
     pub(super) replication: Replication,
     pub(super) requests: Requests,
     pub(super) transactions: Transactions,
@@ -119,6 +138,7 @@ impl Server {
             events: EventLog::default(),
             liveness: Liveness::default(),
             membership: Membership::default(),
+            repairs: Repairs::default(),
             replication: Replication::default(),
             requests: Requests::default(),
             transactions: Transactions::default(),
@@ -128,6 +148,7 @@ impl Server {
                 replica.recover(storage);
             }
         }
+        server.note_unnamed_damage(storage);
         server
     }
 
@@ -213,8 +234,12 @@ impl Server {
             Event::ReadDone { ticket, value } => self.finish_read(ticket, value, cx),
             Event::ReadFailed(ticket) => self.handle_read_failure(ticket, cx),
             Event::PermitWanted(slot) => self.permit_and_renew(slot, cx.now),
+            Event::PageDone(ticket, page) if ticket.peer == self.me() => {
+                self.continue_read_through(ticket.slot, &page, cx);
+            }
             Event::PageDone(ticket, page) => self.handle_page(ticket, page, cx),
             Event::Forget { slot, client } => self.forget_client(slot, client, cx),
+            Event::Verify => self.begin_verification(),
             Event::Leave => self.membership.begin_leaving(),
             Event::Stop => self.begin_stop(cx.now),
             Event::Drained => self.handle_drained(cx),
@@ -288,6 +313,7 @@ impl Server {
         self.end_waits(cx);
         self.settle_overdue_transactions(cx);
         self.request_pages(cx);
+        self.continue_repairs(cx);
         self.detect_failures(cx);
         self.raise_floors(cx);
         self.drop_surplus(cx);

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use cluster::gossip::{self, Kind, Life, Load, Report, Rumor, Status};
 use cluster::lines::{GossipLine, Opening, Secret};
 use cluster::{
-    Beacon, Change, CommitPoint, Delta, Epoch, FromEcs, Incarnation, Lsn, Message, Number, Record,
-    Request, ServerInfo, Session, Slot, SlotId, SlotLoad, SlotMessage, Standing, State, Time,
-    ToEcs, Version,
+    Beacon, Change, CommitPoint, Delta, Epoch, FromEcs, Incarnation, ListRequest, Listing, Lsn,
+    Message, Number, Record, RecordName, RepairMessage, Request, ServerInfo, Session, Slot, SlotId,
+    SlotLoad, SlotMessage, Standing, State, Time, ToEcs, Version,
 };
 use hashring::Ring;
 
@@ -152,7 +152,45 @@ fn slot_messages() -> Vec<(Message, String)> {
         (about(SlotMessage::ReadsStopped), "reads_stopped 17 3\n"),
         (about(SlotMessage::Refused { known: Epoch(16_777_215) }), "refused 17 3 16777215\n"),
     ]);
+    samples.extend(repairs());
     samples.into_iter().map(|(message, text)| (message, text.to_owned())).collect()
+}
+
+fn repairs() -> Vec<(Message, &'static str)> {
+    let name = RecordName { lsn: lsn(2, 9), key: (*b"town").into() };
+    let records = vec![Record::tombstone(name.lsn, name.key.clone())];
+    let request =
+        ListRequest { above: lsn(2, 4), floor: lsn(1, 7), wants_names: true, is_unverified: false };
+    let listing = Listing {
+        commit: lsn(3, 5),
+        above: lsn(2, 4),
+        upto: lsn(2, 9),
+        floor: lsn(1, 7),
+        now_ms: 1_700_000_000_000,
+        digest: u64::MAX,
+        has_names: true,
+        is_unverified: true,
+        records: records.clone(),
+    };
+    let samples = [
+        (RepairMessage::Fetch(name.clone()), "fetch 17 3 2.9 town\n"),
+        (
+            RepairMessage::Fetched { name: name.clone(), records: Vec::new() },
+            "fetched 17 3 2.9 town 0\n",
+        ),
+        (
+            RepairMessage::Fetched { name, records },
+            "fetched 17 3 2.9 town 1\nrecord 2.9 - - delete town\n",
+        ),
+        (RepairMessage::List(request), "list 17 3 2.4 1.7 names\n"),
+        (
+            RepairMessage::Listing(listing),
+            "listing 17 3 3.5 2.4 2.9 1.7 1700000000000 18446744073709551615 names,unverified 1\n\
+             record 2.9 - - delete town\n",
+        ),
+        (RepairMessage::Unlisted, "unlisted 17 3\n"),
+    ];
+    samples.into_iter().map(|(message, text)| (about(message.into()), text)).collect()
 }
 
 fn prepares() -> Vec<(Message, &'static str)> {

@@ -28,6 +28,7 @@ mod large_transactions;
 mod lives;
 mod moves;
 mod reads;
+mod repairs;
 mod rounds;
 mod routing;
 mod stalls;

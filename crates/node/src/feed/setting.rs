@@ -117,6 +117,16 @@ impl Node {
         is_newer
     }
 
+    /// Writes the setting again from memory, in case its file is damaged.
+    pub(crate) fn rewrite_setting(&self) -> Result<(), MetadataError> {
+        let feed = self.notifications.feed();
+        if feed.setting() == Setting::default() {
+            Ok(())
+        } else {
+            self.store_setting(feed.setting())
+        }
+    }
+
     fn store_setting(&self, setting: Setting) -> Result<(), MetadataError> {
         let Setting { made_at_ms, map_version, letters } = setting;
         let mut line = Vec::new();

@@ -33,6 +33,7 @@ use crate::node::Node;
 use crate::peer::Peers;
 use crate::peer::heartbeats::HeartbeatState;
 use crate::request::Requests;
+use crate::scrub::{Scrub, ScrubSettings};
 use crate::storage::Disk;
 use crate::storage::adapter::NodeStorage;
 use crate::storage::metadata::{Metadata, MetadataError, with_freed_space};
@@ -54,6 +55,8 @@ pub struct Start {
     pub has_strict_pipelines: bool,
     /// How long a script may run outside the state machine's lock.
     pub long_run_max: Duration,
+    /// How often and how fast all files are read.
+    pub scrub: ScrubSettings,
     /// The server's address for others.
     pub address: String,
     /// `None` for a standalone server.
@@ -165,6 +168,7 @@ impl Start {
             peers: Peers::new(heartbeats),
             ecs: self.ecs_address.map(EcsConnector::new),
             disk: Disk::new(metadata, unsynced_replies),
+            scrub: Scrub::new(self.dir.clone(), self.scrub),
             notifications: Notifications::new(self.dir, setting),
             ranges: RangeCache::default(),
         });
@@ -184,7 +188,12 @@ impl Start {
         let has_map = metadata.as_ref().is_some_and(|metadata| metadata.has_map());
         let mut is_complete = true;
         if let Some(metadata) = metadata {
-            is_complete = metadata.is_complete() && recovery.damage.is_empty();
+            // Damaged records are fetched from the others, and unnamed damage is found by comparing
+            // with them. Without that, all copies count as incomplete (R80, R81).
+            let is_whole = recovery.damage.is_empty() && !self.store.damage_counts().has_unnamed;
+            let server = ServerId(self.store.server_id());
+            is_complete = metadata.is_complete()
+                && (is_whole || Identity::can_verify_copies(server, metadata.map()));
             with_freed_space(&self.store, || metadata.begin_incarnation(is_synced, is_complete))?;
         }
         if !is_complete {

@@ -9,6 +9,7 @@
 //! | `hints` | tells other servers of keys that their blocked clients may wait for |
 //! | `pages` | reads the records that learners lack, so that no connection waits for them |
 //! | `sweep` | deletes the pages of collections that are gone |
+//! | `scrub` | reads all files at a limited rate, and logs damage |
 //! | `feed`, `expire` | send the events of keyspace notifications; delete expired values for them |
 //! | `clients` | serves the inbox when clients' threads are busy |
 //! | `sync` | syncs while others wait (`--sync always`) |
@@ -23,6 +24,7 @@ use crate::feed::expirer;
 use crate::host::accept_watch::AcceptWatch;
 use crate::host::ticker;
 use crate::node::Node;
+use crate::scrub::passes;
 use crate::simulation;
 use crate::storage::adapter::page;
 use crate::storage::metadata::MetadataError;
@@ -68,6 +70,7 @@ impl Threads {
             all.spawn("pages", move |node, stopped| read_pages(node, &page_tickets, stopped))?;
             all.spawn("feed", Node::run_feed)?;
             all.spawn("expire", expirer::run)?;
+            all.spawn("scrub", passes::run)?;
         }
         if !node.is_standalone() {
             all.spawn("keep", move |node, stopped| persist_maps(node, &deltas, stopped))?;

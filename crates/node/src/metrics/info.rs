@@ -26,6 +26,7 @@ impl Node {
         };
         metrics.push(pair("pages", self.store.page_count().to_string()));
         metrics.push(pair("pages_swept", self.disk.swept_count().to_string()));
+        metrics.extend(self.damage_metrics().map(|(name, value)| pair(name, value)));
         metrics.extend(self.group_counts().map(|(name, count)| pair(name, count.to_string())));
         metrics
     }

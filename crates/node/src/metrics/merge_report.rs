@@ -26,7 +26,7 @@ impl MergeReport {
         let failed_count = stats.merge_failed_count - self.failed_count;
         if failed_count > 0 {
             log::warn!(
-                "{failed_count} merges failed; disk full: {}, damaged files: {}; `kvclient verify` names them",
+                "{failed_count} merges failed; disk full: {}, damaged files: {}",
                 stats.is_full,
                 stats.damaged_file_count,
             );

@@ -29,8 +29,8 @@ use std::time::Duration;
 
 use bitcask::{Error, Found, Op, Share, Store, Write};
 use cluster::{
-    Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, RequestEntry, SlotId,
-    Storage,
+    Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused,
+    RequestEntry, SlotId, Storage,
 };
 use names::FieldExpiry;
 
@@ -381,6 +381,23 @@ impl NodeStorage {
         }
     }
 
+    /// Lets `write` append to the log behind the staged records, for a repair.
+    fn write_at_once(
+        &mut self,
+        write: impl FnOnce(&Store) -> Result<(), Error>,
+    ) -> Result<(), Refused> {
+        let stage = self.stage.get_mut();
+        stage.flush(&self.store);
+        stage.admit()?;
+        if stage.is_waiting() {
+            return Err(Refused::Full);
+        }
+        match write(&self.store) {
+            Err(error) if is_refusal(&error) => Err(Refused::Full),
+            done => stage.check(done).ok_or(Refused::Failed),
+        }
+    }
+
     /// Checks the result of a call that must be durable when it returns.
     fn require<T>(&self, done: Result<T, Error>) -> Option<T> {
         self.stage.borrow_mut().check(done)
@@ -539,7 +556,7 @@ impl Storage for NodeStorage {
         let found = self.store.get(id, key, &mut self.buf);
         match &found {
             Ok(found) => look(found.map(current)),
-            Err(error) => log::error!("slot {}: a value cannot be read: {error}", slot.index()),
+            Err(error) => log_unreadable(slot, error),
         }
         let is_read = found.is_ok();
         if self.buf.capacity() > READ_LEN_KEPT {
@@ -649,7 +666,7 @@ impl Storage for NodeStorage {
         match self.store.read_pending(engine_slot(slot), lsn, key) {
             Ok(found) => found.map(record),
             Err(error) => {
-                log::error!("slot {}: a pending record cannot be read: {error}", slot.index());
+                log_unreadable(slot, &error);
                 None
             }
         }
@@ -696,7 +713,7 @@ impl Storage for NodeStorage {
         match self.store.record(engine_slot(slot), key) {
             Ok(found) => found.map(record),
             Err(error) => {
-                log::error!("slot {}: a record cannot be read: {error}", slot.index());
+                log_unreadable(slot, &error);
                 None
             }
         }
@@ -705,6 +722,53 @@ impl Storage for NodeStorage {
     fn page(&self, slot: SlotId, above: Lsn, len_max: usize) -> Page {
         self.flush_commits_of(engine_slot(slot));
         page(&self.store, slot, above, len_max)
+    }
+
+    fn damaged_slots(&self) -> Vec<SlotId> {
+        self.store
+            .damaged_slots()
+            .into_iter()
+            .filter_map(|slot| SlotId::new(slot.index()))
+            .collect()
+    }
+
+    fn damaged_count(&self, slot: SlotId) -> usize {
+        self.store.damaged_count(engine_slot(slot))
+    }
+
+    fn next_damaged(&self, slot: SlotId, after: Option<&RecordName>) -> Option<RecordName> {
+        let after = after.map(|name| (name.lsn, name.key.to_vec()));
+        let (lsn, key) = self.store.next_damaged(engine_slot(slot), after.as_ref())?;
+        Some(RecordName { lsn, key: key.into() })
+    }
+
+    fn repair(&mut self, slot: SlotId, record: &Record) -> Result<(), Refused> {
+        self.write_at_once(|store| store.repair(&write(slot, record)))
+    }
+
+    fn note_lost(&mut self, slot: SlotId, record: &Record) -> Result<(), Refused> {
+        self.write_at_once(|store| store.note_lost(&write(slot, record)))
+    }
+
+    fn has_unnamed_damage(&self) -> bool {
+        // A standalone server has nothing to compare with, and serves what it has.
+        !self.stage.borrow().is_standalone && self.store.damage_counts().has_unnamed
+    }
+
+    fn note_compared(&mut self) {
+        self.store.note_compared();
+    }
+
+    fn list(&self, slot: SlotId, above: Lsn, count_max: usize) -> Vec<Record> {
+        self.flush();
+        let empty = Bytes::from([]);
+        let listed = self.store.list(engine_slot(slot), above, count_max).into_iter();
+        let record = |listed: bitcask::Listed| Record {
+            value: listed.lives_until_ms.map(|_| Bytes::clone(&empty)),
+            expires_at_ms: listed.lives_until_ms.filter(|ms| *ms != u64::MAX),
+            ..Record::tombstone(listed.lsn, listed.key.into())
+        };
+        listed.map(record).collect()
     }
 
     fn request(&self, slot: SlotId, client: u64) -> Option<RequestEntry> {
@@ -724,12 +788,20 @@ impl Storage for NodeStorage {
     }
 }
 
+/// Logs a failed read. Damage is logged once with its key, by the scrub's thread, and not for each
+/// read that meets it.
+fn log_unreadable(slot: SlotId, error: &Error) {
+    let is_damage = matches!(error, Error::Corrupt { .. });
+    let level = if is_damage { log::Level::Debug } else { log::Level::Error };
+    log::log!(level, "slot {}: a record cannot be read: {error}", slot.index());
+}
+
 /// Reads a page of a slot's published records without the state machine's lock.
 pub(crate) fn page(store: &Store, slot: SlotId, above: Lsn, len_max: usize) -> Page {
     match store.page(engine_slot(slot), above, PAGE_COUNT_MAX, len_max) {
         Ok(page) => {
             for error in &page.unreadable {
-                log::error!("slot {}: a record cannot be read: {error}", slot.index());
+                log_unreadable(slot, error);
             }
             let has_unreadable = !page.unreadable.is_empty();
             let records = page.records.into_iter().map(record).collect();

@@ -134,6 +134,9 @@ impl Cutter {
         let folder = target.map_or(Path::new(""), |target| &target.folder);
         let last_step = if target.is_some() { "link" } else { "hold" };
         let (node, explained) = (&self.node, |error| explain(&error, folder));
+        if target.is_none() {
+            node.remove_unhinted_damage();
+        }
         let backup = node.store.begin_backup();
         // Little is left to sync in the pause.
         node.store.sync().map_err(explained)?;

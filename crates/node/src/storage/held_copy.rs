@@ -87,7 +87,9 @@ impl Pass {
     pub fn next_key(&mut self) -> Result<Option<(SlotId, Record)>> {
         loop {
             while let Some((slot, name)) = self.unread_names.pop() {
-                if let Some(record) = self.store.record(slot, &name)? {
+                // After a repair, the next call reads this key again.
+                let read = self.store.record(slot, &name);
+                if let Some(record) = read.inspect_err(|_| self.unread_names.push((slot, name)))? {
                     return Ok(Some((slot, record)));
                 }
             }

@@ -322,6 +322,16 @@ impl Metadata {
         Ok(())
     }
 
+    /// Writes the map and what is known of the cluster again from memory, so that their files have no
+    /// damage at the next start.
+    ///
+    /// # Errors
+    /// `Io`. The old files stay then.
+    pub(super) fn rewrite(&mut self) -> Result<(), MetadataError> {
+        self.journal.compact(&snapshot_of(&self.map))?;
+        self.write_about()
+    }
+
     /// Reads what is stored of the ECS.
     ///
     /// # Errors

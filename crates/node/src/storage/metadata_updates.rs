@@ -25,6 +25,11 @@ impl Disk {
         self.metadata.as_ref().is_some_and(|it| lock_metadata(it).about.has_unreported_loss)
     }
 
+    /// Writes the metadata again from memory, in case its files are damaged.
+    pub(crate) fn rewrite_metadata(&self) -> Result<(), MetadataError> {
+        self.metadata.as_ref().map_or(Ok(()), |metadata| lock_metadata(metadata).rewrite())
+    }
+
     /// Records that the ECS knows of the loss.
     pub(crate) fn clear_unreported_loss(&self) -> Result<(), MetadataError> {
         let Some(metadata) = &self.metadata else { return Ok(()) };

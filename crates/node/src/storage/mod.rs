@@ -7,6 +7,7 @@
 //! | `metadata`, `metadata_updates` | store the map, the cluster's number, and how a run ended |
 //! | `backups` | copies the store, by itself or as part of a cluster's backup |
 //! | `held_copy`, `copies` | read a backup that a client pulls, and prepare any copy for reading |
+//! | `backup_repairs` | gives such a backup the records that it cannot read |
 //! | `sweeper`, `expiring_fields` | delete the pages of collections that are gone, and expired fields |
 //! | `disk_watch`, `descriptors` | watch the free space, and reserve file descriptors |
 //!
@@ -16,6 +17,7 @@
 //! `metrics/`.
 
 pub(crate) mod adapter;
+mod backup_repairs;
 pub(crate) mod backups;
 pub mod copies;
 pub mod descriptors;

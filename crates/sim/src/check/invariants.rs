@@ -189,12 +189,20 @@ impl World {
     fn check_append(&mut self, node: usize, slot: SlotId, record: &Record) {
         let lsn = record.lsn;
         let truth = &mut self.truth[at(slot)];
+        // A comparison ends a value with a tombstone of its lsn, if a newer record was hidden (R81).
+        let is_replaced = record.value.is_none() && truth.newest(&record.key) > Some(lsn);
+        if is_replaced && self.plan.has_rot {
+            return;
+        }
         let name = truth.name_of(record);
         let known = truth.named.entry(name).or_insert_with(|| record.clone());
         // A record's request may also go about without the record.
         // A value past its end may have become a tombstone.
         let is_ended = record.value.is_none() && known.is_over(self.now / MS);
+        // A comparison brings a tombstone and its request apart (R81).
+        let is_compared = self.plan.has_rot && record.value.is_none() && record.request.is_none();
         let is_same = known == record
+            || is_compared && known.key == record.key && (is_ended || known.value.is_none())
             || is_ended && (&known.key, known.request) == (&record.key, record.request)
             || (record.is_request_only() && known.request == record.request);
         if !is_same {
@@ -622,6 +630,9 @@ impl World {
             }
             if host.state != State::Up {
                 return Some(format!("s{} is {:?}", node + 1, host.state));
+            }
+            if host.disk.is_damaged(slot) {
+                return Some(format!("s{} has a damaged record", node + 1));
             }
             if !host.disk.pending(slot).is_empty() {
                 return Some(format!("s{} has pending records", node + 1));

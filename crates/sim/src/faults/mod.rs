@@ -6,6 +6,7 @@
 //! | `ambush`, `hang` | one-way partitions at a hand-over; servers that stall |
 //! | `load`, `strain` | heavy writers, little bandwidth and slow disks |
 //! | `restarts`, `zones` | stops in good order; servers that change their zones |
+//! | `rot` | bits that flip in several copies |
 //! | `operator` | restarts servers and changes the ring |
 //!
 //! **Owns** the faults that are in force.
@@ -17,6 +18,7 @@ pub mod hang;
 pub mod load;
 pub mod operator;
 pub mod restarts;
+pub mod rot;
 pub mod schedule;
 pub mod strain;
 pub mod zones;

@@ -154,6 +154,7 @@ impl World {
             Kind::Lose => self.lose(node),
             Kind::Hang | Kind::Stuck | Kind::Choke => self.stall(kind, node),
             Kind::WrongClock => self.set_clock_wrong(),
+            Kind::Damage if self.plan.has_rot => self.rot(),
             Kind::Damage => self.damage(node),
         }
     }

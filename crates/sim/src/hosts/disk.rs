@@ -11,20 +11,21 @@
 //! merged away at any moment, tombstones below the floor too, so that a wrong floor or a commit point that runs ahead shows.
 //! The last record of a client's request is never merged away. A crash brings back each key's first tombstone that has gone.
 //!
-//! A record may be *damaged*: memory knows of it, and it cannot be read (R4). A value past its end is a tombstone from the next
+//! Records may be damaged, as `damage` says (R4). A value past its end is a tombstone from the next
 //! merge on that comes a while later.
-//!
-//! Left out: damage that is found when the store is opened.
+
+mod damage;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use cluster::{
-    Bytes, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, RequestEntry, SlotId, Storage,
-    Write,
+    Bytes, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused, RequestEntry,
+    SlotId, Storage, Write,
 };
 use fastrand::Rng;
 
 use super::reserve::Reserve;
+use damage::Damage;
 
 /// How a server's process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,6 +55,14 @@ pub trait Disk: Storage + std::fmt::Debug {
     fn damage(&mut self, slot: SlotId) -> Option<Bytes>;
     /// Returns whether a record of the slot is damaged.
     fn is_damaged(&self, slot: SlotId) -> bool;
+    /// Returns the model, if it is one and not the engine.
+    fn model(&self) -> Option<&SimStorage> {
+        None
+    }
+    /// Returns the model, to damage it.
+    fn model_mut(&mut self) -> Option<&mut SimStorage> {
+        None
+    }
     /// Sets whether puts are refused.
     fn set_full(&mut self, full: bool);
     /// Makes it take some puts even then, if it can (R65).
@@ -151,8 +160,7 @@ struct Slot {
     forced: VecDeque<(Lsn, u64)>,
     floor: Lsn,
     request_floor: Lsn,
-    /// Records that cannot be read.
-    damaged: BTreeSet<Name>,
+    damage: Damage,
     /// The first tombstone of each key that has gone in this life.
     gone: BTreeMap<Bytes, Record>,
 }
@@ -180,6 +188,8 @@ pub struct SimStorage {
     full: bool,
     reserve: Option<Reserve>,
     failed: bool,
+    /// Whether a start has missed records, and the copies were not compared since.
+    has_unnamed_damage: bool,
     now_ms: u64,
     step: Step,
 }
@@ -204,6 +214,7 @@ impl SimStorage {
             full: false,
             reserve: None,
             failed: false,
+            has_unnamed_damage: false,
             now_ms: 0,
             step: Step::default(),
         }
@@ -281,12 +292,20 @@ impl Disk for SimStorage {
         };
         let fit: Vec<Name> = s.held.iter().filter(is_fit).map(|(name, _)| name.clone()).collect();
         let name = self.rng.choice(fit)?;
-        s.damaged.insert(name.clone());
+        s.damage.add(name.clone());
         Some(name.1)
     }
 
     fn is_damaged(&self, slot: SlotId) -> bool {
-        self.get(slot).is_some_and(|s| !s.damaged.is_empty())
+        self.get(slot).is_some_and(|s| s.damaged().next().is_some())
+    }
+
+    fn model(&self) -> Option<&SimStorage> {
+        Some(self)
+    }
+
+    fn model_mut(&mut self) -> Option<&mut SimStorage> {
+        Some(self)
     }
 
     fn set_full(&mut self, full: bool) {
@@ -316,7 +335,7 @@ impl Disk for SimStorage {
     fn holds(&self, slot: SlotId, record: &Record, is_durable: bool) -> bool {
         let Some(s) = self.get(slot) else { return false };
         let good = |held: &Held| !is_durable || held.position <= self.told;
-        if s.held.get(&name(record)).is_some_and(good) {
+        if s.held.get(&name(record)).is_some_and(good) || s.damage.hides(record) {
             return true;
         }
         if record.is_request_only() {
@@ -418,7 +437,7 @@ impl Slot {
         let is_needed = self.held.get(name).is_some_and(|h| self.is_needed_for_request(&h.record));
         if !is_needed && !self.pending.contains(name) {
             self.held.remove(name);
-            self.damaged.remove(name);
+            self.damage.remove(name);
         }
     }
 
@@ -458,7 +477,7 @@ impl Slot {
         let below: Vec<Name> = range.map(|(name, _)| name).filter(is_hidden).cloned().collect();
         for name in below {
             let Held { position, mut record } = self.held.remove(&name).unwrap();
-            self.damaged.remove(&name);
+            self.damage.remove(&name);
             if record.lsn == upto && !self.gone.contains_key(key) {
                 self.gone.insert(key.clone(), record.clone());
             }
@@ -506,6 +525,12 @@ impl Slot {
         self.held.values_mut().for_each(|held| held.position = 0);
         let gone = std::mem::take(&mut self.gone).into_values();
         self.held.extend(gone.map(|record| (name(&record), Held { position: 0, record })));
+        self.damage.restart();
+        self.index(rng);
+    }
+
+    /// Builds what memory knows from the files, as a start does.
+    fn index(&mut self, rng: &mut Rng) {
         self.newest.clear();
         self.requests.clear();
         self.pending = self.held.keys().cloned().collect();
@@ -696,7 +721,7 @@ impl Storage for SimStorage {
     fn read_pending(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
         let s = self.get(slot)?;
         let name = (lsn, Bytes::from(key));
-        let is_there = s.pending.contains(&name) && !s.damaged.contains(&name);
+        let is_there = s.pending.contains(&name) && !s.damage.fails_read(&name);
         is_there.then(|| s.held[&name].record.clone())
     }
 
@@ -709,7 +734,7 @@ impl Storage for SimStorage {
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {
         let s = self.get(slot)?;
         let name = (*s.newest.get(key)?, Bytes::from(key));
-        (!s.damaged.contains(&name)).then(|| s.held[&name].record.clone())
+        (!s.damage.fails_read(&name)).then(|| s.held[&name].record.clone())
     }
 
     fn page(&self, slot: SlotId, above: Lsn, len_max: usize) -> Page {
@@ -728,12 +753,45 @@ impl Storage for SimStorage {
             last = Some(name.0);
             let record = &s.held[&name].record;
             len += record.byte_len();
-            match s.damaged.contains(&name) {
+            match s.damage.fails_read(&name) {
                 true => page.has_unreadable = true,
                 false => page.records.push(record.clone()),
             }
         }
         page
+    }
+
+    fn damaged_slots(&self) -> Vec<SlotId> {
+        let ids = (0..).map_while(SlotId::new).take(self.slots.len());
+        ids.filter(|slot| self.damaged_count(*slot) > 0).collect()
+    }
+
+    fn damaged_count(&self, slot: SlotId) -> usize {
+        self.known_damaged_count(slot)
+    }
+
+    fn next_damaged(&self, slot: SlotId, after: Option<&RecordName>) -> Option<RecordName> {
+        self.next_known_damaged(slot, after)
+    }
+
+    fn repair(&mut self, slot: SlotId, record: &Record) -> Result<(), Refused> {
+        self.replace(slot, record)
+    }
+
+    fn note_lost(&mut self, slot: SlotId, record: &Record) -> Result<(), Refused> {
+        self.add_lost(slot, record)
+    }
+
+    fn has_unnamed_damage(&self) -> bool {
+        self.has_unnamed_damage
+    }
+
+    fn note_compared(&mut self) {
+        self.end_unnamed_damage();
+    }
+
+    fn list(&self, slot: SlotId, above: Lsn, count_max: usize) -> Vec<Record> {
+        self.names_above(slot, above, count_max)
     }
 
     fn request(&self, slot: SlotId, client: u64) -> Option<RequestEntry> {

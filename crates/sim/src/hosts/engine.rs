@@ -26,7 +26,7 @@ use bitcask::{
     Config, CrashMode, Error, Fault, FaultKind, MergeConfig, SimWorld, Store, SyncPolicy,
 };
 use cluster::{
-    Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, Refused, Request,
+    Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused, Request,
     RequestEntry, SlotId, Storage, Write,
 };
 use fastrand::Rng;
@@ -612,6 +612,10 @@ impl Storage for EngineStorage {
         self.adapter().expires_at_ms(slot, key)
     }
 
+    fn field_expiry(&self, slot: SlotId, key: &[u8]) -> Option<names::FieldExpiry> {
+        self.adapter().field_expiry(slot, key)
+    }
+
     fn ends_with_last_field(&self, slot: SlotId, key: &[u8]) -> bool {
         self.adapter().ends_with_last_field(slot, key)
     }
@@ -639,6 +643,38 @@ impl Storage for EngineStorage {
             slot.index()
         );
         page
+    }
+
+    fn damaged_slots(&self) -> Vec<SlotId> {
+        self.adapter().damaged_slots()
+    }
+
+    fn damaged_count(&self, slot: SlotId) -> usize {
+        self.adapter().damaged_count(slot)
+    }
+
+    fn next_damaged(&self, slot: SlotId, after: Option<&RecordName>) -> Option<RecordName> {
+        self.adapter().next_damaged(slot, after)
+    }
+
+    fn repair(&mut self, slot: SlotId, record: &Record) -> Result<(), Refused> {
+        self.adapter_mut().repair(slot, record)
+    }
+
+    fn note_lost(&mut self, slot: SlotId, record: &Record) -> Result<(), Refused> {
+        self.adapter_mut().note_lost(slot, record)
+    }
+
+    fn has_unnamed_damage(&self) -> bool {
+        self.adapter().has_unnamed_damage()
+    }
+
+    fn note_compared(&mut self) {
+        self.adapter_mut().note_compared();
+    }
+
+    fn list(&self, slot: SlotId, above: Lsn, count_max: usize) -> Vec<Record> {
+        self.adapter().list(slot, above, count_max)
     }
 
     fn request(&self, slot: SlotId, client: u64) -> Option<RequestEntry> {

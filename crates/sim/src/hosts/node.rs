@@ -216,10 +216,11 @@ impl World {
     pub fn start(&mut self, node: usize) {
         let is_durable_when_written = self.plan.policy != Policy::Always;
         let config = Config { is_durable_when_written, ..self.plan.config_of(node) };
-        let host = &mut self.servers[node];
-        if host.state != State::Down || host.machine.is_some() {
+        if self.servers[node].state != State::Down || self.servers[node].machine.is_some() {
             return;
         }
+        let can_verify = self.hide_damage(node);
+        let host = &mut self.servers[node];
         host.state = State::Up;
         (host.locked_until, host.is_powered_off) = (0, false);
         host.offset = host.rng.u64(..1 << 40);
@@ -227,6 +228,7 @@ impl World {
         if host.address.is_empty() || host.rng.u8(0..5) == 0 {
             host.address = format!("10.0.0.{}:{}", node + 1, 7000 + host.boot);
         }
+        host.owes |= !can_verify;
         host.is_complete = !host.owes;
         host.disk.set_full(host.full > 0);
         let identity = host.identity();
@@ -301,11 +303,11 @@ impl World {
         }
         self.give_tick(node);
         if self.is_alive(node, boot) {
-            let host = &mut self.servers[node];
-            if host.rng.u8(0..16) == 0 {
-                host.disk.merge();
+            if self.servers[node].rng.u8(0..16) == 0 {
+                self.servers[node].disk.merge();
+                self.scrub(node);
             }
-            let next = 18 * MS + host.rng.u64(0..=MS);
+            let next = 18 * MS + self.servers[node].rng.u64(0..=MS);
             self.queue.push(self.now + next, What::Tick { node, boot });
         }
     }

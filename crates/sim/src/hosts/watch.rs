@@ -8,8 +8,8 @@
 use std::sync::Arc;
 
 use cluster::{
-    Entry, Lsn, Page, PendingInfo, Permits, Position, Record, Refused, RequestEntry, Role, Server,
-    SlotId, Storage, Time, Write,
+    Entry, Lsn, Page, PendingInfo, Permits, Position, Record, RecordName, Refused, RequestEntry,
+    Role, Server, SlotId, Storage, Time, Write,
 };
 
 use crate::hosts::disk::Disk;
@@ -194,6 +194,10 @@ impl Storage for Watch<'_> {
         self.disk.expires_at_ms(slot, key)
     }
 
+    fn field_expiry(&self, slot: SlotId, key: &[u8]) -> Option<names::FieldExpiry> {
+        self.disk.field_expiry(slot, key)
+    }
+
     fn ends_with_last_field(&self, slot: SlotId, key: &[u8]) -> bool {
         self.disk.ends_with_last_field(slot, key)
     }
@@ -213,6 +217,39 @@ impl Storage for Watch<'_> {
 
     fn page(&self, slot: SlotId, above: Lsn, len_max: usize) -> Page {
         self.disk.page(slot, above, len_max)
+    }
+
+    fn damaged_slots(&self) -> Vec<SlotId> {
+        self.disk.damaged_slots()
+    }
+
+    fn damaged_count(&self, slot: SlotId) -> usize {
+        self.disk.damaged_count(slot)
+    }
+
+    fn next_damaged(&self, slot: SlotId, after: Option<&RecordName>) -> Option<RecordName> {
+        self.disk.next_damaged(slot, after)
+    }
+
+    fn repair(&mut self, slot: SlotId, record: &Record) -> Result<(), Refused> {
+        self.disk.repair(slot, record)
+    }
+
+    fn note_lost(&mut self, slot: SlotId, record: &Record) -> Result<(), Refused> {
+        self.note(slot, "finds that a record is missing");
+        self.disk.note_lost(slot, record)
+    }
+
+    fn has_unnamed_damage(&self) -> bool {
+        self.disk.has_unnamed_damage()
+    }
+
+    fn note_compared(&mut self) {
+        self.disk.note_compared();
+    }
+
+    fn list(&self, slot: SlotId, above: Lsn, count_max: usize) -> Vec<Record> {
+        self.disk.list(slot, above, count_max)
     }
 
     fn request(&self, slot: SlotId, client: u64) -> Option<RequestEntry> {

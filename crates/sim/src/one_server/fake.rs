@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::{
-    Entry, Lsn, Page, PendingInfo, Position, Record, Refused, RequestEntry, SlotId, Storage,
+    Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused, RequestEntry, SlotId,
+    Storage,
 };
 use fastrand::Rng;
 
@@ -161,6 +162,38 @@ impl Storage for Fake {
         page.records.retain(|record| !self.unreadable.contains(&record.lsn));
         page.has_unreadable = page.records.len() < count;
         page
+    }
+
+    fn damaged_slots(&self) -> Vec<SlotId> {
+        self.inner.damaged_slots()
+    }
+
+    fn damaged_count(&self, slot: SlotId) -> usize {
+        self.inner.damaged_count(slot)
+    }
+
+    fn next_damaged(&self, slot: SlotId, after: Option<&RecordName>) -> Option<RecordName> {
+        self.inner.next_damaged(slot, after)
+    }
+
+    fn repair(&mut self, slot: SlotId, record: &Record) -> Result<(), Refused> {
+        self.inner.repair(slot, record)
+    }
+
+    fn note_lost(&mut self, slot: SlotId, record: &Record) -> Result<(), Refused> {
+        self.inner.note_lost(slot, record)
+    }
+
+    fn has_unnamed_damage(&self) -> bool {
+        self.inner.has_unnamed_damage()
+    }
+
+    fn note_compared(&mut self) {
+        self.inner.note_compared();
+    }
+
+    fn list(&self, slot: SlotId, above: Lsn, count_max: usize) -> Vec<Record> {
+        self.inner.list(slot, above, count_max)
     }
 
     fn request(&self, slot: SlotId, client: u64) -> Option<RequestEntry> {

@@ -76,6 +76,17 @@ pub struct Host {
     counts: BTreeMap<Link, u64>,
 }
 
+fn identity() -> Identity {
+    Identity {
+        server: ME,
+        address: "a:1".to_owned(),
+        life: 9,
+        is_complete: true,
+        is_standby: false,
+        brings: cluster::Epoch(0),
+    }
+}
+
 impl Host {
     /// Starts a machine that is registered, with these slots in its first map.
     pub fn with(config: Config, standing: Standing, slots: Vec<(SlotId, Slot)>) -> Self {
@@ -90,15 +101,7 @@ impl Host {
         slots: Vec<(SlotId, Slot)>,
     ) -> Self {
         let storage = Fake::default();
-        let identity = Identity {
-            server: ME,
-            address: "a:1".to_owned(),
-            life: 9,
-            is_complete: true,
-            is_standby: false,
-            brings: cluster::Epoch(0),
-        };
-        let machine = Server::new(config, identity, Map::new(4, count), &storage);
+        let machine = Server::new(config, identity(), Map::new(4, count), &storage);
         let now = Time(1_000_000_000_000);
         let actions = Vec::new();
         let (version, epochs, op, counts) = (0, 0, 0, BTreeMap::new());
@@ -124,6 +127,18 @@ impl Host {
         let registered = FromEcs::Registered { life: 9, incarnation, delta, min_copies };
         host.step(Event::FromEcs(registered));
         host
+    }
+
+    /// Starts the machine again on its storage and its map, with default settings.
+    pub fn restart(&mut self) {
+        let map = self.machine.map().clone();
+        let delta = Delta { from: map.version(), to: map.version(), ..Delta::default() };
+        self.machine = Server::new(Config::default(), identity(), map, &self.storage);
+        self.actions.clear();
+        self.step(Event::EcsConnected);
+        let registered =
+            FromEcs::Registered { life: 9, incarnation: Incarnation(1), delta, min_copies: 1 };
+        self.step(Event::FromEcs(registered));
     }
 
     /// Starts one with default settings, on the ring.

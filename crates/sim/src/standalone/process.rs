@@ -10,7 +10,7 @@ use cluster::{
 };
 use fastrand::Rng;
 use node::simulation::{self, Delay, Environment, Signal};
-use node::{Node, Start, Threads, wall_clock};
+use node::{Node, ScrubSettings, Start, Threads, wall_clock};
 
 use super::{World, clients};
 use crate::hosts::engine;
@@ -90,6 +90,7 @@ impl Process {
             config: cluster::Config::default(),
             has_strict_pipelines: rng.bool(),
             long_run_max: Duration::from_secs(5),
+            scrub: ScrubSettings { interval: None, rate: 1 },
             address: "standalone:1".to_owned(),
             ecs_address: None,
             secret: None,

@@ -14,6 +14,7 @@ mod planted;
 mod promises;
 mod reserve;
 mod restarts;
+mod rot;
 mod ruin;
 mod transactions;
 mod zones;

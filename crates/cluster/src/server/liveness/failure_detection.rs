@@ -128,6 +128,7 @@ impl Server {
             if let Some(replica) = self.replica(slot)
                 && let Some(role) = replica.as_follower()
                 && !role.is_learner
+                && !self.needs_to_compare_with(slot, role.primary, now)
                 && let Some(cause) =
                     self.why_replace(role.primary, replica.listed_at(), extra_wait, now)
             {
@@ -181,7 +182,7 @@ impl Server {
             }
             let failed = primary.followers.members().find_map(|(id, follower)| {
                 let cause = self.why_remove(*id, follower, extra_wait, now)?;
-                Some((*id, cause))
+                (!self.needs_to_compare_with(slot, *id, now)).then_some((*id, cause))
             });
             if let Some((member, cause)) = failed {
                 accused.insert(member, cause);

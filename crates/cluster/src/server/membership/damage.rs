@@ -1,26 +1,27 @@
-//! Gives up a copy that cannot be read as a whole, and gets a new one from another member (R4).
+//! Gives up the role in a slot if damage keeps this server from filling it (R4).
 //!
 //! ```text
-//! a record cannot be read ──▶ damaged ──▶ stops serving ──▶ asks to resign ──▶ not a member ──▶ empty learner
-//!                                            ▲                   │
-//!                                            └── refused: the ───┘ serves again, and asks again later
-//!                                                only copy
+//! a record is needed and cannot be read ──▶ not repaired in time ──▶ stops serving ──▶ asks to resign ──▶ learner
+//!                                                                       ▲                   │
+//!                                                                       └── refused: the ───┘ serves again, and asks
+//!                                                                           only copy         again later
 //! ```
 //!
 //! A member that cannot read a record does not claim to have it. It sends no report rather than an
 //! incomplete one, and no other server gets a log with a hole. It stops serving the slot before it
 //! asks to resign, because its successor does not wait for leases (R21, R23).
 //!
-//! Not supported: fetching a single record from another member. If two members have each lost a
-//! different record, they cannot repair each other. The last member keeps its copy, and reads of
-//! the lost record report the damage. Writing the key again repairs it. While a slot's only copy
-//! has a hole, no learner can complete a copy of it.
+//! Usually `repair/` has fetched the record long before that. Otherwise the server keeps its copy as
+//! a learner, because the others may need its records (R80). Below format level 6 there are no
+//! repairs: the server resigns at once, and begins with an empty copy.
+//!
+//! The last member keeps its role, and reads of a lost record report the damage. Writing the key
+//! again repairs it. While a record is lost in all copies, no learner can copy the slot from the start.
 
 use std::time::Duration;
 
 use crate::event::{ReadTicket, Refusal};
 use crate::message::Change;
-use crate::server::replication::{Replica, RoleState};
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Number, SlotId, Time};
 
@@ -28,7 +29,10 @@ use crate::types::{Number, SlotId, Time};
 /// serve the slot while it asks.
 const RESIGN_EVERY: Duration = Duration::from_secs(5);
 
-/// Whether this server's copy of one slot is damaged.
+/// How long a repair may take before this server resigns.
+const REPAIR_MAX: Duration = Duration::from_secs(1);
+
+/// Whether damage keeps this server from filling its role in one slot.
 #[derive(Debug, Default)]
 pub(crate) struct Damage {
     is_found: bool,
@@ -42,16 +46,25 @@ impl Damage {
         self.is_found
     }
 
-    /// Forgets the damage, because the copy is dropped.
+    /// Forgets the damage, because the copy is dropped or repaired.
     pub(crate) fn forget(&mut self) {
         self.is_found = false;
     }
 }
 
 impl Server {
-    /// Remembers that part of a slot's copy cannot be read.
+    /// Returns whether a server that resigns keeps its copy (R80).
+    pub(crate) fn keeps_damaged_copies(&self) -> bool {
+        self.has_repairs() && !mutant!("a damaged copy given up")
+    }
+
+    /// Remembers that this server needs a record of a slot, and cannot read it.
     pub(crate) fn note_damage(&mut self, slot: SlotId) {
+        let repaired_at = self.ticked_at.filter(|_| self.has_repairs()).map(|at| at + REPAIR_MAX);
         if let Some(replica) = self.replica_mut(slot) {
+            if let Some(at) = repaired_at.filter(|_| !replica.damage.is_found) {
+                replica.damage.resign_at = replica.damage.resign_at.max(at);
+            }
             replica.damage.is_found = true;
             self.membership.damaged.insert(slot);
         }
@@ -65,32 +78,41 @@ impl Server {
 
     /// Replies to a read whose value cannot be read.
     pub(crate) fn handle_read_failure(&mut self, ticket: ReadTicket, cx: &mut Context<'_>) {
-        self.note_damage(ticket.slot);
-        let refusal = match self.may_read(ticket.slot, cx.now) {
-            Ok(()) => self.refusal_of_damage(ticket.slot),
-            Err(refusal) => refusal,
-        };
+        let of_damage = self.refuse_for_damage(ticket.slot, cx);
+        let refusal = self.may_read(ticket.slot, cx.now).err().unwrap_or(of_damage);
         cx.refuse(ticket.op, refusal);
     }
 
     /// Returns the refusal of an update or a step. One that has met a record which cannot be read
-    /// has the copy replaced, as a get does.
-    pub(crate) fn note_refusal(&mut self, slot: SlotId, refusal: Refusal) -> Refusal {
+    /// is refused like a get.
+    pub(crate) fn note_refusal(
+        &mut self,
+        slot: SlotId,
+        refusal: Refusal,
+        cx: &Context<'_>,
+    ) -> Refusal {
         if refusal != Refusal::Broken || self.disk.has_failed() {
             return refusal;
         }
-        self.note_damage(slot);
-        self.refusal_of_damage(slot)
+        self.refuse_for_damage(slot, cx)
     }
 
-    /// Returns the refusal for a damaged copy. Another member can answer; if there is none, the
-    /// value is lost.
-    fn refusal_of_damage(&self, slot: SlotId) -> Refusal {
-        match self.replica(slot).map(Replica::role) {
-            Some(RoleState::Primary(_)) if self.is_only_member(slot) => Refusal::Broken,
-            Some(RoleState::Primary(_)) => Refusal::Stopped,
-            Some(RoleState::Follower(_) | RoleState::None) | None => Refusal::NotResponsible,
+    /// Notes that a client has met a record which cannot be read, and returns the refusal. The client
+    /// tries again, unless the record is lost in all copies.
+    fn refuse_for_damage(&mut self, slot: SlotId, cx: &Context<'_>) -> Refusal {
+        if !self.has_repairs() {
+            self.note_damage(slot);
         }
+        if self.primary(slot).is_none() {
+            return Refusal::NotResponsible;
+        }
+        if self.awaits_repair(slot, cx.storage) {
+            self.note_refusing(slot, cx.now);
+            return Refusal::Stopped;
+        }
+        // Without a damaged record, it has been repaired since the read.
+        let is_lost = self.has_repairs() && cx.storage.damaged_count(slot) > 0;
+        if is_lost || self.is_only_member(slot) { Refusal::Broken } else { Refusal::Stopped }
     }
 
     /// Returns whether this server is the slot's only member, and no other can become one unless
@@ -113,6 +135,13 @@ impl Server {
                 continue;
             };
             let listed = self.map.slot(slot);
+            if self.keeps_damaged_copies() && !listed.is_member(me) {
+                // The role is gone, and the repair goes on.
+                if let Some(replica) = self.replica_mut(slot) {
+                    replica.damage.forget();
+                }
+                continue;
+            }
             let has_others = listed.is_member(me) && listed.members().any(|id| id != me);
             // The outcome of the primary's own request must be known first.
             let is_free = replica.primary().is_none_or(|primary| !primary.moves.awaits_outcome());

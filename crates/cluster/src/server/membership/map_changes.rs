@@ -106,19 +106,20 @@ impl Server {
         self.connect_by_map(cx);
     }
 
-    /// Creates the slots in the storage that this server holds or will hold, all in one step. A
-    /// learner's copy that cannot be read begins anew (R4).
+    /// Creates the slots in the storage that this server holds or will hold, all in one step. Without
+    /// repairs, a learner's copy that cannot be read begins anew (R4).
     fn create_held(&mut self, slots: impl Iterator<Item = SlotId>, cx: &mut Context<'_>) {
         let me = self.me();
         let is_held = |slot: &SlotId| {
             self.map.slot(*slot).is_holder(me) || self.map.ideal(*slot).contains(&me)
         };
         let held: Vec<SlotId> = slots.filter(is_held).collect();
+        let keeps_damaged = self.keeps_damaged_copies();
         let mut missing = Vec::new();
         for slot in held {
             let is_learner = self.map.slot(slot).learner_id() == Some(me);
             let Some(replica) = self.replica_mut(slot) else { continue };
-            if replica.damage.is_found() && is_learner {
+            if replica.damage.is_found() && is_learner && !keeps_damaged {
                 replica.begin_anew(cx.storage);
             }
             if !replica.is_stored() {

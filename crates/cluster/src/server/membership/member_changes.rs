@@ -190,7 +190,8 @@ impl Server {
     /// Removes a replica that the ring does not ask for, when all others are members.
     fn remove_surplus(&mut self, slot: SlotId, ideal: &[ServerId], cx: &mut Context<'_>) {
         let listed = self.map.slot(slot);
-        if !ideal.iter().all(|id| listed.is_member(*id)) {
+        // A surplus replica may have the last readable copy of a record (R80).
+        if !ideal.iter().all(|id| listed.is_member(*id)) || self.awaits_repair(slot, cx.storage) {
             return;
         }
         let surplus = listed.backups.iter().find(|id| !ideal.contains(id)).copied();

@@ -6,7 +6,7 @@
 //! | `ecs_requests`, `ecs_link` | registration, and numbered requests to the ECS |
 //! | `member_changes` | as a primary: promotions, hand-overs and removals |
 //! | `requested_changes` | the changes whose outcome is not known yet |
-//! | `damage` | gives up copies that cannot be read as a whole |
+//! | `damage` | gives up the role in a slot whose damage is not repaired in time |
 //! | `surplus_copies` | drops copies that have moved away |
 //! | `stopping` | gives up all roles before the process ends |
 //! | `loads`, `load_report` | reports each slot's bytes and operations |

@@ -18,6 +18,7 @@
 use bitcask::reserved::CLEARING;
 
 use super::follower_progress::{RecordReport, Stage, Transfer};
+use super::leftovers::NEVER_COMMITTED;
 use super::pending::Item;
 use super::primary::Proposal;
 use super::replica::{Phase, Replica, SlotEpoch};
@@ -116,6 +117,22 @@ impl Server {
         }
     }
 
+    /// Asks those learners of a slot again whose copies have stopped at a record that could not be
+    /// read. They go on from what they have.
+    pub(crate) fn restart_stopped_learners(&mut self, slot: SlotId) {
+        let replica = self.replicas.get_mut(usize::from(slot.index()));
+        let Some(primary) = replica.and_then(Replica::primary_mut) else { return };
+        for (id, follower) in primary.followers.iter_mut() {
+            let is_copying =
+                matches!(follower.stage, Stage::Live { transfer: Transfer::At { .. } });
+            let has_stopped = is_copying && !self.replication.throttle.queue.contains(&(slot, *id));
+            if has_stopped || follower.replacements.contains(&NEVER_COMMITTED) {
+                follower.reset(self.serials.draw());
+                self.membership.note_unsettled(slot);
+            }
+        }
+    }
+
     /// Handles a follower's message about a slot.
     pub(super) fn handle_answer(
         &mut self,
@@ -137,6 +154,9 @@ impl Server {
                 self.touched.insert(slot);
             }
             SlotMessage::Refused { known } => self.handle_refusal(from, at, known, cx),
+            SlotMessage::Repair(message) => {
+                self.handle_repair_message(from, slot, epoch, *message, cx);
+            }
             // An answer of an old epoch, or a message that only a primary sends.
             _ => {}
         }
@@ -313,6 +333,9 @@ impl Server {
         let base = replica.base_for_learner(&report, cx.storage);
         let commit = replica.commit;
         if base.is_none() {
+            if !report.is_empty && !self.may_drop_old_copy(slot, cx) {
+                return self.set_stage(slot, id, Stage::Away);
+            }
             self.send_slot(id, at, SlotMessage::Fresh, cx);
             report.records.clear();
         }

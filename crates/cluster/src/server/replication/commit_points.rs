@@ -76,6 +76,30 @@ impl Server {
         }
     }
 
+    /// Brings a replica to this primary's commit point, by the time it handles the next message.
+    /// Returns whether that is possible now.
+    pub(crate) fn tell_commit_point(
+        &mut self,
+        slot: SlotId,
+        id: ServerId,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let Some(replica) = self.replica(slot) else { return false };
+        let Some(primary) = replica.primary() else { return false };
+        if !primary.followers.get(&id).is_some_and(|it| it.is_complete && !it.is_learner) {
+            return false;
+        }
+        if primary.phase != Phase::Reconciling {
+            self.send_commit_point(slot, cx);
+            return true;
+        }
+        // The commit point reaches the epoch's start when all members hold the same records (R18).
+        let Replica { commit, request_floor, .. } = *replica;
+        let floor = cx.storage.tombstone_floor(slot);
+        let body = SlotMessage::Commit { commit, floor, request_floor, has_reads: false };
+        commit >= replica.epoch.lsn(0) && self.send_slot(id, replica.slot_epoch(), body, cx)
+    }
+
     /// Tells a replica to serve no more reads, unless it was told before. It must confirm that
     /// before it is removed (R21).
     pub(crate) fn tell_to_stop_reads(&mut self, slot: SlotId, id: ServerId, cx: &mut Context<'_>) {

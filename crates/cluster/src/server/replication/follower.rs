@@ -31,6 +31,9 @@ impl Server {
         cx: &mut Context<'_>,
     ) {
         let SlotEpoch { slot, epoch } = at;
+        if let SlotMessage::Repair(message) = body {
+            return self.handle_repair_message(from, slot, epoch, *message, cx);
+        }
         let Some(replica) = self.replica(slot) else { return };
         let known = replica.epoch;
         let role = replica.as_follower();
@@ -71,6 +74,9 @@ impl Server {
                 self.answer_primary(from, at, SlotMessage::ReadsStopped, cx);
                 true
             }
+            SlotMessage::Repair(_) => {
+                unreachable!("any server may send it, so it was handled above")
+            }
             // Only followers send these.
             SlotMessage::State(_) | SlotMessage::ReadsStopped | SlotMessage::Refused { .. } => true,
         };
@@ -82,7 +88,7 @@ impl Server {
     }
 
     /// Answers a primary on the session that it has opened.
-    pub(super) fn answer_primary(
+    pub(crate) fn answer_primary(
         &mut self,
         to: ServerId,
         at: SlotEpoch,

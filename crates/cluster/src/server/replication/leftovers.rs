@@ -14,7 +14,7 @@ use crate::storage::Storage;
 use crate::types::{Bytes, Lsn, Record, Request, SlotId};
 
 /// Stands for a replacement that could not be written, so that the copy never counts as complete.
-const NEVER_COMMITTED: Lsn = Lsn(u64::MAX);
+pub(super) const NEVER_COMMITTED: Lsn = Lsn(u64::MAX);
 
 impl Server {
     /// Overwrites the records of a returning server that this primary lacks (R20). Returns the lsns

@@ -185,7 +185,7 @@ impl Replica {
             commit: self.commit.0,
             last: last.0,
             bytes: storage.slot_len(self.slot) + self.pending.byte_len() as u64,
-            is_damaged: self.damage.is_found(),
+            is_damaged: self.damage.is_found() || storage.damaged_count(self.slot) > 0,
         })
     }
 
@@ -218,7 +218,7 @@ impl Replica {
 
 /// Returns whether the record or a newer one of its key is published. If the record only carries a
 /// request id, this means the client's newest request.
-pub(super) fn is_published(storage: &dyn Storage, slot: SlotId, record: &Record) -> bool {
+pub(crate) fn is_published(storage: &dyn Storage, slot: SlotId, record: &Record) -> bool {
     let newest = match record.request {
         Some(request) if record.is_request_only() => {
             storage.request(slot, request.client).map(|entry| entry.lsn)

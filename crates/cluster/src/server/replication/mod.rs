@@ -18,7 +18,7 @@
 //!
 //! **May call** `liveness/` and `membership/` with the messages and faults that concern them;
 //! `requests/` to wake operations and to check a reply; `txn/` when a primary's term begins or
-//! ends.
+//! ends; `repair/` with its messages, and to ask whether a copy is whole.
 
 mod acknowledgements;
 mod atomic_batches;
@@ -45,9 +45,9 @@ mod waiters;
 mod window;
 
 pub(super) use follower_progress::Follower;
-pub(super) use log::Newest;
+pub(super) use log::{Newest, is_published};
 pub(super) use primary::Proposal;
-pub(super) use replica::{Phase, Primary, Replica, RoleNumber, RoleState};
+pub(super) use replica::{Phase, Primary, Replica, RoleNumber, RoleState, SlotEpoch};
 pub(super) use session_state::Sessions;
 pub(super) use state::Replication;
 pub(super) use window::{Credit, is_small};

@@ -206,7 +206,7 @@ impl Pending {
         self.items.is_empty()
     }
 
-    pub(super) fn contains(&self, lsn: Lsn, key: &[u8]) -> bool {
+    pub(crate) fn contains(&self, lsn: Lsn, key: &[u8]) -> bool {
         self.place(lsn, key).is_ok()
     }
 

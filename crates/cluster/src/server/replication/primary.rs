@@ -34,7 +34,7 @@ impl Proposal {
         Self { key: Bytes::from([]), value: None, expires_at_ms: None, request: Some(request) }
     }
 
-    pub(super) fn into_record(self, lsn: Lsn) -> Record {
+    pub(crate) fn into_record(self, lsn: Lsn) -> Record {
         let Self { key, value, expires_at_ms, request } = self;
         Record { lsn, key, value, expires_at_ms, request }
     }

@@ -76,11 +76,15 @@ impl Server {
         let Some(replica) = self.replica_mut(slot) else { return };
         let commit = replica.epoch.lsn(0);
         replica.publish_upto(commit, cx.storage);
+        if self.is_unverified(slot) {
+            // The slot is touched again when the copy has been compared (R81).
+            return;
+        }
         if !self.load_ledger(slot, cx) {
             // Another member knows which keys the vote locks. The last one must go on without it
             // (R4).
             self.note_damage(slot);
-            if !self.is_only_member(slot) {
+            if !self.is_only_member(slot) || self.awaits_repair(slot, cx.storage) {
                 return;
             }
         }

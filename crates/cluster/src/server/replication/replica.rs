@@ -75,9 +75,9 @@ impl RoleNumber {
 
 /// The slot and the epoch that a message is about. One of an old epoch has no effect (R9).
 #[derive(Clone, Copy, Debug)]
-pub(super) struct SlotEpoch {
-    pub(super) slot: SlotId,
-    pub(super) epoch: Epoch,
+pub(crate) struct SlotEpoch {
+    pub(crate) slot: SlotId,
+    pub(crate) epoch: Epoch,
 }
 
 /// The role of this server in the slot, with its state.
@@ -242,6 +242,11 @@ impl Replica {
 
     pub(crate) fn as_follower(&self) -> Option<&FollowerRole> {
         if let RoleState::Follower(role) = &self.state { Some(role) } else { None }
+    }
+
+    /// Returns whether this server has been a learner of the slot since its start.
+    pub(crate) fn was_learner(&self) -> bool {
+        self.held_from.is_some()
     }
 
     pub(super) fn is_learner(&self) -> bool {

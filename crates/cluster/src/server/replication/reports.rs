@@ -8,6 +8,7 @@ use crate::message::{SlotMessage, State};
 use crate::rules::reconciliation;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
+use crate::storage_types::PendingInfo;
 use crate::types::{Lsn, Record, ServerId};
 
 /// Approximate bytes of records in one part of a report.
@@ -27,6 +28,14 @@ pub(super) struct ReportRequest {
     pub(super) is_learner: bool,
 }
 
+/// What a record that cannot be read does to a report.
+#[derive(Clone, Copy)]
+enum Unreadable {
+    Fails,
+    /// The report has the record without its value.
+    Named,
+}
+
 /// One part of a report.
 struct ReportPart {
     records: Vec<Record>,
@@ -43,6 +52,9 @@ impl Server {
         cx: &mut Context<'_>,
     ) {
         let ReportRequest { commit, above, is_learner } = request;
+        // A primary uses only the names of a learner's records (R20).
+        let unreadable =
+            if self.keeps_damaged_copies() { Unreadable::Named } else { Unreadable::Fails };
         let Some(replica) = self.replica_mut(at.slot) else { return };
         let from = if above > Lsn(0) { above } else { commit.min(replica.commit) };
         if is_learner && replica.is_mostly_pending(cx.storage) {
@@ -50,7 +62,7 @@ impl Server {
         }
         let part = if is_learner {
             // Its published records were committed when they were copied.
-            replica.pending_above(from, cx.storage)
+            replica.pending_above(from, unreadable, cx.storage)
         } else {
             replica.records_above(from, cx.storage)
         };
@@ -64,7 +76,13 @@ impl Server {
             }
             // A member must not report less than it holds. It sends no report, and asks to resign
             // (R4).
-            None => return self.note_damage(at.slot),
+            None => {
+                if self.has_repairs() {
+                    // The primary asks again, and by then the record may be repaired (R80).
+                    self.answer_primary(to, at, SlotMessage::Refused { known: at.epoch }, cx);
+                }
+                return self.note_damage(at.slot);
+            }
         };
         // A primary cannot continue a copy that another one began (R5).
         if is_learner && replica.held_from != Some(to) {
@@ -107,18 +125,30 @@ impl Replica {
             }
             above = page.next;
         }
-        self.pending_above(from, storage)
+        self.pending_above(from, Unreadable::Fails, storage)
     }
 
-    /// Returns the first pending records above an lsn, or `None` if one cannot be read.
-    fn pending_above(&self, from: Lsn, storage: &dyn Storage) -> Option<ReportPart> {
+    /// Returns the first pending records above an lsn, or `None` if the report fails.
+    fn pending_above(
+        &self,
+        from: Lsn,
+        unreadable: Unreadable,
+        storage: &dyn Storage,
+    ) -> Option<ReportPart> {
         let mut records = Vec::new();
         let mut len = 0;
         for item in self.pending.above(from) {
             if ends_before(item.info.lsn, &records, len) {
                 return Some(ReportPart { records, has_more: true });
             }
-            let record = storage.read_pending(self.slot, item.info.lsn, &item.info.key)?;
+            let PendingInfo { lsn, ref key, request, .. } = item.info;
+            let record = match (storage.read_pending(self.slot, lsn, key), unreadable) {
+                (Some(record), _) => record,
+                (None, Unreadable::Named) => {
+                    Record { request, ..Record::tombstone(lsn, key.clone()) }
+                }
+                (None, Unreadable::Fails) => return None,
+            };
             len += record.byte_len();
             records.push(record);
         }

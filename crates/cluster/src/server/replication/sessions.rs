@@ -37,20 +37,30 @@ fn is_known(replicas: &[Replica], message: &Message) -> bool {
 impl Server {
     /// Opens missing sessions.
     pub(crate) fn connect_peers(&mut self, cx: &mut Context<'_>) {
-        let Some(incarnation) = self.membership.registered_as() else { return };
-        for &id in &self.wanted_peers {
-            let Some(server) = self.map.servers().get(&id) else { continue };
-            let sessions = &mut self.peers.entry(id).or_default().sessions;
-            if sessions.outward.is_some() || cx.now < sessions.connect_at {
-                continue;
-            }
-            let session = Session { incarnation, number: self.serials.draw() };
-            sessions.connect_at = cx.now + self.config.retry_every;
-            sessions.outward = Some(Outward::new(session, server));
-            let address = server.address.clone();
-            cx.actions.push(Action::Connect { link: Link::Out(id, session), address });
+        if !self.membership.is_registered() {
+            return;
         }
+        let wanted = std::mem::take(&mut self.wanted_peers);
+        for id in &wanted {
+            self.connect_peer(*id, cx);
+        }
+        self.wanted_peers = wanted;
         self.connect_heartbeats(cx);
+    }
+
+    /// Opens a session to a server, unless there is one, or the last try was just now.
+    pub(crate) fn connect_peer(&mut self, id: ServerId, cx: &mut Context<'_>) {
+        let Some(incarnation) = self.membership.registered_as() else { return };
+        let Some(server) = self.map.servers().get(&id) else { return };
+        let sessions = &mut self.peers.entry(id).or_default().sessions;
+        if sessions.outward.is_some() || cx.now < sessions.connect_at {
+            return;
+        }
+        let session = Session { incarnation, number: self.serials.draw() };
+        sessions.connect_at = cx.now + self.config.retry_every;
+        sessions.outward = Some(Outward::new(session, server));
+        let address = server.address.clone();
+        cx.actions.push(Action::Connect { link: Link::Out(id, session), address });
     }
 
     /// Closes the sessions to servers that have restarted or moved, according to the map. Such a
@@ -139,6 +149,12 @@ impl Server {
         }
         cx.actions.push(Action::Send(Link::Out(id, outward.session), message));
         true
+    }
+
+    /// Returns whether the session that this server opens to a peer is open.
+    pub(crate) fn is_connected_to(&self, id: ServerId) -> bool {
+        let outward = self.peers.get(&id).and_then(|peer| peer.sessions.outward.as_ref());
+        outward.is_some_and(|outward| outward.is_connected)
     }
 
     /// Sends a message about a slot to a follower. Returns whether the session is open.

@@ -91,7 +91,11 @@ impl Server {
             // The transfer stops, because a learner would not notice that it lacks this record
             // (R4). Another transfer takes its turn.
             self.replication.throttle.queue.retain(|transfer| *transfer != (slot, id));
-            return self.note_damage(slot);
+            // With repairs, the transfer goes on when any server has supplied the record (R80).
+            if !self.has_repairs() {
+                self.note_damage(slot);
+            }
+            return;
         }
         let Some(replica) = self.replica(slot) else { return };
         let at = replica.slot_epoch();

@@ -93,7 +93,7 @@ impl Server {
             Ok(Begun::Waits) => {}
             Ok(Begun::Answered(reply)) => cx.reply(op, reply),
             Err(refusal) => {
-                let refusal = self.note_refusal(slot, refusal);
+                let refusal = self.note_refusal(slot, refusal, cx);
                 cx.refuse(op, refusal);
             }
         }

@@ -117,7 +117,8 @@ impl Server {
         if self.disk.has_failed() && !self.is_only_member(slot) {
             return Err(Refusal::Failed);
         }
-        if self.membership.is_resigning(slot) {
+        let is_unverified = self.is_unverified(slot) && !mutant!("an unverified replica reads");
+        if self.membership.is_resigning(slot) || is_unverified {
             return Err(match replica.primary() {
                 Some(_) => Refusal::Stopped,
                 None => Refusal::NotResponsible,

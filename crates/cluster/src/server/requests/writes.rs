@@ -96,7 +96,7 @@ impl Server {
         if self.disk.has_failed() {
             return Err(if self.is_only_member(slot) { Refusal::Broken } else { Refusal::Failed });
         }
-        if self.membership.is_resigning(slot) {
+        if self.membership.is_resigning(slot) || self.is_unverified(slot) {
             return Err(Refusal::Stopped);
         }
         match primary.phase() {

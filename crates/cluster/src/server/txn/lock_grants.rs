@@ -89,7 +89,7 @@ impl Server {
             match self.try_lock(slot, lock, cx) {
                 Ok(Some(answer)) => return Some(reply_without_record(answer)),
                 Ok(None) => {}
-                Err(refusal) => return Some(Reply::Refused(self.note_refusal(slot, refusal))),
+                Err(refusal) => return Some(Reply::Refused(self.note_refusal(slot, refusal, cx))),
             }
         }
         let is_late = cx.now.since(candidate.since) >= WAIT_MAX;

@@ -323,6 +323,11 @@ impl Evidence<'_> {
     }
 }
 
+/// Returns whether a key is that of a vote or a commit record.
+fn is_ledger(key: &[u8]) -> bool {
+    matches!(key.strip_prefix(&PREFIX), Some([b'v' | b'c', ..]))
+}
+
 impl World {
     fn are_transactions_checked(&self) -> bool {
         self.plan.has_transactions
@@ -332,12 +337,18 @@ impl World {
 
     /// Takes note of a record that can no longer be read, if it is a vote or a commit record.
     pub fn note_damage(&mut self, node: usize, slot: SlotId, key: &[u8]) {
-        let is_ledger = matches!(key.strip_prefix(&PREFIX), Some([b'v' | b'c', ..]));
-        self.transactions.damaged_ledger = is_ledger.then_some((node, slot));
+        self.transactions.damaged_ledger = is_ledger(key).then_some((node, slot));
     }
 
     /// Looks whether that record is now its slot's only copy. A later write may hide the loss.
     pub fn watch_damaged_ledger(&mut self) {
+        if self.plan.has_rot && self.plan.has_transactions {
+            self.transactions.has_lost_ledger |= self.ecs.map.slots().any(|(slot, listed)| {
+                let host = self.servers.iter().find(|host| listed.members().eq([host.id]));
+                let damaged = host.and_then(|host| host.disk.model()).map(|it| it.unreadable(slot));
+                damaged.into_iter().flatten().any(|record| is_ledger(&record.key))
+            });
+        }
         let Some((node, slot)) = self.transactions.damaged_ledger else { return };
         let host = &self.servers[node];
         self.transactions.has_lost_ledger |=

@@ -1,0 +1,208 @@
+//! `cluster verify`: has every server scrub its files and compare its replicas with their primaries,
+//! shows the progress, and reports what they have found (R81, R82).
+//!
+//! The exit code is 0 if all copies are whole and equal in the end, also after repairs. It is 1 if
+//! damage remains, slots differ, or a part of the cluster could not be checked.
+
+use std::collections::BTreeSet;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use client::{Config, Coordinator, Interrupt};
+use cluster::coordinator;
+use indicatif::HumanBytes;
+use node::VerifyReport;
+
+use super::{ClusterArgs, find, printable, request_json};
+use crate::answer::{Answer, explain};
+use crate::exit_status::Status;
+use crate::server_info::figure;
+use crate::session::Session;
+use crate::threads::at_once;
+use crate::{progress, show};
+
+/// The time between two questions for the progress.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// How long repairs and comparisons may stand still after a server's scrub has ended.
+const STANDSTILL_MAX: Duration = Duration::from_secs(15);
+
+/// The most slots that a line names.
+const SHOWN_COUNT_MAX: usize = 100;
+
+/// The check of one server.
+struct Check {
+    link: Coordinator,
+    /// The server's state before the check.
+    before: VerifyReport,
+    /// Its last report, or why it has dropped out.
+    report: Result<VerifyReport, String>,
+    changed_at: Instant,
+}
+
+/// Checks all servers that hold slots.
+pub(super) fn run(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer> {
+    let config = session.config().clone();
+    let mut servers = servers(args, session)?;
+    let mut checks = at_once(&mut servers, |server| Check::begin(server, &config));
+    let bar = progress::bar(progress::BYTES, "scrubbing", Some(0));
+    loop {
+        at_once(&mut checks, Check::look);
+        if checks.iter().all(Check::has_ended) {
+            break;
+        }
+        if config.interrupt.as_ref().is_some_and(Interrupt::is_raised) {
+            return Err(Answer::failed(Status::Refused, "interrupted; the servers go on checking"));
+        }
+        let reports = || checks.iter().flat_map(|check| &check.report);
+        let left_count: usize =
+            reports().flat_map(|it| &it.comparison).map(|it| it.left.len()).sum();
+        bar.set_message(format!("{} to compare; scrubbing", show::count(left_count, "replica")));
+        bar.set_length(reports().map(|report| report.total_bytes).sum());
+        bar.set_position(reports().map(|report| report.read_bytes).sum());
+        sleep(LOOK_EVERY);
+    }
+    Ok(conclude(&checks))
+}
+
+/// Returns the addresses of the servers that hold slots, or that of a standalone server.
+fn servers(args: &ClusterArgs, session: &mut Session) -> Result<Vec<String>, Answer> {
+    if args.ecs.is_none() {
+        let client = session.client()?;
+        if figure::<String>(&client.info()?, "cluster").is_none() {
+            return Ok(vec![client.connect()?.to_owned()]);
+        }
+    }
+    let status: coordinator::Status = request_json(&mut find(args, session)?, "status")?;
+    let holders = status.servers.into_iter().filter(|server| server.primary + server.backup > 0);
+    Ok(holders.map(|server| server.address).collect())
+}
+
+/// Takes a step at a server.
+fn ask(link: &mut Coordinator, step: &str) -> Result<VerifyReport, String> {
+    let reply = link.ask(&format!("verify {step}")).map_err(|error| explain(&error))?;
+    let json = reply.strip_prefix("verify_success ");
+    json.and_then(|json| serde_json::from_str(json).ok()).ok_or_else(|| {
+        match reply.strip_prefix("error ") {
+            Some(why) if !why.contains("unknown request") => {
+                format!("it refused: {}", printable(why))
+            }
+            _ => "this needs version 0.1.13 or later".to_owned(),
+        }
+    })
+}
+
+impl Check {
+    fn begin(server: &str, config: &Config) -> Self {
+        let mut link = Coordinator::new(server.to_owned(), config.clone());
+        let report = ask(&mut link, "start");
+        let before = report.clone().unwrap_or_default();
+        Self { link, before, report, changed_at: Instant::now() }
+    }
+
+    fn look(&mut self) {
+        if self.report.is_err() {
+            return;
+        }
+        let report = match ask(&mut self.link, "status") {
+            Ok(report) if report.run_id != self.before.run_id => Err("it has restarted".to_owned()),
+            report => report,
+        };
+        if report != self.report {
+            self.report = report;
+            self.changed_at = Instant::now();
+        }
+    }
+
+    fn has_ended(&self) -> bool {
+        let Ok(report) = &self.report else { return true };
+        let is_at_work = report.damaged_files + report.damaged_records > 0
+            || report.comparison.as_ref().is_some_and(|comparison| !comparison.left.is_empty());
+        !report.is_reading && (!is_at_work || self.changed_at.elapsed() >= STANDSTILL_MAX)
+    }
+
+    /// Returns what the server has done.
+    fn summary(&self, report: &VerifyReport) -> String {
+        let mut line = format!("read {}", HumanBytes(report.read_bytes));
+        if let Some(it) = report.comparison.as_ref().filter(|it| it.slot_count > 0) {
+            let count = it.slot_count.saturating_sub(it.left.len() + it.skipped.len());
+            line += &format!(", compared {}", show::count(count, "slot"));
+        }
+        let found_count = report.damage_found.saturating_sub(self.before.damage_found);
+        let repaired_count = report.records_repaired.saturating_sub(self.before.records_repaired);
+        if found_count + repaired_count > 0 {
+            let files = show::count(found_count, "damaged file");
+            line += &format!(", found {files}, repaired {}", show::count(repaired_count, "record"));
+        }
+        line
+    }
+}
+
+/// Returns what is wrong at a server, or was not checked.
+fn problems(report: &VerifyReport) -> Vec<String> {
+    let mut lines = Vec::new();
+    if report.damaged_files + report.damaged_records > 0 {
+        let records = show::count(report.damaged_records, "record");
+        let files = show::count(report.damaged_files, "file");
+        lines.push(format!("still damaged: {records} and {files}; the server's log names them"));
+    }
+    if report.skipped_files > 0 {
+        lines.push(format!(
+            "not read: {}; its log says why",
+            show::count(report.skipped_files, "file")
+        ));
+    }
+    let Some(comparison) = &report.comparison else {
+        lines.push(
+            "not compared: that needs format level 6, so upgrade all servers and the ECS".into(),
+        );
+        return lines;
+    };
+    let primaries: BTreeSet<&String> = comparison.differing.values().collect();
+    for primary in primaries {
+        let slots =
+            comparison.differing.iter().filter(|(_, it)| *it == primary).map(|(slot, _)| *slot);
+        lines.push(format!(
+            "differs from the primary {} in {}",
+            printable(primary),
+            slot_list(slots)
+        ));
+    }
+    let unchecked = &comparison.left | &comparison.skipped;
+    if !unchecked.is_empty() {
+        let slots = slot_list(unchecked.into_iter());
+        lines.push(format!("not compared, because they moved or were not served: {slots}"));
+    }
+    lines
+}
+
+fn slot_list(slots: impl Iterator<Item = u16>) -> String {
+    let all: Vec<String> = slots.map(|slot| slot.to_string()).collect();
+    let (shown, rest) = all.split_at(all.len().min(SHOWN_COUNT_MAX));
+    let noun = if all.len() == 1 { "slot" } else { "slots" };
+    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+    format!("{noun} {}{more}", shown.join(", "))
+}
+
+fn conclude(checks: &[Check]) -> Answer {
+    let mut lines = Vec::new();
+    let mut problem_count = 0;
+    for check in checks {
+        let server = printable(check.link.address());
+        let found = match &check.report {
+            Ok(report) => {
+                lines.push(format!("{server}: {}", check.summary(report)));
+                problems(report)
+            }
+            Err(why) => vec![format!("not checked: {why}")],
+        };
+        problem_count += found.len();
+        lines.extend(found.into_iter().map(|problem| format!("{server}: {problem}")));
+    }
+    if problem_count == 0 {
+        lines.push("all copies are whole and equal".to_owned());
+        return Answer::table(lines, None);
+    }
+    lines.push(format!("found {}", show::count(problem_count, "problem")));
+    Answer { status: Status::Refused, ..Answer::table(lines, None) }
+}

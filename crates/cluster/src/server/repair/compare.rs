@@ -1,0 +1,412 @@
+//! Compares this server's copy of a slot with another member's, part by part (R81).
+//!
+//! ```text
+//! list ──▶ the digests are equal ─────────────────────────────────────▶ the next part
+//!   └────▶ they differ ──▶ list the names ──▶ a verified copy: report the slot
+//!                                        └──▶ an unverified one: take what it lacks, end what it has in excess
+//! ```
+//!
+//! A copy is *unverified* if the storage has unnamed damage: any key may have an older value, or
+//! none. It serves nothing until it has been compared. A replica compares with its primary. A primary
+//! compares with a replica whose copy is verified, or else with all replicas.
+//!
+//! Each part is compared at a commit point of its own, so clients go on writing.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::listing::Part;
+use super::state::ANSWER_MAX;
+use crate::repair_messages::{ListRequest, Listing, RepairMessage};
+use crate::server::replication::is_published;
+use crate::server::server_machine::{Context, Server};
+use crate::storage::Storage;
+use crate::storage_types::Refused;
+use crate::types::{Lsn, Record, ServerId, SlotId, Time};
+
+/// The most slots that are compared at a time while clients wait for unverified copies.
+const URGENT_COUNT_MAX: usize = 32;
+
+/// The most slots that are compared at a time otherwise.
+const ASKED_COUNT_MAX: usize = 2;
+
+/// How long a slot waits if it cannot be compared now.
+const RETRY_EVERY: Duration = Duration::from_millis(50);
+
+/// How many times larger than the other member's part this server's may be. A larger one is
+/// compared in several steps.
+const OWN_PART_FACTOR: usize = 2;
+
+/// The progress and the result of comparing all replicas on a server with their primaries.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Verification {
+    /// The slots of which the server was a replica at the start.
+    pub slot_count: usize,
+    /// Those that are still to be compared.
+    pub left: BTreeSet<u16>,
+    /// Those of which it has ceased to be a replica before they were compared.
+    pub skipped: BTreeSet<u16>,
+    /// Those that differ, each with the primary's address.
+    pub differing: BTreeMap<u16, String>,
+}
+
+/// The comparisons of one server.
+#[derive(Debug, Default)]
+pub(super) struct Comparisons {
+    /// The slots whose copies here are unverified.
+    unverified: BTreeSet<SlotId>,
+    /// Whether the storage must be told when there are none left.
+    is_storage_unverified: bool,
+    verification: Verification,
+    /// Each of these slots is in one of the three lists below.
+    running: BTreeMap<SlotId, Comparison>,
+    queue: VecDeque<SlotId>,
+    /// The slots whose answers are missing, each with the time of its question.
+    asked: BTreeMap<SlotId, Time>,
+    postponed: Vec<SlotId>,
+    retry_at: Time,
+}
+
+/// How far one slot has been compared.
+#[derive(Debug, Default)]
+struct Comparison {
+    /// The member whose copy is the measure.
+    source: Option<ServerId>,
+    /// The records up to this lsn are compared.
+    above: Lsn,
+    /// The commit point of the first part. Later records have come by replication.
+    end: Option<Lsn>,
+    wants_names: bool,
+    /// The members with unverified copies that this round has passed over, or has compared with.
+    passed: BTreeSet<ServerId>,
+    /// Whether the round is the second, because the first has found no verified copy.
+    takes_unverified: bool,
+}
+
+/// What a comparison does after a listing.
+enum Next {
+    Ask,
+    Postpone,
+    End { is_equal: bool },
+}
+
+impl Comparison {
+    /// Begins with another member.
+    fn restart(&mut self, source: Option<ServerId>) {
+        self.source = source;
+        self.above = Lsn(0);
+        self.end = None;
+        self.wants_names = false;
+    }
+}
+
+impl Comparisons {
+    fn begin(&mut self, slot: SlotId) {
+        if self.running.insert(slot, Comparison::default()).is_none() {
+            self.queue.push_back(slot);
+        }
+    }
+}
+
+impl Server {
+    /// Marks all stored copies as unverified, if the storage has unnamed damage.
+    pub(crate) fn note_unnamed_damage(&mut self, storage: &dyn Storage) {
+        if storage.has_unnamed_damage() && !mutant!("unnamed damage ignored") {
+            let comparisons = &mut self.repairs.comparisons;
+            comparisons.is_storage_unverified = true;
+            for slot in storage.slots() {
+                comparisons.unverified.insert(slot);
+                comparisons.begin(slot);
+            }
+        }
+    }
+
+    /// Returns whether this server's copy of a slot must be compared before it serves.
+    #[inline]
+    pub(crate) fn is_unverified(&self, slot: SlotId) -> bool {
+        self.repairs.comparisons.unverified.contains(&slot) && self.has_repairs()
+    }
+
+    /// Returns whether this server must not ask for a member's removal, because its own copy is
+    /// unverified and no other member could show what it lacks.
+    pub(crate) fn needs_to_compare_with(&self, slot: SlotId, member: ServerId, now: Time) -> bool {
+        self.is_unverified(slot)
+            && self.other_members(slot).all(|id| id == member || self.is_missed(id, now))
+            && !mutant!("an unverified copy removes the last other member")
+    }
+
+    /// Returns how many slots this server does not serve as their primary, because it has not compared
+    /// its copy yet.
+    #[must_use]
+    pub fn unverified_primary_count(&self) -> usize {
+        let slots = self.repairs.comparisons.unverified.iter();
+        slots.filter(|slot| self.is_unverified(**slot) && self.primary(**slot).is_some()).count()
+    }
+
+    /// Begins to compare all replicas on this server with their primaries.
+    pub(crate) fn begin_verification(&mut self) {
+        let slots: Vec<SlotId> = self.all_slots().filter(|slot| self.is_replica(*slot)).collect();
+        let left = slots.iter().map(|slot| slot.index()).collect();
+        let comparisons = &mut self.repairs.comparisons;
+        comparisons.verification =
+            Verification { slot_count: slots.len(), left, ..Verification::default() };
+        for slot in slots {
+            comparisons.begin(slot);
+        }
+    }
+
+    /// Returns the progress and the result of the last [`Event::Verify`](crate::Event::Verify).
+    #[must_use]
+    pub fn verification(&self) -> &Verification {
+        &self.repairs.comparisons.verification
+    }
+
+    fn is_replica(&self, slot: SlotId) -> bool {
+        self.replica(slot).and_then(|it| it.as_follower()).is_some_and(|role| !role.is_learner)
+    }
+
+    /// Queues the slots again that have waited, and asks for their next parts.
+    pub(super) fn continue_comparisons(&mut self, cx: &mut Context<'_>) {
+        let comparisons = &mut self.repairs.comparisons;
+        if comparisons.is_storage_unverified && comparisons.unverified.is_empty() {
+            comparisons.is_storage_unverified = false;
+            cx.storage.note_compared();
+        }
+        if comparisons.running.is_empty() || cx.now < comparisons.retry_at {
+            return;
+        }
+        comparisons.retry_at = cx.now + RETRY_EVERY;
+        comparisons.asked.retain(|slot, asked_at| {
+            let is_late = cx.now.since(*asked_at) >= ANSWER_MAX;
+            if is_late {
+                comparisons.postponed.push(*slot);
+            }
+            !is_late
+        });
+        comparisons.queue.extend(comparisons.postponed.drain(..));
+        self.ask_for_listings(cx);
+    }
+
+    fn ask_for_listings(&mut self, cx: &mut Context<'_>) {
+        loop {
+            let comparisons = &mut self.repairs.comparisons;
+            let is_urgent = !comparisons.unverified.is_empty();
+            if comparisons.asked.len() >= if is_urgent { URGENT_COUNT_MAX } else { ASKED_COUNT_MAX }
+            {
+                return;
+            }
+            let Some(slot) = comparisons.queue.pop_front() else { return };
+            if self.needs_no_comparison(slot, cx.storage) {
+                self.end_comparison(slot, None);
+            } else if self.ask_for_listing(slot, cx) {
+                self.repairs.comparisons.asked.insert(slot, cx.now);
+            } else {
+                self.repairs.comparisons.postponed.push(slot);
+            }
+        }
+    }
+
+    /// Returns whether a comparison of a slot has lost its purpose.
+    fn needs_no_comparison(&self, slot: SlotId, storage: &dyn Storage) -> bool {
+        if !self.is_unverified(slot) {
+            return !self.is_replica(slot);
+        }
+        let is_member = self.map.slot(slot).is_member(self.me());
+        let is_stored = self.replica(slot).is_some_and(|replica| replica.is_stored());
+        // Such a copy claims no record, so it will be sent all of them.
+        let is_new = !is_stored
+            || !is_member && storage.commit_point(slot) == Lsn(0) && storage.is_empty(slot);
+        // This server has registered as incomplete, so only an operator has made it the only member.
+        let was_learner = self.replica(slot).is_some_and(|replica| replica.was_learner());
+        let is_accepted = !self.identity.is_complete && !was_learner && self.is_only_member(slot);
+        is_new || is_accepted
+    }
+
+    /// Asks another member for the next part of a slot. Returns whether it could.
+    fn ask_for_listing(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
+        let Some(source) = self.choose_source(slot) else { return false };
+        if self.primary(slot).is_some() && !self.tell_commit_point(slot, source, cx) {
+            return false;
+        }
+        let is_unverified = self.is_unverified(slot);
+        let Some(comparison) = self.repairs.comparisons.running.get_mut(&slot) else {
+            return false;
+        };
+        if comparison.source != Some(source) {
+            comparison.restart(Some(source));
+        }
+        let Comparison { above, wants_names, .. } = *comparison;
+        let floor = cx.storage.tombstone_floor(slot);
+        let request = ListRequest { above, floor, wants_names, is_unverified };
+        self.send_repair_message(source, slot, RepairMessage::List(request), cx)
+    }
+
+    /// Returns the member to compare a slot with.
+    fn choose_source(&mut self, slot: SlotId) -> Option<ServerId> {
+        if self.is_replica(slot) {
+            return self.map.slot(slot).primary_id();
+        }
+        self.primary(slot)?;
+        let others: Vec<ServerId> = self.other_members(slot).collect();
+        let comparison = self.repairs.comparisons.running.get_mut(&slot)?;
+        if others.iter().all(|id| comparison.passed.contains(id)) {
+            comparison.takes_unverified = true;
+            comparison.passed.clear();
+        }
+        others.into_iter().find(|id| !comparison.passed.contains(id))
+    }
+
+    /// Handles the answer to a request for a listing.
+    pub(super) fn take_listing(
+        &mut self,
+        from: ServerId,
+        slot: SlotId,
+        listing: Option<Listing>,
+        cx: &mut Context<'_>,
+    ) {
+        let comparisons = &mut self.repairs.comparisons;
+        let is_asked = comparisons.running.get(&slot).is_some_and(|it| it.source == Some(from));
+        if !is_asked || comparisons.asked.remove(&slot).is_none() {
+            return;
+        }
+        let Some(mut comparison) = comparisons.running.remove(&slot) else { return };
+        let listing =
+            listing.filter(|listing| self.is_comparable(from, slot, listing, &comparison));
+        let next = match listing {
+            Some(listing) => self.compare_part(slot, &listing, &mut comparison, cx),
+            None => Next::Postpone,
+        };
+        let comparisons = &mut self.repairs.comparisons;
+        comparisons.running.insert(slot, comparison);
+        match next {
+            Next::Ask => comparisons.queue.push_front(slot),
+            Next::Postpone => comparisons.postponed.push(slot),
+            Next::End { is_equal } => self.end_comparison(slot, Some(is_equal)),
+        }
+        self.ask_for_listings(cx);
+    }
+
+    /// Returns whether a listing is the next part of another member's copy, at this copy's commit
+    /// point.
+    fn is_comparable(
+        &self,
+        from: ServerId,
+        slot: SlotId,
+        listing: &Listing,
+        comparison: &Comparison,
+    ) -> bool {
+        let listed = self.map.slot(slot);
+        let is_at_commit = self.replica(slot).is_some_and(|it| it.commit_point() == listing.commit);
+        listed.is_member(from)
+            && listed.is_member(self.me())
+            && listing.above == comparison.above
+            && (is_at_commit || mutant!("copies compared at two commit points"))
+    }
+
+    fn compare_part(
+        &mut self,
+        slot: SlotId,
+        listing: &Listing,
+        comparison: &mut Comparison,
+        cx: &mut Context<'_>,
+    ) -> Next {
+        if listing.is_unverified && !comparison.takes_unverified {
+            comparison.passed.extend(comparison.source);
+            return Next::Ask;
+        }
+        let is_unverified = self.is_unverified(slot);
+        if is_unverified && take_lacking(cx.storage, slot, &listing.records).is_err() {
+            return Next::Postpone;
+        }
+        let count_max = OWN_PART_FACTOR * self.config.compared_count_max;
+        let own = Part::read(cx.storage, slot, listing.above, listing.upto, count_max);
+        let own = own.counted(listing.floor, listing.now_ms);
+        if own.upto < listing.upto || own.digest() != listing.digest {
+            if !listing.has_names {
+                comparison.wants_names = true;
+                return Next::Ask;
+            }
+            let excess = excess(&own, listing);
+            if !is_unverified {
+                if !excess.is_empty() || lacks_any(&own, listing) {
+                    return Next::End { is_equal: false };
+                }
+            } else if !listing.is_unverified || mutant!("a record ended on an unverified word") {
+                // The other copy is whole, so a record that this one has lost had ended these.
+                if excess.iter().any(|tombstone| cx.storage.repair(slot, tombstone).is_err()) {
+                    return Next::Postpone;
+                }
+            }
+        }
+
+        comparison.wants_names = false;
+        comparison.above = own.upto;
+        if own.upto < *comparison.end.get_or_insert(listing.commit) {
+            return Next::Ask;
+        }
+        comparison.passed.extend(comparison.source);
+        let has_rest = self.other_members(slot).any(|id| !comparison.passed.contains(&id));
+        if listing.is_unverified && has_rest { Next::Ask } else { Next::End { is_equal: true } }
+    }
+
+    /// Ends a comparison, with its result if it has one.
+    fn end_comparison(&mut self, slot: SlotId, is_equal: Option<bool>) {
+        let comparisons = &mut self.repairs.comparisons;
+        let source = comparisons.running.remove(&slot).and_then(|comparison| comparison.source);
+        if comparisons.unverified.remove(&slot) {
+            self.touched.insert(slot);
+        }
+        let verification = &mut comparisons.verification;
+        if !verification.left.remove(&slot.index()) {
+            return;
+        }
+        match is_equal {
+            Some(true) => {}
+            Some(false) => {
+                let server = source.and_then(|id| self.map.servers().get(&id));
+                let address = server.map(|server| server.address.clone()).unwrap_or_default();
+                verification.differing.insert(slot.index(), address);
+            }
+            None => drop(verification.skipped.insert(slot.index())),
+        }
+    }
+}
+
+/// Stores those of another member's committed records that a copy lacks. For a value that is a note
+/// of its loss, so that it is fetched like any damaged record.
+fn take_lacking(
+    storage: &mut dyn Storage,
+    slot: SlotId,
+    records: &[Record],
+) -> Result<(), Refused> {
+    for record in records {
+        match record.value {
+            _ if is_published(storage, slot, record) => {}
+            Some(_) => storage.note_lost(slot, record)?,
+            None => storage.repair(slot, record)?,
+        }
+    }
+    Ok(())
+}
+
+/// Returns a record's name, and whether it has a live value.
+fn describe(record: &Record) -> (Lsn, &[u8], bool) {
+    (record.lsn, &record.key, record.value.is_some())
+}
+
+/// Returns whether a listing has a record that belongs into a part, and is not in it.
+fn lacks_any(own: &Part, listing: &Listing) -> bool {
+    let named: BTreeSet<_> = own.records.iter().map(describe).collect();
+    listing.records.iter().any(|it| it.lsn <= own.upto && !named.contains(&describe(it)))
+}
+
+/// Returns a tombstone of the same lsn for each value in a part that a listing does not name.
+fn excess(own: &Part, listing: &Listing) -> Vec<Record> {
+    let named: BTreeSet<_> = listing.records.iter().map(describe).collect();
+    let values = own.records.iter().filter(|record| record.value.is_some());
+    let excess = values.filter(|record| !named.contains(&describe(record)));
+    excess.map(|record| Record::tombstone(record.lsn, record.key.clone())).collect()
+}

@@ -1,0 +1,139 @@
+//! Describes a part of a copy: its published records between two lsns, at one commit point (R81).
+//!
+//! Two whole copies at one commit point have the same newest record of each key, unless that has no
+//! live value and is below a tombstone floor (R5). So the other records' names make the digest. No
+//! file is read: a name stands for one content (R19), and checksums guard that.
+
+use bitcask::reserved::CLEARING;
+use hashring::Token;
+
+use crate::repair_messages::{ListRequest, Listing};
+use crate::server::replication::Proposal;
+use crate::server::server_machine::{Context, Server};
+use crate::storage::Storage;
+use crate::types::{Lsn, Record, ServerId, SlotId};
+
+/// A part with longer names than this has fewer records.
+const NAME_LEN: usize = 256;
+
+/// Published records without their values, in the order of their lsns.
+pub(super) struct Part {
+    pub(super) records: Vec<Record>,
+    /// The part has all records up to this lsn.
+    pub(super) upto: Lsn,
+}
+
+impl Part {
+    /// Returns a part that begins above an lsn, and ends at `end` or earlier. It has about
+    /// `count_max` records at most.
+    pub(super) fn read(
+        storage: &dyn Storage,
+        slot: SlotId,
+        above: Lsn,
+        end: Lsn,
+        count_max: usize,
+    ) -> Self {
+        let mut part = Self { records: Vec::new(), upto: end };
+        let mut len = 0;
+        let mut last = above;
+        // The storage may return fewer records than there are.
+        loop {
+            let listed =
+                storage.list(slot, last, count_max + 1 - part.records.len().min(count_max));
+            if listed.is_empty() {
+                return part;
+            }
+            for record in listed {
+                if record.lsn > end {
+                    return part;
+                }
+                let is_full = part.records.len() >= count_max || len >= count_max * NAME_LEN;
+                if is_full && record.lsn > last {
+                    return Self { upto: last, ..part };
+                }
+                last = record.lsn;
+                len += record.byte_len();
+                part.records.push(record);
+            }
+        }
+    }
+
+    /// Leaves out the records that a whole copy may lack. An expired value becomes a tombstone, as it
+    /// does in a merge.
+    pub(super) fn counted(mut self, floor: Lsn, now_ms: u64) -> Self {
+        self.records.retain_mut(|record| {
+            if record.expires_at_ms.take_if(|ms| *ms <= now_ms).is_some() {
+                record.value = None;
+            }
+            record.value.is_some() || record.lsn >= floor || *record.key == *CLEARING
+        });
+        self
+    }
+
+    /// Returns the sum of the hashes of the records' names, which does not depend on their order.
+    pub(super) fn digest(&self) -> u64 {
+        let hashes = self.records.iter().map(|record| {
+            let name =
+                [&record.lsn.0.to_le_bytes()[..], &[record.value.is_some().into()], &record.key]
+                    .concat();
+            (Token::of_key(&name).0 >> u64::BITS) as u64
+        });
+        hashes.fold(0, u64::wrapping_add)
+    }
+}
+
+impl Server {
+    /// Returns the part of this copy that a slot's primary or replica asks for, if both copies can be
+    /// at one commit point when the answer arrives.
+    pub(super) fn listing(
+        &mut self,
+        asker: ServerId,
+        slot: SlotId,
+        request: ListRequest,
+        cx: &mut Context<'_>,
+    ) -> Option<Listing> {
+        let is_unverified = self.is_unverified(slot);
+        let is_ready = match self.replica(slot)?.as_follower() {
+            Some(role) => role.primary == asker && !role.is_learner,
+            // The primary verifies its copy first, with all replicas if need be.
+            None => !is_unverified && self.tell_commit_point(slot, asker, cx),
+        };
+        if !is_ready {
+            return None;
+        }
+
+        let commit = self.replica(slot)?.commit_point();
+        let ListRequest { above, wants_names: has_names, .. } = request;
+        let floor = request.floor.max(cx.storage.tombstone_floor(slot));
+        let now_ms = cx.storage.now_ms();
+        let part = Part::read(cx.storage, slot, above, commit, self.config.compared_count_max)
+            .counted(floor, now_ms);
+        let digest = part.digest();
+        let upto = part.upto;
+        let mut records = if has_names { part.records } else { Vec::new() };
+        if request.is_unverified && above == Lsn(0) {
+            records.extend(whole_slot_records(cx.storage, slot));
+        }
+        Some(Listing {
+            commit,
+            above,
+            upto,
+            floor,
+            now_ms,
+            digest,
+            has_names,
+            is_unverified,
+            records,
+        })
+    }
+}
+
+/// Returns the records that concern no single key: the clients' last requests (R24), and the
+/// clearing (R50). Without the clearing, each key that it has ended would need a tombstone.
+fn whole_slot_records(storage: &dyn Storage, slot: SlotId) -> Vec<Record> {
+    let requests = storage.requests(slot, Lsn(0)).into_iter();
+    let requests = requests.map(|it| Proposal::request_only(it.request).into_record(it.lsn));
+    let clearing =
+        storage.newest(slot, CLEARING).map(|entry| Record::tombstone(entry.lsn, CLEARING.into()));
+    requests.chain(clearing).collect()
+}

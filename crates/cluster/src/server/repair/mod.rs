@@ -1,0 +1,27 @@
+//! Repairs damaged copies record by record, and compares copies (R80, R81).
+//!
+//! The approach is that of Alagappan et al., *Protocol-Aware Recovery for Consensus-Based Storage*,
+//! FAST 2018: a server keeps the name of a record that it cannot read, and fetches the record by that
+//! name. Nothing here happens below format level 6.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `fetch` | asks other servers for the records that cannot be read |
+//! | `compare` | compares a copy with another member's, and finds what unnamed damage has hidden |
+//! | `listing` | describes a part of a copy by a digest, or by its records' names |
+//! | `read_through` | reads a primary's copy before a learner's old one is dropped |
+//! | `state` | the state of all these, and which of them gets a message |
+//!
+//! **Owns** `Repairs`.
+//!
+//! **May call** `replication/` to send messages and commit points, and to resume what damage has
+//! stopped; `membership/` when a repair takes too long; `liveness/` for who is heard.
+
+mod compare;
+mod fetch;
+mod listing;
+mod read_through;
+mod state;
+
+pub use compare::Verification;
+pub(super) use state::Repairs;

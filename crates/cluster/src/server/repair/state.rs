@@ -1,0 +1,88 @@
+//! What a server knows of its repairs and comparisons, and which of them gets a tick or a message.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::compare::Comparisons;
+use super::fetch::SlotRepair;
+use super::read_through::ReadThrough;
+use crate::map::level::Level;
+use crate::message::Message;
+use crate::repair_messages::RepairMessage;
+use crate::server::server_machine::{Context, Server};
+use crate::types::{Epoch, ServerId, SlotId};
+
+/// How long an answer may take before the question counts as lost.
+pub(super) const ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// The repairs and comparisons of one server.
+#[derive(Debug, Default)]
+pub(crate) struct Repairs {
+    /// The slots with records that cannot be read.
+    pub(super) damaged: BTreeMap<SlotId, SlotRepair>,
+    pub(super) comparisons: Comparisons,
+    pub(super) read_throughs: BTreeMap<SlotId, ReadThrough>,
+}
+
+impl Server {
+    /// Returns whether all servers know the messages of repairs (R48).
+    pub(crate) fn has_repairs(&self) -> bool {
+        self.map.level() >= Level::REPAIRS
+    }
+
+    /// Asks the questions that are due, and those again that have got no answer.
+    pub(crate) fn continue_repairs(&mut self, cx: &mut Context<'_>) {
+        if self.has_repairs() && !self.disk.has_failed() {
+            self.fetch_damaged(cx);
+            self.continue_comparisons(cx);
+            self.forget_old_read_throughs(cx.now);
+        }
+    }
+
+    /// Handles a message about a slot that its sender knows in `epoch`.
+    pub(crate) fn handle_repair_message(
+        &mut self,
+        from: ServerId,
+        slot: SlotId,
+        epoch: Epoch,
+        message: RepairMessage,
+        cx: &mut Context<'_>,
+    ) {
+        let Some(replica) = self.replica(slot) else { return };
+        let is_current = replica.epoch() == epoch;
+        match message {
+            // A name stands for the same record in every epoch.
+            RepairMessage::Fetch(name) => self.answer_fetch(from, slot, epoch, name, cx),
+            RepairMessage::Fetched { name, records } => {
+                self.take_fetched(from, slot, &name, &records, cx);
+            }
+            RepairMessage::List(request) => {
+                let listing = if is_current { self.listing(from, slot, request, cx) } else { None };
+                let answer = listing.map_or(RepairMessage::Unlisted, RepairMessage::Listing);
+                self.send_repair_message(from, slot, answer, cx);
+            }
+            RepairMessage::Listing(listing) => {
+                self.take_listing(from, slot, Some(listing).filter(|_| is_current), cx);
+            }
+            RepairMessage::Unlisted => self.take_listing(from, slot, None, cx),
+        }
+    }
+
+    /// Sends a message on the session that this server has opened. Returns whether that is open.
+    pub(super) fn send_repair_message(
+        &mut self,
+        to: ServerId,
+        slot: SlotId,
+        message: RepairMessage,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        let epoch = self.map.slot(slot).epoch;
+        self.send(to, Message::Slot { slot, epoch, body: message.into() }, cx)
+    }
+
+    /// Returns a slot's members without this server.
+    pub(super) fn other_members(&self, slot: SlotId) -> impl Iterator<Item = ServerId> {
+        let me = self.me();
+        self.map.slot(slot).members().filter(move |id| *id != me)
+    }
+}

@@ -1,0 +1,227 @@
+//! Repairs and comparisons in orders that whole clusters rarely meet (R80, R81). Each scenario says
+//! whether the rule held, and must say no with its defect.
+
+use std::time::Duration;
+
+use cluster::{
+    Action, Change, Epoch, Event, Link, Listing, Lsn, Message, Planted, Record, RecordName,
+    RepairMessage, ServerId, Slot, SlotMessage, State, Storage as _,
+};
+use sim::hosts::disk::{Crash, Disk as _};
+
+use crate::host::{B, C, Host, ME, held, record, slot};
+
+fn assert_holds_unless_planted(defect: &'static str, scenario: fn() -> bool) {
+    assert!(scenario(), "without a defect");
+    let _planted = Planted::new(defect);
+    assert!(!scenario(), "with {defect:?}");
+}
+
+fn commit(upto: Lsn) -> SlotMessage {
+    SlotMessage::Commit { commit: upto, floor: Lsn(0), request_floor: Lsn(0), has_reads: true }
+}
+
+/// Returns a replica of `B` that has two committed records, and the link on which they came.
+fn replica(listed: Slot) -> (Host, Link) {
+    let mut host = Host::new(vec![(slot(0), listed)]);
+    host.raise_level();
+    let link = host.greet(B);
+    for record in [record(1, 1, "a", 9), record(1, 2, "b", 9)] {
+        host.tell(link, 1, SlotMessage::Prepare { commit: None, record });
+    }
+    host.tell(link, 1, commit(Epoch(1).lsn(2)));
+    host.storage.keep_commit_point(slot(0));
+    host.wait(Duration::from_millis(20));
+    host.connect_all();
+    (host, link)
+}
+
+fn damage(host: &mut Host, record: &Record) {
+    let position = host.storage.appended();
+    host.storage.inner.synced(position);
+    assert!(host.storage.inner.flip(slot(0), record));
+}
+
+/// Returns the repair messages that were sent, with their receivers.
+fn sent_repairs(host: &Host) -> Vec<(ServerId, RepairMessage)> {
+    let sent = host.actions.iter().filter_map(|action| match action {
+        Action::Send(link, Message::Slot { body: SlotMessage::Repair(message), .. }) => {
+            Some((link.peer(), (**message).clone()))
+        }
+        _ => None,
+    });
+    sent.collect()
+}
+
+fn fetched(record: &Record) -> SlotMessage {
+    let name = RecordName { lsn: record.lsn, key: record.key.clone() };
+    RepairMessage::Fetched { name, records: vec![record.clone()] }.into()
+}
+
+#[test]
+fn a_learner_is_asked_for_a_damaged_record_too_r80() {
+    assert_holds_unless_planted("a record fetched from members only", || {
+        let (mut host, _) = replica(held(1, B, &[ME], Some(C)));
+        let good = record(1, 1, "a", 9);
+        damage(&mut host, &good);
+        host.storage.inner.scrub();
+        host.wait(Duration::from_millis(20));
+        if sent_repairs(&host).iter().any(|(to, _)| *to == C) {
+            host.tell(host.out(C), 1, fetched(&good));
+        }
+        host.storage.read(slot(0), b"a") == Some(good)
+    });
+}
+
+#[test]
+fn a_record_that_arrives_after_its_copy_was_dropped_is_not_stored_r80() {
+    assert_holds_unless_planted("a late repair stored", || {
+        let (mut host, link) = replica(held(1, B, &[ME], None));
+        let good = record(1, 1, "a", 9);
+        damage(&mut host, &good);
+        host.storage.inner.scrub();
+        host.wait(Duration::from_millis(20));
+        let out = host.out(B);
+        host.change(vec![], vec![(slot(0), held(2, B, &[], Some(ME)))]);
+        host.tell(link, 2, SlotMessage::Fresh);
+        host.tell(out, 1, fetched(&good));
+        host.storage.is_empty(slot(0))
+    });
+}
+
+#[test]
+fn a_member_that_gets_no_repair_resigns_and_keeps_its_copy_r80() {
+    assert_holds_unless_planted("a damaged copy given up", || {
+        let (mut host, link) = replica(held(1, B, &[ME], None));
+        let pending = record(1, 3, "c", 9);
+        host.tell(link, 1, SlotMessage::Prepare { commit: None, record: pending.clone() });
+        damage(&mut host, &pending);
+        let open =
+            |is_learner| SlotMessage::Open { commit: Epoch(1).lsn(2), is_learner, above: Lsn(0) };
+        host.tell(link, 1, open(false));
+        let resignation = Change::Resign { slot: slot(0), epoch: Epoch(1) };
+        for elapsed in 1..=12 {
+            host.echo(link);
+            host.hear_ecs();
+            host.wait(Duration::from_millis(100));
+            assert!(
+                elapsed >= 10 || !host.asked().contains(&resignation),
+                "a repair may still come"
+            );
+        }
+        assert!(host.asked().contains(&resignation));
+        host.change(vec![], vec![(slot(0), held(2, B, &[], Some(ME)))]);
+        host.tell(link, 2, open(true));
+        let names_it = |message: &SlotMessage| matches!(message, SlotMessage::State(state) if state.records.iter().any(|it| it.lsn == pending.lsn));
+        host.sent().iter().any(names_it) && host.storage.read(slot(0), b"a").is_some()
+    });
+}
+
+#[test]
+fn a_primary_reads_its_own_copy_before_a_learner_drops_an_old_one_r80() {
+    assert_holds_unless_planted("an old copy dropped unread", || {
+        let (mut host, _) = replica(held(1, B, &[ME], None));
+        let good = record(1, 1, "a", 9);
+        damage(&mut host, &good);
+        host.storage.raise_tombstone_floors(&[(slot(0), Epoch(1).lsn(2))]);
+        host.change(vec![], vec![(slot(0), Slot { term: Epoch(2), ..held(2, ME, &[], Some(B)) })]);
+        let link = host.out(B);
+        let report =
+            || SlotMessage::State(State { commit: good.lsn, is_last: true, ..State::default() });
+        let drops = |host: &mut Host| {
+            host.wait(Duration::from_millis(50));
+            host.tell(link, 2, report());
+            let ticket = host.actions.iter().find_map(|action| match action {
+                Action::ReadPage(ticket) if ticket.peer == ME => Some(*ticket),
+                _ => None,
+            });
+            let drops = host.sent().contains(&SlotMessage::Fresh);
+            if let Some(ticket) = ticket {
+                let page = host.storage.page(slot(0), ticket.above, ticket.len_max);
+                host.step(Event::PageDone(ticket, page));
+            }
+            drops
+        };
+        let has_waited = !drops(&mut host) && !drops(&mut host);
+        host.tell(link, 2, fetched(&good));
+        has_waited && drops(&mut host) && host.storage.read(slot(0), b"a") == Some(good.clone())
+    });
+}
+
+/// Returns the replica of [`replica`] after a restart that has missed the record of `b`.
+fn unverified(listed: Slot) -> Host {
+    let (mut host, _) = replica(listed);
+    let position = host.storage.appended();
+    host.storage.inner.synced(position);
+    host.storage.inner.crash(Crash::Kill);
+    host.storage.inner.hide(slot(0), &record(1, 2, "b", 9));
+    host.restart();
+    host.wait(Duration::from_millis(20));
+    host.connect_all();
+    host
+}
+
+#[test]
+fn an_unverified_replica_does_not_replace_the_only_other_member_r81() {
+    assert_holds_unless_planted("an unverified copy removes the last other member", || {
+        let mut host = unverified(held(1, B, &[ME], None));
+        for _ in 0..30 {
+            host.hear_ecs();
+            host.wait(Duration::from_millis(100));
+        }
+        !host.asked().iter().any(|change| matches!(change, Change::Depose { .. }))
+    });
+}
+
+/// Returns the listing of a copy without records.
+fn empty_listing(commit: Lsn, is_unverified: bool) -> SlotMessage {
+    let listing = Listing {
+        commit,
+        above: Lsn(0),
+        upto: commit,
+        floor: commit,
+        now_ms: 0,
+        digest: 0,
+        has_names: true,
+        is_unverified,
+        records: Vec::new(),
+    };
+    RepairMessage::Listing(listing).into()
+}
+
+fn has_a(host: &Host) -> bool {
+    host.storage.newest(slot(0), b"a").is_some_and(|entry| entry.is_live)
+}
+
+#[test]
+fn a_value_that_a_whole_copy_lacks_at_the_same_commit_point_is_ended_r81() {
+    assert_holds_unless_planted("copies compared at two commit points", || {
+        let mut host = unverified(held(1, B, &[ME], None));
+        let link = host.greet(B);
+        host.wait(Duration::from_millis(100));
+        host.tell(link, 1, empty_listing(Epoch(1).lsn(7), false));
+        let has_kept = has_a(&host);
+        host.wait(Duration::from_millis(100));
+        host.tell(link, 1, empty_listing(Epoch(1).lsn(2), false));
+        has_kept && !has_a(&host)
+    });
+}
+
+#[test]
+fn a_value_that_only_an_unverified_copy_lacks_stays_r81() {
+    assert_holds_unless_planted("a record ended on an unverified word", || {
+        let mut host = unverified(held(1, B, &[ME], None));
+        host.change(vec![], vec![(slot(0), Slot { term: Epoch(2), ..held(2, ME, &[B], None) })]);
+        let (out, link) = (host.out(B), host.greet(B));
+        let state = State { commit: Epoch(1).lsn(2), is_last: true, ..State::default() };
+        host.tell(out, 2, SlotMessage::State(state));
+        for _ in 0..2 {
+            assert_eq!(host.machine.unverified_primary_count(), 1);
+            host.echo(link);
+            host.wait(Duration::from_millis(100));
+            host.tell(link, 2, empty_listing(Epoch(2).lsn(0), true));
+        }
+        assert_eq!(host.machine.unverified_primary_count(), 0);
+        has_a(&host)
+    });
+}

@@ -1,0 +1,77 @@
+//! Gives a backup that a client pulls the records that it cannot read (R80).
+//!
+//! A held copy shares its files with the server's store. So the store has the same damage, and gets it
+//! repaired from another member. The copy then takes the good record from the store. That fails only
+//! if no member has the record, or if its key was written since the cut. In the second case the next
+//! backup does not need the record.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use bitcask::{Error, Op, Record, RecordName, SlotId, Store, Write};
+
+use crate::node::Node;
+
+/// How long a backup waits for one repair, or for damaged files to go.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// The pause between two looks at that.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+
+impl Node {
+    /// Looks for damage in the data files without hint files, and waits until it is gone. A copy could
+    /// not tell which records were there.
+    pub(super) fn remove_unhinted_damage(&self) {
+        for file in self.store.data_files().iter().filter(|file| !file.has_hint) {
+            if let Err(error) = self.store.scrub_file(file.id, &mut |_| Ok(())) {
+                log::warn!("{error}");
+            }
+        }
+        let began_at = Instant::now();
+        while self.store.damage_counts().unhinted_file_count > 0 && began_at.elapsed() < WAIT_MAX {
+            thread::sleep(LOOK_EVERY);
+        }
+    }
+
+    /// Repairs the records that reads of a backup's `copy` have failed on. Returns whether there were
+    /// any, and all are repaired, so that the reads may be repeated.
+    #[doc(hidden)]
+    pub fn repair_copy(&self, copy: &Store) -> bool {
+        let mut has_repaired = false;
+        for slot in copy.damaged_slots() {
+            while let Some(name) = copy.next_damaged(slot, None) {
+                let Some(record) = self.await_record(slot, &name) else { return false };
+                let Record { ref key, lsn, ref value, expires_at_ms, request } = record;
+                let op = value.as_deref().map_or(Op::Delete, Op::Put);
+                if copy.repair(&Write { slot, lsn, key, op, expires_at_ms, request }).is_err() {
+                    return false;
+                }
+                has_repaired = true;
+            }
+        }
+        has_repaired
+    }
+
+    /// Has the store inspect the file that a backup has failed on, so that the next one need not.
+    #[doc(hidden)]
+    pub fn note_failed_backup(&self, error: &Error) {
+        let (Error::Corrupt { path, .. } | Error::Io { path, .. }) = error else { return };
+        if let Some(id) = path.file_stem().and_then(|stem| stem.to_str()?.parse().ok()) {
+            self.store.suspect_file(id);
+        }
+    }
+
+    /// Returns a published record, once the store can read it. The failed read starts its repair.
+    fn await_record(&self, slot: SlotId, (lsn, key): &RecordName) -> Option<Record> {
+        let id = cluster::SlotId::new(slot.index())?;
+        let began_at = Instant::now();
+        loop {
+            let awaits_repair = self.store.record(slot, key).is_err()
+                && self.inspect_stored(|machine, storage| machine.awaits_repair(id, storage));
+            if !awaits_repair || began_at.elapsed() >= WAIT_MAX {
+                return self.store.record(slot, key).ok()?.filter(|record| record.lsn == *lsn);
+            }
+            thread::sleep(LOOK_EVERY);
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! A record with one readable copy stays readable, and in the end all copies are whole, unless a defect
+//! is planted (R80, R81).
+
+use cluster::{Planted, REPAIR_MUTANTS};
+use sim::plan::Plan;
+use sim::run;
+
+/// Defects that whole clusters find, each with its seed from `simulate --rot mutants`.
+const FOUND_BY: &[(&str, u64)] =
+    &[("unnamed damage ignored", 1), ("an unverified replica reads", 1)];
+
+/// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
+const SEED_COUNT: u64 = 100;
+
+#[test]
+fn bits_that_flip_in_several_copies_lose_no_record_r80() {
+    let mut excused_count = 0;
+    for seed in 1..=40 {
+        let report = run::run(&Plan::with_rot(seed));
+        assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
+        excused_count += u64::from(report.excused > 0);
+    }
+    // A move may drop the last readable copy before anybody has met the damage in the others.
+    assert!(excused_count <= 4, "{excused_count} seeds have lost a record");
+}
+
+#[test]
+fn every_planted_defect_of_repairs_is_found() {
+    let by_hand = include_str!("../../../cluster/tests/machine/repairs.rs");
+    for (name, _) in REPAIR_MUTANTS {
+        let Some(&(_, first)) = FOUND_BY.iter().find(|(found, _)| found == name) else {
+            assert!(by_hand.contains(name), "no test plants {name:?}");
+            continue;
+        };
+        let fails = |seed: &u64| run::run(&Plan::with_rot(*seed)).violation.is_some();
+        let planted = Planted::new(name);
+        let seed = (first..first + SEED_COUNT).find(fails);
+        drop(planted);
+        assert!(seed.is_some_and(|seed| !fails(&seed)), "{name:?}: seed {seed:?}");
+    }
+}
