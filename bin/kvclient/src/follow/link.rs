@@ -86,7 +86,7 @@ impl Link {
     /// Says why the link has broken with `error`. A Redis gives no reason when it drops a replica.
     pub(super) fn explain_loss(&self, redis: &Redis, error: &io::Error) -> String {
         use ErrorKind::{BrokenPipe, ConnectionReset, TimedOut, UnexpectedEof, WouldBlock};
-        // In Redis 6, the process that writes a snapshot keeps a dropped link open and silent.
+        // Redis 7.0 can leave a dropped link open and silent while it writes a snapshot.
         let is_silent = matches!(error.kind(), TimedOut | WouldBlock);
         if !is_silent && !matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof) {
             return error.to_string();
