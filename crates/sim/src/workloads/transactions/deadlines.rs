@@ -1,12 +1,11 @@
 //! Lets deadlines fall inside commits (R76).
 //!
-//! Most requests use the first key, and write values that expire while the next burst of requests
+//! All requests use the first key, and write values that expire while the next burst of requests
 //! is under way. So one request renews the value just before its deadline, and another reads it
 //! just after.
 
 use fastrand::Rng;
 
-use super::BURST_EVERY;
 use super::workload::{Kind, Request};
 use crate::plan::Plan;
 use crate::queue::{MS, Nanos};
@@ -15,6 +14,12 @@ use crate::standalone;
 /// The key that the requests share.
 const SHARED_KEY: usize = 0;
 
+/// The time between two bursts in a cluster. It is short, because only few renewals meet a read.
+const BURST_EVERY: Nanos = 100 * MS;
+
+/// Values expire so long after the beginning of a burst.
+const DEADLINE_AFTER_MS: u64 = 1;
+
 impl Plan {
     /// Returns the plan of a seed, with transactions whose values expire inside commits.
     pub fn with_close_deadlines(seed: u64) -> Self {
@@ -22,22 +27,31 @@ impl Plan {
     }
 }
 
-/// Gives a drawn request its key and its deadline. A third become gets.
+/// Returns the time between two bursts.
+fn burst_every(plan: &Plan) -> Nanos {
+    if plan.is_standalone { standalone::BURST_EVERY } else { BURST_EVERY }
+}
+
+/// Returns when a connection to a cluster sends its next requests: around the next deadline.
+pub(super) fn next_burst(now: Nanos, rng: &mut Rng) -> Nanos {
+    (now / BURST_EVERY + 1) * BURST_EVERY + rng.u64(..2 * DEADLINE_AFTER_MS * MS)
+}
+
+/// Gives a drawn request its key and its deadline. Most become reads or renewals of one key.
 pub(super) fn aim(request: &mut Request, now: Nanos, plan: &Plan, rng: &mut Rng) {
-    if rng.u8(..4) > 0 {
-        match request.keys.iter().position(|key| *key == SHARED_KEY) {
-            Some(index) => request.keys.swap(0, index),
-            None => request.keys[0] = SHARED_KEY,
-        }
+    match request.keys.iter().position(|key| *key == SHARED_KEY) {
+        Some(index) => request.keys.swap(0, index),
+        None => request.keys[0] = SHARED_KEY,
     }
-    if rng.u8(..3) == 0 {
-        request.kind = Kind::Get;
+    let kinds = [Kind::Get, Kind::Get, Kind::Get, Kind::Change, Kind::Change, Kind::Snapshot];
+    if let Some(&kind) = kinds.get(rng.usize(..kinds.len() + 2)) {
+        request.kind = kind;
         request.keys.truncate(1);
         request.is_slow = false;
+        request.is_apart = kind == Kind::Snapshot;
     }
-    let every = if plan.is_standalone { standalone::BURST_EVERY } else { BURST_EVERY };
-    // One value in four expires within its own commit.
-    let from = if rng.u8(..4) == 0 { now } else { (now / every + 1) * every };
-    let spread_ms = [2, 4, 12][rng.usize(..3)];
-    request.expires_at_ms = Some(from / MS + rng.u64(1..=spread_ms));
+    let every = burst_every(plan);
+    // One value in six expires within its own commit.
+    let from = if rng.u8(..6) == 0 { now } else { (now / every + 1) * every };
+    request.expires_at_ms = Some(from / MS + DEADLINE_AFTER_MS);
 }

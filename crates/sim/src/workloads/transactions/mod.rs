@@ -384,6 +384,10 @@ impl World {
 
     fn await_burst(&mut self, index: usize) {
         let rng = &mut self.transactions.rng;
+        if self.plan.has_close_deadlines {
+            let at = deadlines::next_burst(self.now, rng);
+            return self.wake_connection(index, at);
+        }
         let offset = rng.u64(..[MS, 4 * MS, 20 * MS][rng.clone().usize(..3)]);
         // A command for lists costs twice as much to simulate.
         let every = if self.plan.has_lists { 2 * BURST_EVERY } else { BURST_EVERY };
