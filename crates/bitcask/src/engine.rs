@@ -21,6 +21,7 @@ use crate::keydir::entry::Entry;
 use crate::keydir::{Keydir, Slot};
 use crate::merge::trigger::SPEEDUP_MAX;
 use crate::slot_id::SlotId;
+use crate::store::SharedPressure;
 
 /// How often a read looks a record up again because a merge moved it. Each merge moves a record once, and there are never
 /// this many merges during one read.
@@ -55,6 +56,7 @@ pub(crate) struct Engine {
     /// When the growing file was sealed before its time.
     pub(crate) last_early_seal: LastRun,
     pub(crate) trimmer: Trimmer,
+    pub(crate) memory_pressure: SharedPressure,
     /// The number of the manifest's version, for appends, which do not take its lock.
     pub(crate) version: AtomicU8,
     /// A merge failed, and so did restoring its counts: counts of older values may be too low until the next opening.

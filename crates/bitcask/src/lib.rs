@@ -144,6 +144,6 @@ pub use slot_records::{Page, Record, Records};
 pub use snapshot::Snapshot;
 pub use stats::{KeyCounts, SlotStats, Stats};
 #[doc(hidden)]
-pub use store::{FileInfo, Listed};
+pub use store::{FileInfo, Listed, MemoryPressure};
 pub use store::{PendingInfo, Store};
 pub use write::{Op, Request, Write};

@@ -28,7 +28,11 @@ impl Trimmer {
         }
         let budget = keydir.cache_budget();
         // Counted here, because readers take what is freed at once.
-        let mut missing_len = budget.take_shortage().saturating_sub(budget.free_len());
+        self.free_caches(keydir, budget.take_shortage().saturating_sub(budget.free_len()));
+    }
+
+    /// Halves caches until `missing_len` bytes are freed, each cache at most once.
+    pub(crate) fn free_caches(&self, keydir: &Keydir, mut missing_len: usize) {
         for _ in 0..SLOT_COUNT {
             if missing_len == 0 {
                 return;

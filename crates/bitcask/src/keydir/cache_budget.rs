@@ -12,31 +12,46 @@ const FREED_PART: usize = 8;
 /// The bytes that all caches may hold together.
 #[derive(Debug)]
 pub(crate) struct CacheBudget {
-    len_max: usize,
-    free_len: AtomicUsize,
+    /// It falls when keys need the memory (R78), and may then be less than what is held.
+    len_max: AtomicUsize,
+    held_len: AtomicUsize,
     /// Bytes that were refused since the last [`take_shortage`](Self::take_shortage).
     refused_len: AtomicUsize,
 }
 
 impl CacheBudget {
     pub(crate) fn new(len_max: usize) -> Arc<Self> {
-        let (free_len, refused_len) = (AtomicUsize::new(len_max), AtomicUsize::new(0));
-        Arc::new(Self { len_max, free_len, refused_len })
+        Arc::new(Self { len_max: len_max.into(), held_len: 0.into(), refused_len: 0.into() })
+    }
+
+    pub(crate) fn set_len_max(&self, len_max: usize) {
+        self.len_max.store(len_max, Relaxed);
+    }
+
+    pub(crate) fn held_len(&self) -> usize {
+        self.held_len.load(Relaxed)
+    }
+
+    /// Returns the bytes that are held beyond the limit.
+    pub(crate) fn excess_len(&self) -> usize {
+        self.held_len.load(Relaxed).saturating_sub(self.len_max.load(Relaxed))
     }
 
     pub(crate) fn free_len(&self) -> usize {
-        self.free_len.load(Relaxed)
+        self.len_max.load(Relaxed).saturating_sub(self.held_len.load(Relaxed))
     }
 
     /// Returns how many bytes should be free for the caches that were refused since the last call.
     pub(crate) fn take_shortage(&self) -> usize {
-        self.refused_len.swap(0, Relaxed).min(self.len_max / FREED_PART)
+        self.refused_len.swap(0, Relaxed).min(self.len_max.load(Relaxed) / FREED_PART)
     }
 
     fn take(&self, len: usize) -> bool {
-        let taken = self.free_len.fetch_update(Relaxed, Relaxed, |free| free.checked_sub(len));
+        let len_max = self.len_max.load(Relaxed);
+        let grown = |held_len: usize| held_len.checked_add(len).filter(|sum| *sum <= len_max);
+        let taken = self.held_len.fetch_update(Relaxed, Relaxed, grown);
         // Once the shortage is at its limit, refusals write nothing that processors share.
-        if taken.is_err() && self.refused_len.load(Relaxed) < self.len_max / FREED_PART {
+        if taken.is_err() && self.refused_len.load(Relaxed) < len_max / FREED_PART {
             self.refused_len.fetch_add(len, Relaxed);
         }
         taken.is_ok()
@@ -63,7 +78,7 @@ impl Share {
     /// Gives back what the share has above `len` bytes.
     pub(crate) fn shrink_to(&mut self, len: usize) {
         if let Some(budget) = self.budget.as_ref().filter(|_| len < self.len) {
-            budget.free_len.fetch_add(self.len - len, Relaxed);
+            budget.held_len.fetch_sub(self.len - len, Relaxed);
             self.len = len;
         }
     }

@@ -34,7 +34,7 @@ pub(crate) use pending_table::{Pending, PendingTable};
 pub use prefetch::Intent;
 pub(crate) use prefetch::PREFETCH_COUNT;
 pub(crate) use request_table::RequestTable;
-pub(crate) use table::{ENTRY_LEN, Published, Table};
+pub(crate) use table::{ENTRY_LEN, INDEX_ENTRY_LEN, Published, Table};
 
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
@@ -101,6 +101,12 @@ impl Slot {
         self.table.trim_cache(now_ms);
         self.pending.trim();
         self.requests.trim();
+    }
+
+    /// Returns the bytes that the slot's keys, pending records and requests need, without the spare
+    /// capacity of its table.
+    pub(crate) fn keys_len(&self) -> usize {
+        self.table.keys_len() + self.pending.memory_len() + self.requests.memory_len()
     }
 
     /// Returns the bytes of memory that the slot's keys, pending records and requests hold.
@@ -171,8 +177,8 @@ impl Keydir {
     }
 
     /// Frees the memory that was reserved and not needed.
-    pub(crate) fn shrink(&self) {
-        SlotId::all().for_each(|slot| self.lock(slot).table.shrink(&self.hasher));
+    pub(crate) fn shrink(&self, slot: SlotId) {
+        self.lock(slot).table.shrink(&self.hasher);
     }
 
     pub(crate) fn hash(&self, key: &[u8]) -> u64 {

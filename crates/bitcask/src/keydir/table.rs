@@ -9,7 +9,7 @@
 //! A key takes 24 bytes and its length in the arena, and 5.7 to 11.4 bytes in the index (5 bytes a bucket, 7/16 to 7/8 full).
 //! A large [`index`] takes half as much again while it is rehashed.
 //! A key whose value has ever had an expiry time takes 8 bytes more; its entry moves to the end to get them.
-//! The arena grows by an eighth. When a quarter of it is vacant, it is copied without the vacant places. Entries stay in the order in which
+//! The arena grows by an eighth. When a quarter of it is vacant, it is compacted in place. Entries stay in the order in which
 //! their keys came, so a walk over the table does not depend on the hash table.
 //!
 //! *Older values* counts the older values of the key that are still in data files. A tombstone is needed as long as there is one, since it hides
@@ -46,6 +46,8 @@ use order::Order;
 
 /// Bytes of an entry before its key.
 pub(crate) const ENTRY_LEN: usize = 24;
+/// Bytes that a key takes in the index, on average.
+pub(crate) const INDEX_ENTRY_LEN: usize = 9;
 const EXPIRY_LEN: usize = 8;
 const FLAGS_AT: usize = 16;
 const OLDER_COUNT_AT: usize = 20;
@@ -533,23 +535,36 @@ impl Table {
         }
     }
 
-    /// Copies the arena without its vacant places.
-    fn compact(&mut self, hasher: &RandomState) {
-        let mut arena = Vec::with_capacity(self.arena.len() - self.vacant_len);
-        let mut index = Index::with_capacity(self.index.count());
-        let mut at = 0;
-        while let Some(placed) = read_entry(&self.arena, at) {
-            let end = at + placed.len();
-            if !placed.is_vacant {
-                let place = to_u32(arena.len());
-                arena.extend_from_slice(self.arena.get(at..end).unwrap_or_default());
-                index.insert(hasher.hash_one(placed.key), place, |place| {
-                    hasher.hash_one(key_at(&arena, *place))
-                });
-            }
-            at = end;
+    /// Frees the vacant places sooner than usual, because memory is full.
+    pub(crate) fn compact_early(&mut self, hasher: &RandomState) {
+        if self.vacant_len > self.arena.len() / 64 && self.walk_count == 0 {
+            self.compact(hasher);
         }
-        (self.arena, self.index, self.vacant_len, self.order) = (arena, index, 0, None);
+    }
+
+    /// Moves the entries over the vacant places. It makes no copy, because one slot with a large
+    /// collection can have most of the memory.
+    fn compact(&mut self, hasher: &RandomState) {
+        let count = std::mem::take(&mut self.index).count();
+        self.index = Index::with_capacity(count);
+        let mut at = 0;
+        let mut kept_len = 0;
+        while let Some(placed) = read_entry(&self.arena, at) {
+            let len = placed.len();
+            if !placed.is_vacant {
+                let hash = hasher.hash_one(placed.key);
+                self.arena.copy_within(at..at + len, kept_len);
+                let arena = &self.arena;
+                self.index
+                    .insert(hash, to_u32(kept_len), |place| hasher.hash_one(key_at(arena, *place)));
+                kept_len += len;
+            }
+            at += len;
+        }
+        self.arena.truncate(kept_len);
+        self.arena.shrink_to_fit();
+        self.vacant_len = 0;
+        self.order = None;
     }
 
     /// Begins a walk: until [`end_walk`](Self::end_walk), entries keep their places.
@@ -624,6 +639,11 @@ impl Table {
     /// Returns the highest lsn ever offered.
     pub(crate) fn highest(&self) -> Lsn {
         self.highest
+    }
+
+    /// Returns the bytes of its entries, with an average share of the index for each.
+    pub(crate) fn keys_len(&self) -> usize {
+        self.arena.len() + self.index.count() * INDEX_ENTRY_LEN + self.counts.memory_len()
     }
 
     pub(crate) fn memory_len(&self) -> usize {

@@ -11,6 +11,8 @@
 //! Merges are started by dead *bytes*. So in a store with large values, millions of small tombstones could wait for ever. When tombstones that wait
 //! for a merge are many, compared with the keys, merges also take files with fewer dead bytes: see [`tombstone_pressure`]. Merges take sealed files
 //! only, so the growing file may be sealed early for them, at most once in [`SEAL_EVERY_MS`].
+//!
+//! While memory is full, all of this happens sooner and for fewer tombstones, because clients wait for their memory (R79).
 
 use std::sync::atomic::Ordering;
 
@@ -22,6 +24,10 @@ use crate::slot_id::{Generation, SlotId};
 const SWEEP_EVERY_MS: u64 = 20_000;
 /// Time between two files that are sealed before their time, in milliseconds.
 const SEAL_EVERY_MS: u64 = 30_000;
+/// Both times are divided by this while memory is full.
+const FULL_SPEEDUP: u64 = 10;
+/// While memory is full, one waiting tombstone for this many keys is worth any merge.
+const FULL_PRESSURE_PART: usize = 64;
 /// Entries looked at under one lock.
 const CHUNK_COUNT: usize = 1024;
 /// Waiting tombstones are many when there is one for this many keys.
@@ -46,12 +52,26 @@ fn tombstone_pressure(waiting_count: usize, key_count: usize) -> u64 {
 /// may run meanwhile, because it has counted values as removed that are still in their files.
 pub(crate) fn run(engine: &Engine, now_ms: u64) -> u64 {
     let is_due = !engine.config.has_background
-        || engine.last_sweep.is_due(SWEEP_EVERY_MS, engine.config.clock.now_ms());
+        || engine.last_sweep.is_due(pause_ms(engine, SWEEP_EVERY_MS), engine.config.clock.now_ms());
+    let is_memory_full = engine.memory_pressure.is_full();
     if is_due && !engine.counts_are_low.load(Ordering::Acquire) {
-        SlotId::all().for_each(|slot| sweep(engine, slot));
+        for slot in SlotId::all() {
+            sweep(engine, slot);
+            if is_memory_full {
+                engine.keydir.lock(slot).table.compact_early(engine.keydir.hasher());
+            }
+        }
     }
     let (waiting_count, key_count) = counts(engine, now_ms);
+    if is_memory_full && waiting_count > key_count / FULL_PRESSURE_PART {
+        return PRESSURE_MAX as u64;
+    }
     tombstone_pressure(waiting_count, key_count)
+}
+
+/// Returns the time between two runs of a job that frees memory.
+fn pause_ms(engine: &Engine, usual_ms: u64) -> u64 {
+    if engine.memory_pressure.is_full() { usual_ms / FULL_SPEEDUP } else { usual_ms }
 }
 
 /// Counts the tombstones and expired values that wait for a merge, and the keys that have a value.
@@ -68,11 +88,11 @@ pub(crate) fn counts(engine: &Engine, now_ms: u64) -> (usize, usize) {
 
 /// Returns whether the growing file may be sealed before its time again. If so, it counts as sealed.
 pub(crate) fn may_seal_early(engine: &Engine) -> bool {
-    engine.last_early_seal.is_due(SEAL_EVERY_MS, engine.config.clock.now_ms())
+    engine.last_early_seal.is_due(pause_ms(engine, SEAL_EVERY_MS), engine.config.clock.now_ms())
 }
 
 /// Takes the tombstones that nobody needs out of a slot, if there may be new ones.
-fn sweep(engine: &Engine, slot: SlotId) {
+pub(crate) fn sweep(engine: &Engine, slot: SlotId) {
     let mut locked = engine.keydir.lock(slot);
     let (Some(generation), Some(below)) = (locked.generation, locked.begin_sweep()) else { return };
     locked.table.begin_walk();

@@ -3,14 +3,16 @@
 //! | file | what it does |
 //! |---|---|
 //! | `open` | builds the keydir from the files in a folder |
+//! | `passes` | plans that within a limit of memory |
 //! | `survey` | checks a data file, and tells damage from a torn tail |
 //! | `verify` | checks a store that is not open, without changing it |
 //!
 //! **Owns** nothing once the store is open.
 //!
 //! **May call** `disk/`, `format/`, `keydir/` and `rules/`; `append/` to begin the log, and the
-//! writer of `merge/` to copy records.
+//! writer of `merge/` to copy records, and its sweep.
 
 pub(crate) mod open;
+mod passes;
 pub(crate) mod survey;
 pub(crate) mod verify;

@@ -32,8 +32,9 @@ use crate::format::manifest::Edit;
 use crate::format::record::{Head, Kind};
 use crate::format::record_info::RecordInfo;
 use crate::format::scan::{Item, Scan};
-use crate::keydir;
 use crate::merge::data_file_writer::{DataFileWriter, remove_file};
+use crate::merge::sweep;
+use crate::recovery::passes::{Estimate, Pass};
 use crate::recovery::survey::{Damage, Survey, damage, survey, survey_once_sealed};
 use crate::rules;
 
@@ -42,6 +43,9 @@ const THREAD_COUNT_MAX: usize = 4;
 
 /// Bytes written again in one go when a file is sealed in place.
 const REWRITE_LEN: usize = 1 << 20;
+
+/// A data file with its footer.
+type SealedFile = (Arc<DataFile>, Footer);
 
 /// What opening a store found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -71,8 +75,9 @@ impl Recovery {
     }
 }
 
-/// Fills the keydir and the file table of `store` from its folder.
-pub(crate) fn run(engine: &Engine) -> Result<Recovery> {
+/// Fills the keydir and the file table of `store` from its folder. Its live keys are expected to
+/// take at most `keys_len_max` bytes.
+pub(crate) fn run(engine: &Engine, keys_len_max: u64) -> Result<Recovery> {
     let mut recovery = Recovery::default();
     let (leftovers, adopted) = sort_names(engine)?;
     if !adopted.is_empty() {
@@ -99,12 +104,11 @@ pub(crate) fn run(engine: &Engine) -> Result<Recovery> {
     }
     let files: Vec<_> = sealed.iter().map(|(file, _)| Arc::clone(file)).collect();
     engine.files.change(&[], &files);
-    make_room(engine, &sealed);
-    recovery.add(load_all(engine, &sealed)?);
-    engine.keydir.shrink();
     for file in unsealed {
-        recovery.add(salvage(engine, &file)?);
+        recovery.add(salvage(engine, &file, &mut sealed)?);
     }
+    recovery.add(load_in_passes(engine, &sealed, keys_len_max)?);
+    recovery.damage.sort_by(|a, b| (&a.path, a.offset).cmp(&(&b.path, b.offset)));
     recovery.leftover_count = leftovers.len();
     for name in leftovers {
         let path = || engine.disk.path().join(&name);
@@ -152,28 +156,38 @@ fn sort_names(engine: &Engine) -> Result<(Vec<String>, Vec<Edit>)> {
     Ok((leftovers, adopted))
 }
 
-/// Makes room in the keydir for what the hint files hold, so that it need not grow step by step. How long they are tells how
-/// long the keys are, of which there are no more bytes than of the data; where one is missing, its keys find room
-/// as they come.
-fn make_room(engine: &Engine, sealed: &[(Arc<DataFile>, Footer)]) {
-    let (mut count, mut len) = (0, 0);
-    for (file, footer) in sealed {
-        let Some(hint_len) = hint_file::len(&engine.disk, file.id) else { continue };
-        let hint_len = hint_len.min(footer.data_end);
-        let hint_count = footer.record_count.min(hint_len / hint_file::ENTRY_LEN);
-        count += hint_count;
-        len += hint_len + hint_count * (keydir::ENTRY_LEN as u64 - hint_file::ENTRY_LEN);
+/// Loads the keydir from sealed files, in as many passes as its memory needs.
+fn load_in_passes(engine: &Engine, sealed: &[SealedFile], keys_len_max: u64) -> Result<Recovery> {
+    let estimate = Estimate::of(engine, sealed);
+    let mut recovery = Recovery::default();
+    for pass in estimate.passes(keys_len_max) {
+        // Tables that grow key by key are copied many times over. But the room is divided evenly,
+        // and is wasted if one slot has most of the keys.
+        if estimate.fits(keys_len_max / 2) {
+            engine.keydir.reserve(estimate.count, estimate.entries_len);
+        }
+        let loaded = load_all(engine, sealed, pass)?;
+        if pass.is_first() {
+            recovery = loaded;
+        }
+        for slot in pass.slots() {
+            if !estimate.fits(keys_len_max) {
+                sweep::sweep(engine, slot);
+                engine.keydir.lock(slot).table.compact_early(engine.keydir.hasher());
+            }
+            engine.keydir.shrink(slot);
+        }
     }
-    engine.keydir.reserve(count, len);
+    Ok(recovery)
 }
 
 /// Loads all sealed files, on several threads where the store has threads.
-fn load_all(engine: &Engine, sealed: &[(Arc<DataFile>, Footer)]) -> Result<Recovery> {
+fn load_all(engine: &Engine, sealed: &[SealedFile], pass: Pass) -> Result<Recovery> {
     let next = AtomicUsize::new(0);
     let total = Mutex::new(Ok(Recovery::default()));
     let work = || {
         while let Some((file, footer)) = sealed.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let loaded = load(engine, file, footer);
+            let loaded = load(engine, file, footer, pass);
             let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
             match (&mut *total, loaded) {
                 (Ok(total), Ok(loaded)) => total.add(loaded),
@@ -197,20 +211,23 @@ fn load_all(engine: &Engine, sealed: &[(Arc<DataFile>, Footer)]) -> Result<Recov
         }
         work();
     });
-    let mut recovery = total.into_inner().unwrap_or_else(PoisonError::into_inner)?;
-    recovery.damage.sort_by(|a, b| (&a.path, a.offset).cmp(&(&b.path, b.offset)));
-    Ok(recovery)
+    total.into_inner().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Loads one sealed file.
-fn load(engine: &Engine, file: &Arc<DataFile>, footer: &Footer) -> Result<Recovery> {
+/// Loads one sealed file's records of the slots of a pass.
+fn load(engine: &Engine, file: &Arc<DataFile>, footer: &Footer, pass: Pass) -> Result<Recovery> {
     let mut recovery = Recovery { file_count: 1, ..Recovery::default() };
     if file.is_damaged() {
         recovery.damage.push(damage(file, 0, FILE_HEADER_LEN, "file header"));
     }
+    let load_record = |info: &RecordInfo<'_>| {
+        if pass.loads(info.generation.slot()) {
+            engine.load(info, file);
+        }
+    };
     let mut count = 0;
     let visit = &mut |info: &RecordInfo<'_>| {
-        engine.load(info, file);
+        load_record(info);
         count += 1;
     };
     if hint_file::read(&engine.disk, engine.id, file, footer, visit).is_ok() {
@@ -223,7 +240,7 @@ fn load(engine: &Engine, file: &Arc<DataFile>, footer: &Footer) -> Result<Recove
             Item::Record(head) => {
                 recovery.record_count += 1;
                 if let Some(info) = RecordInfo::of_head(&head, file.id, at) {
-                    engine.load(&info, file);
+                    load_record(&info);
                 }
             }
             Item::Damage(_) if rules::damage::is_given_up(recovery.damage.len()) => break,
@@ -237,15 +254,19 @@ fn load(engine: &Engine, file: &Arc<DataFile>, footer: &Footer) -> Result<Recove
     Ok(recovery)
 }
 
-/// Reads an unsealed file, and replaces it by a new file with its whole records.
+/// Reads an unsealed file, and replaces it by a new file with its whole records. Adds the
+/// result to `sealed`, from where it is loaded and counted.
 ///
 /// A file that was sealed once, and whose footer is damaged now, cannot have torn: all damage in it is corruption.
-fn salvage(engine: &Engine, file: &Arc<DataFile>) -> Result<Recovery> {
+fn salvage(
+    engine: &Engine,
+    file: &Arc<DataFile>,
+    sealed: &mut Vec<SealedFile>,
+) -> Result<Recovery> {
     let may_be_torn = engine.lock_manifest().state.growing.contains(&file.id);
     let surveyed = if may_be_torn { survey(file, 0)? } else { survey_once_sealed(file)? };
     let Survey { end, torn_len, corruption, .. } = surveyed;
-    let mut recovery =
-        Recovery { file_count: 1, torn_len, damage: corruption, ..Recovery::default() };
+    let recovery = Recovery { torn_len, damage: corruption, ..Recovery::default() };
     let is_copied = rules::opening::is_copied(has_space(engine, end));
     if recovery.damage.is_empty() && !is_copied {
         let footer = write_again(file, engine.id, end)?;
@@ -253,10 +274,10 @@ fn salvage(engine: &Engine, file: &Arc<DataFile>) -> Result<Recovery> {
             Err(error) if error.shortage().is_some() => {
                 engine.log.seal_before_next(Arc::clone(file), footer);
             }
-            sealed => sealed?,
+            outcome => outcome?,
         }
         engine.files.change(&[], &[Arc::clone(file)]);
-        recovery.record_count = load(engine, file, &footer)?.record_count;
+        sealed.push((Arc::clone(file), footer));
         return Ok(recovery);
     }
     // One file, however long: of two, a power cut could keep the second alone, which the next opening would take in,
@@ -265,7 +286,6 @@ fn salvage(engine: &Engine, file: &Arc<DataFile>) -> Result<Recovery> {
     let mut scan = Scan::new(file, end);
     while let Some((at, item)) = scan.next()? {
         let Item::Record(head) = item else { continue };
-        recovery.record_count += 1;
         if head.kind == Kind::Mark {
             continue;
         }
@@ -289,7 +309,7 @@ fn salvage(engine: &Engine, file: &Arc<DataFile>) -> Result<Recovery> {
     engine.files.change(&[], &outputs);
     for output in &outputs {
         if let Some(footer) = output.read_footer()? {
-            load(engine, output, &footer)?;
+            sealed.push((Arc::clone(output), footer));
         }
     }
     set_aside(engine, file, !recovery.damage.is_empty())?;

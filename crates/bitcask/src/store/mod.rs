@@ -8,6 +8,7 @@
 //! | `reading`, `client_requests` | what is stored |
 //! | `repairs` | scrubs, and the repair of damaged records |
 //! | `upkeep` | merges, backups and room on the disk |
+//! | `memory` | what keys take, and how tight memory is |
 //!
 //! **Owns** the engine and its threads.
 //!
@@ -15,6 +16,7 @@
 //! `recovery/` and `rules/`.
 
 mod client_requests;
+mod memory;
 mod pending;
 mod reading;
 mod repairs;
@@ -49,6 +51,8 @@ use crate::recovery::open::{self, Recovery};
 use crate::slot_id::SlotId;
 use crate::stats::{SlotStats, Stats};
 
+pub use memory::MemoryPressure;
+pub(crate) use memory::SharedPressure;
 pub use pending::PendingInfo;
 pub use repairs::{FileInfo, Listed};
 
@@ -69,8 +73,18 @@ impl Store {
     /// `Busy` when another process has it open; `Corrupt` and `Missing` when the manifest or a file it names is not
     /// usable; `Limit` for settings beyond the format; `Io`.
     pub fn open(path: &Path, config: Config) -> Result<(Self, Recovery)> {
+        Self::open_within(path, config, u64::MAX)
+    }
+
+    /// Opens a store whose keys need at most about `keys_len_max` bytes of memory. Its dead records
+    /// then take little more while it opens. A store with more keys opens too.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    #[doc(hidden)]
+    pub fn open_within(path: &Path, config: Config, keys_len_max: u64) -> Result<(Self, Recovery)> {
         let disk = RealDisk::open(path).context("open", || path.to_owned())?;
-        Self::open_on(Arc::new(disk), config)
+        Self::open_on_within(Arc::new(disk), config, keys_len_max)
     }
 
     /// Opens the store on `disk`.
@@ -78,6 +92,19 @@ impl Store {
     /// # Errors
     /// As [`open`](Self::open).
     pub fn open_on(disk: Arc<dyn Disk>, config: Config) -> Result<(Self, Recovery)> {
+        Self::open_on_within(disk, config, u64::MAX)
+    }
+
+    /// Opens the store on `disk`, as [`open_within`](Self::open_within) does.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    #[doc(hidden)]
+    pub fn open_on_within(
+        disk: Arc<dyn Disk>,
+        config: Config,
+        keys_len_max: u64,
+    ) -> Result<(Self, Recovery)> {
         config.check()?;
         let lock = lock(&*disk)?;
         let (manifest, _) = Manifest::open(&disk, backup::new_id())?;
@@ -107,6 +134,7 @@ impl Store {
             last_sweep: LastRun::default(),
             last_early_seal,
             trimmer: Trimmer::default(),
+            memory_pressure: SharedPressure::default(),
             version: AtomicU8::new(manifest.state.version as u8),
             counts_are_low: AtomicBool::new(false),
             dropped_slots: Mutex::default(),
@@ -115,7 +143,7 @@ impl Store {
             merging: Mutex::default(),
             _lock: lock,
         });
-        let recovery = open::run(&engine)?;
+        let recovery = open::run(&engine, keys_len_max)?;
         let threads = Arc::new(threads::start(&engine)?);
         Ok((Self { engine, _threads: threads }, recovery))
     }

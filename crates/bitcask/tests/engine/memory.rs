@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use bitcask::{Clock, Config, Lsn, Request, SimWorld, SlotId, Store, Write};
+use bitcask::{Clock, Config, Lsn, MemoryPressure, Request, SimWorld, SlotId, Store, Write};
 
 use crate::small::{config, disk};
 
@@ -58,6 +58,11 @@ impl Sessions {
         let name = key.to_le_bytes();
         let delete = Write::delete(self.slot(key), Lsn(self.lsn), &name);
         self.store.publish(self.store.append(&[delete]).unwrap());
+    }
+
+    fn raise_floors(&self) {
+        let floors: Vec<_> = self.slots().into_iter().map(|it| (it, Lsn(self.lsn + 1))).collect();
+        self.store.set_tombstone_floors(&floors).unwrap();
     }
 
     fn cached_count(&self, keys: impl Iterator<Item = u64>) -> usize {
@@ -159,4 +164,52 @@ fn pending_records_requests_and_tombstones_that_are_gone_leave_no_memory_behind(
     sessions.maintain_after(60_000);
     let stats = sessions.store.stats();
     assert!(stats.keydir_len <= before_len, "{before_len} bytes before: {stats:?}");
+}
+
+#[test]
+fn a_cache_gives_back_what_is_above_a_lowered_limit_r78() {
+    let mut sessions = Sessions::new(16, 4 * MIB);
+    (0..8_000).for_each(|key| sessions.put_and_get(key, None));
+    assert!(sessions.store.stats().cache_len > 2 * MIB);
+    (0..4).for_each(|_| sessions.store.limit_cache(MIB));
+    (0..8_000).for_each(|key| sessions.get(key));
+    assert!((1..=MIB).contains(&sessions.store.stats().cache_len));
+}
+
+#[test]
+fn full_memory_is_freed_after_fewer_deletes_than_usual_r79() {
+    for (pressure, is_freed) in [(MemoryPressure::None, false), (MemoryPressure::Full, true)] {
+        let mut sessions = Sessions::new(4, 0);
+        (0..4_000).for_each(|key| sessions.put_and_get(key, None));
+        let old_len = sessions.store.keys_len();
+        (0..200).for_each(|key| sessions.delete(key));
+        sessions.raise_floors();
+        sessions.store.set_memory_pressure(pressure);
+        (0..3).for_each(|_| sessions.maintain_after(60_000));
+        assert_eq!(sessions.store.keys_len() == old_len / 20 * 19, is_freed, "{pressure:?}");
+    }
+}
+
+#[test]
+fn a_store_opens_within_its_limit_without_the_tombstones_that_it_had_swept_r79() {
+    let disk = Arc::new(disk(&SimWorld::new(1)));
+    let config = || Config { file_len_max: 64 << 10, ..config() };
+    let (store, _) = Store::open_on(disk.clone(), config()).unwrap();
+    let mut sessions = Sessions { store, clock: Clock::by_hand(0), slot_count: 64, lsn: 0 };
+    sessions.store.create_slots(&sessions.slots()).unwrap();
+    (0..1_000).for_each(|key| sessions.put_and_get(key, None));
+    let keys_len = sessions.store.keys_len();
+    // Only the first hundred tombstones hide values.
+    (900..11_000).for_each(|key| sessions.delete(key));
+    sessions.raise_floors();
+    sessions.store.sync().unwrap();
+    drop(sessions);
+    for (keys_len_max, tombstone_count) in [(keys_len, 100), (u64::MAX, 10_100)] {
+        let (store, recovery) =
+            Store::open_on_within(disk.clone(), config(), keys_len_max).unwrap();
+        let stats = store.stats();
+        assert_eq!((stats.key_count, stats.tombstone_count), (900, tombstone_count));
+        assert_eq!(recovery.record_count, 11_100);
+        assert!(store.keys_len() <= keys_len_max);
+    }
 }

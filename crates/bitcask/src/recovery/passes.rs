@@ -1,0 +1,108 @@
+//! Plans the loading of the keydir, so that a full server restarts within its memory (R79).
+//!
+//! Data files also have tombstones that were swept from memory long ago, and they can be many times
+//! as many as the keys. None may be dropped before all files are read, because a later file may
+//! have a value that it hides. So if the records might not fit, the files are read in several
+//! *passes*. Each pass loads some of the slots, and sweeps them before the next one begins.
+
+use std::sync::Arc;
+
+use crate::engine::Engine;
+use crate::format::data_file::{DataFile, Footer};
+use crate::format::hint_file;
+use crate::keydir::{ENTRY_LEN, INDEX_ENTRY_LEN};
+use crate::slot_id::SlotId;
+
+/// The dead records of one pass may take this part of the memory for keys.
+const DEAD_PART: u64 = 8;
+
+/// Each pass reads all hint files again, so their number has a limit.
+const PASS_COUNT_MAX: u64 = 32;
+
+/// What keys are taken to have at most where no hint file tells: the default limit of a server.
+const USUAL_KEY_LEN_MAX: u64 = 1024;
+
+/// One reading of all files.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pass {
+    index: u64,
+    count: u64,
+}
+
+impl Pass {
+    pub(super) fn is_first(self) -> bool {
+        self.index == 0
+    }
+
+    /// Returns whether the records of a slot are loaded in this pass.
+    #[inline]
+    pub(super) fn loads(self, slot: SlotId) -> bool {
+        self.count == 1 || u64::from(slot.index()) % self.count == self.index
+    }
+
+    pub(super) fn slots(self) -> impl Iterator<Item = SlotId> {
+        SlotId::all().filter(move |slot| self.loads(*slot))
+    }
+}
+
+/// The records of all files, dead ones included.
+#[derive(Debug, Default)]
+pub(super) struct Estimate {
+    /// The records in files with hint files.
+    pub(super) count: u64,
+    /// The bytes of their entries in the keydir.
+    pub(super) entries_len: u64,
+    /// The most memory that the records of the other files take.
+    unhinted_len: u64,
+}
+
+impl Estimate {
+    /// Adds up the files. The length of a hint file tells how long the keys are.
+    pub(super) fn of(engine: &Engine, files: &[(Arc<DataFile>, Footer)]) -> Self {
+        let mut all = Self::default();
+        for (file, footer) in files {
+            let Some(hint_len) = hint_file::len(&engine.disk, file.id) else {
+                let len = footer.record_count.saturating_mul(ENTRY_LEN as u64 + USUAL_KEY_LEN_MAX);
+                all.unhinted_len += len.min(footer.data_end);
+                continue;
+            };
+            let hint_len = hint_len.min(footer.data_end);
+            let count = footer.record_count.min(hint_len / hint_file::ENTRY_LEN);
+            all.count += count;
+            all.entries_len += hint_len + count * (ENTRY_LEN as u64 - hint_file::ENTRY_LEN);
+        }
+        all
+    }
+
+    /// Returns whether the keydir has at most `keys_len_max` bytes even if no record is dead.
+    pub(super) fn fits(&self, keys_len_max: u64) -> bool {
+        self.keys_len() <= keys_len_max
+    }
+
+    fn keys_len(&self) -> u64 {
+        self.entries_len + self.count * INDEX_ENTRY_LEN as u64 + self.unhinted_len
+    }
+
+    /// Returns the passes for a store whose live keys take up to `keys_len_max` bytes.
+    pub(super) fn passes(&self, keys_len_max: u64) -> impl Iterator<Item = Pass> {
+        let excess_len = self.keys_len().saturating_sub(keys_len_max);
+        let count = excess_len.div_ceil((keys_len_max / DEAD_PART).max(1)).clamp(1, PASS_COUNT_MAX);
+        (0..count).map(move |index| Pass { index, count })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_more_records_exceed_the_memory_the_more_passes_load_each_slot_once() {
+        for (entries_len, count) in [(0, 1), (900, 1), (901, 2), (1600, 8), (1 << 40, 32)] {
+            let estimate = Estimate { entries_len, ..Estimate::default() };
+            assert_eq!(estimate.passes(800).count(), count, "{entries_len}");
+            let mut slots: Vec<_> = estimate.passes(800).flat_map(Pass::slots).collect();
+            slots.sort();
+            assert!(slots.into_iter().eq(SlotId::all()));
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! What a store does for a process whose memory has a limit (R78).
+//!
+//! The store only counts its keys. The caller knows the limit, and tells the store how tight memory
+//! is. While it is full, the store frees the memory of deleted keys as soon as it may.
+
+use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
+
+use crate::slot_id::SlotId;
+use crate::store::Store;
+
+/// How tight the memory for keys is. Each case includes those before it.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MemoryPressure {
+    /// Keys may be added.
+    #[default]
+    None,
+    /// Clients may add no more keys.
+    Full,
+    /// The share of drains is used up too.
+    NoDrains,
+    /// So is the share of the copies that the server regains.
+    NoCopies,
+}
+
+/// A [`MemoryPressure`] that all threads read.
+#[derive(Debug, Default)]
+pub(crate) struct SharedPressure(AtomicU8);
+
+impl SharedPressure {
+    #[inline]
+    pub(crate) fn is_full(&self) -> bool {
+        self.0.load(Relaxed) != MemoryPressure::None as u8
+    }
+
+    fn has_reached(&self, pressure: MemoryPressure) -> bool {
+        self.0.load(Relaxed) >= pressure as u8
+    }
+}
+
+#[doc(hidden)]
+impl Store {
+    /// Returns the bytes of memory that keys, tombstones, pending records and requests need.
+    ///
+    /// Spare capacity is left out, so the result is about the same on each copy and after a
+    /// restart. This locks each slot once.
+    #[must_use]
+    pub fn keys_len(&self) -> u64 {
+        SlotId::all().map(|slot| self.engine.keydir.lock(slot).keys_len() as u64).sum()
+    }
+
+    /// Returns the bytes of memory that the cache holds.
+    #[must_use]
+    pub fn cache_len(&self) -> u64 {
+        self.engine.keydir.cache_budget().held_len() as u64
+    }
+
+    /// Notes how tight memory is. The store refuses nothing for that reason.
+    pub fn set_memory_pressure(&self, pressure: MemoryPressure) {
+        self.engine.memory_pressure.0.store(pressure as u8, Relaxed);
+    }
+
+    /// Returns whether the pressure is at least [`Full`](MemoryPressure::Full).
+    #[inline]
+    #[must_use]
+    pub fn is_memory_full(&self) -> bool {
+        self.engine.memory_pressure.is_full()
+    }
+
+    /// Returns whether memory is at least this tight.
+    #[must_use]
+    pub fn has_memory_pressure(&self, pressure: MemoryPressure) -> bool {
+        self.engine.memory_pressure.has_reached(pressure)
+    }
+
+    /// Limits the cache to `len` bytes, or to its setting if that is less, and frees the rest.
+    pub fn limit_cache(&self, len: usize) {
+        let keydir = &self.engine.keydir;
+        keydir.cache_budget().set_len_max(len.min(self.engine.config.cache_len));
+        self.engine.trimmer.free_caches(keydir, keydir.cache_budget().excess_len());
+    }
+}
