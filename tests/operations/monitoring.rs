@@ -116,6 +116,8 @@ fn each_alert_comes_when_it_should_and_not_before() {
         ("RingcaskDamageFound", "ringcask_damage_found_total", "0x60 0+1x60"),
         ("RingcaskDiskFull", "ringcask_disk_full", "0x60 1x60"),
         ("RingcaskDiskFillsUp", "ringcask_disk_free_bytes", "1000000-2000x60 880000-10000x60"),
+        ("RingcaskMemoryFull", "ringcask_memory_full", "0x60 1x60"),
+        ("RingcaskMemoryFillsUp", "ringcask_key_memory_bytes", "79x60 80x60"),
         (
             "RingcaskRequestsFail",
             r#"ringcask_requests_failed_total{instance="a"}"#,
@@ -138,6 +140,7 @@ fn each_alert_comes_when_it_should_and_not_before() {
         let test = format!(
             "rule_files: [{}]\nevaluation_interval: 1m\ntests:\n  - interval: 1m\n    input_series:\n      - series: '{series}'\n        \
              values: '{values}'\n      - series: '{slow},le=\"+Inf\"}}'\n        values: '0x60 0+600x60'\n      \
+             - series: 'ringcask_key_memory_max_bytes'\n        values: '100x120'\n      \
              - series: 'ringcask_cluster_ecs_voters'\n        values: '3x120'\n      \
              - series: 'ringcask_requests_total{{instance=\"a\"}}'\n        values: '0+600x120'\n    promql_expr_test:\n      \
              - expr: count(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}}) or vector(0)\n        eval_time: 59m\n        \

@@ -8,4 +8,5 @@ mod life;
 mod line_collections;
 pub(crate) mod line_transactions;
 mod memory;
+mod memory_limit;
 mod streams;

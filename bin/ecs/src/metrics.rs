@@ -12,7 +12,7 @@ use net::MetricsText;
 /// A figure of a server.
 type OfServer = (&'static str, fn(&ServerStatus) -> u64, &'static str);
 
-const SERVERS: [OfServer; 7] = [
+const SERVERS: [OfServer; 8] = [
     (
         "ringcask_cluster_server_seen",
         |server| server.is_seen.into(),
@@ -25,8 +25,13 @@ const SERVERS: [OfServer; 7] = [
     ),
     (
         "ringcask_cluster_server_disk_full",
-        |server| server.is_full.into(),
+        |server| (server.is_full && !server.is_memory_full).into(),
         "1 while the server's disk is full.",
+    ),
+    (
+        "ringcask_cluster_server_memory_full",
+        |server| server.is_memory_full.into(),
+        "1 while the server's memory is full.",
     ),
     (
         "ringcask_cluster_server_share_slots",

@@ -13,7 +13,7 @@ use cluster::{Incarnation, ServerId};
 
 use crate::error::Error;
 use crate::host::Host;
-use crate::server_facts::ServerFacts;
+use crate::server_facts::{ServerFacts, room};
 
 /// How often the thread looks for servers that have started.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -45,7 +45,7 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
         // While a disk is full, the state machine needs the present free space of all servers.
         let is_report_due = needs_space && reported_at.elapsed() >= ASK_EVERY_MIN;
         let every = ASK_EVERY_MIN.max(ASK_STEP * u32::try_from(runs.len()).unwrap_or(u32::MAX));
-        let (mut before, mut free) = (std::mem::take(&mut answers), BTreeMap::new());
+        let (mut before, mut fresh) = (std::mem::take(&mut answers), BTreeMap::new());
         for run in runs {
             let old = before.remove(&run);
             let is_due = old.as_ref().is_none_or(|old| old.answered_at.elapsed() >= every);
@@ -54,13 +54,13 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
             if is_page_open && let Some(new) = &mut new {
                 new.key_counts = queries.json(&run.2, "keycounts").ok();
             }
-            free.extend(new.as_ref().and_then(|new| Some((run.0, new.free_len?))));
+            fresh.extend(new.clone().map(|new| (run.0, new)));
             answers.extend(new.or(old).map(|answer| (run, answer)));
         }
         let host = host.upgrade()?;
         if is_report_due {
             reported_at = Instant::now();
-            host.handle(consensus::Event::Coordinator(Event::Room(free)));
+            host.handle(consensus::Event::Coordinator(Event::Room(room(&fresh))));
         }
         let open = answers.iter().filter(|(_, facts)| facts.is_open);
         host.open_ports.set_servers(open.map(|((_, _, address), _)| address.clone()).collect());

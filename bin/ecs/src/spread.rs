@@ -8,7 +8,7 @@ use cluster::coordinator::{Answer, Event, Plan, PlannedCommand};
 
 use crate::host::{Host, Unanswered};
 use crate::reply::{Reply, WAIT_MAX, json_reply};
-use crate::server_facts::ServerFacts;
+use crate::server_facts::{ServerFacts, room};
 
 /// Answers `spread`.
 pub(crate) fn answer(host: &Host) -> Reply {
@@ -29,12 +29,12 @@ pub(crate) fn plan(host: &Host) -> Reply {
     Ok(json_reply("plan", &Plan { refusal, ..plan }))
 }
 
-/// Returns the free bytes of each connected server that answers.
+/// Returns the bytes that each connected server has room for, if it answers.
 fn free_space(host: &Host) -> Result<BTreeMap<ServerId, u64>, Unanswered> {
     let servers = host.look(WAIT_MAX, |_, it, now| it.witnesses(now))?;
-    let free = servers.into_iter().filter_map(|(id, address)| {
+    let facts = servers.into_iter().filter_map(|(id, address)| {
         let info = host.queries.info(&address)?;
-        Some((id, ServerFacts::new(&address, &info, None).free_len?))
+        Some((id, ServerFacts::new(&address, &info, None)))
     });
-    Ok(free.collect())
+    Ok(room(&facts.collect()))
 }

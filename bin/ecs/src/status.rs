@@ -25,6 +25,9 @@ pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswer
         server.lacks_records = facts.lacks_records;
         status.hints.extend_from_slice(&facts.warnings);
     }
+    for (id, facts) in facts.iter().filter(|(_, it)| it.memory.is_some_and(|it| it.is_full)) {
+        status.note_full_memory(*id, facts.has_full_disk);
+    }
     let expiry = host.open_ports.security.certificate().map(|terms| terms.expires_at_s());
     status.hints.extend(certificate_warning("the ECS", expiry));
     status.hints.extend(host.open_ports.warning());

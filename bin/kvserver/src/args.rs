@@ -167,10 +167,16 @@ pub struct Args {
     #[arg(long, value_name = "COUNT", default_value_t = 4096, value_parser = parse_count)]
     pub max_connections: usize,
 
+    /// Most memory of the process, in bytes (at least 64MiB). Keys may take 50 to 60 % of it; then what adds keys is refused
+    /// [default: 15/16 of the lowest of the cgroup's limit, the rlimits and the machine's memory]
+    #[arg(long, value_name = "BYTES", value_parser = parse_memory_len)]
+    pub max_memory: Option<u64>,
+
     /// Memory for large requests and long pipelines that are being received, in bytes; requests that do not fit wait. The same limit applies
-    /// separately to writes that wait for the log, to large replies, and to replies that wait for slow readers
-    #[arg(long, value_name = "BYTES", default_value = "256MiB", value_parser = parse_size)]
-    pub buffer_bytes: u64,
+    /// separately to writes that wait for the log, to large replies, and to replies that wait for slow readers. Open transactions,
+    /// watched keys and subscriptions may have twice as much together [default: 1/16 of --max-memory, at most 256MiB]
+    #[arg(long, value_name = "BYTES", value_parser = parse_size)]
+    pub buffer_bytes: Option<u64>,
 
     /// Seconds without a request after which a connection is closed; 0 for never [default: 300, and never for Redis clients]
     #[arg(long, value_name = "SECONDS", value_parser = parse_seconds)]
@@ -193,9 +199,10 @@ pub struct Args {
     #[arg(long, value_name = "BYTES", default_value = "64MiB", value_parser = parse_size)]
     pub reserve_bytes: u64,
 
-    /// Memory for the cache of recent records, in bytes; 0 turns the cache off
-    #[arg(long, value_name = "BYTES", default_value = "256MiB", value_parser = parse_size)]
-    pub cache_bytes: u64,
+    /// Memory for the cache of recent records, in bytes; 0 turns the cache off. It shrinks when keys need the memory
+    /// [default: 1/8 of --max-memory, at most 256MiB]
+    #[arg(long, value_name = "BYTES", value_parser = parse_size)]
+    pub cache_bytes: Option<u64>,
 
     /// Percentage of dead bytes in the data files at which merges start (1 to 95). While more than 1 MiB a second is written, it
     /// is two thirds higher, up to 50. Merges also wait for dead bytes of half of --file-bytes, while the disk has free space for twice as much
@@ -314,6 +321,11 @@ fn parse_file_len(text: &str) -> Result<u64, String> {
     parse_size_within(text, 64 << 10, bitcask::Config::FILE_LEN_CEILING)
 }
 
+/// Half of the least limit is what the program itself needs.
+fn parse_memory_len(text: &str) -> Result<u64, String> {
+    parse_size_within(text, 64 << 20, 1 << 50)
+}
+
 fn parse_rate(text: &str) -> Result<u64, String> {
     parse_size_within(text, 64 << 10, u64::MAX)
 }
@@ -377,7 +389,8 @@ mod tests {
         assert_eq!(args.max_value_bytes, protocol::VALUE_LEN_MAX);
         assert_eq!(args.file_bytes, engine.file_len_max);
         assert_eq!(args.reserve_bytes, engine.reserve_len);
-        assert_eq!(args.cache_bytes, engine.cache_len as u64);
+        let ample = crate::memory::Sizes::of(&parse("kvserver --max-memory 4GiB").unwrap());
+        assert_eq!(ample.cache_len, engine.cache_len);
         assert_eq!(args.merge_dead_percent, engine.merge.dead_percent);
         assert_eq!(args.merge_rate, engine.merge.rate);
     }
@@ -391,6 +404,7 @@ mod tests {
             ("--max-value-bytes 0", "--max-value-bytes -1"),
             ("--file-bytes 2GiB", "--file-bytes 2147483649"),
             ("--file-bytes 64KiB", "--file-bytes 65535"),
+            ("--max-memory 64MiB", "--max-memory 67108863"),
             ("--sync interval=1", "--sync interval=0"),
             ("--sync never", "--sync sometimes"),
             ("--max-connections 1", "--max-connections 0"),

@@ -7,6 +7,7 @@ use bitcask::Store;
 use protocol::{Dialect, Limits};
 
 use crate::idle_timeouts::IdleTimeouts;
+use crate::memory::MemoryGauge;
 use crate::resp::KeyCountCache;
 use crate::server_facts::ServerFacts;
 use node::latencies::Latencies;
@@ -26,5 +27,6 @@ pub(crate) struct ServerContext {
     pub(crate) counts: Counts,
     pub(crate) latencies: Latencies,
     pub(crate) facts: ServerFacts,
+    pub(crate) memory: Arc<MemoryGauge>,
     pub(crate) security: Arc<Security>,
 }

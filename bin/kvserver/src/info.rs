@@ -9,6 +9,7 @@ use node::{failed_requests, sync_times};
 use protocol::InfoPair;
 
 use crate::context::ServerContext;
+use crate::memory::MemoryFigures;
 use node::request_counts::Kind;
 
 /// Returns all metrics. `more` are those that depend on whether the server is standalone.
@@ -21,6 +22,7 @@ pub(crate) fn pairs(
     pairs.extend(of_store(&common.store.stats()));
     pairs.push(pair("keys_expiring", common.store.expiring_count().to_string()));
     pairs.extend(of_care(common));
+    pairs.extend(of_memory(common));
     let free_len = common.store.room().map_or("unknown".into(), |len| len.to_string());
     pairs.push(pair("disk_free_bytes", free_len));
     pairs.push(pair("disk_slow", if sync_times::slow_time().is_some() { "yes" } else { "no" }));
@@ -80,6 +82,17 @@ fn of_care(common: &ServerContext) -> [InfoPair<'static>; 8] {
         pair("logins_refused", common.security.refused_login_count().to_string()),
         pair("certificate_expires_at_s", time(expiry)),
         pair("last_backup_at_s", time(common.facts.last_backup_s())),
+    ]
+}
+
+fn of_memory(common: &ServerContext) -> [InfoPair<'static>; 5] {
+    let MemoryFigures { limit_len, keys_len, keys_len_max, is_full } = common.memory.read();
+    [
+        pair("max_memory_bytes", limit_len.to_string()),
+        pair("key_memory_bytes", keys_len.to_string()),
+        pair("key_memory_max_bytes", keys_len_max.to_string()),
+        pair("client_memory_bytes", common.redis.client_held_len().to_string()),
+        pair("memory_full", if is_full { "yes" } else { "no" }),
     ]
 }
 

@@ -14,6 +14,7 @@
 //! | `lines`, `resp` | the two front ends |
 //! | `context`, `server_facts` | the state that connections share |
 //! | `info`, `monitoring` | the reply to `info`; metrics and health checks |
+//! | `memory` | keeps the process within `--max-memory` |
 //! | `timed_service` | measures how long requests take |
 
 mod args;
@@ -23,6 +24,7 @@ mod first_line;
 mod idle_timeouts;
 mod info;
 mod lines;
+mod memory;
 mod monitoring;
 mod resp;
 mod running;
@@ -42,11 +44,16 @@ pub use running::Running;
 
 /// Runs the program with the command line `argv`, which includes its name, until a signal ends it.
 pub fn main(argv: impl IntoIterator<Item = OsString>) -> ExitCode {
-    process::main(argv, Args::parse_from_argv, serve)
+    let argv: Vec<_> = argv.into_iter().collect();
+    process::main(argv.clone(), Args::parse_from_argv, |args| serve(args, &argv))
 }
 
-fn serve(args: &Args) -> Result<(), Error> {
+fn serve(args: &Args, argv: &[OsString]) -> Result<(), Error> {
+    let tuned = memory::tune_allocator(&memory::Sizes::of(args), argv);
     let signals = process::set_up(args.log_level, args.log_file.as_deref())?;
+    if let Err(error) = tuned {
+        log::warn!("cannot start again with the allocator's settings for little memory: {error}");
+    }
     if let Err(error) = net::raise_descriptor_limit() {
         log::warn!("cannot raise the limit of open files: {error}");
     }

@@ -41,6 +41,23 @@ const STORED: &str =
 const METRICS: &[Metric] = &[
     plain("uptime_s", "ringcask_uptime_seconds", "Time since the start of the server."),
     plain("memory_bytes", "process_resident_memory_bytes", "Memory of the process."),
+    plain("max_memory_bytes", "ringcask_memory_max_bytes", "Limit of the process's memory."),
+    plain("key_memory_bytes", "ringcask_key_memory_bytes", "Memory that is counted for keys."),
+    plain(
+        "key_memory_max_bytes",
+        "ringcask_key_memory_max_bytes",
+        "Memory for keys at which the server is full.",
+    ),
+    plain(
+        "client_memory_bytes",
+        "ringcask_client_memory_bytes",
+        "Memory of open transactions, watched keys and subscriptions.",
+    ),
+    plain(
+        "memory_full",
+        "ringcask_memory_full",
+        "1 while puts are refused because the memory is full.",
+    ),
     plain("connections", "ringcask_connections", "Open connections of clients and other servers."),
     plain("connections_max", "ringcask_connections_max", "Limit of open connections on each port."),
     plain("connections_accepted", "ringcask_connections_accepted_total", "Accepted connections."),

@@ -25,6 +25,7 @@ use crate::error::Error;
 use crate::first_line::MainService;
 use crate::idle_timeouts::IdleTimeouts;
 use crate::info::sync_name;
+use crate::memory::{MemoryWatch, Sizes, THREAD_STACK_LEN};
 use crate::monitoring::Monitoring;
 use crate::resp::{EventSubscribers, FieldRemover, KeyCountCache, RedisService, Watchers};
 use crate::server_facts::ServerFacts;
@@ -50,9 +51,6 @@ const LINE_END_LEN: usize = 2;
 /// Connections beyond the limit for servers of the cluster: several for each peer, and some that are ending.
 const RESERVED_COUNT: usize = 256;
 
-/// Stack of a connection's thread. Only what is used takes memory.
-const STACK_LEN: usize = 2 << 20;
-
 /// Bytes of answers that may wait for another server.
 const PEER_QUEUE_LEN_MAX: usize = 1 << 30;
 
@@ -69,6 +67,7 @@ pub struct Running {
     metrics_server: Option<HttpServer>,
     common: Arc<ServerContext>,
     disk_watch: DiskWatch,
+    memory_watch: MemoryWatch,
     watchers: Watchers,
     node: Arc<Node>,
     threads: Threads,
@@ -93,7 +92,8 @@ impl Running {
     ) -> Result<Self, Error> {
         let limits =
             Limits { key_len_max: args.max_key_bytes, value_len_max: args.max_value_bytes };
-        let config = net_config(args, &limits);
+        let sizes = Sizes::of(args);
+        let config = net_config(args, &limits, &sizes);
         let secret =
             args.secret_file.as_deref().map(|path| read_secret(path, Secret::new)).transpose()?;
         let password = secret.as_ref().map(Secret::as_bytes);
@@ -112,7 +112,7 @@ impl Running {
         // Opening a large store takes minutes, in which monitors must see that the process runs.
         let monitoring = Arc::new(Monitoring::default());
         let metrics_server = start_monitoring(args, &security, &monitoring)?;
-        let (store, recovery) = open_store(args)?;
+        let (store, recovery) = open_store(args, &sizes)?;
         let common = Arc::new(ServerContext {
             store,
             security,
@@ -120,8 +120,9 @@ impl Running {
             limits,
             call_context: call_context(args, limits),
             idle_timeouts: IdleTimeouts::new(args.idle_timeout_s),
-            redis: Arc::new(redis::Shared::new(appearance(args))),
+            redis: Arc::new(redis_state(args, &sizes)),
             key_counts: KeyCountCache::default(),
+            memory: Arc::default(),
             counts: Counts::default(),
             latencies: Latencies::default(),
             facts: facts(args, config.connection_count_max, &listener, redis_listener.as_ref()),
@@ -129,6 +130,9 @@ impl Running {
         let no_thread = |cause| Error::System { what: "start a thread", cause };
         let disk_watch =
             DiskWatch::start(&common.store, common.facts.dir.clone()).map_err(no_thread)?;
+        let memory_watch =
+            MemoryWatch::start(&sizes, &common.store, common.facts.listeners(), &common.memory)
+                .map_err(no_thread)?;
         let (server, node, threads) =
             start_node(args, secret, listener, &common, &recovery, is_ending, ends)?;
         log::info!(
@@ -149,6 +153,7 @@ impl Running {
             metrics_server,
             common,
             disk_watch,
+            memory_watch,
             watchers,
             node,
             threads,
@@ -194,12 +199,22 @@ impl Running {
         self.drain_clients();
         self.node.finish_stop();
         self.watchers.stop();
-        let Self { server, redis_server, metrics_server, common, disk_watch, threads, .. } = self;
+        let Self {
+            server,
+            redis_server,
+            metrics_server,
+            common,
+            disk_watch,
+            memory_watch,
+            threads,
+            ..
+        } = self;
         drop(metrics_server);
         for server in redis_server.into_iter().chain([server]) {
             warn_of_closed(server.stop(PEER_DRAIN), PEER_DRAIN);
         }
         disk_watch.stop();
+        memory_watch.stop();
         let dir = common.facts.dir.clone();
         let ended = threads.stop();
         let closed = common.store.close().map_err(|cause| Error::Store { dir, cause });
@@ -344,6 +359,10 @@ fn serve_redis_port(
     Ok(server)
 }
 
+fn redis_state(args: &Args, sizes: &Sizes) -> redis::Shared {
+    redis::Shared::new(appearance(args)).with_memory(sizes.clients_len(), sizes.scripts_len())
+}
+
 fn appearance(args: &Args) -> redis::Appearance {
     let has_cluster = args.bootstrap.is_some();
     let mut sentinel_names = args.sentinel_name.clone();
@@ -383,7 +402,7 @@ fn check_open(args: &Args, address: SocketAddr) -> Result<(), Error> {
     }
 }
 
-fn net_config(args: &Args, limits: &Limits) -> net::Config {
+fn net_config(args: &Args, limits: &Limits, sizes: &Sizes) -> net::Config {
     let reserved_count = if args.bootstrap.is_some() { RESERVED_COUNT } else { refusal_count() };
     let defaults = net::Config::default();
     net::Config {
@@ -394,11 +413,11 @@ fn net_config(args: &Args, limits: &Limits) -> net::Config {
         request_timeout: args.request_timeout_s,
         write_timeout: args.write_timeout_s.unwrap_or(defaults.write_timeout),
         keeps_paused_clients: args.write_timeout_s.is_none(),
-        input_budget_len: buffer_len(args),
-        reply_budget_len: buffer_len(args),
+        input_budget_len: sizes.buffer_len,
+        reply_budget_len: sizes.buffer_len,
         // A server's answers to another are acknowledgements, and reports in parts.
         queue_len_max: PEER_QUEUE_LEN_MAX,
-        stack_len: STACK_LEN,
+        stack_len: THREAD_STACK_LEN,
         ..defaults
     }
 }
@@ -409,12 +428,7 @@ fn redis_port_config(config: net::Config, security: &Security) -> net::Config {
     net::Config { reserved_count, ..config }
 }
 
-/// Returns the limit for each kind of buffer.
-fn buffer_len(args: &Args) -> usize {
-    usize::try_from(args.buffer_bytes).unwrap_or(usize::MAX)
-}
-
-fn open_store(args: &Args) -> Result<(Store, Recovery), Error> {
+fn open_store(args: &Args, sizes: &Sizes) -> Result<(Store, Recovery), Error> {
     let failed = |cause| Error::Store { dir: args.dir.clone(), cause };
     // A server in a cluster must be able to store everything that clients of any other server were allowed to store.
     let (key_len_max, value_len_max) = match args.bootstrap {
@@ -427,7 +441,7 @@ fn open_store(args: &Args) -> Result<(Store, Recovery), Error> {
         key_len_max,
         value_len_max,
         reserve_len: args.reserve_bytes,
-        cache_len: usize::try_from(args.cache_bytes).unwrap_or(usize::MAX),
+        cache_len: sizes.cache_len,
         merge: bitcask::MergeConfig {
             dead_percent: args.merge_dead_percent,
             rate: args.merge_rate,
@@ -437,7 +451,9 @@ fn open_store(args: &Args) -> Result<(Store, Recovery), Error> {
         ..bitcask::Config::default()
     };
     bitcask::observe_syncs(sync_times::timed);
-    let (store, recovery) = Store::open(&args.dir, config).map_err(failed)?;
+    sizes.log();
+    let (store, recovery) =
+        Store::open_within(&args.dir, config, sizes.keys_len_max()).map_err(failed)?;
     if !SlotId::all().any(|slot| store.has_slot(slot)) {
         log::info!("the data folder {} is new", args.dir.display());
     }

@@ -29,6 +29,11 @@ pub(crate) struct ServerFacts {
 }
 
 impl ServerFacts {
+    /// Returns the counters of the ports for clients.
+    pub(crate) fn listeners(&self) -> Vec<Arc<Counters>> {
+        [&self.connections].into_iter().chain(&self.redis_connections).cloned().collect()
+    }
+
     /// Returns when the last backup of this server was made, in seconds since 1970.
     pub(crate) fn last_backup_s(&self) -> Option<u64> {
         std::fs::read_to_string(self.dir.join(LAST_BACKUP)).ok()?.trim().parse().ok()

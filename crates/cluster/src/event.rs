@@ -180,7 +180,7 @@ pub enum Refusal {
     Busy,
     /// The slot has fewer complete copies than `--min-copies` requires.
     FewCopies,
-    /// The disk of a member is full.
+    /// The disk or the memory of a member is full.
     Full,
     /// This server's disk has failed, and another server takes over.
     Failed,
@@ -208,6 +208,8 @@ pub enum Refusal {
     /// The update changes more than [`CHANGES_LEN_MAX`](crate::txn::CHANGES_LEN_MAX) bytes in one
     /// slot.
     SlotOverflow,
+    /// The update's keys and values do not fit into its coordinator's memory. It never travels.
+    NoMemory,
 }
 
 impl Reply {
@@ -280,6 +282,7 @@ wire!(enum Refusal {
     0 => NotResponsible, 1 => WriteLock, 2 => Stopped, 3 => Busy, 4 => FewCopies, 5 => Full, 6 => Failed,
     7 => Broken, 8 => TooLarge, 9 => OldRequest, 10 => Locked, 11 => NeedsLocks, 12 => CrossSlot,
     13 => TooManyKeys, 14 => TooManyBytes, 15 => Occupied, 16 => TooMuchUsed, 17 => SlotOverflow,
+    18 => NoMemory,
 });
 
 impl Refusal {

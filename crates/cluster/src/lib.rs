@@ -58,6 +58,8 @@ mod heartbeats;
 pub mod leader_search;
 pub mod lines;
 mod map;
+#[doc(hidden)]
+pub mod memory_limit;
 mod message;
 #[cfg(feature = "mutants")]
 mod mutants;
@@ -100,8 +102,8 @@ pub use mutant::is_planted;
 #[cfg(feature = "mutants")]
 pub use mutants::{
     COLLECTION_MUTANTS, ELASTIC_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS, GOSSIP_MUTANTS,
-    GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS,
-    TRANSACTION_MUTANTS,
+    GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MEMORY_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS,
+    STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
 pub use repair_messages::{ListRequest, Listing, RecordName, RepairMessage};

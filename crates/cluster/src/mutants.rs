@@ -378,6 +378,19 @@ pub const EXPIRY_MUTANTS: &[(&str, &str)] = &[
     ("keys listed across a change of the role", "R77"),
 ];
 
+/// Every defect of the limit of memory that can be planted, with the rule that it breaks.
+#[doc(hidden)]
+pub const MEMORY_MUTANTS: &[(&str, &str)] = &[
+    ("full memory refuses nothing", "R78"),
+    ("the cache keeps its memory", "R78"),
+    ("the size of the process ignored", "R78"),
+    ("drains add keys without a limit", "R78"),
+    ("a full server is given new slots", "R79"),
+    ("a full server regains nothing", "R79"),
+    ("no memory kept for copies", "R79"),
+    ("tombstones keep their age on a full server", "R79"),
+];
+
 /// A defect that is active in this thread until this value is dropped.
 #[derive(Debug)]
 pub struct Planted {
@@ -403,6 +416,7 @@ impl Planted {
             ELASTIC_MUTANTS,
             EXPIRY_MUTANTS,
             FEED_MUTANTS,
+            MEMORY_MUTANTS,
             STANDALONE_MUTANTS,
         ];
         Self {

@@ -102,7 +102,7 @@ pub trait Storage {
     }
     /// Returns the position after everything that has been appended.
     fn appended(&self) -> Position;
-    /// Returns whether puts are refused because only the reserve of the disk is left.
+    /// Returns whether puts are refused because only the reserve of the disk or of the memory is left.
     fn is_full(&self) -> bool;
     /// Returns how many bytes of a full disk's reserve are left for drains (R65). `None` if it takes
     /// none, even after a merge.

@@ -149,7 +149,7 @@ fn admit<S: Service>(
     count(&shared.counters.accepted);
     let Ok(local) = set_socket_options(&socket, &shared.config) else { return };
     let socket = Arc::new(Socket::from(socket));
-    let limit = shared.config.connection_count_max;
+    let limit = shared.connection_count_max();
     let Some(registered) = shared.register(&socket) else {
         let refusal = Refusal::TooManyConnections { limit };
         return refuse_at_once(&socket, shared, &**service, refusal);
@@ -246,7 +246,7 @@ fn pass_probation<S: Service>(
     place: &RegisteredConnection,
     thread_kind: ThreadKind,
 ) -> bool {
-    let Connection { socket, counters, config, .. } = connection;
+    let Connection { socket, counters, .. } = connection;
     place.begin_probation();
     let begun_at = Instant::now();
     let wait = match shake_hands(connection, service, &place.shared, PROBATION) {
@@ -265,7 +265,9 @@ fn pass_probation<S: Service>(
         return false;
     }
     let refusal = match thread_kind {
-        ThreadKind::Own => Refusal::TooManyConnections { limit: config.connection_count_max },
+        ThreadKind::Own => {
+            Refusal::TooManyConnections { limit: place.shared.connection_count_max() }
+        }
         ThreadKind::Reserved => Refusal::NoThread,
     };
     refuse(socket, counters, service, refusal, cycle.first_byte());

@@ -202,7 +202,8 @@ impl Loop<'_> {
                 }
                 Ok(Read::Starved) => {
                     count(&self.connection.counters.starved);
-                    let limit = self.connection.input_budget.as_ref().map_or(0, |all| all.len_max);
+                    let limit =
+                        self.connection.input_budget.as_ref().map_or(0, |all| all.len_max());
                     return End::Refuse(Refusal::TooMuchInput { limit });
                 }
                 Ok(Read::End) | Err(_) if self.is_stopping() => return End::Close,

@@ -1,6 +1,6 @@
 //! Counts of connections, kept by the accept loop and the connections' threads.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 /// Counts since the start, shared by all threads. Each changes only a few times in a connection's life.
 #[derive(Debug, Default)]
@@ -18,6 +18,26 @@ pub struct Counters {
     pub(crate) claimed_reply_len: AtomicU64,
     pub(crate) reply_waiting: AtomicU64,
     pub(crate) accept_turns: AtomicU64,
+    /// What the process has memory for, whatever the settings allow.
+    pub(crate) buffer_cap: Cap,
+    pub(crate) connection_cap: Cap,
+}
+
+/// A limit that follows the free memory. At first there is none.
+#[derive(Debug)]
+pub(crate) struct Cap(AtomicUsize);
+
+impl Default for Cap {
+    fn default() -> Self {
+        Self(usize::MAX.into())
+    }
+}
+
+impl Cap {
+    /// Returns a setting, or this limit if it is lower.
+    pub(crate) fn apply(&self, setting: usize) -> usize {
+        setting.min(self.0.load(Relaxed))
+    }
 }
 
 /// A snapshot of [`Counters`].
@@ -79,6 +99,14 @@ impl Counters {
     #[must_use]
     pub fn accept_turns(&self) -> Option<u64> {
         Some(self.accept_turns.load(Relaxed)).filter(|turns| *turns != Self::NO_MORE_TURNS)
+    }
+
+    /// Keeps the listener within the free memory: each kind of buffer gets at most `buffer_len`
+    /// bytes, and at most `new_count` connections join those that are open now.
+    pub fn limit_memory(&self, buffer_len: usize, new_count: usize) {
+        let open_count = usize::try_from(self.open.load(Relaxed)).unwrap_or(usize::MAX);
+        self.buffer_cap.0.store(buffer_len, Relaxed);
+        self.connection_cap.0.store(open_count.saturating_add(new_count), Relaxed);
     }
 
     /// Returns all counts. They are read one after the other, so they may differ by a moment.

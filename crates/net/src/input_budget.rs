@@ -35,7 +35,7 @@ use crate::counters::Counters;
 /// The limit, and the connections that hold or wait for memory.
 #[derive(Debug)]
 pub(crate) struct InputBudget {
-    pub(crate) len_max: usize,
+    len_max: usize,
     counters: Arc<Counters>,
     state: Mutex<State>,
     /// Wakes the waiting threads when memory is freed, a turn ends, or the listener stops.
@@ -101,6 +101,11 @@ impl InputBudget {
         Arc::new(Self { len_max, counters, state, less })
     }
 
+    /// Returns the limit. It is lower while the process is short of memory.
+    pub(crate) fn len_max(&self) -> usize {
+        self.counters.buffer_cap.apply(self.len_max)
+    }
+
     /// Ends all waiting, because the listener stops.
     pub(crate) fn close(&self) {
         self.lock().is_closed = true;
@@ -157,7 +162,7 @@ impl InputClaim {
             state.next_turn
         });
         state.turns.insert(turn);
-        while !state.is_granted(turn, more, input_budget.len_max) {
+        while !state.is_granted(turn, more, input_budget.len_max()) {
             if state.is_closed {
                 return Grant::Over;
             }
@@ -196,7 +201,7 @@ impl InputClaim {
         let Some(input_budget) = &self.input_budget else { return true };
         let more = len.saturating_sub(self.len);
         let mut state = input_budget.lock();
-        if state.held_len.saturating_add(more) > input_budget.len_max / 4 {
+        if state.held_len.saturating_add(more) > input_budget.len_max() / 4 {
             return false;
         }
         input_budget.take(&mut state, more);
@@ -212,7 +217,7 @@ impl InputClaim {
             state.turns.remove(&turn);
             input_budget.give(&mut state, 0);
         }
-        state.waiting_count > 0 || state.held_len > input_budget.len_max / 2
+        state.waiting_count > 0 || state.held_len > input_budget.len_max() / 2
     }
 
     /// Stops counting this connection, because it must not wait for others.
@@ -236,7 +241,7 @@ impl AheadClaim {
 
     /// Raises the claim by `more` bytes, without waiting.
     pub(crate) fn grow_by(&mut self, more: usize, is_stuck: bool) -> AheadGrant {
-        let half = self.input_budget.as_ref().map_or(0, |all| all.len_max / 2);
+        let half = self.input_budget.as_ref().map_or(0, |all| all.len_max() / 2);
         let Some(input_budget) = self.input_budget.as_ref().filter(|_| self.len + more <= half)
         else {
             self.stop_asking();
@@ -248,7 +253,7 @@ impl AheadClaim {
             (state.is_second_half_taken, self.has_second_half) = (true, true);
         }
         let is_granted =
-            wanted_len <= if self.has_second_half { input_budget.len_max } else { half };
+            wanted_len <= if self.has_second_half { input_budget.len_max() } else { half };
         input_budget.count_waiting(&mut state, self.is_waiting, !is_granted);
         self.is_waiting = !is_granted;
         if !is_granted {

@@ -90,13 +90,18 @@ impl Shared {
         self.is_stopping.load(Ordering::Relaxed)
     }
 
+    /// Returns how many connections the settings and the free memory allow.
+    pub(crate) fn connection_count_max(&self) -> usize {
+        self.counters.connection_cap.apply(self.config.connection_count_max)
+    }
+
     /// Registers `socket`; `None` if no place is free.
     pub(crate) fn register(self: &Arc<Self>, socket: &Arc<Socket>) -> Option<RegisteredConnection> {
         let mut connected = self.lock();
-        let is_reserved =
-            connected.is_draining || connected.open_count() >= self.config.connection_count_max;
+        let count_max = self.connection_count_max();
+        let is_reserved = connected.is_draining || connected.open_count() >= count_max;
         if is_reserved {
-            let places = self.config.connection_count_max + self.config.reserved_count;
+            let places = count_max + self.config.reserved_count;
             if connected.sockets.len() >= places && !connected.cut_off_probationer() {
                 return None;
             }

@@ -96,6 +96,11 @@ impl ReplyBudget {
         Arc::new(Self { len_max, counters, claims: Mutex::default() })
     }
 
+    /// Returns the limit. It is lower while the process is short of memory.
+    fn len_max(&self) -> usize {
+        self.counters.buffer_cap.apply(self.len_max)
+    }
+
     pub(crate) fn account(self: &Arc<Self>, socket: Arc<Socket>) -> ReplyAccount {
         ReplyAccount { reply_budget: Arc::clone(self), socket }
     }
@@ -160,7 +165,7 @@ impl ReplyClaim {
         let claims = &mut *self.reply_budget.lock();
         let Some(own) = claims.granted.get_mut(&self.number) else { return false };
         let others_len = claims.granted_len - own.len;
-        if others_len > 0 && others_len.saturating_add(len) > self.reply_budget.len_max {
+        if others_len > 0 && others_len.saturating_add(len) > self.reply_budget.len_max() {
             return false;
         }
         own.len = len;
@@ -175,7 +180,8 @@ impl ReplyAccount {
     /// Claims memory for a reply of `len` bytes if it need not wait.
     pub(crate) fn try_claim(&self, len: usize) -> Option<ReplyClaim> {
         let mut claims = self.reply_budget.lock();
-        let is_granted = claims.queue.is_empty() && claims.has_room(len, self.reply_budget.len_max);
+        let is_granted =
+            claims.queue.is_empty() && claims.has_room(len, self.reply_budget.len_max());
         is_granted.then(|| self.hold(&mut claims, len))
     }
 
@@ -203,7 +209,7 @@ impl ReplyAccount {
         loop {
             let mut claims = self.reply_budget.lock();
             let is_first = claims.queue.keys().next() == Some(&place);
-            if (is_first || claims.is_closed) && claims.has_room(len, self.reply_budget.len_max) {
+            if (is_first || claims.is_closed) && claims.has_room(len, self.reply_budget.len_max()) {
                 return Some(self.hold(&mut claims, len));
             }
             let slow = if is_first { claims.take_slow() } else { Vec::new() };
@@ -249,14 +255,14 @@ impl ReplyAccount {
     /// connections together have too many.
     pub(crate) fn ready_len_max(&self, len_max: usize) -> usize {
         let is_over_limit = self.reply_budget.counters.unsent_reply_len.load(Relaxed)
-            > self.reply_budget.len_max as u64;
+            > self.reply_budget.len_max() as u64;
         if is_over_limit { len_max.min(ORDINARY_LEN) } else { len_max }
     }
 
     /// Returns whether this connection's `len` unsent bytes hold up other connections.
     pub(crate) fn holds_up_others(&self, len: usize) -> bool {
         let all_len = self.reply_budget.counters.unsent_reply_len.load(Relaxed);
-        len > ORDINARY_LEN && all_len > self.reply_budget.len_max.max(len) as u64
+        len > ORDINARY_LEN && all_len > self.reply_budget.len_max().max(len) as u64
     }
 }
 

@@ -23,6 +23,7 @@
 //! | `command`, `flag`, `table`, `call` | what a row is; its flags; all rows; a command with its arguments |
 //! | `server` | what commands need from the server |
 //! | `pieces` | the commands with which an import or a restore stores a key |
+//! | `memory_limits` | the memory of requests, and what connections hold |
 //! | `glob` | patterns such as `user:*` |
 //!
 //! The commands are those of Redis 7.4. Where 7.0 replies differently, its reply is given.
@@ -42,6 +43,8 @@ mod events;
 mod execution;
 mod flag;
 mod glob;
+#[doc(hidden)]
+pub mod memory_limits;
 mod peers;
 pub mod pieces;
 mod pubsub;

@@ -11,6 +11,7 @@ use crate::connection::monitors::Monitors;
 use crate::connection::stats::Stats;
 use crate::execution::request::Request;
 use crate::execution::run_time::RunTime;
+use crate::memory_limits::ClientBudget;
 use crate::peers::key_counts::{ReportedCounts, counts_of};
 use crate::peers::sentinel::Sentinel;
 use crate::pubsub::exchange::Exchange;
@@ -44,6 +45,7 @@ pub struct Shared {
     pub(crate) stats: Stats,
     pub(crate) subscriptions: Arc<Registry>,
     pub(crate) blocked: Blocked,
+    pub(crate) client_budget: Arc<ClientBudget>,
 }
 
 impl Shared {
@@ -52,6 +54,22 @@ impl Shared {
     #[must_use]
     pub fn new(appearance: Appearance) -> Self {
         Self { appearance, ..Self::default() }
+    }
+
+    /// Limits what connections hold between their commands to `clients_len` bytes, and the known
+    /// scripts to `scripts_len`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_memory(self, clients_len: usize, scripts_len: usize) -> Self {
+        let client_budget = Arc::new(ClientBudget::new(clients_len));
+        Self { client_budget, scripts: ScriptCache::within(scripts_len), ..self }
+    }
+
+    /// Returns the bytes that are counted for transactions, watched keys and subscriptions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn client_held_len(&self) -> usize {
+        self.client_budget.held_len()
     }
 
     /// Keeps a script that a client has loaded at another server, if there is space.
@@ -148,6 +166,12 @@ pub trait Server {
     #[doc(hidden)]
     fn peak_memory_len(&self) -> u64 {
         self.memory_len()
+    }
+
+    /// Returns the limit of its memory in bytes; zero if it has none.
+    #[doc(hidden)]
+    fn memory_len_max(&self) -> u64 {
+        0
     }
 
     /// Returns how many other servers its cluster has, running or not.

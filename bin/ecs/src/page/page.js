@@ -12,6 +12,7 @@ const STATES = {
   'silent': ['bad', 'Start it again: it copies what it missed.'],
   'disk failed': ['bad', 'Look at the disk, then start the server again on the same folder.'],
   'disk full': ['warn', 'Free some space or add a server. Until then it refuses puts.'],
+  'memory full': ['warn', 'Raise its --max-memory, add a server or delete keys. Until then it refuses puts.'],
   'away': ['bad', 'Start it again, or remove it with kvclient cluster leave.'],
   'leaving': ['rest', 'It hands its data over, and ends.'],
   'standby': ['rest', 'It waits until it is wanted.'],
@@ -42,6 +43,7 @@ function stateOf(server) {
   const standing = server.standing.toLowerCase();
   if (standing !== 'serving') return standing;
   if (!server.is_seen) return 'silent';
+  if (server.is_memory_full) return 'memory full';
   return server.is_full ? 'disk full' : 'serving';
 }
 
@@ -62,7 +64,7 @@ function verdict({ slots, servers, slot_count: all, replica_count: copies, ...st
     return ['bad', 'Some data cannot be written', `${slotsAre(slots.refusing_writes)} have too few copies to take writes.`];
   }
   if (servers.some((server) => server.is_full && server.primary + server.backup > 0)) {
-    return ['bad', 'Some data cannot be written', 'A disk is full, so puts to the slots of its server are refused.'];
+    return ['bad', 'Some data cannot be written', 'The disk or the memory of a server is full, so puts to its slots are refused.'];
   }
   if (slots.short_of_copies > 0) {
     const advice = servers.filter((server) => server.owned > 0).length < copies ? ' Start more servers.' : '';

@@ -256,13 +256,14 @@ fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, o
         Refusal::FewCopies => {
             "fewer servers have a complete copy than --min-copies asks for; try again when they have"
         }
-        Refusal::Full => "disk full at a server that has the key; deletes go on",
+        Refusal::Full => "disk full or memory full at a server that has the key; deletes go on",
         Refusal::TooLarge => "the values have too many bytes together",
         Refusal::NeedsLocks
         | Refusal::CrossSlot
         | Refusal::TooManyKeys
         | Refusal::TooManyBytes
         | Refusal::TooMuchUsed
+        | Refusal::NoMemory
         | Refusal::SlotOverflow => {
             unreachable!("it has one key")
         }

@@ -12,6 +12,7 @@ use cluster::{Compute, Level, Map, Records, SlotId, Update};
 use names::token_of;
 use net::LARGE_REPLY_LEN;
 use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, Task, wall_clock};
+use redis::memory_limits::request_len_max;
 use redis::{CallContext, Current, Notices, Request, RunTime};
 
 use super::link_replies::read_outcome;
@@ -214,7 +215,11 @@ impl Routable for Job<'_> {
 
     /// A long `MGET` goes key by key instead, which needs little memory.
     fn limits(&self) -> Limits {
-        Limits { has_read_limit: self.may_split(), ..Limits::default() }
+        Limits {
+            has_read_limit: self.may_split(),
+            memory_len: request_len_max(),
+            ..Limits::default()
+        }
     }
 
     fn may_join(&self) -> bool {

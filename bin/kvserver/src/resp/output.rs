@@ -163,8 +163,12 @@ impl<'w> Output<'w> {
 impl Client<Job<'_>> for Output<'_> {
     fn reply(&mut self, job: &Job<'_>, reply: Reply, may_repeat: bool) {
         self.send_texts_up_to(job.text_end);
-        let may_work_by_key =
-            matches!(reply, Reply::Refused(Refusal::CrossSlot | Refusal::TooLarge | Refusal::Full));
+        let may_work_by_key = matches!(
+            reply,
+            Reply::Refused(
+                Refusal::CrossSlot | Refusal::TooLarge | Refusal::Full | Refusal::NoMemory
+            )
+        );
         if may_work_by_key && job.may_split() {
             self.executed = Executed::AllButLast;
             return;

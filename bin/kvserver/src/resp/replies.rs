@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use cluster::{Refusal, Reply};
 use net::Replies;
 use node::failed_requests;
+use redis::memory_limits::NO_MEMORY;
 use redis::{CROSS_SLOT, NOT_EXECUTED, RESULT_GONE, Request};
 
 /// The reply to a write whose outcome is unknown.
@@ -68,7 +69,10 @@ pub(super) fn refusal_text(refusal: Refusal) -> &'static str {
         Refusal::FewCopies => {
             "NOREPLICAS fewer servers have a complete copy than --min-copies asks for"
         }
-        Refusal::Full => "OOM the disk is full at a server that has the key; deletes go on",
+        Refusal::Full => {
+            "OOM the memory or the disk is full at a server that has the key; deletes go on"
+        }
+        Refusal::NoMemory => NO_MEMORY,
         Refusal::TooLarge => {
             "ERR in a cluster, the values of keys that are used together have at most 64 MiB"
         }

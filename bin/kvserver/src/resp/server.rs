@@ -107,6 +107,10 @@ impl redis::Server for Window<'_, '_> {
         resident_len().unwrap_or_default()
     }
 
+    fn memory_len_max(&self) -> u64 {
+        self.connection.common.memory.read().limit_len
+    }
+
     fn peak_memory_len(&self) -> u64 {
         peak_resident_len().unwrap_or_default()
     }

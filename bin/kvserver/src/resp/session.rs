@@ -94,6 +94,7 @@ impl RespSession {
             }
         };
         window.finish();
+        session.note_requests_ended();
         next
     }
 

@@ -10,7 +10,7 @@ use super::event::{Action, Answer, ConnectionId, Entry, Event, Settings, Ticket}
 use super::peers::Peers;
 use super::ring_planner::RingPlanner;
 use super::slot_changes::Life;
-use super::{check, journal};
+use super::{check, full_disks, journal};
 use crate::map::Map;
 use crate::map::level::Level;
 use crate::map::listed::Slot;
@@ -41,6 +41,8 @@ pub struct Coordinator {
     pub(super) spawned: BTreeSet<ServerId>,
     /// Servers that are off the ring because their disks were full.
     pub(super) removed_when_full: BTreeSet<ServerId>,
+    /// The members that slots have lost since they last had all their copies.
+    pub(super) lost_copies: BTreeSet<(SlotId, ServerId)>,
     /// The highest format level that all nodes of the ECS can store.
     pub(super) storable_level: Level,
 }
@@ -139,6 +141,7 @@ impl Coordinator {
     pub(super) fn with_map(settings: Settings, map: Map) -> Self {
         let ring_planner = RingPlanner::new(settings.slot_count, settings.token_count);
         let push_state = PushState { pushed_version: map.version(), next_server: ServerId(0) };
+        let lost_copies = full_disks::possibly_lost_copies(&map);
         Self {
             settings,
             map,
@@ -154,6 +157,7 @@ impl Coordinator {
             scaling: Scaling::default(),
             spawned: BTreeSet::new(),
             removed_when_full: BTreeSet::new(),
+            lost_copies,
             storable_level: Level::OWN,
         }
     }
@@ -279,6 +283,7 @@ impl Coordinator {
         assert_eq!(check::broken_rule(&self.map, &entry.delta), None, "{}", entry.why);
         for (id, slot) in &entry.delta.slots {
             self.note_learner(now, *id, slot);
+            self.note_lost_copies(*id, slot);
         }
         if entry.delta.ring.is_some() {
             self.note_ring(now);

@@ -7,9 +7,12 @@
 //! | on the ring, and full for [`FULL_FOR`] | the others can hold all copies and have [room](Coordinator::fits) for its share | standby, and hands over its slots |
 //! | taken off the ring because it was full, and now empty | its disk is not full, and has room for its share | on the ring |
 //!
+//! A server whose memory is full counts as one with a full disk (R78). A full server becomes a learner only to regain a copy that it has
+//! lost (R79).
+//!
 //! Servers do not report their free space with their requests. The host asks them for it, and only while it is [needed](Coordinator::wants_room).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hashring::Ring;
@@ -17,8 +20,9 @@ use hashring::Ring;
 use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
 use super::event::{Action, Entry};
-use crate::map::listed::Standing;
-use crate::types::{ServerId, Time};
+use crate::map::Map;
+use crate::map::listed::{Slot, Standing};
+use crate::types::{ServerId, SlotId, Time};
 
 /// How long a disk may be full before its slots move. A shorter shortage costs less than the copying.
 const FULL_FOR: Duration = Duration::from_secs(30);
@@ -26,7 +30,53 @@ const FULL_FOR: Duration = Duration::from_secs(30);
 /// A server needs this many free bytes for each byte it is to receive, because clients also write to it and merges need room.
 const ROOM_FACTOR: u64 = 2;
 
+/// Returns the copies that may have been lost before this coordinator began. The map does not say
+/// who had them, so any server counts that should have one, or is away.
+pub(super) fn possibly_lost_copies(map: &Map) -> BTreeSet<(SlotId, ServerId)> {
+    let away = map.servers().iter().filter(|(_, server)| server.standing == Standing::Away);
+    let away: Vec<_> = away.map(|(id, _)| *id).collect();
+    let mut lost = BTreeSet::new();
+    for (id, slot) in map.slots().filter(|(_, it)| it.members().count() < map.replica_count()) {
+        let lacking = map.ideal(id).iter().chain(&away).filter(|it| !slot.is_member(**it));
+        lost.extend(lacking.map(|server| (id, *server)));
+    }
+    lost
+}
+
 impl Coordinator {
+    /// Notes the members that a decision takes from a slot, which then lacks copies.
+    pub(super) fn note_lost_copies(&mut self, id: SlotId, next: &Slot) {
+        if next.members().count() < self.map.replica_count() {
+            let lost = self.map.slot(id).members().filter(|member| !next.is_member(*member));
+            self.lost_copies.extend(lost.map(|server| (id, server)));
+            return;
+        }
+        let of_slot = (id, ServerId(0))..=(id, ServerId(u128::MAX));
+        while let Some(copy) = self.lost_copies.range(of_slot.clone()).next().copied() {
+            self.lost_copies.remove(&copy);
+        }
+    }
+
+    /// Returns whether a server may get a copy of a slot. A full one only regains those that it held.
+    pub(super) fn takes_copy(&self, slot: SlotId, server: ServerId) -> bool {
+        if !self.is_full(server) || mutant!("a full server is given new slots") {
+            return true;
+        }
+        self.lost_copies.contains(&(slot, server)) && !mutant!("a full server regains nothing")
+    }
+
+    /// Returns how many slots wait for nothing but full servers to take their copies.
+    pub(super) fn held_up_count(&self) -> usize {
+        let is_held_up = |(id, slot): &(SlotId, &Slot)| {
+            let mut lacking =
+                self.map.ideal(*id).iter().filter(|it| !slot.is_member(**it)).peekable();
+            slot.primary.is_some()
+                && lacking.peek().is_some()
+                && lacking.all(|server| !self.takes_copy(*id, *server))
+        };
+        self.map.slots().filter(is_held_up).count()
+    }
+
     /// Returns whether the host should report the servers' free space with [`Event::Room`](super::Event::Room).
     #[must_use]
     pub fn wants_room(&self, now: Time) -> bool {

@@ -47,7 +47,7 @@ const TIME_DOUBLING_COUNT_MAX: u32 = 7;
 /// Why a learner is given up.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
-    /// The ring no longer asks for it, or it is stopping.
+    /// The ring no longer asks for it, or it is stopping or full.
     NotIdeal,
     /// It is absent, or its disk has failed.
     Lost,
@@ -165,7 +165,10 @@ impl Coordinator {
     }
 
     fn reason_to_give_up(&self, now: Time, slot: SlotId, learner: ServerId) -> Option<End> {
-        if !self.map.ideal(slot).contains(&learner) || self.map.is_stopping(learner) {
+        if !self.map.ideal(slot).contains(&learner)
+            || self.map.is_stopping(learner)
+            || !self.takes_copy(slot, learner)
+        {
             return Some(End::NotIdeal);
         }
         if self.has_failed(learner) || self.is_unheard(now, learner, self.settings.unseen_after) {
@@ -279,6 +282,7 @@ impl Coordinator {
                 && self.is_seen(now, *server)
                 && !self.has_failed(*server)
                 && !self.map.is_stopping(*server)
+                && self.takes_copy(id, *server)
                 && copy_quota.has_room_for(primary, *server, place_count)
         };
         let learner = others.iter().chain([owner]).copied().find(is_fit)?;

@@ -169,7 +169,8 @@ impl Coordinator {
             standby_zones: standbys.clone().map(|(id, it)| (*id, it.zone_name())).collect(),
             standbys: standbys.map(|(id, _)| *id).collect(),
             is_half_seen: self.is_half_seen(now),
-            move_count: self.moves().count(),
+            // Only another server can end the moves to a full one.
+            move_count: self.moves().count() - self.held_up_count(),
         }
     }
 

@@ -123,12 +123,15 @@ pub struct ServerStatus {
     pub silent_ms: Option<u64>,
     /// Whether this incarnation reported a failed disk.
     pub has_failed: bool,
-    /// Whether its disk is full.
+    /// Whether its disk or its memory is full.
     #[serde(default)]
     pub is_full: bool,
     /// Whether damage has taken records from its copies. The host fills this in.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_records: bool,
+    /// Whether its memory is full. The host fills this in.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_memory_full: bool,
     /// Its newest incarnation.
     pub incarnation: Incarnation,
     /// The slots that the ring gives it: its share.
@@ -147,6 +150,26 @@ pub struct ServerStatus {
     /// The version of its program, if it answers. The host fills this in.
     #[serde(default)]
     pub program: Option<String>,
+}
+
+impl Status {
+    /// Notes that a server has said that its memory is full. The coordinator knows only that it is
+    /// full, and has blamed its disk.
+    #[doc(hidden)]
+    pub fn note_full_memory(&mut self, id: ServerId, has_full_disk: bool) {
+        let Some(server) = self.servers.iter_mut().find(|server| server.id == id) else { return };
+        server.is_memory_full = server.is_full;
+        if !has_full_disk {
+            let wrong_hint = hint_of_full_disk(server);
+            self.hints.retain(|hint| *hint != wrong_hint);
+        }
+    }
+}
+
+fn hint_of_full_disk(ServerStatus { id, address, .. }: &ServerStatus) -> String {
+    format!(
+        "the disk of {id} ({address}) is full, so it refuses puts: make room, or let one more server join. If the disk stays full and the others have room, they take its copies"
+    )
 }
 
 /// How many slots are in which state. Each slot counts in one of the first five fields.
@@ -402,6 +425,7 @@ impl Coordinator {
                 has_failed: self.has_failed(*id),
                 lacks_records: false,
                 is_full: self.is_full(*id),
+                is_memory_full: false,
                 incarnation: known.incarnation,
                 owned: owned.remove(id).unwrap_or_default(),
                 primary: held.primary,
@@ -562,13 +586,11 @@ impl Coordinator {
             return Some(hint_of_failed(server));
         }
         if server.is_full && server.is_seen {
-            return Some(format!(
-                "the disk of {id} ({address}) is full, so it refuses puts: make room, or let one more server join. If the disk stays full and the others have room, they take its copies"
-            ));
+            return Some(hint_of_full_disk(server));
         }
         if self.was_removed_when_full(*id) {
             return Some(format!(
-                "{id} ({address}) is off the ring because its disk was full; it joins again when it has room for twice its share"
+                "{id} ({address}) is off the ring because its memory or its disk was full; it joins again when it has room for twice its share"
             ));
         }
         match server.standing {

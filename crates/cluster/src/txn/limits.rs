@@ -32,6 +32,8 @@ pub struct Limits {
     pub long_read_count: usize,
     /// Most bytes of keys and values in a cluster.
     pub used_len: usize,
+    /// Most bytes of keys and values that the coordinator has memory for (R78).
+    pub memory_len: usize,
     /// Whether its values have [`READ_LEN_MAX`] at most at any format level, also standalone.
     pub has_read_limit: bool,
 }
@@ -47,6 +49,7 @@ impl Default for Limits {
             commit_len: 8 << 20,
             long_read_count: 4096,
             used_len: USED_LEN_MAX,
+            memory_len: usize::MAX,
             has_read_limit: false,
         }
     }
@@ -105,6 +108,9 @@ impl Limits {
         }
         if setting == Setting::Cluster && keys_len.saturating_add(values_len) > self.used_len {
             return Err(Refusal::TooMuchUsed);
+        }
+        if keys_len.saturating_add(values_len) > self.memory_len {
+            return Err(Refusal::NoMemory);
         }
         Ok(())
     }

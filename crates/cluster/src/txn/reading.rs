@@ -225,7 +225,10 @@ impl Transaction {
             // Its host cannot wait.
             self.lock_early(pages.into_iter().chain([key]));
             self.begin_attempt(cx);
-        } else if let Some(refusal @ (Refusal::TooLarge | Refusal::TooMuchUsed)) = results.refusal {
+        } else if let Some(
+            refusal @ (Refusal::TooLarge | Refusal::TooMuchUsed | Refusal::NoMemory),
+        ) = results.refusal
+        {
             self.refuse(refusal, cx);
         } else if results.wants_time {
             self.is_long = true;

@@ -125,11 +125,13 @@ impl Node {
         router::Router::has_timed_out(clock::now(), since, self.well_at(), limit)
     }
 
-    /// Returns whether the disk of this server is full, or that of one which shares slots with it.
+    /// Returns whether this server is full, or one which shares slots with it.
     #[doc(hidden)]
     #[inline]
     pub fn knows_of_full_disk(&self) -> bool {
-        self.store.is_full() || self.host.has_full_peer.load(Ordering::Relaxed)
+        self.store.is_full()
+            || self.store.is_memory_full()
+            || self.host.has_full_peer.load(Ordering::Relaxed)
     }
 
     /// Returns whether writes wait for other servers. A client should then send no more until its own are answered.

@@ -138,7 +138,8 @@ fn reason(refusal: Refusal) -> Option<&'static str> {
         Refusal::Locked | Refusal::NeedsLocks | Refusal::Occupied => return None,
         Refusal::Busy => "too many writes wait; try again",
         Refusal::FewCopies => "fewer servers have a complete copy than --min-copies asks for",
-        Refusal::Full => "disk full at a server that has one of the keys",
+        Refusal::Full => "disk full or memory full at a server that has one of the keys",
+        Refusal::NoMemory => "the server has too little memory for these keys and values together",
         Refusal::Broken => "the disk failed or cannot be read; the server's log says more",
         Refusal::OldRequest => "a later request of this client was done",
         Refusal::CrossSlot => {

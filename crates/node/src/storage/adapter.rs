@@ -14,6 +14,8 @@
 //! ([`Storage::is_full`]), except drains. Those, copies for learners, and puts that another server
 //! has in its log are each written up to their share of the reserve. Merges need the rest (R65).
 //!
+//! **Full memory** looks the same to the state machine, but no append fails for it (R78).
+//!
 //! When the reserve is used up, or no file can be opened, staged records *wait*. The state machine knows them as appended, but not as
 //! durable. The storage takes no more records, and tries again every [`SPACE_RETRY`]. Then it publishes the records, notes commit points
 //! and stores commit points, in this order.
@@ -27,7 +29,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bitcask::{Error, Found, Op, Share, Store, Write};
+use bitcask::{Error, Found, MemoryPressure, Op, Share, Store, Write};
 use cluster::{
     Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused,
     RequestEntry, SlotId, Storage,
@@ -598,7 +600,8 @@ impl Storage for NodeStorage {
     }
 
     fn is_full(&self) -> bool {
-        self.store.is_full() || self.stage.borrow().is_waiting()
+        let is_memory_full = self.store.is_memory_full() && !mutant!("full memory refuses nothing");
+        self.store.is_full() || is_memory_full || self.stage.borrow().is_waiting()
     }
 
     fn drain_len(&self) -> Option<u64> {
@@ -606,12 +609,18 @@ impl Storage for NodeStorage {
         if stage.is_waiting() {
             return None;
         }
+        if self.store.has_memory_pressure(MemoryPressure::NoDrains)
+            && !mutant!("drains add keys without a limit")
+        {
+            return Some(0);
+        }
         let staged_len = stage.len + stage.commits.byte_len();
         Some(self.store.left_of(Share::Drains).saturating_sub(staged_len as u64))
     }
 
     fn takes_copies(&self) -> bool {
         self.store.left_of(Share::Copies) > 0
+            && !self.store.has_memory_pressure(MemoryPressure::NoCopies)
     }
 
     fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {

@@ -18,6 +18,7 @@ use crate::execution::request::{KEY_COUNT_MAX, Request};
 use crate::flag::Flag::{Fast, ReadOnly, Write};
 use crate::flag::{Flag, Group, Origin};
 use crate::glob;
+use crate::memory_limits::request_len_max;
 use crate::server::{CURSOR_END, KeyPage, Server};
 use crate::table;
 
@@ -55,6 +56,13 @@ const COUNT_DEFAULT: usize = 10;
 /// Keys that are fetched together. `FLUSHALL` deletes them with one sync.
 pub(crate) const PAGE_COUNT: usize = 20_000;
 
+/// On a server with little memory to spare, a page takes this part of what a request may.
+const PAGE_PART: usize = 4;
+const PAGE_COUNT_MIN: usize = 16;
+
+/// What a listed key takes in memory besides its bytes.
+const KEY_HEAD_LEN: usize = 32;
+
 /// Stretches of the ring that `FLUSHALL` walks at the same time, so that several primaries have work.
 const STRETCH_COUNT: u64 = 8;
 
@@ -77,6 +85,12 @@ pub(crate) fn walk(
         }
     }
     Ok(())
+}
+
+/// Returns `count`, or fewer if the server lacks the memory to fetch so many of the longest keys.
+fn affordable_count(count: usize, cx: CallContext) -> usize {
+    let key_len_max = cx.key_len_max.saturating_add(KEY_HEAD_LEN);
+    count.min((request_len_max() / PAGE_PART / key_len_max).max(PAGE_COUNT_MIN))
 }
 
 pub(crate) fn write_keys(keys: &[impl AsRef<[u8]>], out: &mut Writer<'_>) {
@@ -121,6 +135,7 @@ impl<'a> ScanOptions<'a> {
 
 fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let ScanOptions { cursor, count, pattern, kind } = ScanOptions::parse(call)?;
+    let count = affordable_count(count, call.cx);
     let is_wanted = |key: &Vec<u8>| pattern.is_none_or(|it| glob::matches(it, key));
     let (mut found, mut seen_count, mut next) = (Vec::new(), 0, 0);
     walk(cx, (call.cx.database, cursor, count), |page, hidden_count| {
@@ -157,10 +172,18 @@ pub(crate) fn is_other_type(reply: &[u8], kind: &[u8]) -> bool {
 
 fn keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut found = Vec::new();
-    walk(cx, (call.cx.database, 0, PAGE_COUNT), |page, _| {
-        found.extend(page.keys.into_iter().filter(|key| glob::matches(call.arg(1), key)));
-        ControlFlow::Continue(())
+    let mut found_len = 0;
+    let len_max = request_len_max();
+    walk(cx, (call.cx.database, 0, affordable_count(PAGE_COUNT, call.cx)), |page, _| {
+        for key in page.keys.into_iter().filter(|key| glob::matches(call.arg(1), key)) {
+            found_len += KEY_HEAD_LEN + key.len();
+            found.push(key);
+        }
+        if found_len > len_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
+    if found_len > len_max {
+        return Err("OOM these keys need more memory than --max-memory leaves; use SCAN".into());
+    }
     write_keys(&found, out);
     Ok(())
 }
@@ -241,11 +264,18 @@ fn delete_keys(cleared: CallContext, cx: &mut Context<'_>, has_deleted: &mut boo
     let mut stretches: Vec<_> =
         (0..STRETCH_COUNT).map(|at| at * stretch_len..(at + 1) * stretch_len).collect();
     while !stretches.is_empty() {
-        let (mut found, count) = (Vec::new(), PAGE_COUNT / stretches.len());
+        let (mut found, count) =
+            (Vec::new(), affordable_count(PAGE_COUNT, cleared) / stretches.len());
+        let mut found_len = 0;
         for stretch in &mut stretches {
             let page = cx.server.keys_from(cleared.database, stretch.start, count)?;
             stretch.start = if page.next == 0 { CURSOR_END } else { page.next };
+            found_len += page.keys.iter().map(Vec::len).sum::<usize>();
             found.push(page.keys);
+            // A page has whole slots, so it can be far longer than `count` says.
+            if found_len > request_len_max() / PAGE_PART {
+                break;
+            }
         }
         stretches.retain(|stretch| !stretch.is_empty());
         let parts = found

@@ -54,7 +54,10 @@ pub(super) fn set_name(cx: &mut Context<'_>, name: &[u8]) -> Outcome<()> {
             "ERR Client names cannot contain spaces, newlines or special characters.".into()
         );
     }
-    cx.session.registration.change(|info| info.name = name.to_vec());
+    let session = &mut *cx.session;
+    let old_len = session.registration.info.name.len();
+    session.names_claim.replace(old_len, name.len(), &session.shared.client_budget)?;
+    session.registration.change(|info| info.name = name.to_vec());
     Ok(())
 }
 
@@ -72,7 +75,10 @@ fn setinfo(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
             format!("ERR {lower} cannot contain spaces, newlines or special characters.").into()
         );
     }
-    cx.session.registration.change(|info| {
+    let session = &mut *cx.session;
+    let old_len = session.registration.info.library.get(index).map_or(0, Vec::len);
+    session.names_claim.replace(old_len, text.len(), &session.shared.client_budget)?;
+    session.registration.change(|info| {
         info.library.get_mut(index).into_iter().for_each(|place| *place = text.to_vec());
     });
     out.simple("OK");

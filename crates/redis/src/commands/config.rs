@@ -21,7 +21,7 @@ pub(super) static COMMANDS: &[Command] = &[
 const NOTIFICATIONS: &str = "notify-keyspace-events";
 
 /// Redis's settings for which `kvserver` has a flag.
-const FLAGS: [(&str, &str); 15] = [
+const FLAGS: [(&str, &str); 16] = [
     ("aclfile", "--users"),
     ("appendfsync", "--sync"),
     ("bind", "--address"),
@@ -31,6 +31,7 @@ const FLAGS: [(&str, &str); 15] = [
     ("loglevel", "--log-level"),
     ("lua-time-limit", "--max-script-ms"),
     ("maxclients", "--max-connections"),
+    ("maxmemory", "--max-memory"),
     ("port", "--redis-port"),
     ("proto-max-bulk-len", "--max-value-bytes"),
     ("requirepass", "--users"),
@@ -45,7 +46,7 @@ fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
         ("appendonly", "yes".to_owned()),
         ("databases", names::DATABASE_COUNT.to_string()),
         ("maxclients", facts.connection_count_max.to_string()),
-        ("maxmemory", "0".to_owned()),
+        ("maxmemory", cx.server.memory_len_max().to_string()),
         ("maxmemory-policy", "noeviction".to_owned()),
         (NOTIFICATIONS, letters::show(|letter| cx.server.has_event_letter(letter))),
         ("port", facts.port.to_string()),

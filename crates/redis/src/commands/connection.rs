@@ -71,6 +71,7 @@ fn reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()
     let session = &mut *cx.session;
     (session.queue, session.reply_mode) = (Default::default(), ReplyMode::On);
     session.login.log_out();
+    session.names_claim.shrink(session.registration.info.name.len());
     session.registration.change(|info| (info.name, info.user) = (Vec::new(), DEFAULT_USER.into()));
     out.simple("RESET");
     Ok(())

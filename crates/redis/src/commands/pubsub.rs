@@ -1,5 +1,7 @@
 //! `PUBLISH`, `SUBSCRIBE`, `PUBSUB` and their like. Channels belong to no database and to no slot.
 
+use std::sync::Arc;
+
 use access::Need;
 use resp::{Arg, Writer};
 
@@ -15,7 +17,7 @@ use crate::flag::{Flag, Group};
 use crate::peers::sentinel::SWITCH_CHANNEL;
 use crate::pubsub::envelope::NO_COUNT;
 use crate::pubsub::subscriptions::Kind::{self, Channel, Pattern, Shard};
-use crate::pubsub::subscriptions::{Message, Subscriptions};
+use crate::pubsub::subscriptions::{Message, Subscriptions, subscription_len};
 
 /// The flags of commands that change subscriptions. They have a reply for each name, which the reply
 /// to `EXEC` has no place for.
@@ -94,16 +96,17 @@ fn publish(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -
 }
 
 /// Changes the connection's subscriptions. The confirmations follow its earlier replies.
-fn change(cx: &mut Context<'_>, change: impl FnOnce(&mut Subscriptions)) {
+fn change<T>(cx: &mut Context<'_>, change: impl FnOnce(&mut Subscriptions) -> T) -> T {
     let (session, outlet) = (&mut *cx.session, cx.server.outlet());
     let subscriptions = session.subscriptions.get_or_insert_with(|| {
         let (id, client) =
             (session.registration.info.id, (session.cx.protocol, session.login.clone()));
         Box::new(Subscriptions::new(&session.shared.subscriptions, (id, outlet), client))
     });
-    change(subscriptions);
+    let outcome = change(subscriptions);
     subscriptions.flush();
     session.follow_subscriptions();
+    outcome
 }
 
 fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
@@ -128,8 +131,12 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
         // Changes are announced from the present master on.
         cx.server.exchange().look_up_master();
     }
-    change(cx, |own| names.iter().for_each(|name| own.add(kind, name)));
-    Ok(())
+    let budget = Arc::clone(&cx.session.shared.client_budget);
+    change(cx, |own| {
+        own.claim.grow(names.iter().map(|name| subscription_len(name)).sum(), &budget)?;
+        names.iter().for_each(|name| own.add(kind, name));
+        Ok(())
+    })
 }
 
 fn unsubscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {

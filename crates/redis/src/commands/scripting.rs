@@ -11,7 +11,6 @@ use crate::execution::keyspace::Keyspace;
 use crate::flag::Flag::{MovableKeys, NoMandatoryKeys, NoScript, ReadOnly, SkipMonitor, Stale};
 use crate::flag::{Flag, Group};
 use crate::peers::requests::SCRIPT_KILL;
-use crate::script::cache::LOADED_LEN_MAX;
 use crate::script::{Script, check, kill_long_runs};
 
 const SCRIPT: &[Flag] = &[Flag::Script, Flag::AnyKeys];
@@ -36,9 +35,11 @@ fn eval(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> O
 fn load(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let source = call.arg(1);
     check(source)?;
-    let sha = cx.session.shared.scripts.add(source).ok_or_else(|| {
+    let scripts = &cx.session.shared.scripts;
+    let sha = scripts.add(source).ok_or_else(|| {
+        let len_max = scripts.loaded_len_max;
         format!(
-            "ERR the scripts of SCRIPT LOAD have at most {LOADED_LEN_MAX} bytes together; \
+            "ERR the scripts of SCRIPT LOAD have at most {len_max} bytes together; \
              SCRIPT FLUSH removes them"
         )
     })?;

@@ -88,7 +88,7 @@ fn memory_fields(cx: &Context<'_>) -> Vec<(&'static str, String)> {
         ("used_memory_rss", len.to_string()),
         ("used_memory_peak", peak_len.to_string()),
         ("used_memory_peak_human", human(peak_len)),
-        ("maxmemory", "0".to_owned()),
+        ("maxmemory", cx.server.memory_len_max().to_string()),
         ("maxmemory_policy", "noeviction".to_owned()),
     ]
 }

@@ -1,6 +1,7 @@
 //! `MULTI`, `EXEC`, `DISCARD` and `WATCH`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use resp::{Reply, Writer, read_reply};
 
@@ -15,6 +16,7 @@ use crate::execution::keyspace::CHANGES_LEN_MAX;
 use crate::execution::watch;
 use crate::flag::Flag::{AllowBusy, Fast, Loading, NoScript, ReadOnly, SkipSlowlog, Stale};
 use crate::flag::{Flag, Group, Origin};
+use crate::memory_limits::{Claim, ClientBudget};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -50,6 +52,9 @@ const CALLS_LEN_MAX: usize = CHANGES_LEN_MAX;
 const CALL_HEAD_LEN: usize = 128;
 const ARG_HEAD_LEN: usize = 32;
 
+/// About the memory of a watched key besides its name: its version, and its place in a tree.
+const WATCHED_HEAD_LEN: usize = 160;
+
 /// Most bytes of the scripts that a transaction names by their hashes.
 const SOURCES_LEN_MAX: usize = 128 << 20;
 
@@ -58,14 +63,15 @@ const SOURCES_LEN_MAX: usize = 128 << 20;
 pub(crate) struct Queue {
     /// The commands since `MULTI`.
     calls: Option<Vec<Call<'static>>>,
-    calls_len: usize,
+    calls_claim: Claim,
     /// Whether one of them was wrong.
     has_error: bool,
     /// The database that the last `SELECT` among them chooses.
     pub(crate) database: Option<u8>,
     /// The names of the watched keys with their versions; `None` if that could not be read.
     watched: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
-    /// Whether a `WATCH` was refused for its keys or its user.
+    watched_claim: Claim,
+    /// Whether a `WATCH` was refused for its keys, its user or its memory.
     has_refused_watch: bool,
 }
 
@@ -83,7 +89,11 @@ impl Queue {
     /// Notes a command that is wrong, and returns its error. A later `EXEC` then does nothing. A wrong `EXEC` ends the transaction.
     pub(crate) fn note_error(&mut self, command: Option<&Command>, error: Vec<u8>) -> Vec<u8> {
         if !command.is_some_and(|command| command.is(Flag::EndsMulti)) {
-            self.has_error |= self.calls.is_some();
+            if let Some(calls) = &mut self.calls {
+                self.has_error = true;
+                *calls = Vec::new();
+                self.calls_claim = Claim::default();
+            }
             return error;
         }
         *self = Self::default();
@@ -97,9 +107,13 @@ impl Queue {
     }
 
     /// Adds a command, or returns why it cannot be part of the transaction.
-    pub(crate) fn push(&mut self, call: &Call<'_>) -> Result<(), String> {
+    pub(crate) fn push(
+        &mut self,
+        call: &Call<'_>,
+        budget: &Arc<ClientBudget>,
+    ) -> Result<(), String> {
         let calls = self.calls.get_or_insert_default();
-        let len = self.calls_len + CALL_HEAD_LEN + ARG_HEAD_LEN * call.args.len() + call.byte_len();
+        let len = CALL_HEAD_LEN + ARG_HEAD_LEN * call.args.len() + call.byte_len();
         // A survey needs a transaction, which a cluster of a lower format level may not have.
         let has_survey = call.command.surveyed.is_some() && call.cx.has_collections;
         if call.command.is(Flag::NoMulti) || call.command.is(Flag::AllKeys) && !has_survey {
@@ -111,7 +125,7 @@ impl Queue {
                 return Err(abort_on_error::MISPLACED.to_owned());
             }
         }
-        if len > CALLS_LEN_MAX {
+        if self.calls_claim.len() + len > CALLS_LEN_MAX {
             let mebibytes = CALLS_LEN_MAX >> 20;
             return Err(format!("ERR a transaction has at most {mebibytes} MiB; split it"));
         }
@@ -125,8 +139,20 @@ impl Queue {
         } else if call.command.origin.group == Group::PubSub {
             call.cx.check_messages().map_err(|Failure(text)| text)?;
         }
-        self.calls_len = len;
-        calls.push(call.to_owned());
+        // After an error, `EXEC` executes nothing.
+        if !self.has_error {
+            self.calls_claim.grow(len, budget).map_err(|Failure(text)| text)?;
+            calls.push(call.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Claims the memory of the keys that are not watched yet. A refusal fails the next `EXEC`.
+    fn claim_watched(&mut self, call: &Call<'_>, budget: &Arc<ClientBudget>) -> Outcome<()> {
+        let names = call.args_from(1).iter().map(|key| call.cx.name(key));
+        let new_names = names.filter(|name| !self.watched.contains_key(&**name));
+        let len = new_names.map(|name| WATCHED_HEAD_LEN + name.len()).sum();
+        self.watched_claim.grow(len, budget).inspect_err(|_| self.has_refused_watch = true)?;
         Ok(())
     }
 }
@@ -153,6 +179,7 @@ fn watch(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     if cx.session.queue.calls.is_some() {
         return Err("ERR WATCH inside MULTI is not allowed".into());
     }
+    cx.session.queue.claim_watched(call, &cx.session.shared.client_budget)?;
     let keys = call.args_from(1);
     let replies = watch::versions_of(keys, call.cx, &mut |requests| cx.server.execute(requests));
     let mut first_error = None;
@@ -174,6 +201,7 @@ fn watch(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
 
 fn unwatch(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     cx.session.queue.watched.clear();
+    cx.session.queue.watched_claim = Claim::default();
     cx.session.queue.has_refused_watch = false;
     out.simple("OK");
     Ok(())
@@ -181,7 +209,9 @@ fn unwatch(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
 
 fn exec(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let calls = cx.session.queue.calls.take().ok_or(Failure::from("ERR EXEC without MULTI"))?;
-    let Queue { has_error, watched, has_refused_watch, .. } = std::mem::take(&mut cx.session.queue);
+    let Queue { has_error, watched, has_refused_watch, calls_claim, watched_claim, .. } =
+        std::mem::take(&mut cx.session.queue);
+    cx.session.executing.extend([calls_claim, watched_claim].into_iter().filter(Claim::is_counted));
     if has_error {
         return Err("EXECABORT Transaction discarded because of previous errors.".into());
     }
@@ -213,13 +243,15 @@ mod tests {
     #[test]
     fn a_transaction_is_limited_by_the_memory_of_its_commands_and_not_by_their_number() {
         let mut queue = Queue::default();
-        queue.push(&set(b"v")).unwrap();
-        let call_len = queue.calls_len;
+        let budget = &Arc::default();
+        queue.push(&set(b"v"), budget).unwrap();
+        let call_len = queue.calls_claim.len();
         assert!(call_len > size_of::<Call<'_>>());
-        assert!((0..100_000).all(|_| queue.push(&set(b"v")).is_ok()));
-        queue.calls_len = CALLS_LEN_MAX - call_len;
+        assert!((0..100_000).all(|_| queue.push(&set(b"v"), budget).is_ok()));
+        let free_len = CALLS_LEN_MAX - queue.calls_claim.len();
+        queue.calls_claim.grow(free_len - call_len, budget).unwrap();
         let refusal = "ERR a transaction has at most 512 MiB; split it";
-        assert_eq!(queue.push(&set(b"vv")), Err(refusal.into()));
-        assert_eq!(queue.push(&set(b"v")), Ok(()));
+        assert_eq!(queue.push(&set(b"vv"), budget), Err(refusal.into()));
+        assert_eq!(queue.push(&set(b"v"), budget), Ok(()));
     }
 }

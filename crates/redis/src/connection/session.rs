@@ -15,6 +15,7 @@ use crate::connection::permissions;
 use crate::connection::stats::Meter;
 use crate::execution::request::{Request, Scope, Transaction};
 use crate::flag::Flag;
+use crate::memory_limits::Claim;
 use crate::pubsub::subscriptions::{Kind, Subscriptions};
 use crate::server::{Server, Shared};
 use crate::survey;
@@ -44,6 +45,10 @@ pub struct Session {
     pub(crate) registration: Registration,
     pub(crate) reply_mode: ReplyMode,
     pub(crate) queue: Queue,
+    /// The memory of the transactions that the server is executing.
+    pub(crate) executing: Vec<Claim>,
+    /// The memory of the names that the client has given itself and its library.
+    pub(crate) names_claim: Claim,
     /// `None` until it first subscribes.
     pub(crate) subscriptions: Option<Box<Subscriptions>>,
     pub(crate) monitoring: Option<Monitoring>,
@@ -109,6 +114,8 @@ impl Session {
             ),
             reply_mode: ReplyMode::On,
             queue: Queue::default(),
+            executing: Vec::new(),
+            names_claim: Claim::default(),
             subscriptions: None,
             monitoring: None,
             last_command: None,
@@ -122,6 +129,12 @@ impl Session {
     #[must_use]
     pub fn meter(&self) -> Meter {
         Meter::new(&self.shared, self.registration.info.id)
+    }
+
+    /// Notes that all its requests so far are answered, and no longer hold memory.
+    #[doc(hidden)]
+    pub fn note_requests_ended(&mut self) {
+        self.executing.clear();
     }
 
     /// Returns whether the connection must be closed after the last command's reply.
@@ -209,13 +222,15 @@ impl Session {
                 .map(|()| call)
         });
         let (command, error) = match allowed {
-            Ok(call) if self.queue.takes(call.command) => match self.queue.push(&call) {
-                Ok(()) => {
-                    out.extend_from_slice(b"+QUEUED\r\n");
-                    return Accepted::Queued(call.command);
+            Ok(call) if self.queue.takes(call.command) => {
+                match self.queue.push(&call, &self.shared.client_budget) {
+                    Ok(()) => {
+                        out.extend_from_slice(b"+QUEUED\r\n");
+                        return Accepted::Queued(call.command);
+                    }
+                    Err(error) => (Some(call.command), error.into_bytes()),
                 }
-                Err(error) => (Some(call.command), error.into_bytes()),
-            },
+            }
             Ok(call) => return self.begin(call, server, out),
             Err(rejection) => rejection,
         };

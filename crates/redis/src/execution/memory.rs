@@ -2,6 +2,7 @@
 
 use crate::call::Outcome;
 use crate::execution::keyspace::{Records, Use};
+use crate::memory_limits::check_request;
 
 /// The bytes of each [`Use`], and the highest sum so far.
 #[derive(Debug, Default)]
@@ -29,6 +30,7 @@ impl Memory {
     pub(super) fn reserve(&mut self, overlay_len: usize, records: &mut dyn Records) -> Outcome<()> {
         let len = overlay_len + self.reply_len + self.script_len + self.command_len;
         if len > self.reserved_len {
+            check_request(len)?;
             records.reserve(len)?;
             self.reserved_len = len;
         }

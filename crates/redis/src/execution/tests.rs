@@ -377,7 +377,11 @@ fn a_missing_format_level_refuses_a_transaction_or_a_script_whole_r48() {
         let mut requests = vec![Request::new(script, None, Scope::Any(None))];
         if command == "select 1" {
             let select = Call { cx, ..call_of(command.split(' ')) };
-            assert!(Queue::default().push(&select).is_err_and(|error| error.contains("0.1.6")));
+            assert!(
+                Queue::default()
+                    .push(&select, &Default::default())
+                    .is_err_and(|error| error.contains("0.1.6"))
+            );
         } else {
             requests.push(Request::new(call_of(["exec"]), transaction, Scope::Any(None)));
         }

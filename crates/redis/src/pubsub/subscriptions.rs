@@ -12,9 +12,19 @@ use resp::{Protocol, Writer};
 
 use crate::call::count;
 use crate::glob;
+use crate::memory_limits::Claim;
 
 /// More than the bytes around a word of a message.
 const WORD_HEAD_LEN: usize = 16;
+
+/// About the memory of a subscription besides its name, which is kept twice. Most of it is a node of
+/// the tree of its subscribers.
+const SUBSCRIPTION_HEAD_LEN: usize = 384;
+
+/// Returns about the memory of a subscription.
+pub(crate) fn subscription_len(name: &[u8]) -> usize {
+    SUBSCRIPTION_HEAD_LEN + 2 * name.len()
+}
 
 /// The way to a client for messages that are no replies.
 pub trait Outlet: fmt::Debug + Send + Sync {
@@ -255,6 +265,8 @@ pub(crate) struct Subscriptions {
     id: i64,
     subscriber: Arc<Subscriber>,
     names: ByKind<BTreeSet<Vec<u8>>>,
+    /// The memory of the names. The caller of [`add`](Self::add) claims it.
+    pub(crate) claim: Claim,
 }
 
 impl Subscriptions {
@@ -265,7 +277,13 @@ impl Subscriptions {
         client: (Protocol, Login),
     ) -> Self {
         let subscriber = Arc::new(Subscriber { outlet, client: Mutex::new(client) });
-        Self { registry: Arc::clone(registry), id, subscriber, names: ByKind::default() }
+        Self {
+            registry: Arc::clone(registry),
+            id,
+            subscriber,
+            names: ByKind::default(),
+            claim: Claim::default(),
+        }
     }
 
     /// Takes over the connection's new protocol or user.
@@ -279,7 +297,9 @@ impl Subscriptions {
 
     /// Subscribes, and queues the confirmation.
     pub(crate) fn add(&mut self, kind: Kind, name: &[u8]) {
-        self.names.get_mut(kind).insert(name.to_vec());
+        if !self.names.get_mut(kind).insert(name.to_vec()) {
+            self.claim.shrink(subscription_len(name));
+        }
         let mut names = self.registry.write();
         let subscribers = names.get_mut(kind).entry(name.to_vec()).or_default();
         subscribers.insert(self.id, Arc::clone(&self.subscriber));
@@ -290,6 +310,7 @@ impl Subscriptions {
     pub(crate) fn remove(&mut self, kind: Kind, name: Option<&[u8]>) {
         if let Some(name) = name.filter(|name| self.names.get_mut(kind).remove(*name)) {
             self.unregister(kind, name);
+            self.claim.shrink(subscription_len(name));
         }
         self.confirm(kind, b"unsubscribe", name);
     }

@@ -18,7 +18,7 @@ use crate::flag::Flag;
 use crate::script::sha1_hex;
 
 /// Most bytes of the scripts of `SCRIPT LOAD`: thousands of times what applications load.
-pub(crate) const LOADED_LEN_MAX: usize = 64 << 20;
+const LOADED_LEN_MAX: usize = 64 << 20;
 
 /// Most bytes of the scripts of `EVAL`. An application that writes its arguments into the source
 /// fills any cache, so this one is small. The newest script stays even if it is larger.
@@ -31,8 +31,18 @@ const ENTRY_LEN: usize = 200;
 pub(crate) const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
 /// Known scripts, by their hashes.
-#[derive(Debug, Default)]
-pub(crate) struct ScriptCache(Mutex<Known>);
+#[derive(Debug)]
+pub(crate) struct ScriptCache {
+    known: Mutex<Known>,
+    pub(crate) loaded_len_max: usize,
+    evaluated_len_max: usize,
+}
+
+impl Default for ScriptCache {
+    fn default() -> Self {
+        Self::within(usize::MAX)
+    }
+}
 
 #[derive(Debug)]
 struct Known {
@@ -56,8 +66,15 @@ impl Known {
 }
 
 impl ScriptCache {
+    /// Returns an empty cache whose parts have their usual sizes, or `len` bytes together if that is less.
+    pub(crate) fn within(len: usize) -> Self {
+        let evaluated_len_max = EVALUATED_LEN_MAX.min(len / 5);
+        let loaded_len_max = LOADED_LEN_MAX.min(len - evaluated_len_max);
+        Self { known: Mutex::default(), loaded_len_max, evaluated_len_max }
+    }
+
     fn lock(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Keeps a script of `SCRIPT LOAD` and returns its hash; `None` if there is no space for it.
@@ -65,7 +82,7 @@ impl ScriptCache {
         let (sha, len) = (sha1_hex(source), ENTRY_LEN + source.len());
         let mut known = self.lock();
         if !known.loaded.contains_key(&sha) {
-            if known.loaded_len + len > LOADED_LEN_MAX {
+            if known.loaded_len + len > self.loaded_len_max {
                 return None;
             }
             if known.evaluated.pop(&sha).is_some() {
@@ -85,7 +102,7 @@ impl ScriptCache {
             return Arc::clone(script);
         }
         known.evaluated_len += ENTRY_LEN + source.len();
-        while known.evaluated_len > EVALUATED_LEN_MAX
+        while known.evaluated_len > self.evaluated_len_max
             && let Some((_, old)) = known.evaluated.pop_lru()
         {
             known.evaluated_len -= ENTRY_LEN + old.source.len();

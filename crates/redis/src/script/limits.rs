@@ -16,9 +16,10 @@ use mlua::{HookTriggers, Lua, VmState};
 use super::deadline;
 use crate::call::Outcome;
 use crate::execution::keyspace::{Keyspace, Use};
+use crate::memory_limits::request_len_max;
 
 /// Most memory of a script, in bytes: a few of the largest values.
-pub(super) const MEMORY_LEN_MAX: usize = 256 << 20;
+const MEMORY_LEN_MAX: usize = 256 << 20;
 
 /// Most instructions between two looks at the clock, as a power of two.
 const INSTRUCTIONS_LOG_MAX: u32 = 10;
@@ -39,9 +40,14 @@ thread_local! {
     static BASE_LEN: Cell<usize> = const { Cell::new(0) };
 }
 
+/// Returns the memory that a script may have. It is less on a server that has little to spare.
+fn memory_len_max() -> usize {
+    MEMORY_LEN_MAX.min(request_len_max())
+}
+
 /// Sets the limits for a script that begins.
 pub(super) fn start(lua: &Lua) -> mlua::Result<()> {
-    lua.set_memory_limit(MEMORY_LEN_MAX)?;
+    lua.set_memory_limit(memory_len_max())?;
     BASE_LEN.set(lua.used_memory());
     hook_every(lua, instruction_count(lua))
 }
@@ -103,7 +109,7 @@ pub(crate) fn check_time() -> Outcome<()> {
 
 /// Checks the time, and that there is memory for `len` bytes outside of Lua and one copy of them.
 pub(super) fn check_len(lua: &Lua, len: usize) -> mlua::Result<()> {
-    let free_len = || MEMORY_LEN_MAX.saturating_sub(lua.used_memory() + HELD_LEN.get());
+    let free_len = || memory_len_max().saturating_sub(lua.used_memory() + HELD_LEN.get());
     if len > WORK_LEN_MAX && len > free_len() / 2 {
         return Err(mlua::Error::MemoryError(String::new()));
     }

@@ -12,6 +12,7 @@ use crate::call::{Call, Failure, Outcome};
 use crate::command::Run;
 use crate::commands::all_keys::{PAGE_COUNT, walk};
 use crate::connection::session::Context;
+use crate::memory_limits::check_request;
 use crate::peers::receivers::{Name, SubscriptionList};
 
 /// Most bytes of a survey: as much as a script's own memory.
@@ -70,7 +71,7 @@ impl Budget {
                 "ERR this request lists too many keys or channels; use one step of SCAN in each";
             return Err(text.into());
         }
-        Ok(())
+        check_request(self.len)
     }
 
     pub(super) fn take_question(&mut self, call: &Call<'_>) -> Outcome<()> {

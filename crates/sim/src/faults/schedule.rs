@@ -30,6 +30,8 @@ pub enum Active {
     SlowEcsDisk(usize),
     /// A server's disk is full.
     FullDisk(usize),
+    /// A server's memory has a limit that its keys are near.
+    FullMemory(usize),
     /// A server's disk stands still.
     Hung(usize),
     /// A server's machine makes no step.
@@ -137,6 +139,7 @@ impl World {
                 let what = format!("disk of s{} is slow", node + 1);
                 self.phase(what, Active::SlowDisk(node), 200 * MS, 4 * SECOND);
             }
+            Kind::FullDisk if self.plan.seed % 7 < 3 => self.limit_memory(node),
             Kind::FullDisk => {
                 self.servers[node].full += 1;
                 self.servers[node].disk.set_full(true);
@@ -186,6 +189,7 @@ impl World {
             Active::Stuck => {}
             Active::Choked(node) => self.net.unchoke(node, self.now, &mut self.queue),
             Active::WrongClock(node) => self.servers[node].beats.wrong_by_ms = 0,
+            Active::FullMemory(node) => self.servers[node].memory = None,
             Active::FullDisk(node) => {
                 let host = &mut self.servers[node];
                 host.full -= 1;

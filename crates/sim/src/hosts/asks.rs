@@ -19,6 +19,8 @@ pub enum Owner {
     Client(usize),
     /// A measuring probe.
     Probe,
+    /// A test, which looks at the attempt itself.
+    Test,
     /// Who counts pairs up.
     Pair,
     /// Who clears slots.
@@ -56,7 +58,8 @@ pub struct Attempt {
     pub held_until: Nanos,
     /// The attempt that travels behind it on the same link.
     next: Option<usize>,
-    reply: Option<Reply>,
+    /// The reply, once the server has made one.
+    pub reply: Option<Reply>,
     is_arrived: bool,
     is_answered: bool,
     is_done: bool,
@@ -159,7 +162,7 @@ impl World {
         match owner {
             Owner::Client(client) => self.servers.len() + 1 + client,
             Owner::Router { node, .. } | Owner::Transactions(node) | Owner::Expirer(node) => node,
-            Owner::Clearer | Owner::Probe | Owner::Pair | Owner::Bulk(_) => {
+            Owner::Clearer | Owner::Probe | Owner::Test | Owner::Pair | Owner::Bulk(_) => {
                 self.servers.len() + 1 + self.clients.len()
             }
         }
@@ -285,6 +288,7 @@ impl World {
             Owner::Router { index, .. } => self.tried(index, attempt, Some(reply)),
             Owner::Clearer => self.clearing_answered(self.attempts[attempt].slot, number, &reply),
             Owner::Transactions(node) => self.note_end(node, attempt, reply),
+            Owner::Test => self.attempts[attempt].reply = Some(reply),
             Owner::Expirer(_) => {}
             Owner::Probe => self.probed(attempt, &reply),
             Owner::Pair => self.pair_counted(self.attempts[attempt].slot, number, &reply),

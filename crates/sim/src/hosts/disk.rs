@@ -18,6 +18,7 @@ mod damage;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use bitcask::MemoryPressure;
 use cluster::{
     Bytes, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused, RequestEntry,
     SlotId, Storage, Write,
@@ -26,6 +27,9 @@ use fastrand::Rng;
 
 use super::reserve::Reserve;
 use damage::Damage;
+
+/// What a key takes in memory besides its bytes, as in the engine.
+const KEY_HEAD_LEN: u64 = 33;
 
 /// How a server's process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +69,11 @@ pub trait Disk: Storage + std::fmt::Debug {
     }
     /// Sets whether puts are refused.
     fn set_full(&mut self, full: bool);
-    /// Makes it take some puts even then, if it can (R65).
+    /// Sets how tight the memory for keys is (R78).
+    fn set_memory_pressure(&mut self, pressure: MemoryPressure);
+    /// Returns the bytes of memory that its keys and tombstones take.
+    fn keys_len(&self) -> u64;
+    /// Makes a full disk take some puts even then, if it can (R65).
     fn keep_reserve(&mut self) {}
     /// Returns whether it was given more than that reserve takes.
     fn has_overflowed(&self) -> bool {
@@ -186,6 +194,7 @@ pub struct SimStorage {
     /// Told durable under the policy.
     told: u64,
     full: bool,
+    memory_pressure: MemoryPressure,
     reserve: Option<Reserve>,
     failed: bool,
     /// Whether a start has missed records, and the copies were not compared since.
@@ -212,6 +221,7 @@ impl SimStorage {
             synced: 0,
             told: 0,
             full: false,
+            memory_pressure: MemoryPressure::None,
             reserve: None,
             failed: false,
             has_unnamed_damage: false,
@@ -310,6 +320,15 @@ impl Disk for SimStorage {
 
     fn set_full(&mut self, full: bool) {
         self.full = full;
+    }
+
+    fn set_memory_pressure(&mut self, pressure: MemoryPressure) {
+        self.memory_pressure = pressure;
+    }
+
+    fn keys_len(&self) -> u64 {
+        let keys = self.slots.iter().flatten().flat_map(|slot| slot.newest.keys());
+        keys.map(|key| KEY_HEAD_LEN + key.len() as u64).sum()
     }
 
     fn fail(&mut self) {
@@ -674,11 +693,16 @@ impl Storage for SimStorage {
     }
 
     fn drain_len(&self) -> Option<u64> {
-        self.reserve.as_ref().map(Reserve::drain_len)
+        let len = if self.full { self.reserve.as_ref()?.drain_len() } else { u64::MAX };
+        Some(if self.memory_pressure >= MemoryPressure::NoDrains { 0 } else { len })
+    }
+
+    fn takes_copies(&self) -> bool {
+        self.memory_pressure < MemoryPressure::NoCopies
     }
 
     fn is_full(&self) -> bool {
-        self.full
+        self.full || self.memory_pressure >= MemoryPressure::Full
     }
 
     fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {

@@ -23,7 +23,8 @@ use std::sync::Arc;
 
 use bitcask::reserved::CLEARING;
 use bitcask::{
-    Config, CrashMode, Error, Fault, FaultKind, MergeConfig, SimWorld, Store, SyncPolicy,
+    Config, CrashMode, Error, Fault, FaultKind, MemoryPressure, MergeConfig, SimWorld, Store,
+    SyncPolicy,
 };
 use cluster::{
     Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused, Request,
@@ -287,6 +288,14 @@ impl Disk for EngineStorage {
         self.full = full;
     }
 
+    fn set_memory_pressure(&mut self, pressure: MemoryPressure) {
+        self.store().set_memory_pressure(pressure);
+    }
+
+    fn keys_len(&self) -> u64 {
+        self.store().keys_len()
+    }
+
     fn fail(&mut self) {
         self.failed = true;
         if self.store().durable() < self.store().appended() {
@@ -547,17 +556,17 @@ impl Storage for EngineStorage {
         self.adapter().appended()
     }
 
-    /// This store has no reserve.
+    /// The disk of this store has no reserve.
     fn drain_len(&self) -> Option<u64> {
-        None
+        if self.full { None } else { self.adapter().drain_len() }
     }
 
     fn takes_copies(&self) -> bool {
-        !self.full
+        !self.full && self.adapter().takes_copies()
     }
 
     fn is_full(&self) -> bool {
-        self.full
+        self.full || self.store().is_memory_full() && self.adapter().is_full()
     }
 
     fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {

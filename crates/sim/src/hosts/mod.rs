@@ -5,6 +5,7 @@
 //! | `node`, `gather`, `reads` | a server's process and its threads |
 //! | `disk`, `engine`, `watch` | its storage: a model, or the shipped engine; a check of what permits cover |
 //! | `reserve` | what the model still takes when it is full |
+//! | `memory` | its memory, where that has a limit |
 //! | `network`, `links`, `heartbeats`, `gossip` | its connections with other servers |
 //! | `feed` | its feed of events, and a subscriber |
 //! | `asks`, `connection` | its connections with clients |
@@ -26,6 +27,7 @@ pub mod gossip;
 pub mod group;
 pub mod heartbeats;
 pub mod links;
+pub mod memory;
 pub mod network;
 pub mod node;
 pub mod reads;

@@ -12,6 +12,7 @@ use crate::hosts::disk::{Crash, Disk, SimStorage};
 use crate::hosts::engine::EngineStorage;
 use crate::hosts::gossip::Talk;
 use crate::hosts::heartbeats::Beats;
+use crate::hosts::memory::Memory;
 use crate::hosts::network::{Parcel, Purpose};
 use crate::hosts::reads::Reads;
 use crate::hosts::watch::Watch;
@@ -97,6 +98,8 @@ pub struct Host {
     pub gathered: Vec<Event>,
     /// Phases of a full disk.
     pub full: u32,
+    /// `None` if its memory has no limit.
+    pub memory: Option<Memory>,
     rate_ppm: i64,
     offset: u64,
     /// What was seen last, for the checks.
@@ -148,6 +151,7 @@ impl Host {
             held: Vec::new(),
             gathered: Vec::new(),
             full: 0,
+            memory: None,
             rate_ppm: rng.i64(-10_000..=10_000),
             offset: 0,
             seen,
@@ -231,6 +235,7 @@ impl World {
         host.owes |= !can_verify;
         host.is_complete = !host.owes;
         host.disk.set_full(host.full > 0);
+        host.memory = host.memory.as_ref().map(Memory::restarted);
         let identity = host.identity();
         host.machine = Some(Server::new(config, identity, host.map.clone(), &*host.disk));
         let boot = host.boot;
@@ -240,6 +245,7 @@ impl World {
         self.queue.push(self.now, What::Tick { node, boot });
         self.queue.push(self.now, What::GossipTick { node, boot });
         self.queue.push(at, What::EcsConnect { node, boot });
+        self.watch_memory(node);
         self.begin_heartbeats(node);
         self.begin_feed(node);
         self.check_start(node);
@@ -301,6 +307,7 @@ impl World {
         if !self.is_alive(node, boot) {
             return;
         }
+        self.watch_memory(node);
         self.give_tick(node);
         if self.is_alive(node, boot) {
             if self.servers[node].rng.u8(0..16) == 0 {

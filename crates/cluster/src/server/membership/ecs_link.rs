@@ -24,6 +24,8 @@ pub(super) struct Ecs {
     /// When this server first sent a message after the last one that arrived on this connection.
     pub(super) deaf_since: Option<Time>,
     pub(super) loads: Loads,
+    /// Whether the last request said that this server is full.
+    pub(super) was_full: bool,
     /// How many complete copies a write must be on, as the ECS last said.
     pub(super) min_copies: usize,
     /// The servers that every peer suspects, as gossip reports.

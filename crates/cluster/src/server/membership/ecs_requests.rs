@@ -116,6 +116,7 @@ impl Server {
         self.membership.ecs.last = self.membership.ecs.next_number();
         self.membership.ecs.note_sent(cx.now);
         let is_full = cx.storage.is_full();
+        self.membership.ecs.was_full = is_full;
         let loads = self.next_load_report(cx);
         cx.actions.push(Action::ToEcs(ToEcs::Request {
             server: self.me(),
@@ -137,7 +138,9 @@ impl Server {
         let is_owed = self.membership.ecs.owes_answer();
         let silent_max = sign_every(self.map.servers().len());
         let wait = if is_owed { ANSWER_MAX } else { silent_max };
-        let is_due = since.is_none_or(|since| since >= wait);
+        // The ECS must stop copies to a full server before they have used up its reserve (R79).
+        let has_filled = !self.membership.ecs.was_full && cx.storage.is_full();
+        let is_due = has_filled || since.is_none_or(|since| since >= wait);
         if is_owed && !is_due && !self.has_urgent_change() {
             return;
         }

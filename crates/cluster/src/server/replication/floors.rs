@@ -16,6 +16,9 @@
 //! the same reason the tombstone floor does not rise while a copy of the slot is missing, for
 //! [`WAITS_MAX`] ages at most.
 //!
+//! A full server can free the memory of a deleted key only below the floor. So ages are shorter
+//! while one is known (R79).
+//!
 //! A floor applies at once on the primary, and on the followers with the next commit point. A crash
 //! may undo it, together with everything that was forgotten because of it. Then it rises again with
 //! the next age.
@@ -28,6 +31,9 @@ use crate::types::Lsn;
 /// How many ages a tombstone floor waits for a missing copy.
 const WAITS_MAX: u32 = 10;
 
+/// An age is divided by this while a server is full.
+const FULL_SPEEDUP: u32 = 12;
+
 impl Server {
     /// Raises the floors whose age has passed.
     pub(crate) fn raise_floors(&mut self, cx: &mut Context<'_>) {
@@ -37,7 +43,11 @@ impl Server {
 
     /// Raises the tombstone floors to the commit points of an age ago.
     fn age_tombstones(&mut self, cx: &mut Context<'_>) {
-        if cx.now.since(self.replication.floors_at) < self.config.tombstone_age {
+        let passed = cx.now.since(self.replication.floors_at);
+        let is_due_early = passed >= self.config.tombstone_age / FULL_SPEEDUP
+            && (cx.storage.is_full() || self.has_full_peer())
+            && !mutant!("tombstones keep their age on a full server");
+        if passed < self.config.tombstone_age && !is_due_early {
             return;
         }
         self.replication.floors_at = cx.now;

@@ -1,4 +1,5 @@
-//! Decides which changes a slot takes while the disk of a member is full (R8, R65).
+//! Decides which changes a slot takes while the disk of a member is full (R8, R65). A member
+//! whose memory is full counts as one with a full disk (R78).
 //!
 //! | the changes | are |
 //! |---|---|

@@ -1,4 +1,10 @@
 //! What a server's `info` tells the ECS: its version, free space and load, and what `status` must warn of.
+//!
+//! **Owns** no state.
+//!
+//! **May call** no other folder.
+
+mod memory;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -7,6 +13,9 @@ use std::time::Instant;
 
 use access::CertificateTerms;
 use cluster::SKEW_MAX_MS;
+
+use memory::ServerMemory;
+pub(crate) use memory::room;
 
 /// A server's figures by name.
 type Info = BTreeMap<String, String>;
@@ -18,6 +27,9 @@ pub(crate) struct ServerFacts {
     /// Its version, in the form of `--version`.
     pub(crate) program: Option<String>,
     pub(crate) free_len: Option<u64>,
+    pub(crate) has_full_disk: bool,
+    /// `None` from a server before version 0.1.13.
+    pub(crate) memory: Option<ServerMemory>,
     /// Gets, puts and deletes that clients sent it each second since the answer before.
     pub(crate) request_rate: u64,
     request_count: u64,
@@ -46,6 +58,8 @@ impl ServerFacts {
             answered_at: Instant::now(),
             program: program(info),
             free_len: number(info, "disk_free_bytes"),
+            has_full_disk: is_yes(info, "disk_full"),
+            memory: memory(info),
             request_rate,
             request_count,
             is_open: is_exposed && !is_yes(info, "authentication"),
@@ -71,6 +85,15 @@ fn is_yes(info: &Info, name: &str) -> bool {
     info.get(name).is_some_and(|answer| answer == "yes")
 }
 
+fn memory(info: &Info) -> Option<ServerMemory> {
+    Some(ServerMemory {
+        keys_len: number(info, "key_memory_bytes")?,
+        keys_len_max: number(info, "key_memory_max_bytes")?,
+        records_len: number(info, "live_bytes")?,
+        is_full: is_yes(info, "memory_full"),
+    })
+}
+
 fn program(info: &Info) -> Option<String> {
     let commit = info.get("commit").filter(|commit| *commit != "unknown");
     Some(match (info.get("version")?.as_str(), commit) {
@@ -81,7 +104,7 @@ fn program(info: &Info) -> Option<String> {
     })
 }
 
-/// Returns the warnings about a server's disk, damage, clock, certificate and votes.
+/// Returns the warnings about a server's disk, memory, damage, clock, certificate and votes.
 fn warnings(address: &str, info: &Info) -> Vec<String> {
     let ms = |name: &str| number(info, name).unwrap_or(0_i64) / 1000;
     let slow = is_yes(info, "disk_slow").then(|| {
@@ -93,7 +116,8 @@ fn warnings(address: &str, info: &Info) -> Vec<String> {
         format!("the clock of {address} is {seconds} s {side}: synchronize the clocks (NTP)")
     });
     let certificate = certificate_warning(address, number(info, "certificate_expires_at_s"));
-    [slow, skew, certificate, damage(address, info), stuck_votes(address, info)]
+    let memory = memory(info).and_then(|memory| memory.warning(address));
+    [slow, memory, skew, certificate, damage(address, info), stuck_votes(address, info)]
         .into_iter()
         .flatten()
         .collect()

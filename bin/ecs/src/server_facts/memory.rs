@@ -1,0 +1,85 @@
+//! What a server's `info` says about its memory (R78), and how much data that leaves room for.
+
+use std::collections::BTreeMap;
+
+use cluster::ServerId;
+
+use super::ServerFacts;
+
+/// `status` warns from so many hundredths of a full server on.
+const WARNING_PERCENT: u64 = 80;
+
+/// The memory of a server's keys, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ServerMemory {
+    pub(crate) keys_len: u64,
+    /// The keys at which the server is full.
+    pub(crate) keys_len_max: u64,
+    /// The records of these keys on its disk.
+    pub(crate) records_len: u64,
+    pub(crate) is_full: bool,
+}
+
+impl ServerMemory {
+    /// Returns a warning if the memory is full, or nearly so.
+    pub(crate) fn warning(&self, address: &str) -> Option<String> {
+        let advice = "raise its --max-memory, let one more server join, or delete keys";
+        if self.is_full {
+            return Some(format!("the memory of {address} is full, so it refuses puts: {advice}"));
+        }
+        let percent = self.keys_len.saturating_mul(100).checked_div(self.keys_len_max)?;
+        (percent >= WARNING_PERCENT)
+            .then(|| format!("the memory of {address} is {percent} % full: {advice}"))
+    }
+}
+
+/// Returns the bytes of records that each server has room for, on its disk and in its memory. Records
+/// are taken to need as much memory as the cluster's do on average.
+pub(crate) fn room(servers: &BTreeMap<ServerId, ServerFacts>) -> BTreeMap<ServerId, u64> {
+    let memories = servers.values().filter_map(|facts| facts.memory);
+    let keys_len: u128 = memories.clone().map(|it| u128::from(it.keys_len)).sum();
+    let records_len: u128 = memories.map(|it| u128::from(it.records_len)).sum();
+    let in_memory = |memory: ServerMemory| {
+        let free_len = u128::from(memory.keys_len_max.saturating_sub(memory.keys_len));
+        let len = free_len.saturating_mul(records_len).checked_div(keys_len)?;
+        u64::try_from(len).ok()
+    };
+    let room = |(id, facts): (&ServerId, &ServerFacts)| {
+        Some((*id, facts.free_len?.min(facts.memory.and_then(in_memory).unwrap_or(u64::MAX))))
+    };
+    servers.iter().filter_map(room).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn facts(info: &str) -> ServerFacts {
+        let pairs = info.split(' ').filter_map(|pair| pair.split_once('='));
+        ServerFacts::new(
+            "a:1",
+            &pairs.map(|(name, text)| (name.into(), text.into())).collect(),
+            None,
+        )
+    }
+
+    fn with_keys(keys_len: u64) -> ServerFacts {
+        let records_len = 10 * keys_len;
+        facts(&format!(
+            "disk_free_bytes=900 live_bytes={records_len} key_memory_bytes={keys_len} key_memory_max_bytes=100"
+        ))
+    }
+
+    #[test]
+    fn a_server_has_room_for_what_fits_both_its_disk_and_its_memory_r79() {
+        let servers = [with_keys(100), with_keys(70), with_keys(0), facts("disk_free_bytes=950")];
+        let found = room(&(1..).map(ServerId).zip(servers).collect());
+        assert_eq!(found.into_values().collect::<Vec<_>>(), [0, 300, 900, 950]);
+    }
+
+    #[test]
+    fn the_status_warns_from_four_fifths_of_the_memory_on() {
+        assert_eq!(with_keys(79).warnings, [""; 0]);
+        assert!(with_keys(80).warnings[0].starts_with("the memory of a:1 is 80 % full"));
+    }
+}

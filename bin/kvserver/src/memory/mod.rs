@@ -1,0 +1,23 @@
+//! Keeps the process within `--max-memory` (R78). `cluster::memory_limit` makes the decisions.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `system`, `cgroups` | find the limits that the system sets, and measure the process against them |
+//! | `sizes` | sizes caches and buffers from the limit |
+//! | `allocator` | sets up glibc for a small limit |
+//! | `watch` | the thread that takes readings, and applies what follows from them |
+//!
+//! **Owns** the limit, and the last reading.
+//!
+//! **May call** no other folder.
+
+mod allocator;
+mod cgroups;
+mod sizes;
+mod system;
+mod watch;
+
+pub(crate) use allocator::tune_allocator;
+pub(crate) use sizes::Sizes;
+pub(crate) use system::THREAD_STACK_LEN;
+pub(crate) use watch::{MemoryFigures, MemoryGauge, MemoryWatch};

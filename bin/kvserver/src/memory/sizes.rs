@@ -1,0 +1,95 @@
+//! The sizes of caches and buffers: those of their flags, or else parts of the limit.
+//!
+//! These are the most that each may have. They shrink as keys need the memory.
+
+use cluster::memory_limit::MemoryLimit;
+
+use super::system::Limit;
+use crate::args::Args;
+
+/// The size of the cache and of each kind of buffer, where memory is ample.
+const DEFAULT_LEN_MAX: u64 = 256 << 20;
+
+const CACHE_PART: u64 = 8;
+
+/// There are several kinds of buffers, which are seldom all full together.
+const BUFFER_PART: u64 = 16;
+
+const SCRIPTS_PART: u64 = 32;
+
+/// The limit of a server's memory, and what follows from it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sizes {
+    pub(super) limit: Limit,
+    pub(crate) cache_len: usize,
+    /// The limit for each kind of buffer.
+    pub(crate) buffer_len: usize,
+}
+
+pub(super) fn to_usize(len: u64) -> usize {
+    usize::try_from(len).unwrap_or(usize::MAX)
+}
+
+impl Sizes {
+    pub(crate) fn of(args: &Args) -> Self {
+        let limit = Limit::find(args.max_memory);
+        let size = |flag: Option<u64>, part: u64| {
+            to_usize(flag.unwrap_or((limit.len / part).min(DEFAULT_LEN_MAX)))
+        };
+        Self {
+            limit,
+            cache_len: size(args.cache_bytes, CACHE_PART),
+            buffer_len: size(args.buffer_bytes, BUFFER_PART),
+        }
+    }
+
+    /// Returns the limit of what connections hold between their commands. With the default buffers
+    /// that is one transaction of the largest size.
+    pub(crate) fn clients_len(&self) -> usize {
+        self.buffer_len.saturating_mul(2)
+    }
+
+    /// Returns the limit of the scripts that the server knows.
+    pub(crate) fn scripts_len(&self) -> usize {
+        to_usize(self.limit.len / SCRIPTS_PART)
+    }
+
+    /// Returns about the keys at which the server will be full.
+    pub(crate) fn keys_len_max(&self) -> u64 {
+        self.new_machine().step(self.limit.read()).keys_len_max
+    }
+
+    pub(super) fn new_machine(&self) -> MemoryLimit {
+        MemoryLimit::new(self.limit.len, self.cache_len as u64)
+    }
+
+    /// Logs the limit, and warns if the system will not allow it.
+    pub(crate) fn log(&self) {
+        let Limit { len, source, system_len, .. } = self.limit;
+        log::info!("memory is limited to {} MiB by {source}", len >> 20);
+        if len > system_len {
+            log::warn!(
+                "--max-memory is above the {} MiB that the system allows, so the server can be killed before it is full",
+                system_len >> 20
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cache_and_the_buffers_are_sized_from_the_limit_unless_their_flags_are_given() {
+        for (flags, cache_mib, buffer_mib) in [
+            ("--max-memory 256MiB", 32, 16),
+            ("--max-memory 64GiB", 256, 256),
+            ("--max-memory 256MiB --cache-bytes 0 --buffer-bytes 40MiB", 0, 40),
+        ] {
+            let argv = ["kvserver"].into_iter().chain(flags.split(' ')).map(Into::into);
+            let sizes = Sizes::of(&Args::parse_from_argv(argv).unwrap());
+            assert_eq!((sizes.cache_len >> 20, sizes.buffer_len >> 20), (cache_mib, buffer_mib));
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! The limits that the system sets on the process's memory, and its size as they count it.
+//!
+//! | limit | counts |
+//! |---|---|
+//! | the machine, a cgroup, `--max-memory` | the pages in use |
+//! | `RLIMIT_DATA` | all writable mappings, so each thread's whole stack |
+//! | `RLIMIT_AS` | all mappings |
+//!
+//! An rlimit may be higher than the limit in force. Its size then counts less the difference.
+
+use std::fs;
+
+use cluster::memory_limit::Reading;
+use rustix::process::{Resource, getrlimit};
+
+use super::cgroups;
+
+/// Stack of a thread. Only what is used takes memory, but rlimits count all of it.
+pub(crate) const THREAD_STACK_LEN: usize = 2 << 20;
+
+/// The pages that a server uses without keys and requests: its code, the slots and the map.
+const PROGRAM_LEN: u64 = 32 << 20;
+
+/// About the pages that a new connection uses.
+const CONNECTION_LEN: u64 = 64 << 10;
+
+/// This part of a limit is left to the kernel, which counts sockets and page tables too.
+const KERNEL_PART: u64 = 16;
+
+/// The limit on a system that tells of none.
+const NO_LIMIT: u64 = 1 << 50;
+
+/// The limit of the process's memory.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limit {
+    pub(super) len: u64,
+    /// What sets it, for the log.
+    pub(super) source: &'static str,
+    /// The lowest limit of the system.
+    pub(super) system_len: u64,
+    data_len: Option<u64>,
+    address_space_len: Option<u64>,
+}
+
+/// Returns the bytes in a line such as `VmRSS: 1024 kB`, or its number if it has no unit.
+fn figure(text: &str, name: &str) -> Option<u64> {
+    let mut words = text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace();
+    let number: u64 = words.next()?.parse().ok()?;
+    Some(if words.next() == Some("kB") { number << 10 } else { number })
+}
+
+fn just_below(len: u64) -> u64 {
+    len - len / KERNEL_PART
+}
+
+impl Limit {
+    /// Returns the limit of `--max-memory`, or else one just below the lowest of the system.
+    pub(super) fn find(given_len: Option<u64>) -> Self {
+        let data_len = getrlimit(Resource::Data).current;
+        let address_space_len = getrlimit(Resource::As).current;
+        let machine = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+        let limits = [
+            (figure(&machine, "MemTotal:"), "the machine's memory"),
+            (cgroups::own_limit(), "the cgroup"),
+            (data_len, "RLIMIT_DATA"),
+            (address_space_len, "RLIMIT_AS"),
+        ];
+        let known = limits.into_iter().filter_map(|(len, source)| Some((len?, source)));
+        let (system_len, source) = known.min().unwrap_or((NO_LIMIT, "nothing"));
+        Self {
+            len: given_len.unwrap_or(just_below(system_len)),
+            source: if given_len.is_some() { "--max-memory" } else { source },
+            system_len,
+            data_len,
+            address_space_len,
+        }
+    }
+
+    /// Returns by how much an rlimit is above this limit.
+    fn slack_len(&self, rlimit_len: Option<u64>) -> u64 {
+        rlimit_len.map_or(u64::MAX, |len| just_below(len).saturating_sub(self.len))
+    }
+
+    /// Measures the process. The caller fills in keys and cache.
+    pub(super) fn read(&self) -> Reading {
+        self.reading_of(&fs::read_to_string("/proc/self/status").unwrap_or_default())
+    }
+
+    fn reading_of(&self, status: &str) -> Reading {
+        let figure = |name| figure(status, name).unwrap_or(0);
+        let data_len = figure("VmData:");
+        // Both numbers are too high: some stacks are smaller, and free heap can be untouched too.
+        let untouched_len = data_len.saturating_sub(figure("RssAnon:") + figure("VmSwap:"));
+        let stacks_len = untouched_len.min(figure("Threads:") * THREAD_STACK_LEN as u64);
+        let mut unused_len = 0;
+        let mut process_len = figure("VmRSS:") + figure("VmSwap:");
+        for (rlimit_len, mapped_len) in
+            [(self.data_len, data_len), (self.address_space_len, figure("VmSize:"))]
+        {
+            let slack_len = self.slack_len(rlimit_len);
+            let overhead_len = stacks_len + mapped_len.saturating_sub(data_len);
+            unused_len = unused_len.max(overhead_len.saturating_sub(slack_len));
+            process_len = process_len.max(mapped_len.saturating_sub(slack_len));
+        }
+        Reading { program_len: PROGRAM_LEN + unused_len, process_len, ..Reading::default() }
+    }
+
+    /// Returns what a new connection adds to the size of the process.
+    pub(super) fn connection_len(&self) -> u64 {
+        CONNECTION_LEN + if self.counts_mappings() { THREAD_STACK_LEN as u64 } else { 0 }
+    }
+
+    /// Returns whether an rlimit is near enough to matter.
+    pub(super) fn counts_mappings(&self) -> bool {
+        self.slack_len(self.data_len).min(self.slack_len(self.address_space_len)) < self.len
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stacks_and_mappings_count_as_far_as_an_rlimit_lacks_room_for_them() {
+        let status = "VmSize:\t 204800 kB\nVmRSS:\t 30720 kB\nVmData:\t 102400 kB\nThreads:\t20\n";
+        for (data_mib, address_space_mib, program_mib, process_mib) in [
+            (None, None, 32, 30),
+            (Some(256), None, 72, 100),
+            (Some(288), None, 42, 70),
+            (Some(1024), None, 32, 30),
+            (None, Some(256), 172, 200),
+        ] {
+            let limit = Limit {
+                len: 240 << 20,
+                data_len: data_mib.map(|mib| mib << 20),
+                address_space_len: address_space_mib.map(|mib| mib << 20),
+                ..Limit::find(None)
+            };
+            let reading = limit.reading_of(status);
+            let found = (reading.program_len >> 20, reading.process_len >> 20);
+            assert_eq!(found, (program_mib, process_mib), "{data_mib:?} {address_space_mib:?}");
+        }
+    }
+}

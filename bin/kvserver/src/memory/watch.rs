@@ -1,0 +1,194 @@
+//! The thread `memory`: measures keys and process, and tells the store and the listeners what they
+//! may use.
+//!
+//! Requests count nothing, so the thread must look often enough. Keys grow by no more than the log
+//! does. So it takes a reading when the log has grown by a part of the margin, and otherwise four
+//! times a second. The smaller the margin, the more often it looks at the log.
+
+use std::io;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use bitcask::{MemoryPressure, Store};
+use cluster::memory_limit::{Allowance, MemoryLimit, Reading};
+use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use net::Counters;
+
+use super::sizes::{Sizes, to_usize};
+use super::system::Limit;
+
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_millis(250);
+
+/// Bytes by which keys grow in a millisecond, at most.
+const GROWTH_LEN_MAX: u64 = 1 << 20;
+
+/// A reading is due when the log has grown by this part of the margin.
+const MARGIN_PART: u64 = 2;
+
+/// Each kind of buffer gets this part of what a request may have.
+const BUFFER_PART: u64 = 2;
+
+/// The log warns from so many hundredths of a full server on. It does so again after they have
+/// fallen below the second number.
+const WARNING_PERCENT: u64 = 80;
+const CALM_PERCENT: u64 = 75;
+
+/// What `info` shows of the last reading, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct MemoryFigures {
+    pub(crate) limit_len: u64,
+    pub(crate) keys_len: u64,
+    /// The keys at which the server is full.
+    pub(crate) keys_len_max: u64,
+    pub(crate) is_full: bool,
+}
+
+impl MemoryFigures {
+    fn percent(&self) -> u64 {
+        self.keys_len.saturating_mul(100).checked_div(self.keys_len_max).unwrap_or(100)
+    }
+}
+
+/// The last reading, for all threads.
+#[derive(Debug, Default)]
+pub(crate) struct MemoryGauge(Mutex<MemoryFigures>);
+
+impl MemoryGauge {
+    pub(crate) fn read(&self) -> MemoryFigures {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set(&self, figures: MemoryFigures) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = figures;
+    }
+}
+
+/// The running thread. Dropping it ends the thread.
+#[derive(Debug)]
+pub(crate) struct MemoryWatch {
+    stop: Sender<()>,
+    thread: JoinHandle<()>,
+}
+
+impl MemoryWatch {
+    /// Applies a first reading, and starts the thread.
+    pub(crate) fn start(
+        sizes: &Sizes,
+        store: &Store,
+        listeners: Vec<Arc<Counters>>,
+        gauge: &Arc<MemoryGauge>,
+    ) -> io::Result<Self> {
+        let mut watcher = Watcher {
+            limit: sizes.limit,
+            machine: sizes.new_machine(),
+            store: store.clone(),
+            listeners,
+            gauge: Arc::clone(gauge),
+            has_warned: false,
+        };
+        let first = watcher.take_reading();
+        let (stop, stopped) = bounded(0);
+        let watch = move || {
+            let mut last = first;
+            while stopped.recv_timeout(last.pause()) == Err(RecvTimeoutError::Timeout) {
+                if last.is_outdated(&watcher.store) {
+                    last = watcher.take_reading();
+                }
+            }
+        };
+        Ok(Self { stop, thread: thread::Builder::new().name("memory".into()).spawn(watch)? })
+    }
+
+    /// Ends the thread, and waits for it.
+    pub(crate) fn stop(self) {
+        drop(self.stop);
+        if self.thread.join().is_err() {
+            log::error!("the thread that checks the memory panicked");
+        }
+    }
+}
+
+/// When the last reading was taken, and how long it holds.
+struct LastReading {
+    taken_at: Instant,
+    /// The length of the log at that time.
+    appended_len: u64,
+    margin_len: u64,
+}
+
+impl LastReading {
+    fn pause(&self) -> Duration {
+        let len = self.margin_len / MARGIN_PART;
+        Duration::from_millis(len / GROWTH_LEN_MAX).clamp(PAUSE_MIN, PAUSE_MAX)
+    }
+
+    fn is_outdated(&self, store: &Store) -> bool {
+        self.taken_at.elapsed() >= PAUSE_MAX
+            || store.appended().0 - self.appended_len >= self.margin_len / MARGIN_PART
+    }
+}
+
+/// The state of the thread.
+struct Watcher {
+    limit: Limit,
+    machine: MemoryLimit,
+    store: Store,
+    listeners: Vec<Arc<Counters>>,
+    gauge: Arc<MemoryGauge>,
+    has_warned: bool,
+}
+
+impl Watcher {
+    fn take_reading(&mut self) -> LastReading {
+        let appended_len = self.store.appended().0;
+        let reading = Reading {
+            keys_len: self.store.keys_len(),
+            cache_len: self.store.cache_len(),
+            ..self.limit.read()
+        };
+        let allowance = self.machine.step(reading);
+        let figures = MemoryFigures {
+            limit_len: self.limit.len,
+            keys_len: reading.keys_len,
+            keys_len_max: allowance.keys_len_max,
+            is_full: allowance.pressure != MemoryPressure::None,
+        };
+        self.log_change(figures, reading.process_len);
+        self.gauge.set(figures);
+        self.apply(&allowance);
+        LastReading { taken_at: Instant::now(), appended_len, margin_len: allowance.margin_len }
+    }
+
+    fn apply(&self, allowance: &Allowance) {
+        self.store.set_memory_pressure(allowance.pressure);
+        redis::memory_limits::limit_requests(to_usize(allowance.request_len_max));
+        let buffer_len = to_usize(allowance.request_len_max / BUFFER_PART);
+        let new_count = to_usize(allowance.connections_len_max / self.limit.connection_len());
+        for listener in &self.listeners {
+            listener.limit_memory(buffer_len, new_count / self.listeners.len());
+        }
+        self.store.limit_cache(to_usize(allowance.cache_len_max));
+    }
+
+    fn log_change(&mut self, figures: MemoryFigures, process_len: u64) {
+        let percent = figures.percent();
+        if percent >= WARNING_PERCENT && !self.has_warned {
+            log::warn!(
+                "memory is {percent} % full: raise --max-memory, add servers or delete keys before puts are refused"
+            );
+        }
+        self.has_warned = percent >= if self.has_warned { CALM_PERCENT } else { WARNING_PERCENT };
+        match (self.gauge.read().is_full, figures.is_full) {
+            (false, true) => log::warn!(
+                "memory full: keys take {} MiB, and the process {} of {} MiB; puts are refused until there is room",
+                figures.keys_len >> 20,
+                process_len >> 20,
+                figures.limit_len >> 20
+            ),
+            (true, false) => log::info!("the memory has room again: puts are accepted"),
+            (false, false) | (true, true) => {}
+        }
+    }
+}

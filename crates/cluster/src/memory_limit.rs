@@ -1,0 +1,241 @@
+//! Divides a server's memory, and decides when it is full (R78).
+//!
+//! The host takes a [`Reading`] now and then, and applies the [`Allowance`] that follows from it. No
+//! request counts anything. The *room* is the limit without what the program itself needs:
+//!
+//! ```text
+//! room ├── keys, and the cache in what they leave ──┤ full
+//!      ├── drains ─────────────────────────────────────┤
+//!      ├── copies that the server regains ────────────────┤
+//!      ├── requests, replies, merges, and what the allocator wastes ─────────────────┤ limit
+//! ```
+//!
+//! Keys are counted, because the allocator seldom gives freed memory back: by the size of the process
+//! alone an emptied server would stay full. That size is the second guard. When it nears the limit,
+//! the cache goes. Keys may then have what keys and cache have had before, because the allocator has
+//! probably kept that memory. They stop as soon as the process grows with them.
+
+use bitcask::MemoryPressure;
+
+/// Keys may take so many hundredths of the room.
+const KEYS_PERCENT: u64 = 60;
+
+/// Drains may add this part to the keys of a full server. Copies may add twice as much, because a
+/// server must regain all that it held.
+const SHARE_PART: u64 = 16;
+
+/// A full server takes keys again when this part of them is gone, so that it does not flap.
+const RESUME_PART: u64 = 64;
+
+/// The allocator and the tables' spare capacity add this part to keys and cache.
+const WASTE_PART: u64 = 3;
+
+/// From so many hundredths of the limit on, the size of the process decides.
+const TIGHT_PERCENT: u64 = 90;
+
+/// New connections are taken until the process has so many hundredths of the limit.
+const CONNECTIONS_PERCENT: u64 = 96;
+
+/// Growth of the process by less than this part of the limit is noise.
+const NOISE_PART: u64 = 128;
+
+/// A request may count this part of the spare memory, because it needs up to three times as much.
+const REQUEST_PART: u64 = 3;
+
+/// Requests of this size always run, so that keys can be listed and deleted.
+const REQUEST_LEN_MIN: u64 = 4 << 20;
+
+/// What the host has measured, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Reading {
+    /// What the program needs without keys and requests.
+    pub program_len: u64,
+    /// What the store has counted for its keys.
+    pub keys_len: u64,
+    /// What the cache holds.
+    pub cache_len: u64,
+    /// The size of the process.
+    pub process_len: u64,
+}
+
+/// What the server may use until the next reading, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Allowance {
+    /// What may still add keys.
+    pub pressure: MemoryPressure,
+    /// The keys at which the server is full.
+    pub keys_len_max: u64,
+    /// The cache of records.
+    pub cache_len_max: u64,
+    /// What one request may read, change and reply together.
+    pub request_len_max: u64,
+    /// What new connections may take together.
+    pub connections_len_max: u64,
+    /// How much keys may grow before the next reading could decide otherwise.
+    pub margin_len: u64,
+}
+
+/// The state machine that keeps a process within its memory.
+#[derive(Clone, Debug)]
+pub struct MemoryLimit {
+    len_max: u64,
+    /// The most that the cache may have, however few the keys are.
+    cache_len_max: u64,
+    is_full: bool,
+    last_keys_len: u64,
+    /// The most that keys and cache have had together.
+    fitted_len: u64,
+    /// `None` unless the process is near its limit.
+    peak: Option<Peak>,
+}
+
+/// The last time that a process near its limit has grown or shrunk.
+#[derive(Clone, Copy, Debug)]
+struct Peak {
+    process_len: u64,
+    /// The keys that are known to fit.
+    keys_len: u64,
+}
+
+fn percent(len: u64, percent: u64) -> u64 {
+    len / 100 * percent + len % 100 * percent / 100
+}
+
+impl MemoryLimit {
+    /// Returns the limit of a process that may have `len_max` bytes.
+    #[must_use]
+    pub fn new(len_max: u64, cache_len_max: u64) -> Self {
+        Self { len_max, cache_len_max, is_full: false, last_keys_len: 0, fitted_len: 0, peak: None }
+    }
+
+    /// Takes a reading, and returns what the server may use now.
+    pub fn step(&mut self, reading: Reading) -> Allowance {
+        let Reading { program_len, keys_len, process_len, .. } = reading;
+        self.note_process(reading);
+        let room_len = self.len_max.saturating_sub(program_len);
+        let mut keys_len_max = percent(room_len, KEYS_PERCENT);
+        let mut cache_len_max = keys_len_max.saturating_sub(keys_len).min(self.cache_len_max);
+        let taken_len = keys_len + cache_len_max;
+        let mut spare_len = room_len.saturating_sub(taken_len + taken_len / WASTE_PART);
+        if let Some(peak) = self.peak {
+            keys_len_max = keys_len_max.min(peak.keys_len);
+            cache_len_max = 0;
+            spare_len = spare_len.min(self.len_max.saturating_sub(process_len));
+        }
+        if mutant!("the cache keeps its memory") {
+            cache_len_max = self.cache_len_max;
+        }
+        let pressure = self.pressure(reading, keys_len_max);
+        self.is_full = pressure != MemoryPressure::None;
+        let tight_len = percent(self.len_max, TIGHT_PERCENT);
+        Allowance {
+            pressure,
+            keys_len_max,
+            cache_len_max,
+            request_len_max: (spare_len / REQUEST_PART).max(REQUEST_LEN_MIN),
+            connections_len_max: percent(self.len_max, CONNECTIONS_PERCENT)
+                .saturating_sub(process_len),
+            margin_len: (keys_len_max.saturating_sub(taken_len))
+                .min(tight_len.saturating_sub(process_len))
+                .max(self.len_max / NOISE_PART),
+        }
+    }
+
+    fn note_process(&mut self, Reading { keys_len, cache_len, process_len, .. }: Reading) {
+        let have_keys_grown = keys_len > std::mem::replace(&mut self.last_keys_len, keys_len);
+        self.fitted_len = self.fitted_len.max(keys_len + cache_len);
+        let noise_len = self.len_max / NOISE_PART;
+        let is_tight = process_len >= percent(self.len_max, TIGHT_PERCENT)
+            && !mutant!("the size of the process ignored");
+        self.peak = match self.peak {
+            _ if !is_tight => None,
+            Some(peak) if process_len > peak.process_len + noise_len => {
+                let fitting_len = if have_keys_grown { keys_len } else { u64::MAX };
+                Some(Peak { process_len, keys_len: fitting_len.min(peak.keys_len) })
+            }
+            Some(peak) if process_len + noise_len >= peak.process_len => Some(peak),
+            None | Some(_) => Some(Peak { process_len, keys_len: self.fitted_len }),
+        };
+    }
+
+    fn pressure(&self, reading: Reading, keys_len_max: u64) -> MemoryPressure {
+        let share_len = keys_len_max / SHARE_PART;
+        let copies_len = if mutant!("no memory kept for copies") { 0 } else { 2 * share_len };
+        let resume_len = if self.is_full { keys_len_max / RESUME_PART } else { 0 };
+        if reading.process_len >= self.len_max || reading.keys_len > keys_len_max + copies_len {
+            MemoryPressure::NoCopies
+        } else if reading.keys_len > keys_len_max + share_len {
+            MemoryPressure::NoDrains
+        } else if reading.keys_len + resume_len >= keys_len_max {
+            MemoryPressure::Full
+        } else {
+            MemoryPressure::None
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    /// A limit whose room is 1,000 MiB.
+    fn limit() -> MemoryLimit {
+        MemoryLimit::new(1024 * MIB, 100 * MIB)
+    }
+
+    fn step(limit: &mut MemoryLimit, keys_mib: u64, process_mib: u64) -> Allowance {
+        let keys_len = keys_mib * MIB;
+        limit.step(Reading {
+            program_len: 24 * MIB,
+            keys_len,
+            cache_len: 0,
+            process_len: process_mib * MIB,
+        })
+    }
+
+    #[test]
+    fn the_cache_and_requests_shrink_before_keys_drains_and_copies_are_refused_r78() {
+        use MemoryPressure::{Full, NoCopies, NoDrains, None};
+        let mut limit = limit();
+        for (keys_mib, pressure, cache_mib, request_mib) in [
+            (0, None, 100, 288),
+            (500, None, 100, 66),
+            (599, None, 1, 66),
+            (600, Full, 0, 66),
+            (637, Full, 0, 50),
+            (638, NoDrains, 0, 49),
+            (675, NoDrains, 0, 33),
+            (676, NoCopies, 0, 32),
+            (591, Full, 9, 66),
+            (590, None, 10, 66),
+        ] {
+            let it = step(&mut limit, keys_mib, 800);
+            let found = (it.pressure, it.cache_len_max / MIB, it.request_len_max / MIB);
+            assert_eq!(found, (pressure, cache_mib, request_mib), "{keys_mib}");
+        }
+    }
+
+    #[test]
+    fn near_its_limit_a_process_takes_only_keys_for_which_it_does_not_grow_r78() {
+        let mut limit = limit();
+        for (what, keys_mib, process_mib, is_full) in [
+            ("below", 400, 921, false),
+            ("near", 400, 922, true),
+            ("emptied, and the allocator keeps all", 0, 922, false),
+            ("its memory is used again", 390, 925, false),
+            ("up to what has fitted", 400, 925, true),
+            ("emptied", 0, 925, false),
+            ("it grows all the same", 300, 940, true),
+            ("that was a request, which has ended", 300, 925, false),
+            ("it grows without keys", 300, 940, false),
+            ("memory is given back", 300, 500, false),
+            ("at the limit", 0, 1024, true),
+        ] {
+            let it = step(&mut limit, keys_mib, process_mib);
+            assert_eq!(it.pressure != MemoryPressure::None, is_full, "{what}");
+            assert_eq!(it.cache_len_max == 0, process_mib >= 922, "{what}");
+        }
+    }
+}

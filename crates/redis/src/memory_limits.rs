@@ -1,0 +1,148 @@
+//! The memory that clients can make a server hold, besides keys and the buffers of sockets (R78).
+//!
+//! | what | is limited by |
+//! |---|---|
+//! | a run: what it reads, changes and replies, and Lua's heap | [`request_len_max`] |
+//! | queued commands, watched keys, subscriptions and names of connections | one [`ClientBudget`] for all connections |
+//!
+//! Nothing waits for this memory, because a client may hold it for ever. What does not fit gets `OOM`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use crate::call::{Failure, Outcome};
+
+/// The error of a request that is too large for the free memory.
+pub const NO_MEMORY: &str =
+    "OOM this request needs more memory than --max-memory leaves; split the request";
+
+const NO_CLIENT_MEMORY: &str = "OOM transactions, watched keys and subscriptions hold all the memory \
+                                that --buffer-bytes and --max-memory allow";
+
+/// A claim of this size is not counted, so ordinary transactions pass whatever others hold.
+const UNCOUNTED_LEN_MAX: usize = 16 << 10;
+
+/// The limit is one of the process, like the pool of Lua states.
+static REQUEST_LEN_MAX: AtomicUsize = AtomicUsize::new(usize::MAX);
+
+/// Sets the memory that one request may count. The server calls this as its free memory changes.
+pub fn limit_requests(len: usize) {
+    REQUEST_LEN_MAX.store(len, Relaxed);
+}
+
+/// Returns the memory that one request may count.
+#[must_use]
+pub fn request_len_max() -> usize {
+    REQUEST_LEN_MAX.load(Relaxed)
+}
+
+/// Checks that a request may count `len` bytes.
+pub(crate) fn check_request(len: usize) -> Outcome<()> {
+    if len > request_len_max() { Err(NO_MEMORY.into()) } else { Ok(()) }
+}
+
+/// The memory that all connections hold from one command to the next.
+#[derive(Debug)]
+pub(crate) struct ClientBudget {
+    len_max: usize,
+    held_len: AtomicUsize,
+}
+
+impl Default for ClientBudget {
+    fn default() -> Self {
+        Self::new(usize::MAX)
+    }
+}
+
+impl ClientBudget {
+    pub(crate) fn new(len_max: usize) -> Self {
+        Self { len_max, held_len: 0.into() }
+    }
+
+    pub(crate) fn held_len(&self) -> usize {
+        self.held_len.load(Relaxed)
+    }
+}
+
+/// What one part of a connection holds of the [`ClientBudget`]. Dropping it gives that back.
+#[derive(Debug, Default)]
+pub(crate) struct Claim {
+    len: usize,
+    /// `None` until the claim is first counted.
+    budget: Option<Arc<ClientBudget>>,
+}
+
+fn counted_len(len: usize) -> usize {
+    len.saturating_sub(UNCOUNTED_LEN_MAX)
+}
+
+impl Claim {
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(crate) fn is_counted(&self) -> bool {
+        counted_len(self.len) > 0
+    }
+
+    /// Adds `more_len` bytes, if the budget has them.
+    pub(crate) fn grow(&mut self, more_len: usize, budget: &Arc<ClientBudget>) -> Outcome<()> {
+        let added_len = counted_len(self.len + more_len) - counted_len(self.len);
+        if added_len > 0 {
+            let len_max = budget.len_max.min(request_len_max());
+            let grown = |held_len: usize| Some(held_len + added_len).filter(|sum| *sum <= len_max);
+            if budget.held_len.fetch_update(Relaxed, Relaxed, grown).is_err() {
+                return Err(Failure::from(NO_CLIENT_MEMORY));
+            }
+            self.budget.get_or_insert_with(|| Arc::clone(budget));
+        }
+        self.len += more_len;
+        Ok(())
+    }
+
+    /// Gives `less_len` bytes back.
+    pub(crate) fn shrink(&mut self, less_len: usize) {
+        let freed_len = counted_len(self.len) - counted_len(self.len - less_len);
+        if let Some(budget) = &self.budget {
+            budget.held_len.fetch_sub(freed_len, Relaxed);
+        }
+        self.len -= less_len;
+    }
+
+    /// Counts `new_len` bytes in place of `old_len`, if the budget has them.
+    pub(crate) fn replace(
+        &mut self,
+        old_len: usize,
+        new_len: usize,
+        budget: &Arc<ClientBudget>,
+    ) -> Outcome<()> {
+        self.grow(new_len.saturating_sub(old_len), budget)?;
+        self.shrink(old_len.saturating_sub(new_len));
+        Ok(())
+    }
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        self.shrink(self.len);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn claims_get_the_whole_budget_and_not_one_byte_more_while_small_ones_always_pass() {
+        let budget = Arc::new(ClientBudget::new(100));
+        let [mut large, mut small] = [Claim::default(), Claim::default()];
+        assert!(large.grow(UNCOUNTED_LEN_MAX + 100, &budget).is_ok());
+        assert!(large.grow(1, &budget).is_err());
+        assert!(small.grow(UNCOUNTED_LEN_MAX, &budget).is_ok());
+        assert!(small.grow(1, &budget).is_err());
+        large.shrink(1);
+        assert!(small.grow(1, &budget).is_ok());
+        drop((large, small));
+        assert_eq!(budget.held_len(), 0);
+    }
+}

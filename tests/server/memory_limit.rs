@@ -1,0 +1,335 @@
+//! A server keeps within its memory, whatever clients store or make it hold (R78, R79).
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use harness::resp::Resp;
+use harness::tool::kvclient;
+use harness::{Cluster, Launch, Server, Setup, eventually, figure, folder, skip};
+
+const MIB: usize = 1 << 20;
+
+/// What clients store.
+#[derive(Clone, Copy, Debug)]
+enum Load {
+    SmallKeys,
+    LongKeys,
+    /// Hashes that are too large for their heads, so that each has pages.
+    Collections,
+}
+
+impl Load {
+    /// Returns the keys that one request stores.
+    fn key_count(self) -> usize {
+        match self {
+            Self::SmallKeys => 200,
+            Self::LongKeys => 20,
+            Self::Collections => 1,
+        }
+    }
+
+    /// Returns a key. Those of one request have one tag, because transactions would fill slowly.
+    fn key(self, number: usize) -> String {
+        let key = format!("{{{}}}:{number}", number / self.key_count());
+        match self {
+            Self::SmallKeys => key,
+            Self::LongKeys | Self::Collections => format!("{key:-<1000}"),
+        }
+    }
+
+    fn request(self, number: usize) -> String {
+        let keys = (number * self.key_count()..).take(self.key_count()).map(|it| self.key(it));
+        let keys: Vec<_> = keys.collect();
+        match self {
+            Self::SmallKeys | Self::LongKeys => format!("MSET {} v", keys.join(" v ")),
+            Self::Collections => {
+                let value = "v".repeat(600);
+                format!("HSET {} a {value} b {value} c {value}", keys[0])
+            }
+        }
+    }
+}
+
+/// Stores keys until some are refused with `OOM`. Returns how many were stored.
+fn fill(server: &Server, load: Load) -> usize {
+    let mut client = Resp::connect(server.address());
+    let mut key_count = 0;
+    let mut numbers = 0..;
+    loop {
+        let requests: Vec<_> = numbers.by_ref().take(100).map(|it| load.request(it)).collect();
+        client.send_together(&requests);
+        let replies: Vec<_> = requests.iter().map(|_| client.reply()).collect();
+        key_count += load.key_count() * replies.iter().filter(|it| !it.starts_with(b"-")).count();
+        if replies.iter().any(|reply| reply.starts_with(b"-OOM the memory")) {
+            return key_count;
+        }
+    }
+}
+
+fn info(server: &Server, name: &str) -> usize {
+    usize::try_from(figure(&server.ask("info"), name)).unwrap()
+}
+
+fn is_full(server: &Server) -> bool {
+    server.ask("info").contains(" memory_full yes")
+}
+
+/// Returns the most memory that the process has had.
+fn peak_len(server: &Server) -> usize {
+    let status = fs::read_to_string(format!("/proc/{}/status", server.pid().as_raw_nonzero()));
+    let status = status.unwrap();
+    let kib = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1).unwrap();
+    kib.parse::<usize>().unwrap() * 1024
+}
+
+/// Waits until a server's keys take at most `len` bytes, for as long as they keep shrinking.
+fn await_key_memory(server: &Server, len: usize) {
+    let mut last_len = info(server, "key_memory_bytes");
+    while last_len > len {
+        let next_len = len.max(last_len - last_len / 32);
+        eventually("keys take less memory", || info(server, "key_memory_bytes") <= next_len);
+        last_len = next_len;
+    }
+}
+
+fn await_writes(server: &Server) {
+    let mut client = Resp::connect(server.address());
+    eventually("writes resume", || {
+        (0..20).all(|key| client.words(&format!("APPEND later{key} v")).starts_with(':'))
+    });
+}
+
+/// Kills each server in turn, and waits until it has its copies again.
+fn restart_each(cluster: &mut Cluster) {
+    for index in 0..cluster.servers.len() {
+        cluster.servers[index].kill();
+        cluster.servers[index].start_again();
+        cluster.wait_until_settled();
+    }
+}
+
+#[test]
+fn a_full_server_reads_drains_restarts_and_resumes_after_a_few_deletes_r78() {
+    let mut server = Server::start(&["--max-memory", "96MiB", "--sync", "never"]);
+    let mut client = Resp::connect(server.address());
+    assert_eq!(client.last_of("RPUSH queue a b,LLEN queue"), ":2");
+    assert!(client.words("CONFIG GET maxmemory").contains(&(96 * MIB).to_string()));
+    let key_count = fill(&server, Load::LongKeys);
+    assert!(key_count > 30_000, "{key_count}");
+    assert!(server.log().contains(" % full") && server.log().contains("memory full"));
+    assert!(server.ask("put k v").contains("memory full"));
+    assert_eq!(client.last_of("LMOVE queue taken LEFT LEFT,LLEN taken"), ":1");
+    assert_eq!(client.number("EXPIRE queue 1000"), Some(1));
+    assert!(client.words("KEYS *").starts_with("-OOM"));
+    let health = kvclient(&server, &["cluster", "health"]);
+    assert!(health.stderr.contains("its memory is full"), "{health:?}");
+    assert!(peak_len(&server) < 96 * MIB, "{} MiB", peak_len(&server) / MIB);
+
+    server.kill();
+    server.start_again();
+    let mut client = Resp::connect(server.address());
+    assert_eq!(client.words(&format!("GET {}", Load::LongKeys.key(0))), "$1\r\nv\r\n");
+    fill(&server, Load::LongKeys);
+    let deleted: Vec<_> = (0..key_count / 8).map(|number| Load::LongKeys.key(number)).collect();
+    for keys in deleted.chunks_exact(1000) {
+        assert_eq!(client.number(&format!("DEL {}", keys.join(" "))), Some(1000));
+    }
+    await_writes(&server);
+    assert!(peak_len(&server) < 96 * MIB, "{} MiB", peak_len(&server) / MIB);
+}
+
+#[test]
+fn three_servers_under_an_rlimit_refuse_long_keys_and_stay_members_r78() {
+    let limited = || Launch::new(&[]).wrapped_by(&["prlimit", "--data=167772160"]);
+    let setup = (0..3).fold(Setup::steady(3), |setup, index| setup.with_launch(index, limited()));
+    let mut cluster = setup.start();
+    cluster.wait_until_settled();
+    let version = cluster.status().version;
+    let key_count = fill(&cluster.servers[0], Load::LongKeys);
+    assert!(key_count > 10_000, "{key_count}");
+    eventually("the status names the cause", || {
+        let status = cluster.status();
+        let has_hint = |text| status.hints.iter().any(|hint| hint.contains(text));
+        status.servers.iter().any(|server| server.is_memory_full)
+            && has_hint("the memory of")
+            && !has_hint("the disk of")
+    });
+    assert_eq!(cluster.status().version, version);
+
+    restart_each(&mut cluster);
+    let mut client = Resp::connect(cluster.servers[1].address());
+    assert_eq!(client.number("DBSIZE"), i64::try_from(key_count).ok());
+    assert_eq!(client.words("FLUSHALL"), "+OK\r\n");
+    for server in &cluster.servers {
+        await_key_memory(server, 8 * MIB);
+    }
+    await_writes(&cluster.servers[2]);
+}
+
+#[test]
+fn open_transactions_watched_keys_subscriptions_and_names_share_one_limit_r78() {
+    let server = Server::start(&["--buffer-bytes", "4MiB"]);
+    let held_len = || info(&server, "client_memory_bytes");
+    let long = "x".repeat(1000);
+    let words = |verb: &str, round: usize| {
+        let names = (0..500).map(|number| format!("{round}-{number}-{long}"));
+        [verb.to_owned()].into_iter().chain(names).collect::<Vec<_>>()
+    };
+    for (verb, reply_count) in [("MSET", 1), ("WATCH", 1), ("SUBSCRIBE", 500), ("PSUBSCRIBE", 500)]
+    {
+        let mut clients = [(); 4].map(|()| Resp::connect(server.address()));
+        if verb == "MSET" {
+            clients.iter_mut().for_each(|it| assert_eq!(it.words("MULTI"), "+OK\r\n"));
+        }
+        let refused = (0..40).find(|round| {
+            let client = &mut clients[round % 4];
+            let is_refused = client.ask(&words(verb, *round)).starts_with(b"-OOM");
+            (1..if is_refused { 1 } else { reply_count }).for_each(|_| drop(client.reply()));
+            is_refused
+        });
+        let client = &mut clients[refused.expect(verb) % 4];
+        assert!((4 * MIB..=8 * MIB).contains(&held_len()), "{verb}: {}", held_len());
+        match verb {
+            "MSET" => assert!(client.words("EXEC").starts_with("-EXECABORT")),
+            "WATCH" => assert_eq!(client.last_of("MULTI,SET k v,EXEC"), "*-1"),
+            _ => {}
+        }
+        let mut other = Resp::connect(server.address());
+        assert_eq!(other.last_of("WATCH small,MULTI,DEL small,EXEC"), ":0");
+        assert!(other.ask(&["CLIENT", "SETNAME", &"n".repeat(5 * MIB)]).starts_with(b"-OOM"));
+        drop(clients);
+        eventually("all is given back", || held_len() == 0);
+    }
+    let mut client = Resp::connect(server.address());
+    assert_eq!(client.words("MULTI"), "+OK\r\n");
+    assert_eq!(client.ask(&words("MSET", 0)), b"+QUEUED\r\n");
+    assert_eq!(client.words("EXEC"), "*1\r\n+OK\r\n");
+    eventually("an executed transaction holds nothing", || held_len() == 0);
+}
+
+#[test]
+fn a_request_that_needs_more_than_the_free_memory_is_refused_whole_r78() {
+    let server = Server::start(&["--max-memory", "128MiB", "--sync", "never"]);
+    let mut client = Resp::connect(server.address());
+    let value = "v".repeat(MIB);
+    for number in 0..150 {
+        assert!(client.ask(&["RPUSH", "list", &value]).starts_with(b":"));
+        assert_eq!(client.ask(&["SET", &number.to_string(), &value]), b"+OK\r\n");
+    }
+    let gets: Vec<_> = (0..150).map(|number| format!("GET {number}")).collect();
+    for requests in
+        ["LRANGE list 0 -1", "COPY list copy", &format!("MULTI,SET k v,{},EXEC", gets.join(","))]
+    {
+        let reply = client.last_of(requests);
+        assert!(reply.starts_with("-OOM"), "{requests:.20}: {reply:.99}");
+    }
+    let script = "redis.call('set', 'k', 'v') local t = {} \
+                  for i = 1, 200 do t[i] = string.rep('x', 1048576) .. i end";
+    let reply = String::from_utf8(client.ask(&["EVAL", script, "0"])).unwrap();
+    assert!(reply.contains("memory"), "{reply}");
+    assert_eq!(client.number("EXISTS k copy"), Some(0));
+    let is_loaded = |number| {
+        client.ask(&["SCRIPT", "LOAD", &format!("return {number} --{value}")]).starts_with(b"$")
+    };
+    assert!(!(0..8).all(is_loaded));
+    assert!(peak_len(&server) < 128 * MIB, "{} MiB", peak_len(&server) / MIB);
+}
+
+/// A child of this process's memory cgroup. Dropping it removes it, once it has no process.
+struct Cgroup(PathBuf);
+
+impl Cgroup {
+    /// Returns `None` if this process may not make one that has a limit.
+    fn new(name: &str, len: usize) -> Option<Self> {
+        let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
+        let own = |mark| groups.lines().find_map(|line| Some(line.split_once(mark)?.1));
+        let (parent, limit, swap) = match own(":memory:") {
+            Some(own) => {
+                let parent = format!("/sys/fs/cgroup/memory{own}");
+                (parent, "memory.limit_in_bytes", "memory.swappiness")
+            }
+            None => (format!("/sys/fs/cgroup{}", own("0::")?), "memory.max", "memory.swap.max"),
+        };
+        let path = Path::new(&parent).join(format!("ringcask-{}-{name}", std::process::id()));
+        fs::create_dir(&path).ok()?;
+        let group = Self(path);
+        fs::write(group.0.join(limit), len.to_string()).ok()?;
+        // A kernel without swap has no such file.
+        fs::write(group.0.join(swap), "0").unwrap_or_default();
+        Some(group)
+    }
+
+    fn launch(&self) -> Launch {
+        let procs = self.0.join("cgroup.procs");
+        let script = r#"echo $$ >"$0" && exec "$@""#;
+        Launch::new(&[]).wrapped_by(&["sh", "-c", script, procs.to_str().unwrap()])
+    }
+
+    fn kill_count(&self) -> u64 {
+        let events = ["memory.oom_control", "memory.events"].map(|name| self.0.join(name));
+        let text = events.iter().find_map(|path| fs::read_to_string(path).ok()).unwrap();
+        text.lines().find_map(|line| line.strip_prefix("oom_kill ")).unwrap().parse().unwrap()
+    }
+}
+
+impl Drop for Cgroup {
+    fn drop(&mut self) {
+        eventually("the cgroup is empty", || fs::remove_dir(&self.0).is_ok());
+    }
+}
+
+fn fill_three_servers_in_cgroups(load: Load) {
+    let groups = (0..3).map(|index| Cgroup::new(&format!("{load:?}{index}"), 256 * MIB));
+    let Some(groups) = groups.collect::<Option<Vec<_>>>() else {
+        return skip("this process may not make a cgroup with a memory limit");
+    };
+    let backups = folder();
+    let mut setup = Setup::steady(3).with_whole_ring();
+    for (index, group) in groups.iter().enumerate() {
+        setup = setup.with_launch(index, group.launch());
+    }
+    let mut cluster = setup.start();
+    cluster.wait_until_settled();
+    assert_eq!(info(&cluster.servers[0], "max_memory_bytes"), 240 * MIB);
+    let show = |what: &str, key_count: usize, cluster: &Cluster| {
+        let peaks: Vec<_> = cluster.servers.iter().map(|it| peak_len(it) / MIB).collect();
+        println!("{load:?}, {what}: {key_count} keys, peaks of {peaks:?} MiB");
+    };
+
+    let first_count = fill(&cluster.servers[0], load);
+    assert!(cluster.servers.iter().any(is_full));
+    show("filled", first_count, &cluster);
+    restart_each(&mut cluster);
+    let backup = backups.path().join("backup");
+    kvclient(&cluster.servers[0], &["backup", "--to", backup.to_str().unwrap()]).succeeded();
+    show("restarted and backed up", first_count, &cluster);
+    let mut client = Resp::connect(cluster.servers[1].address());
+    assert_eq!(client.number("DBSIZE"), i64::try_from(first_count).ok());
+    assert_eq!(client.words("FLUSHALL"), "+OK\r\n");
+    for server in &cluster.servers {
+        await_key_memory(server, 16 * MIB);
+    }
+    await_writes(&cluster.servers[2]);
+    let second_count = fill(&cluster.servers[2], load);
+    show("filled again", second_count, &cluster);
+    assert!(second_count > first_count * 3 / 4, "{second_count} after {first_count}");
+    assert!(groups.iter().all(|group| group.kill_count() == 0));
+}
+
+#[test]
+#[ignore = "heavy: three servers are filled twice"]
+fn servers_in_cgroups_are_filled_with_small_keys_restarted_emptied_and_never_killed_r79() {
+    fill_three_servers_in_cgroups(Load::SmallKeys);
+}
+
+#[test]
+#[ignore = "heavy: three servers are filled twice"]
+fn servers_in_cgroups_are_filled_with_long_keys_restarted_emptied_and_never_killed_r79() {
+    fill_three_servers_in_cgroups(Load::LongKeys);
+}
+
+#[test]
+#[ignore = "heavy: three servers are filled twice"]
+fn servers_in_cgroups_are_filled_with_collections_restarted_emptied_and_never_killed_r79() {
+    fill_three_servers_in_cgroups(Load::Collections);
+}
