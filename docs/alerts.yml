@@ -189,6 +189,26 @@ groups:
           description: >-
             Free space or add a server.
 
+      - alert: RingcaskMemoryFull
+        expr: ringcask_memory_full == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "the memory of {{ $labels.instance }} is full"
+          description: >-
+            Raise its --max-memory, add a server or delete keys. The cluster refuses puts to every slot of a server with full memory.
+
+      - alert: RingcaskMemoryFillsUp
+        expr: ringcask_key_memory_bytes >= 0.8 * ringcask_key_memory_max_bytes
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the memory of {{ $labels.instance }} is over 80 % full"
+          description: >-
+            Raise its --max-memory, add a server or delete keys before puts are refused.
+
       - alert: RingcaskRequestsFail
         expr: >-
           sum by (instance) (rate(ringcask_requests_failed_total[2m]))
