@@ -284,7 +284,7 @@ fn fill_three_servers_in_cgroups(load: Load) {
         return skip("this process may not make a cgroup with a memory limit");
     };
     let backups = folder();
-    let mut setup = Setup::steady(3).with_whole_ring();
+    let mut setup = Setup::steady(3).with_many_slots();
     for (index, group) in groups.iter().enumerate() {
         setup = setup.with_launch(index, group.launch());
     }
