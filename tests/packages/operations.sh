@@ -67,6 +67,7 @@ start 'kvserver --address 10.0.0.5 --dir /var/lib/ringcask --bootstrap 10.0.0.4:
 for host in 6 7; do start "kvserver -a 10.0.0.$host -d $host $member"; done
 run 'kvclient -s 10.0.0.5:5153 cluster health --wait 60' 'all 64 slots have their 3 copies'
 run 'kvclient -s 10.0.0.5:5153 cluster status' 'NO AUTHENTICATION'
+run 'kvclient -s 10.0.0.5:5153 cluster verify'
 stop ecs
 run 'ecs rebuild --from 10.0.0.5:5153,10.0.0.6:5153,10.0.0.7:5153 --dir /var/lib/ringcask-ecs-new'
 rebuilt='-a 10.0.0.4 -d /var/lib/ringcask-ecs-new --secret-file /etc/ringcask/secret'
