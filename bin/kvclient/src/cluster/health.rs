@@ -152,6 +152,9 @@ fn of_standalone(session: &mut Session) -> Option<Answer> {
             (Status::Unserved, "refuses writes, because its disk failed")
         }
         _ if is("disk_full", "yes") => (Status::Unserved, "refuses puts, because its disk is full"),
+        _ if is("memory_full", "yes") => {
+            (Status::Unserved, "refuses puts, because its memory is full")
+        }
         [0, 0] => (Status::Done, "serves all keys, from its one copy"),
         _ => (Status::Unserved, "has damaged files, so some keys may not be readable"),
     };

@@ -116,6 +116,7 @@ fn has_left(server: &ServerStatus) -> bool {
 fn state(server: &ServerStatus) -> &'static str {
     match server.standing {
         _ if server.has_failed => "disk failed",
+        Standing::Serving if server.is_seen && server.is_memory_full => "memory full",
         Standing::Serving if server.is_seen && server.is_full => "disk full",
         Standing::Serving if !server.is_seen => "silent",
         Standing::Serving => "serving",
@@ -184,7 +185,8 @@ pub(super) fn verdict(status: &Status) -> String {
         } else if server.is_stopping {
             line += &format!("; but {address}, which has copies, is stopping");
         } else if server.is_full {
-            line += &format!("; but puts are refused, because the disk of {address} is full");
+            let what = if server.is_memory_full { "memory" } else { "disk" };
+            line += &format!("; but puts are refused, because the {what} of {address} is full");
         }
     }
     if slots.refusing_writes > 0 {

@@ -10,6 +10,7 @@ mod drills;
 mod ecs_group;
 mod events;
 mod expiry;
+mod memory;
 mod planted;
 mod promises;
 mod reserve;
