@@ -87,6 +87,8 @@ impl World {
         if self.faults.is_over
             || !self.is_alive(node, boot)
             || !self.servers.iter().all(crate::hosts::node::Host::is_well)
+            // An unverified copy keeps its last other member (R81).
+            || self.servers.iter().any(|host| host.disk.has_unnamed_damage())
             || !self.are_disks_fast() && !self.servers[node].beats.is_old
         {
             return;

@@ -392,6 +392,7 @@ impl Disk for SimStorage {
         let rng = &mut self.rng;
         for s in self.slots.iter_mut().flatten() {
             s.bury_ended(self.now_ms);
+            s.repair_tombstones();
             s.drop_tombstones(rng, self.synced);
         }
     }

@@ -70,6 +70,13 @@ impl Slot {
         self.damage.unreadable.iter().filter(|name| self.is_current(name))
     }
 
+    /// Repairs the damaged tombstones that the server knows of, as the engine does from memory.
+    pub(super) fn repair_tombstones(&mut self) {
+        let mut known = self.known_damaged().clone();
+        known.retain(|name| self.held[name].record.value.is_none());
+        known.iter().for_each(|name| self.damage.remove(name));
+    }
+
     /// Returns those that the server knows of.
     fn known_damaged(&self) -> std::cell::RefMut<'_, BTreeSet<Name>> {
         let mut known = self.damage.known.borrow_mut();
