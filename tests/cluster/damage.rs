@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
@@ -70,7 +70,7 @@ fn flip(server: &Server, text: &str) -> PathBuf {
     panic!("no file has {text}");
 }
 
-fn wait_until_whole(server: &Server, damaged: &PathBuf) {
+fn wait_until_whole(server: &Server, damaged: &Path) {
     eventually("the damaged file is gone", || {
         let info = server.ask("info");
         !damaged.exists() && figure(&info, "damaged_files") + figure(&info, "damaged_records") == 0

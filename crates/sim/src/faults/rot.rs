@@ -43,9 +43,10 @@ impl Plan {
 }
 
 impl World {
+    /// Returns the storage of a server that runs, or will run again.
     fn model_of(&self, id: ServerId) -> Option<&SimStorage> {
-        let host = self.servers.iter().find(|host| host.id == id && host.state != State::Lost)?;
-        host.disk.model()
+        let host = self.servers.iter().find(|host| host.id == id)?;
+        host.disk.model().filter(|_| matches!(host.state, State::Up | State::Down))
     }
 
     /// Damages some records of one slot, each at all holders but one member, or at fewer.

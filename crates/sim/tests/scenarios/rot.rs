@@ -7,7 +7,7 @@ use sim::run;
 
 /// Defects that whole clusters find, each with its seed from `simulate --rot mutants`.
 const FOUND_BY: &[(&str, u64)] =
-    &[("unnamed damage ignored", 1), ("an unverified replica reads", 1)];
+    &[("unnamed damage ignored", 4), ("an unverified replica reads", 29)];
 
 /// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
 const SEED_COUNT: u64 = 100;
@@ -20,8 +20,8 @@ fn bits_that_flip_in_several_copies_lose_no_record_r80() {
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         excused_count += u64::from(report.excused > 0);
     }
-    // A move may drop the last readable copy before anybody has met the damage in the others.
-    assert!(excused_count <= 4, "{excused_count} seeds have lost a record");
+    // Most of these have a slot whose only member starts with unnamed damage, and waits for an operator.
+    assert!(excused_count <= 15, "{excused_count} seeds have an excused slot");
 }
 
 #[test]
