@@ -26,13 +26,19 @@ fn answer(listener: TcpListener, text: String) {
 /// Answers `map` from now on, each time with the text for how often that was done before.
 fn answer_each(listener: TcpListener, text: impl Fn(usize) -> String + Send + 'static) {
     thread::spawn(move || {
-        for (count, stream) in listener.incoming().enumerate() {
+        let mut count = 0;
+        for stream in listener.incoming() {
             let mut reader = BufReader::new(stream.unwrap());
             let mut line = String::new();
             reader.read_line(&mut line).unwrap();
+            // The lost ECS may have asked before it ended.
+            if line == "info\n" {
+                continue;
+            }
             assert_eq!(line, "map\n");
             // Who asks may have gone.
             writeln!(reader.get_mut(), "{}\r", text(count)).unwrap_or_default();
+            count += 1;
         }
     });
 }
