@@ -40,6 +40,7 @@ run 'redis-cli set greeting again' OK
 run 'kvclient cluster health --wait 600'
 run 'kvclient cluster health --settled --wait 600'
 run 'kvclient cluster status'
+run 'kvclient cluster verify'
 run 'kvclient cluster plan spread'
 run 'kvclient cluster spread' 'placed by zones'
 run 'kvclient info'
