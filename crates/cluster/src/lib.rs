@@ -65,7 +65,6 @@ mod message;
 mod mutants;
 mod pauses;
 mod permit;
-mod repair_messages;
 mod request_id;
 pub mod router;
 mod rules;
@@ -94,8 +93,8 @@ pub use map::listed::{Server as ServerInfo, Slot, Standing};
 pub use map::zone::{Zone, ZoneError};
 pub use map::{Delta, DeltaError, Map};
 pub use message::{
-    Beacon, Change, CommitPoint, FromEcs, Heartbeat, Message, RequestEntry, SlotMessage, State,
-    SyncTimes, Terms, ToEcs, Vitals,
+    Beacon, Change, CommitPoint, FromEcs, Heartbeat, ListRequest, Listing, Message, RecordName,
+    RepairMessage, RequestEntry, SlotMessage, State, SyncTimes, Terms, ToEcs, Vitals,
 };
 #[cfg(feature = "mutants")]
 pub use mutant::is_planted;
@@ -106,7 +105,6 @@ pub use mutants::{
     STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
-pub use repair_messages::{ListRequest, Listing, RecordName, RepairMessage};
 #[doc(hidden)]
 pub use rules::expiry::has_just_expired;
 pub use server::{

@@ -19,8 +19,7 @@
 
 use names::FieldExpiry;
 
-use crate::message::RequestEntry;
-use crate::repair_messages::RecordName;
+use crate::message::{RecordName, RequestEntry};
 use crate::storage_types::{Entry, Page, PendingInfo, Position, Refused};
 use crate::types::{Bytes, Lsn, Record, Request, SlotId};
 use crate::update::Current;

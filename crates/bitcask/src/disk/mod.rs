@@ -18,7 +18,7 @@
 //!
 //! **Owns** the file handles, the lock of the folder, and the reserve file.
 //!
-//! **May call** the operating system and `rules/`.
+//! **May call** the operating system, `rules/`, and `format/` to convert numbers.
 
 pub(crate) mod folder_lock;
 mod gradual_removal;

@@ -10,7 +10,7 @@
 //! **Owns** nothing once the store is open.
 //!
 //! **May call** `disk/`, `format/`, `keydir/` and `rules/`; `append/` to begin the log, and the
-//! writer of `merge/` to copy records, and its sweep.
+//! writer of `merge/` to copy records, and its sweep; `damage/` to list what cannot be read.
 
 pub(crate) mod open;
 mod passes;

@@ -8,8 +8,7 @@ use super::error::{Fault, LineError};
 use super::limits::{COMMIT_COUNT_MAX, RECORD_COUNT_MAX, TOLD_LEN_MAX};
 use super::words::Words;
 use super::{beacon, delta, heartbeat, record, repair_lines, text};
-use crate::message::{CommitPoint, Message, SlotMessage, State};
-use crate::repair_messages::RepairMessage;
+use crate::message::{CommitPoint, Message, RepairMessage, SlotMessage, State};
 use crate::types::{Bytes, Epoch, Incarnation, Lsn, Record, Session, SlotId};
 
 /// The shortest value that is sent unescaped. Escaping a shorter one takes a fifth of a millisecond at most.

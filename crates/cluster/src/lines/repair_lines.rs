@@ -4,8 +4,7 @@ use super::error::LineError;
 use super::limits::RECORD_COUNT_MAX;
 use super::text;
 use super::words::Words;
-use crate::message::SlotMessage;
-use crate::repair_messages::{ListRequest, Listing, RecordName, RepairMessage};
+use crate::message::{ListRequest, Listing, RecordName, RepairMessage, SlotMessage};
 use crate::types::Bytes;
 
 /// A message without its records, and how many of them follow.

@@ -18,7 +18,7 @@
 //! threads.
 //!
 //! **May call** `ecs/`, `peer/`, `request/` and `storage/` to execute actions; `metrics/` for the
-//! times of syncs; `feed/` to start it.
+//! times of syncs; `feed/` and `scrub/` to start them.
 
 mod accept_watch;
 mod effects;

@@ -10,7 +10,8 @@
 //!
 //! **Owns** the file `scrub` in the data folder, and the progress of the running pass.
 //!
-//! **May call** `storage/` to write the metadata again, and `host/` to have copies compared.
+//! **May call** `storage/` to write the metadata again; `host/` to have copies compared; `metrics/`
+//! for the times of syncs.
 
 mod findings;
 pub(crate) mod passes;

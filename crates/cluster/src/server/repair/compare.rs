@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::listing::Part;
 use super::state::ANSWER_MAX;
-use crate::repair_messages::{ListRequest, Listing, RepairMessage};
+use crate::message::{ListRequest, Listing, RepairMessage};
 use crate::server::replication::is_published;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::state::ANSWER_MAX;
-use crate::repair_messages::{RecordName, RepairMessage};
+use crate::message::{RecordName, RepairMessage};
 use crate::server::replication::SlotEpoch;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;

@@ -7,7 +7,7 @@
 use bitcask::reserved::CLEARING;
 use hashring::Token;
 
-use crate::repair_messages::{ListRequest, Listing};
+use crate::message::{ListRequest, Listing};
 use crate::server::replication::Proposal;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;

@@ -7,8 +7,7 @@ use super::compare::Comparisons;
 use super::fetch::SlotRepair;
 use super::read_through::ReadThrough;
 use crate::map::level::Level;
-use crate::message::Message;
-use crate::repair_messages::RepairMessage;
+use crate::message::{Message, RepairMessage};
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Epoch, ServerId, SlotId};
 
