@@ -109,7 +109,10 @@ impl MemoryLimit {
     }
 
     /// Takes a reading, and returns what the server may use now.
-    pub fn step(&mut self, reading: Reading) -> Allowance {
+    pub fn step(&mut self, mut reading: Reading) -> Allowance {
+        if mutant!("the size of the process ignored") {
+            reading.process_len = 0;
+        }
         let Reading { program_len, keys_len, process_len, .. } = reading;
         self.note_process(reading);
         let room_len = self.len_max.saturating_sub(program_len);
@@ -145,8 +148,7 @@ impl MemoryLimit {
         let have_keys_grown = keys_len > std::mem::replace(&mut self.last_keys_len, keys_len);
         self.fitted_len = self.fitted_len.max(keys_len + cache_len);
         let noise_len = self.len_max / NOISE_PART;
-        let is_tight = process_len >= percent(self.len_max, TIGHT_PERCENT)
-            && !mutant!("the size of the process ignored");
+        let is_tight = process_len >= percent(self.len_max, TIGHT_PERCENT);
         self.peak = match self.peak {
             _ if !is_tight => None,
             Some(peak) if process_len > peak.process_len + noise_len => {

@@ -3,7 +3,7 @@
 //! | what | is limited by |
 //! |---|---|
 //! | a run: what it reads, changes and replies, and Lua's heap | [`request_len_max`] |
-//! | queued commands, watched keys, subscriptions and names of connections | one [`ClientBudget`] for all connections |
+//! | queued commands, watched keys, subscriptions and names of connections | one budget for all connections |
 //!
 //! Nothing waits for this memory, because a client may hold it for ever. What does not fit gets `OOM`.
 
