@@ -162,9 +162,8 @@ impl MemoryLimit {
 
     fn pressure(&self, reading: Reading, keys_len_max: u64) -> MemoryPressure {
         let share_len = keys_len_max / SHARE_PART;
-        let copies_len = if mutant!("no memory kept for copies") { 0 } else { 2 * share_len };
         let resume_len = if self.is_full { keys_len_max / RESUME_PART } else { 0 };
-        if reading.process_len >= self.len_max || reading.keys_len > keys_len_max + copies_len {
+        if reading.process_len >= self.len_max || reading.keys_len > keys_len_max + 2 * share_len {
             MemoryPressure::NoCopies
         } else if reading.keys_len > keys_len_max + share_len {
             MemoryPressure::NoDrains

@@ -619,6 +619,9 @@ impl Storage for NodeStorage {
     }
 
     fn takes_copies(&self) -> bool {
+        if mutant!("no memory kept for copies") && self.store.is_memory_full() {
+            return false;
+        }
         self.store.left_of(Share::Copies) > 0
             && !self.store.has_memory_pressure(MemoryPressure::NoCopies)
     }
