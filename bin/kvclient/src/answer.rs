@@ -90,7 +90,7 @@ pub(crate) fn is_turned_away(error: &Error) -> bool {
 pub(crate) fn explain(error: &Error) -> String {
     let advice = match error {
         Error::Unreachable { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused => {
-            "is a server running? start one with scripts/cluster.sh up"
+            "name a running server with -s, or start one with scripts/cluster.sh up"
         }
         Error::Unreachable { .. } if is_turned_away(error) => {
             "check the --tls flags here and at the server"

@@ -69,8 +69,8 @@ fn an_unreachable_server_is_named_with_what_to_do() {
         let ran = run(&[&["-s", address], args].concat());
         assert_eq!((ran.code, ran.stdout.as_str()), (1, ""), "{args:?}");
         let expected = format!(
-            "kvclient: cannot reach {address}: connection refused; is a server running? start one \
-             with scripts/cluster.sh up\n"
+            "kvclient: cannot reach {address}: connection refused; name a running server with -s, \
+             or start one with scripts/cluster.sh up\n"
         );
         assert_eq!(ran.stderr, expected);
     }

@@ -553,7 +553,7 @@ impl Coordinator {
             ));
         }
         let shown = servers.iter().filter(|server| server.is_seen || !is_starting);
-        hints.extend(shown.filter_map(|server| self.hint_about(server, is_stopped)));
+        hints.extend(shown.filter_map(|server| self.hint_about(server, servers, is_stopped)));
         hints.extend(self.hot_hints());
         let ring_count = self.map.ring().servers().len();
         if (1..self.map.replica_count()).contains(&ring_count) {
@@ -580,7 +580,12 @@ impl Coordinator {
         )
     }
 
-    fn hint_about(&self, server: &ServerStatus, is_stopped: bool) -> Option<String> {
+    fn hint_about(
+        &self,
+        server: &ServerStatus,
+        servers: &[ServerStatus],
+        is_stopped: bool,
+    ) -> Option<String> {
         let ServerStatus { id, address, .. } = server;
         if server.has_failed {
             return Some(hint_of_failed(server));
@@ -593,6 +598,7 @@ impl Coordinator {
                 "{id} ({address}) is off the ring because its memory or its disk was full; it joins again when it has room for twice its share"
             ));
         }
+        let is_replaced = || servers.iter().any(|it| it.is_seen && it.address == *address);
         match server.standing {
             Standing::Serving if server.is_seen && server.is_stopping => {
                 Some(format!("{id} ({address}) is stopping"))
@@ -609,6 +615,9 @@ impl Coordinator {
             Standing::Away if !server.is_seen && server.primary > 0 => Some(format!(
                 "{id} ({address}) is away and holds the only complete copy of {} slots, which wait for it: start it",
                 server.primary
+            )),
+            Standing::Away if !server.is_seen && is_replaced() => Some(format!(
+                "{id} ({address}) is replaced by a new server, and leaves this list when all copies are made"
             )),
             Standing::Away if !server.is_seen => Some(format!(
                 "{id} ({address}) is away; it joins again when it is started. If it will never come back, run `kvclient cluster leave {address}`"

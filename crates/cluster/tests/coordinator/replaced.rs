@@ -44,6 +44,15 @@ fn a_replaced_server_is_forgotten_when_all_slots_have_their_copies_and_not_befor
 }
 
 #[test]
+fn nobody_is_advised_to_remove_an_address_that_a_new_server_has_r85() {
+    let mut play = without_third(&[1, 2, 3]);
+    replace(&mut play, 3, 4);
+    play.wait(ms(1000));
+    let hints = play.machine.status(play.now, 0).hints.join("\n");
+    assert!(hints.contains("is replaced by") && !hints.contains("cluster leave"), "{hints}");
+}
+
+#[test]
 fn a_server_stays_listed_if_the_new_one_has_another_address_r85() {
     let mut play = without_third(&[1, 2, 3]);
     play.start(id(4));

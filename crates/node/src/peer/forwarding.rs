@@ -109,6 +109,8 @@ struct LinkState {
     tagged: BTreeMap<StepTag, ReplyTo>,
     /// Set when the link has ended. No other one is dialled before this time.
     ended_until: Option<Instant>,
+    /// Whether the process has refused this link or the one before, which is logged only once.
+    was_refused: bool,
 }
 
 impl Link {
@@ -152,6 +154,7 @@ impl Link {
         let queued = std::mem::take(&mut state.queued);
         sender.queue(|out| out.extend_from_slice(&queued));
         state.sender = Some(sender.clone());
+        state.was_refused = false;
         drop(state);
         sender.flush();
         true
@@ -229,7 +232,10 @@ impl Links {
         {
             return FoundLink { link: Arc::clone(link), is_new: false };
         }
-        let link = Arc::new(Link { name, run_id, state: Mutex::default() });
+        let was_refused =
+            links.get(&name).is_some_and(|old| old.run_id == run_id && old.lock().was_refused);
+        let state = Mutex::new(LinkState { was_refused, ..LinkState::default() });
+        let link = Arc::new(Link { name, run_id, state });
         let old = links.insert(name, Arc::clone(&link));
         drop(links);
         if let Some(old) = old {
@@ -361,7 +367,9 @@ impl net::Session for LinkSession {
             Handshake::Refused => {
                 let line = input.split(|byte| *byte == b'\n').next().unwrap_or_default();
                 let line = String::from_utf8_lossy(line);
-                log::warn!("server {to} takes no commands of Redis clients: {line}");
+                if !std::mem::replace(&mut self.link.lock().was_refused, true) {
+                    log::warn!("server {to} takes no commands of Redis clients: {line}");
+                }
                 self.link.end(REFUSED_PAUSE);
                 return Next::Close;
             }
