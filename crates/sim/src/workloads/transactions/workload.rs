@@ -312,18 +312,9 @@ impl Program {
         run.delete = deleted.filter(|seen| seen.is_live).map(|seen| seen.key);
         Ok(run)
     }
-}
 
-impl Compute for Program {
-    fn byte_len(&self) -> usize {
-        size_of::<Self>()
-    }
-
-    fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
-        let now_ms = self.workload.now_ms.load(Ordering::Relaxed);
-        if !self.has_fixed_time && self.now_ms < now_ms {
-            return Self { now_ms, ..self.clone() }.run(slot, key, records);
-        }
+    /// Runs the request as of `now_ms`, and returns its reply.
+    fn run_at_own_time(&self, records: &mut dyn Records) -> Vec<u8> {
         let Request { is_slow, expires_at_ms, ref list, .. } = self.request.1;
         if let Some(command) = list {
             return self.run_on_lists(command, records);
@@ -346,6 +337,20 @@ impl Compute for Program {
         }
         announcer.finish(records);
         value
+    }
+}
+
+impl Compute for Program {
+    fn byte_len(&self) -> usize {
+        size_of::<Self>()
+    }
+
+    fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        let now_ms = self.workload.now_ms.load(Ordering::Relaxed);
+        if !self.has_fixed_time && self.now_ms < now_ms {
+            return Self { now_ms, ..self.clone() }.run_at_own_time(records);
+        }
+        self.run_at_own_time(records)
     }
 
     fn is_script(&self) -> bool {
