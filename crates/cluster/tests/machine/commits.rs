@@ -88,6 +88,11 @@ fn commit_points_do_not_overtake_the_records_that_wait_for_a_map_r9() {
 
 /// Has a slot with these backups commit one record, and returns the tombstone floor that they were told after so many ages.
 fn floor_told(backups: &[ServerId], age_count: u32) -> Lsn {
+    floor_told_after(backups, age_count, |_| {})
+}
+
+/// The same, with something that happens after the commit.
+fn floor_told_after(backups: &[ServerId], age_count: u32, then: fn(&mut Host)) -> Lsn {
     let age = Duration::from_secs(60);
     let config = Config { tombstone_age: age, ..Config::default() };
     let mut host =
@@ -101,6 +106,7 @@ fn floor_told(backups: &[ServerId], age_count: u32) -> Lsn {
     links.iter().for_each(|link| host.ack(*link));
     host.ask("k", put(b"v"));
     links.iter().for_each(|link| host.ack(*link));
+    then(&mut host);
     let peers: Vec<_> = backups.iter().map(|backup| host.greet(*backup)).collect();
     let end = host.now + age * age_count + age / 2;
     let mut floor_told = Lsn(0);
@@ -122,4 +128,10 @@ fn a_tombstone_floor_rises_though_nothing_is_written_and_waits_for_a_missing_cop
     assert_eq!(floor_told(&[B, C], 3), Epoch(1).lsn(1));
     assert_eq!(floor_told(&[B], 10), Lsn(0), "one copy is missing");
     assert_eq!(floor_told(&[B], 13), Epoch(1).lsn(1), "it does not wait for ever");
+}
+
+#[test]
+fn the_floor_of_a_full_server_passes_the_last_write_with_one_filler_r79() {
+    let floor = floor_told_after(&[B, C], 1, |host| host.storage.is_low = true);
+    assert_eq!(floor, Epoch(1).lsn(2));
 }

@@ -17,22 +17,27 @@
 //! [`WAITS_MAX`] ages at most.
 //!
 //! A full server can free the memory of a deleted key only below the floor. So ages are shorter
-//! while one is known (R79).
+//! while one is known, and a *filler* record follows the slot's last write (R79).
 //!
 //! A floor applies at once on the primary, and on the followers with the next commit point. A crash
 //! may undo it, together with everything that was forgotten because of it. Then it rises again with
 //! the next age.
 
+use super::primary::Proposal;
 use super::replica::Phase;
 use crate::map::listed::{Server as ServerInfo, Standing};
+use crate::request_id::RequestId;
 use crate::server::server_machine::{Context, Server};
-use crate::types::Lsn;
+use crate::types::{Lsn, SlotId};
 
 /// How many ages a tombstone floor waits for a missing copy.
 const WAITS_MAX: u32 = 10;
 
 /// An age is divided by this while a server is full.
 const FULL_SPEEDUP: u32 = 12;
+
+/// The client that a filler names. Real clients draw their ids at random.
+const FILLER_CLIENT: u64 = u64::from_le_bytes(*b"a filler");
 
 impl Server {
     /// Raises the floors whose age has passed.
@@ -44,10 +49,10 @@ impl Server {
     /// Raises the tombstone floors to the commit points of an age ago.
     fn age_tombstones(&mut self, cx: &mut Context<'_>) {
         let passed = cx.now.since(self.replication.floors_at);
-        let is_due_early = passed >= self.config.tombstone_age / FULL_SPEEDUP
+        let is_urgent = passed >= self.config.tombstone_age / FULL_SPEEDUP
             && (cx.storage.is_full() || self.has_full_peer())
             && !mutant!("tombstones keep their age on a full server");
-        if passed < self.config.tombstone_age && !is_due_early {
+        if passed < self.config.tombstone_age && !is_urgent {
             return;
         }
         self.replication.floors_at = cx.now;
@@ -57,10 +62,15 @@ impl Server {
         let holder_count = self.map.servers().values().filter(may_hold).count();
         let copy_count = holder_count.min(self.map.replica_count());
         let mut risen = Vec::new();
+        let mut written = Vec::new();
         for replica in &mut self.replicas {
             let slot = replica.slot;
             let commit = replica.commit;
+            let epoch_start = replica.epoch.lsn(0);
             let Some(primary) = replica.primary_mut() else { continue };
+            if is_urgent && commit > primary.filler.max(epoch_start) {
+                written.push(slot);
+            }
             // The floor does not rise while a learner copies the slot, because it decided where the
             // copy begins (R5).
             let has_learner = primary.followers.values().any(|follower| follower.is_learner);
@@ -74,8 +84,8 @@ impl Server {
             }
             // The floor is never above the commit point, because a learner with a complete copy has
             // stored nothing more. Otherwise it would have to start a new copy when its connection
-            // breaks, although it may be a member by then. So one tombstone of each slot can
-            // remain.
+            // breaks, although it may be a member by then. So the tombstones of a slot's last
+            // write can remain.
             let floor = std::mem::replace(&mut primary.next_floor, commit);
             if floor > cx.storage.tombstone_floor(slot) {
                 risen.push((slot, floor));
@@ -85,6 +95,23 @@ impl Server {
         }
         if !risen.is_empty() {
             cx.storage.raise_tombstone_floors(&risen);
+        }
+        for slot in written {
+            self.append_filler(slot, cx);
+        }
+    }
+
+    /// Appends a record that changes nothing, so that the floor can pass the slot's last write. That
+    /// may have deleted many keys, and a full server takes no further put.
+    fn append_filler(&mut self, slot: SlotId, cx: &mut Context<'_>) {
+        if self.may_write(slot).is_err() {
+            return;
+        }
+        let proposal = Proposal::request_only(RequestId::blank_entry(FILLER_CLIENT));
+        if let Ok(lsn) = self.propose(slot, proposal, cx)
+            && let Some(primary) = self.primary_mut(slot)
+        {
+            primary.filler = lsn;
         }
     }
 

@@ -122,6 +122,8 @@ pub(crate) struct Primary {
     pub(super) outdated: RecordNames,
     /// The next value of the tombstone floor, after another age (R5).
     pub(super) next_floor: Lsn,
+    /// The last record that was appended only so that the tombstone floor can rise (R79).
+    pub(super) filler: Lsn,
     /// How many ages in a row a missing copy has kept the tombstone floor from rising.
     pub(super) floor_waits: u32,
     /// The next value of the request floor, after another age (R24).
