@@ -140,8 +140,10 @@ fn a_damaged_file_is_critical() {
         }
     }
     server.start_again();
+    // A count that rises between two scrapes would bring a second alert.
+    eventually("the file is counted", || server.ask("info").contains(" damage_found 1 "));
     let Some(prometheus) = Prometheus::watch([&server], None) else { return };
-    prometheus.expect(&["DiskFailed!"]);
+    prometheus.expect(&["DamageRemains!"]);
 }
 
 #[test]

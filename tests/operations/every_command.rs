@@ -53,6 +53,7 @@ const SCRIPT: &[(&str, &str)] = &[
     ("cluster rebalance", "levelled"),
     ("cluster spread", "placed by zones"),
     ("cluster recover", "slot"),
+    ("cluster verify", "all copies are whole and equal"),
     ("cluster join THIRD", "joins"),
     ("cluster health --settled --wait 50", "have their 3 copies\n"),
     ("cluster leave THIRD", "leaves the ring"),
