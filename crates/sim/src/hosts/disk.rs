@@ -199,12 +199,17 @@ pub struct SimStorage {
     failed: bool,
     /// Whether a start has missed records, and the copies were not compared since.
     has_unnamed_damage: bool,
+    /// How long merges keep a value after its end.
+    pub ended_grace_ms: u64,
     now_ms: u64,
     step: Step,
 }
 
 /// How long after its end a value becomes a tombstone at the earliest, in milliseconds.
 const ENDED_GRACE_MS: u64 = 500;
+
+/// The same in the engine. R76 counts on it where renewals are committed after their deadlines.
+pub const ENGINE_ENDED_GRACE_MS: u64 = 60_000;
 
 /// Slots that the bits of `touched` can name.
 const SLOT_COUNT_MAX: u16 = 64;
@@ -225,6 +230,7 @@ impl SimStorage {
             reserve: None,
             failed: false,
             has_unnamed_damage: false,
+            ended_grace_ms: ENDED_GRACE_MS,
             now_ms: 0,
             step: Step::default(),
         }
@@ -391,7 +397,7 @@ impl Disk for SimStorage {
         self.undos.clear();
         let rng = &mut self.rng;
         for s in self.slots.iter_mut().flatten() {
-            s.bury_ended(self.now_ms);
+            s.bury_ended(self.now_ms, self.ended_grace_ms);
             s.repair_tombstones();
             s.drop_tombstones(rng, self.synced);
         }
@@ -462,11 +468,11 @@ impl Slot {
     }
 
     /// Makes tombstones of values that have ended.
-    fn bury_ended(&mut self, now_ms: u64) {
+    fn bury_ended(&mut self, now_ms: u64, grace_ms: u64) {
         for (key, lsn) in &self.newest {
             let Some(held) = self.held.get_mut(&(*lsn, key.clone())) else { continue };
             let end_ms = held.record.expires_at_ms;
-            if end_ms.is_some_and(|end_ms| end_ms + ENDED_GRACE_MS <= now_ms) {
+            if end_ms.is_some_and(|end_ms| end_ms + grace_ms <= now_ms) {
                 (held.record.value, held.record.expires_at_ms) = (None, None);
             }
         }

@@ -311,7 +311,11 @@ impl World {
         self.give_tick(node);
         if self.is_alive(node, boot) {
             if self.servers[node].rng.u8(0..16) == 0 {
-                self.servers[node].disk.merge();
+                let disk = &mut self.servers[node].disk;
+                if let Some(model) = disk.model_mut().filter(|_| self.plan.has_close_deadlines) {
+                    model.ended_grace_ms = super::disk::ENGINE_ENDED_GRACE_MS;
+                }
+                disk.merge();
                 self.scrub(node);
             }
             let next = 18 * MS + self.servers[node].rng.u64(0..=MS);
