@@ -176,11 +176,19 @@ fn a_script_under_which_a_server_stalls_is_not_repeated_at_its_successor() {
     let shims = [(); 3].map(|()| Shim::new());
     let cluster = shimmed(&shims);
     let (key, mut client) = (&cluster.keys()[0], Resp::connect(cluster.servers[1].address()));
-    let script = ["EVAL", "return redis.call('incr', KEYS[1])", "1", key];
+    let source = "redis.call('get', KEYS[1]) return redis.call('incr', KEYS[1])";
+    let script = ["EVAL", source, "1", key];
     assert_eq!(client.ask(&script), b":1\r\n");
     shims[0].hang_writes(true);
     assert!(client.ask(&script).starts_with(b"-ERR the command may or may not"));
-    assert_eq!(insist(&mut client, &[b"GET", key.as_bytes()]), b"$1\r\n1\r\n");
+    // The record is queued for the replicas before the write hangs, so another thread may send it.
+    // The value therefore cannot tell who has run the script, but the count of hits can.
+    for successor in &cluster.servers[1..] {
+        let info = Resp::connect(successor.address()).words("INFO stats");
+        assert!(info.contains("keyspace_hits:0\r"), "{info}");
+    }
+    let value = insist(&mut client, &[b"GET", key.as_bytes()]);
+    assert!(value == b"$1\r\n1\r\n" || value == b"$1\r\n2\r\n", "{}", value.escape_ascii());
 }
 
 #[test]
