@@ -379,8 +379,9 @@ fn appearance(args: &Args) -> redis::Appearance {
 fn call_context(args: &Args, limits: Limits) -> redis::CallContext {
     let mut cx = redis::CallContext::new(limits);
     cx.has_collections = false;
-    cx.has_backlogs = false;
-    cx.has_level_5 = false;
+    cx.has_large_requests = false;
+    cx.has_redis_74_commands = false;
+    cx.has_peer_questions = false;
     if args.bootstrap.is_some() {
         cx.slot_len_max = cluster::txn::CHANGES_LEN_MAX;
     }

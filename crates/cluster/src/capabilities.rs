@@ -6,18 +6,11 @@
 //! | the peer's version | its handshake | what it can do |
 //! |---|---|---|
 //! | 0.1.0 | none | nothing of this list |
-//! | 0.1.1 | [`LEGACY_GROUPS`], which it also expects | atomic batches |
+//! | 0.1.1 | `LEGACY_GROUPS`, which it also expects | atomic batches |
 //! | later | terms | unescaped values, and what it states |
 //!
 //! A server also forwards requests to servers with which it has no heartbeat connection. So each
 //! forwarded request states its sender's [`ForwardingCapabilities`] itself.
-
-use crate::message::Message;
-use crate::types::Version;
-
-/// How version 0.1.1 says that it knows atomic batches: it accepts a data connection with a pull of
-/// a map that cannot exist. Version 0.1.0 answers nothing to that.
-pub(crate) const LEGACY_GROUPS: Message = Message::Pull { version: Version(u64::MAX) };
 
 /// What a server can do beyond version 0.1.0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -88,6 +88,7 @@ pub use event::{
     Reply, StopReason,
 };
 pub use heartbeats::Heartbeats;
+pub use map::feature::Feature;
 pub use map::level::{Guarded, Level};
 pub use map::listed::{Server as ServerInfo, Slot, Standing};
 pub use map::zone::{Zone, ZoneError};

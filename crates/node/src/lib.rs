@@ -19,6 +19,7 @@
 //! | `scrub/` | reads all files now and then, and logs damage |
 //! | `feed/` | keyspace notifications: their setting, their way to all servers, and expiry |
 //! | `metrics/` | counts and times, and what operators can ask |
+//! | `compat/` | released functions that the servers no longer call |
 //!
 //! A [`Node`] holds them together. `clock` is the clock of leases, and [`wall_clock`] the time of day.
 //! `simulation` lets the simulator replace both, and decide which thread runs.
@@ -27,6 +28,7 @@
 extern crate mutant;
 
 mod clock;
+mod compat;
 mod ecs;
 mod feed;
 mod host;

@@ -54,12 +54,12 @@ impl Failure {
     ));
     pub(crate) const NO_MESSAGES: Self =
         Self(Cow::Borrowed("ERR pub/sub needs Ringcask 0.1.6 or later on all servers"));
-    const NO_LEVEL_5: Self =
+    const NO_REDIS_74: Self =
         Self(Cow::Borrowed("ERR this command needs Ringcask 0.1.11 or later on all servers"));
 
     /// Returns whether the cluster's format level is too low (R48). That refuses a whole request.
     pub(crate) fn is_missing_level(&self) -> bool {
-        [Self::NO_COLLECTIONS, Self::NO_MESSAGES, Self::NO_LEVEL_5].contains(self)
+        [Self::NO_COLLECTIONS, Self::NO_MESSAGES, Self::NO_REDIS_74].contains(self)
     }
 }
 
@@ -94,10 +94,13 @@ pub struct CallContext {
     pub leaf_len_max: usize,
     /// Whether all servers know staged and cut-off pages (R48).
     #[doc(hidden)]
-    pub has_backlogs: bool,
+    pub has_large_requests: bool,
     /// Whether all servers know keyspace notifications and the commands of Redis 7.4 (R48).
     #[doc(hidden)]
-    pub has_level_5: bool,
+    pub has_redis_74_commands: bool,
+    /// Whether all servers answer questions about their clients and subscribers (R48).
+    #[doc(hidden)]
+    pub has_peer_questions: bool,
     /// A removal of so many whole pages leaves them to the sweep (R64).
     #[doc(hidden)]
     pub cut_count_min: u16,
@@ -131,8 +134,9 @@ impl CallContext {
             database: 0,
             has_collections: true,
             leaf_len_max: LEAF_LEN_MAX,
-            has_backlogs: true,
-            has_level_5: true,
+            has_large_requests: true,
+            has_redis_74_commands: true,
+            has_peer_questions: true,
             cut_count_min: CUT_COUNT_MIN,
             slot_len_max: usize::MAX,
             is_counted_read: false,
@@ -162,18 +166,18 @@ impl CallContext {
         current.filter(|current| current.expires_at_ms.is_none_or(|at_ms| at_ms > self.now_ms))
     }
 
-    /// Checks that no server is too old for what format level 5 adds (R48).
+    /// Checks that no server is too old for the commands of Redis 7.4 (R48).
     ///
     /// # Errors
     /// One is, which refuses the whole request.
     #[doc(hidden)]
-    pub fn check_level_5(&self) -> Outcome<()> {
-        if self.has_level_5 { Ok(()) } else { Err(Failure::NO_LEVEL_5) }
+    pub fn check_redis_74_commands(&self) -> Outcome<()> {
+        if self.has_redis_74_commands { Ok(()) } else { Err(Failure::NO_REDIS_74) }
     }
 
     /// Returns the version of Redis whose commands all servers have. Clients choose theirs by it.
     pub(crate) fn redis_version(&self) -> &'static str {
-        if self.has_level_5 { "7.4.7" } else { "7.0.15" }
+        if self.has_redis_74_commands { "7.4.7" } else { "7.0.15" }
     }
 
     /// Checks that no server is too old for collections and databases.
@@ -397,7 +401,7 @@ impl<'a> Call<'a> {
     /// Checks that all servers know its command (R48).
     #[inline]
     pub(crate) fn check_level(&self) -> Outcome<()> {
-        if self.command.is(Flag::NeedsLevel5) { self.cx.check_level_5() } else { Ok(()) }
+        if self.command.is(Flag::NeedsRedis74) { self.cx.check_redis_74_commands() } else { Ok(()) }
     }
 
     /// Checks the lengths of keys and of all other arguments, wherever the command comes from.

@@ -46,8 +46,8 @@ pub(crate) enum Flag {
     NeedsRead,
     /// The user must be an administrator, although Redis does not say so.
     NeedsAdmin,
-    /// All servers must have format level 5.
-    NeedsLevel5,
+    /// All servers must know the commands of Redis 7.4.
+    NeedsRedis74,
     /// Only a cluster has it.
     Cluster,
     /// Argument 3 is a payload, each byte of which may be an element.

@@ -8,22 +8,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use cluster::router::Router;
-use cluster::{Epoch, Level, SlotId};
+use cluster::{Epoch, Feature, SlotId};
 use resp::read_reply;
 
+use super::compat::counts_by_server::count_by_server;
 use super::connection::Connection;
-use super::questions::{CHANGING, UNREADABLE, about, ask, read_key_count};
+use super::questions::{CHANGING, UNREADABLE, about, ask};
 
 /// The bytes of one slot in an answer.
 const ENTRY_LEN: usize = 10;
 
-/// How often servers count before it is given up, because each time one was replaced meanwhile.
-const SUM_TRY_COUNT: usize = 5;
-
 /// Returns how many keys a database has.
 pub(super) fn count(connection: &Connection, database: u8) -> redis::Outcome<usize> {
     let node = &connection.node;
-    if node.cluster().is_some() && node.map().level() >= Level::REPAIRS {
+    if node.cluster().is_some() && node.map().allows(Feature::CountsBySlot) {
         count_by_slot(connection, database)
     } else {
         count_by_server(connection, database)
@@ -57,24 +55,6 @@ fn count_by_slot(connection: &Connection, database: u8) -> redis::Outcome<usize>
         }
         std::thread::sleep(Router::RETRY_PAUSE);
     }
-}
-
-/// Adds up what each primary has, for servers that cannot count by slot. That is exact only if all
-/// have this server's map.
-fn count_by_server(connection: &Connection, database: u8) -> redis::Outcome<usize> {
-    for _ in 0..SUM_TRY_COUNT {
-        let primaries = connection.node.all_primaries();
-        let words = about(database, b"dbsize", &[]);
-        let mut sum = 0;
-        for answer in ask(connection, primaries.values().copied(), &words) {
-            sum += read_key_count(&answer?)?;
-        }
-        // After a failover, a successor may have answered twice, or before it had the slots.
-        if connection.node.all_primaries() == primaries {
-            return Ok(sum);
-        }
-    }
-    Err(CHANGING.into())
 }
 
 /// Returns the string of an answer. Slots without a count are left out.

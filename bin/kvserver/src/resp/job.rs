@@ -8,7 +8,7 @@ use cluster::feed::{Announcer, Classes};
 use cluster::group_commit::Member;
 use cluster::router::{self, Access};
 use cluster::txn::{KEY_COUNT_MAX, Limits, Plan};
-use cluster::{Compute, Level, Map, Records, SlotId, Update};
+use cluster::{Compute, Feature, Map, Records, SlotId, Update};
 use names::token_of;
 use net::LARGE_REPLY_LEN;
 use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, Task, wall_clock};
@@ -50,8 +50,9 @@ pub(super) struct Job<'a> {
 /// Tells commands what the cluster's format level allows (R48).
 pub(super) fn set_level(cx: &mut CallContext, map: &Map) {
     cx.has_collections = map.has_collections();
-    cx.has_backlogs = map.level() >= Level::BACKLOGS;
-    cx.has_level_5 = map.level() >= Level::EVENTS;
+    cx.has_large_requests = map.allows(Feature::LargeRequests);
+    cx.has_redis_74_commands = map.allows(Feature::Redis74Commands);
+    cx.has_peer_questions = map.allows(Feature::PeerQuestions);
 }
 
 impl<'a> Job<'a> {

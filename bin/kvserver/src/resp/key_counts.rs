@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bitcask::KeyCounts;
-use cluster::{Level, Map, ServerId};
+use cluster::{Feature, Map, ServerId};
 use names::DATABASE_COUNT;
 use node::{Node, engine_slot};
 use redis::Exchange;
@@ -89,7 +89,9 @@ fn count_all(common: &ServerContext, node: &Node) -> Vec<KeyCounts> {
 /// Reports this primary's counts if any server needs them. Returns the pause until the next report.
 pub(super) fn report(common: &ServerContext, node: &Node, exchange: &Exchange) -> Duration {
     let map = node.map();
-    if map.level() < Level::EVENTS || map.servers().keys().all(|id| has_all_slots(&map, *id)) {
+    if !map.allows(Feature::PeerQuestions)
+        || map.servers().keys().all(|id| has_all_slots(&map, *id))
+    {
         common.redis.retain_key_counts(|_| false);
         return PAUSE_MIN;
     }

@@ -3,7 +3,7 @@
 //! | meaning | with refusal codes | if either server lacks them |
 //! |---|---|---|
 //! | an error for the client | `-!ERROR <text>` | `-<text>`; a leading `!` is doubled |
-//! | refused for good | `-!REFUSED <code>` | a sentence of `legacy_refusals.rs` |
+//! | refused for good | `-!REFUSED <code>` | a sentence of `compat/legacy_refusals.rs` |
 //! | executed earlier, result unknown | `-!GONE` | such a sentence |
 //! | try again | `-!AGAIN` | the same |
 //! | run it as a transaction | `-!LOCKS` | the same |
@@ -23,7 +23,7 @@ use node::Outcome;
 use redis::RESULT_GONE;
 use resp::push_decimal;
 
-use super::legacy_refusals;
+use super::compat::legacy_refusals;
 use super::replies::{error, refusal_text};
 
 const AGAIN: &[u8] = b"-!AGAIN\r\n";

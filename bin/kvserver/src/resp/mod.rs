@@ -11,7 +11,8 @@
 //! | `server`, `questions` | what commands such as `SCAN` need from this server, and from the others |
 //! | `exact_count` | counts the keys of all servers for `DBSIZE` |
 //! | `forwarded`, `in_flight` | execute the requests that other servers forward |
-//! | `link_requests`, `link_replies`, `legacy_refusals` | their form, and that of their replies |
+//! | `link_requests`, `link_replies` | their form, and that of their replies |
+//! | `compat/` | what only older servers need |
 //! | `messages`, `events` | how messages, hints and events reach subscribers and other servers |
 //! | `watchers`, `key_counts` | keep Sentinel's answers and `INFO keyspace` recent |
 //! | `field_remover` | removes the expired fields of hashes |
@@ -24,6 +25,7 @@
 //! **May call** the crates `redis` and `node`, and no other folder.
 
 mod collector;
+mod compat;
 mod connection;
 mod events;
 mod exact_count;
@@ -33,7 +35,6 @@ mod in_flight;
 mod job;
 mod key_by_key;
 mod key_counts;
-mod legacy_refusals;
 mod link_replies;
 mod link_requests;
 mod member;

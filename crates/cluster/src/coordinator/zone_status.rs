@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::coordinator_machine::Coordinator;
 use super::group_status::{GroupStatus, NodeRole, NodeStatus};
 use super::status::{ServerStatus, Status};
-use crate::map::level::Level;
+use crate::map::feature::Feature;
 use crate::map::listed::Standing;
 use crate::map::zone::host_of;
 
@@ -78,7 +78,7 @@ impl Coordinator {
 
     /// Returns the zones that the layout allows to go. Below format level 3 copies cannot be spread.
     fn dispensable_zones(&self) -> BTreeSet<&str> {
-        if self.map.level() < Level::ZONES {
+        if !self.map.allows(Feature::Zones) {
             return BTreeSet::new();
         }
         let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();

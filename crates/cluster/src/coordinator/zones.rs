@@ -18,6 +18,7 @@ use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
 use super::elastic::By;
 use super::event::{Action, Answer};
+use crate::map::feature::Feature;
 use crate::map::level::Level;
 use crate::map::listed::Server;
 use crate::map::zone::Zone;
@@ -33,7 +34,7 @@ impl Coordinator {
 
     /// Writes the zone that a server has stated into its entry, if the format level allows it.
     pub(super) fn draft_stated_zone(&self, id: ServerId, draft: &mut Draft<'_>) {
-        if draft.level() >= Level::ZONES
+        if draft.level().allows(Feature::Zones)
             && let (Some(peer), Some(server)) = (self.peers.get(id), draft.server(id))
             && server.zone != peer.zone
         {
@@ -43,7 +44,7 @@ impl Coordinator {
 
     /// Gives zones to the ring of a cluster that has no data yet.
     pub(super) fn draft_first_zones(&self, draft: &mut Draft<'_>) {
-        if draft.level() >= Level::ZONES
+        if draft.level().allows(Feature::Zones)
             && draft.ring().zones().is_none()
             && (!self.is_founded() || mutant!("data moved for zones without a command"))
         {
@@ -104,7 +105,7 @@ impl Coordinator {
     }
 
     fn checked_spread(&self, now: Time, room: &BTreeMap<ServerId, u64>) -> Result<Ring, String> {
-        if self.map.level() < Level::ZONES {
+        if !self.map.allows(Feature::Zones) {
             return Err(format!("zones need {}: upgrade all servers and the ECS", Level::ZONES));
         }
         if self.misplaced_count() == 0 {

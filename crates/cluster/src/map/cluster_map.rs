@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hashring::Ring;
 use serde::{Deserialize, Serialize};
 
+use crate::map::feature::Feature;
 use crate::map::json_map;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Slot, Standing};
@@ -155,21 +156,28 @@ impl Map {
         self.level
     }
 
+    /// Returns whether all servers know a feature, and no older server is admitted (R48).
+    #[must_use]
+    #[inline]
+    pub fn allows(&self, feature: Feature) -> bool {
+        self.level.allows(feature)
+    }
+
     /// Returns whether all servers know transactions, and no older one is admitted (R48).
     #[must_use]
     pub fn has_transactions(&self) -> bool {
-        self.level >= Level::TRANSACTIONS
+        self.allows(Feature::Transactions)
     }
 
     /// Returns whether all servers know databases, collections and pub/sub (R48).
     #[must_use]
     pub fn has_collections(&self) -> bool {
-        self.level >= Level::COLLECTIONS
+        self.allows(Feature::Collections)
     }
 
     /// Returns whether all servers know the mark of one that is stopping (R48).
     pub(crate) fn has_stop_marks(&self) -> bool {
-        self.level >= Level::ZONES
+        self.allows(Feature::StopMarks)
     }
 
     /// Returns whether a server is marked as stopping.

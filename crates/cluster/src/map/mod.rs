@@ -12,6 +12,7 @@
 //! **May call** no other folder.
 
 mod cluster_map;
+pub(crate) mod feature;
 pub(crate) mod json_ids;
 pub(crate) mod json_map;
 pub(crate) mod level;

@@ -6,7 +6,7 @@ use super::event::Settings;
 use super::routed::{Routed, State};
 use crate::event::{Refusal, Reply};
 use crate::map::Map;
-use crate::map::level::Level;
+use crate::map::feature::Feature;
 
 /// The syncs that a transaction waits for: its votes, and its commit.
 const TRANSACTION_SYNC_COUNT: usize = 2;
@@ -66,7 +66,7 @@ pub(super) fn choose(all: &[Routed], first: usize, map: &Map, settings: Settings
     // commits a higher number there (R24).
     let has_lost =
         waiting.iter().any(|routed| routed.is_lost) && !mutant!("a lost write offered to a group");
-    if has_lost || count > candidates.len() || map.level() < Level::BACKLOGS {
+    if has_lost || count > candidates.len() || !map.allows(Feature::GroupCommit) {
         return None;
     }
     let is_for_primary = !settings.is_standalone && !waiting.first()?.command.is_spanning;

@@ -25,6 +25,7 @@
 //! **May call** `map/` and `rules/`; `txn/` for the steps and records of transactions; `feed/` for
 //! events.
 
+mod compat;
 mod disk;
 mod events;
 mod liveness;

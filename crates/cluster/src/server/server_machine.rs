@@ -19,7 +19,7 @@ use super::txn::Transactions;
 use crate::config::Config;
 use crate::event::{Action, Event, OpId, Refusal, Reply};
 use crate::map::Map;
-use crate::map::level::Level;
+use crate::map::feature::Feature;
 use crate::map::listed::Standing;
 use crate::permit::Permits;
 use crate::storage::Storage;
@@ -53,7 +53,7 @@ impl Identity {
             id != server
                 && map.servers().get(&id).is_some_and(|it| it.standing != Standing::Leaving)
         };
-        map.level() >= Level::REPAIRS
+        map.allows(Feature::Repairs)
             && map.slots().all(|(_, slot)| !slot.is_member(server) || slot.members().any(stays))
     }
 }

@@ -3,7 +3,7 @@
 use super::steps::{KEY_COUNT_MAX, READ_LEN_MAX};
 use crate::event::Refusal;
 use crate::map::Map;
-use crate::map::level::Level;
+use crate::map::feature::Feature;
 
 /// Most bytes of a transaction's keys and of the values that it reads, in a cluster. Its
 /// coordinator keeps them all in memory. Pages do not count.
@@ -66,7 +66,7 @@ pub(super) enum Setting {
 
 impl Setting {
     pub(super) fn of_cluster(map: &Map) -> Self {
-        let is_new = map.level() >= Level::BACKLOGS || mutant!("large steps below their level");
+        let is_new = map.allows(Feature::LargeRequests) || mutant!("large steps below their level");
         if is_new { Self::Cluster } else { Self::OldCluster }
     }
 

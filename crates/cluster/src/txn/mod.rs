@@ -40,6 +40,7 @@
 
 pub(crate) mod codec;
 mod committing;
+mod compat;
 mod event;
 mod gathering;
 mod hot_keys;

@@ -9,13 +9,11 @@ use super::keys::{Key, Keys, Origin, Use};
 use super::limits::Setting;
 use super::machine::{Context, Interruption, Phase, Transaction};
 use super::round::{Piece, Sent};
-use super::run::{NoHost, Ran, Results, Runner};
+use super::run::{Results, Runner};
 use super::steps::{Found, LOCK_LIFETIME, Lock, Read, Step};
 use crate::event::Refusal;
-use crate::map::Map;
 use crate::router::Outcome;
 use crate::types::{SlotId, millis};
-use crate::update::Compute;
 
 /// Runs of an attempt that may guess. The next one locks each key when it meets it.
 const GUESSING_RUN_COUNT: u32 = 2;
@@ -37,14 +35,7 @@ impl Transaction {
         self.runner(keys)
     }
 
-    /// Runs the update without waiting. Each page that it needs costs another attempt.
-    #[deprecated(note = "use `begin_run`, whose run waits for what it needs")]
-    #[must_use]
-    pub fn run(&self, compute: &dyn Compute, map: &Map) -> Ran {
-        self.runner(self.attempt.keys.clone()).run(compute, map.ring(), &mut NoHost)
-    }
-
-    fn runner(&self, keys: Keys) -> Runner {
+    pub(super) fn runner(&self, keys: Keys) -> Runner {
         Runner {
             keys,
             first_key: self.plan.keys.first().cloned().unwrap_or_default(),

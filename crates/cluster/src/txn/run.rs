@@ -112,28 +112,6 @@ struct Run<'a> {
     reserved_len: usize,
 }
 
-/// A host that has no copy, and cannot wait.
-pub(super) struct NoHost;
-
-impl RunHost for NoHost {
-    fn read_unchecked(&mut self, _: SlotId, _: &Read) -> Option<Answer> {
-        None
-    }
-
-    fn read_by_permit(&mut self, _: SlotId, _: &Read) -> Option<Answer> {
-        None
-    }
-
-    fn wait(&mut self, need: Need) -> Option<Supply> {
-        match need {
-            Need::Records { .. } => None,
-            Need::Memory(_) | Need::Time => {
-                Some(Supply { found: Vec::new(), claimed_len: usize::MAX })
-            }
-        }
-    }
-}
-
 /// Which of a [`RunHost`]'s reads is used.
 #[derive(Clone, Copy)]
 enum Check {

@@ -12,7 +12,6 @@ use crate::host::accept_watch::AcceptWatch;
 use crate::host::machine::Core;
 use crate::metrics::sync_times;
 use crate::node::Node;
-use crate::request::batch::Batch;
 use crate::{clock, simulation, wall_clock};
 
 /// Interval of the ticks. The state machine requires 10 ms.
@@ -104,13 +103,6 @@ impl Node {
     /// Returns when this server and all its peers last made progress.
     pub(crate) fn well_at(&self) -> Time {
         Time(self.host.well_at.load(Ordering::Relaxed))
-    }
-
-    /// Waits for a batch until the cluster has made no progress for `limit`.
-    #[deprecated(note = "wait for the batch, and ask `has_timed_out`")]
-    pub fn wait_patiently(&self, batch: &Batch, limit: Duration) {
-        let since = clock::now();
-        while !batch.wait(limit / 8) && !self.has_timed_out(since, limit) {}
     }
 
     /// Returns the time by which waits are measured.

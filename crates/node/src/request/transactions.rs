@@ -7,7 +7,6 @@
 use std::marker::PhantomData;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use cluster::txn::{
     Action, Answer, CallKind, Event, HotKeys, KEY_COUNT_MAX, Need, Plan, Read, RunHost, Runner,
@@ -25,9 +24,6 @@ use crate::request::optimistic_reads::{answer_by_permit, answer_unchecked};
 use crate::request::routable::{Attempt, Routable};
 use crate::request::steps::{AwaitedStep, Round};
 use crate::{clock, wall_clock};
-
-/// Pause between two checks whether votes are resolved: a fraction of a sync.
-const VOTE_CHECK_EVERY: Duration = Duration::from_micros(200);
 
 /// A transaction under way, for a request of type `R`.
 pub(super) struct Coordinator<'a, R> {
@@ -270,15 +266,6 @@ impl Node {
 
     pub(super) fn hot_keys(&self) -> MutexGuard<'_, HotKeys> {
         self.requests.hot_keys.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Waits until the changes of transactions whose clients may have been answered are published here.
-    #[deprecated(note = "use `begin_lists`, which also waits for reconciliation and renewals")]
-    pub fn await_votes(&self) {
-        let at = clock::now();
-        while self.inspect(|core| core.machine().has_vote_from_before(at, clock::now())) {
-            clock::sleep(VOTE_CHECK_EVERY);
-        }
     }
 
     /// Returns what this server has counted of transactions.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cluster::{Event, Level, Verification};
+use cluster::{Event, Feature, Verification};
 use serde::{Deserialize, Serialize};
 
 use crate::node::Node;
@@ -67,7 +67,7 @@ impl Node {
     }
 
     fn can_compare(&self) -> bool {
-        self.map().level() >= Level::REPAIRS
+        self.map().allows(Feature::Repairs)
     }
 
     /// Returns the metrics for `info`.

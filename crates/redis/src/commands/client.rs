@@ -142,7 +142,8 @@ fn unblock(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
         return Err(call.wrong_subcommand());
     }
     let was_blocked = unblock_here(&cx.session.shared, args)?
-        || call.cx.has_level_5 && cx.server.exchange().sum_of_peers(CLIENT_UNBLOCK, args) > 0;
+        || call.cx.has_peer_questions
+            && cx.server.exchange().sum_of_peers(CLIENT_UNBLOCK, args) > 0;
     out.integer(was_blocked.into());
     Ok(())
 }
@@ -163,7 +164,7 @@ pub(crate) fn unblock_here(shared: &Shared, args: &[Arg<'_>]) -> Outcome<bool> {
 fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let args = call.args_from(1);
     let mut lines = list_here(&cx.session.shared, args)?;
-    if call.cx.has_level_5 {
+    if call.cx.has_peer_questions {
         lines.extend(cx.server.exchange().texts_of_peers(CLIENT_LIST, args));
     }
     out.verbatim(&lines);
@@ -251,7 +252,7 @@ fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         }
     }
     let mut killed_count = count(found.len());
-    if has_target && killed_count == 0 && call.cx.has_level_5 {
+    if has_target && killed_count == 0 && call.cx.has_peer_questions {
         killed_count = cx.server.exchange().sum_of_peers(CLIENT_KILL, args);
     }
     match killed_count {

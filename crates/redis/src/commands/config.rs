@@ -83,7 +83,7 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     }
     let [[_, value]] = pairs else { return Err(failed(NOTIFICATIONS, "duplicate parameter")) };
     let letters = letters::parse(value).map_err(|why| failed(NOTIFICATIONS, why))?;
-    call.cx.check_level_5()?;
+    call.cx.check_redis_74_commands()?;
     cx.server.set_event_letters(&letters)?;
     out.simple("OK");
     Ok(())

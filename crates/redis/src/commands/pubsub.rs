@@ -88,7 +88,7 @@ fn publish(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -
     call.cx.check_channel(message.channel)?;
     keyspace.publish(message, Some(out.written_len()))?;
     // A script that ignores the count has no survey. A transaction gets it after its commit.
-    let may_have_count = call.cx.is_in_script && call.cx.has_level_5;
+    let may_have_count = call.cx.is_in_script && call.cx.has_peer_questions;
     if !may_have_count || keyspace.survey(call, out).is_err() {
         out.raw(NO_COUNT);
     }
@@ -127,7 +127,7 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
             format!("ERR a connection has at most {SUBSCRIPTION_COUNT_MAX} subscriptions").into()
         );
     }
-    if call.cx.has_level_5 && names.iter().any(|name| **name == *SWITCH_CHANNEL) {
+    if call.cx.has_peer_questions && names.iter().any(|name| **name == *SWITCH_CHANNEL) {
         // Changes are announced from the present master on.
         cx.server.exchange().look_up_master();
     }

@@ -69,7 +69,7 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
 
 /// `SCRIPT KILL`. The operator cannot know at which server a script runs, so it goes to all.
 fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    call.cx.check_level_5()?;
+    call.cx.check_redis_74_commands()?;
     let own_count = kill_long_runs();
     if cx.server.exchange().sum_of_peers(SCRIPT_KILL, &[]) == 0 && own_count == 0 {
         return Err("NOTBUSY No scripts in execution right now.".into());

@@ -38,7 +38,7 @@ fn role(_: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> 
 
 /// Returns the name in argument 1, if it is one of the master's.
 fn known_name<'c>(call: &Call<'_>, cx: &'c Context<'_>) -> Outcome<Option<&'c String>> {
-    call.cx.check_level_5()?;
+    call.cx.check_redis_74_commands()?;
     let names = &cx.session.shared.appearance.sentinel_names;
     Ok(names.iter().find(|name| name.as_bytes() == call.arg(1)))
 }
@@ -66,7 +66,7 @@ fn master(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
 }
 
 fn masters(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    call.cx.check_level_5()?;
+    call.cx.check_redis_74_commands()?;
     let Some(master) = cx.server.exchange().look_up_master().master else {
         out.array(0);
         return Ok(());

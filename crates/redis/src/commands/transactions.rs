@@ -120,7 +120,7 @@ impl Queue {
             return Err(format!("ERR {} is not supported in a transaction", call.command.name));
         }
         if call.command.is(Flag::AbortsOnError) {
-            call.cx.check_level_5().map_err(|Failure(text)| text)?;
+            call.cx.check_redis_74_commands().map_err(|Failure(text)| text)?;
             if !calls.is_empty() {
                 return Err(abort_on_error::MISPLACED.to_owned());
             }

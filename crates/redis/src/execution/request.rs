@@ -463,7 +463,7 @@ impl<'a> Request<'a> {
         let mut overlay = Overlay::new(ReadCache::new(records), CHANGES_LEN_MAX);
         overlay.event_log = event_log;
         overlay.now_ms = now_ms;
-        if self.call.cx.has_backlogs {
+        if self.call.cx.has_large_requests {
             overlay.slot_len_max = self.call.cx.slot_len_max;
         }
         overlay

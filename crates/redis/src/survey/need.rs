@@ -117,7 +117,7 @@ impl Call<'_> {
             return self.command.surveyed.is_some() && self.command.publishes.is_none();
         };
         script.survey_need.applies_to(self, is_name)
-            || self.cx.has_level_5 && script.count_need.applies_to(self, is_publish)
+            || self.cx.has_peer_questions && script.count_need.applies_to(self, is_publish)
     }
 }
 

@@ -212,7 +212,7 @@ impl<'k> Database<'k> {
         // A new score changes three leaves.
         let leaves = (self.cx.leaf_len_max, kind == Kind::SortedSet);
         let mut pages = Pages::new(self.access.source(id), (last_page, page_count), leaves);
-        if self.cx.has_backlogs && id.is_some() {
+        if self.cx.has_large_requests && id.is_some() {
             pages.cut_count_min = self.cx.cut_count_min.into();
         }
         let pages = Rc::new(pages);

@@ -207,7 +207,7 @@ fn a_piece_gives_each_field_the_deadline_of_its_last_row() {
 fn below_format_level_5_a_script_with_a_newer_command_is_refused_whole() {
     let mut local = stopped(1024);
     assert!(local.eval("return redis.REDIS_VERSION").contains("7.4."));
-    local.cx.has_level_5 = false;
+    local.cx.has_redis_74_commands = false;
     assert!(local.eval("return redis.REDIS_VERSION").contains("7.0.15"));
     for line in [
         "HEXPIRE h 9 FIELDS 1 a",

@@ -259,10 +259,12 @@ fn a_large_trim_cuts_pages_off_and_they_go_whatever_becomes_of_the_collection_r6
 
 #[test]
 fn a_trim_stays_in_place_below_its_threshold_and_below_its_format_level_r64() {
-    for (count, has_backlogs, is_cut) in [(9, true, false), (10, true, true), (10, false, false)] {
+    for (count, has_large_requests, is_cut) in
+        [(9, true, false), (10, true, true), (10, false, false)]
+    {
         let mut local = filled(20);
         local.cx.cut_count_min = 10;
-        local.cx.has_backlogs = has_backlogs;
+        local.cx.has_large_requests = has_large_requests;
         local.ask(&format!("ltrim l {count} -1"));
         assert_eq!(local.has_cut(), is_cut);
         local.check_pages().unwrap();
@@ -276,10 +278,10 @@ fn changes_beyond_a_slots_limit_become_cuts_or_rebuild_their_collection_once_r64
     for (key, count, line, is_rebuilt) in
         [("l", 200, "lpop l", false), ("l", 200, "rpush l @", true), ("h", 200, "hset h @ #", true)]
     {
-        let [mut old, mut new] = [false, true].map(|has_backlogs| {
+        let [mut old, mut new] = [false, true].map(|has_large_requests| {
             let mut local = filled.clone();
             local.cx.slot_len_max = 10_000;
-            local.cx.has_backlogs = has_backlogs;
+            local.cx.has_large_requests = has_large_requests;
             local.repeat(Form::Script, count, line);
             local
         });

@@ -228,7 +228,7 @@ impl World {
         }
         let host = &feeds.servers[node];
         let map = self.servers[node].machine.as_ref().unwrap().map();
-        if map.level() < cluster::Level::EVENTS {
+        if !map.allows(cluster::Feature::Notifications) {
             return;
         }
         let setting = host.feed.setting().changed_to(Classes::of(*b"Eg$x"), map, self.now / MS);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::compare::Comparisons;
 use super::fetch::SlotRepair;
 use super::read_through::ReadThrough;
-use crate::map::level::Level;
+use crate::map::feature::Feature;
 use crate::message::{Message, RepairMessage};
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Epoch, ServerId, SlotId};
@@ -26,7 +26,7 @@ pub(crate) struct Repairs {
 impl Server {
     /// Returns whether all servers know the messages of repairs (R48).
     pub(crate) fn has_repairs(&self) -> bool {
-        self.map.level() >= Level::REPAIRS
+        self.map.allows(Feature::Repairs)
     }
 
     /// Asks the questions that are due, and those again that have got no answer.

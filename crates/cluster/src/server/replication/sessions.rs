@@ -6,10 +6,10 @@
 
 use super::replica::{Replica, SlotEpoch};
 use super::session_state::{Inward, Outward};
-use crate::capabilities::LEGACY_GROUPS;
 use crate::event::{Action, Link};
 use crate::message::{Message, SlotMessage};
 use crate::rules::{commits, old_messages};
+use crate::server::compat::LEGACY_GROUPS;
 use crate::server::peer::Peer;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Epoch, ServerId, Session, SlotId, Time, Version};

@@ -15,7 +15,7 @@
 use std::time::Duration;
 
 use crate::event::Refusal;
-use crate::map::level::Level;
+use crate::map::feature::Feature;
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
 use crate::txn::steps::Edit;
@@ -140,7 +140,7 @@ impl Server {
     }
 
     fn own_drain_len(&self, storage: &dyn Storage) -> Option<u64> {
-        if self.map.level() < Level::BACKLOGS && !mutant!("a drain below its format level") {
+        if !self.map.allows(Feature::FullDiskDrains) && !mutant!("a drain below its format level") {
             return None;
         }
         storage.drain_len()

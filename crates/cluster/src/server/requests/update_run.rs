@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use super::full_disks::ChangeSize;
 use crate::event::{Outcome, Refusal};
 use crate::feed::{Announcement, Events};
-use crate::map::level::Level;
+use crate::map::feature::Feature;
 use crate::rules::expiry;
 use crate::server::replication::{Newest, Replica};
 use crate::server::server_machine::Server;
@@ -297,7 +297,7 @@ impl Records for Run<'_> {
 
     fn deadlines(&mut self, slot: SlotId, key: &[u8]) -> Result<Deadlines, Refusal> {
         // Older servers would not understand what `WATCH` makes of them.
-        if self.server.map.level() < Level::REPAIRS {
+        if !self.server.map.allows(Feature::WatchedDeadlines) {
             return Ok(Deadlines::default());
         }
         let Some(newest) = self.pending(slot, key)? else {
@@ -359,7 +359,7 @@ impl Server {
         match run.refusal {
             // A transaction reads in pieces, and stages new collections.
             Some(Refusal::TooManyBytes | Refusal::TooLarge)
-                if self.map.level() >= Level::BACKLOGS =>
+                if self.map.allows(Feature::LargeRequests) =>
             {
                 Err(Refusal::NeedsLocks)
             }

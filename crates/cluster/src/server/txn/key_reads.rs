@@ -4,7 +4,7 @@
 use super::lock_waits::{Awaited, Intent};
 use super::steps::Done;
 use crate::event::{Ask, OpId, Refusal};
-use crate::map::level::Level;
+use crate::map::feature::Feature;
 use crate::server::replication::Newest;
 use crate::server::requests::Operation;
 use crate::server::server_machine::{Context, Server};
@@ -90,7 +90,7 @@ impl Server {
         let is_pending =
             || self.replica(slot).is_none_or(|replica| replica.pending.newest(key).is_some());
         // An older coordinator would write an expired value back.
-        if found.value.is_some() || self.map.level() < Level::ZONES || is_pending() {
+        if found.value.is_some() || !self.map.allows(Feature::ReadsAtRunTime) || is_pending() {
             return Ok(found);
         }
         let expires_at_ms = storage.expires_at_ms(slot, key);

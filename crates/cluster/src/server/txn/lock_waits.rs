@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use super::lock_table::Holder;
 use crate::event::Refusal;
-use crate::map::level::Level;
+use crate::map::feature::Feature;
 use crate::rules::clearings;
 use crate::server::replication::{Phase, Replica, RoleNumber};
 use crate::server::requests::has_just_expired;
@@ -172,7 +172,7 @@ impl Server {
     pub(super) fn is_occupying(&self, holder: &Holder, now: Time) -> bool {
         let is_at_work =
             holder.is_long() && !holder.has_expired(now) && !self.is_stuck(holder, now);
-        is_at_work && self.map.level() >= Level::BACKLOGS
+        is_at_work && self.map.allows(Feature::LargeRequests)
     }
 
     /// Returns whether an attempt has a vote whose home slot seems to be unavailable.

@@ -6,7 +6,7 @@ use super::lock_table::{Holder, OpenVote, Seen};
 use super::overdue::ASK_EVERY;
 use super::steps::{Done, reply_without_record};
 use crate::event::Refusal;
-use crate::map::level::Level;
+use crate::map::feature::Feature;
 use crate::rules::pages;
 use crate::server::requests::ChangeSize;
 use crate::server::server_machine::{Context, Server};
@@ -41,7 +41,8 @@ impl Server {
         let place = table.map_or(Ok(0), |table| table.votes().first_free())?;
         edits.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         let mut vote = Vote { name, home, read: Vec::new(), edits };
-        let is_long = holder.is_some_and(Holder::is_long) && self.map.level() >= Level::BACKLOGS;
+        let is_long =
+            holder.is_some_and(Holder::is_long) && self.map.allows(Feature::LargeRequests);
         // The keys that were only read must stay locked after a failover too. No attempt commits
         // after the restart of a standalone server.
         if let Some(holder) = holder

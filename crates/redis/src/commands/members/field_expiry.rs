@@ -9,7 +9,7 @@ use crate::commands::arguments::NOT_POSITIVE;
 use crate::commands::expiry::{Conditions, ExpiryOption, Unit};
 use crate::events::log::KeyEvents;
 use crate::execution::request::Request;
-use crate::flag::Flag::{DenyOom, Fast, NeedsLevel5, ReadOnly, Write};
+use crate::flag::Flag::{DenyOom, Fast, NeedsRedis74, ReadOnly, Write};
 use crate::flag::{Group, Origin};
 use crate::types::collection::Kind::Hash;
 use crate::types::collection::{Collection, Database};
@@ -17,15 +17,15 @@ use crate::types::members::ALL;
 
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
-    command("hexpire", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, SECONDS)), ORIGIN, "Sets the time to live of fields in seconds").with(NeedsLevel5).only_writes().events(|it| expire_events(it, SECONDS)),
-    command("hexpireat", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, UNIX_SECONDS)), ORIGIN, "Sets the time at which fields expire, in seconds").with(NeedsLevel5).only_writes().events(|it| expire_events(it, UNIX_SECONDS)),
-    command("hpexpire", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, MILLISECONDS)), ORIGIN, "Sets the time to live of fields in milliseconds").with(NeedsLevel5).only_writes().events(|it| expire_events(it, MILLISECONDS)),
-    command("hpexpireat", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, UNIX_MILLISECONDS)), ORIGIN, "Sets the time at which fields expire, in milliseconds").with(NeedsLevel5).only_writes().events(|it| expire_events(it, UNIX_MILLISECONDS)),
-    command("hexpiretime", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, UNIX_SECONDS)), ORIGIN, "Returns when fields expire, in seconds").with(NeedsLevel5),
-    command("hpexpiretime", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, UNIX_MILLISECONDS)), ORIGIN, "Returns when fields expire, in milliseconds").with(NeedsLevel5),
-    command("hpttl", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, MILLISECONDS)), ORIGIN, "Returns the time to live of fields in milliseconds").with(NeedsLevel5),
-    command("httl", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, SECONDS)), ORIGIN, "Returns the time to live of fields in seconds").with(NeedsLevel5),
-    command("hpersist", -5, &[Write, Fast], (1, 1, 1), Collections(persist), ORIGIN, "Lets fields live for ever").with(NeedsLevel5).only_writes(),
+    command("hexpire", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, SECONDS)), ORIGIN, "Sets the time to live of fields in seconds").with(NeedsRedis74).only_writes().events(|it| expire_events(it, SECONDS)),
+    command("hexpireat", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, UNIX_SECONDS)), ORIGIN, "Sets the time at which fields expire, in seconds").with(NeedsRedis74).only_writes().events(|it| expire_events(it, UNIX_SECONDS)),
+    command("hpexpire", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, MILLISECONDS)), ORIGIN, "Sets the time to live of fields in milliseconds").with(NeedsRedis74).only_writes().events(|it| expire_events(it, MILLISECONDS)),
+    command("hpexpireat", -6, &[Write, DenyOom, Fast], (1, 1, 1), Collections(|call, db, out| expire(call, db, out, UNIX_MILLISECONDS)), ORIGIN, "Sets the time at which fields expire, in milliseconds").with(NeedsRedis74).only_writes().events(|it| expire_events(it, UNIX_MILLISECONDS)),
+    command("hexpiretime", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, UNIX_SECONDS)), ORIGIN, "Returns when fields expire, in seconds").with(NeedsRedis74),
+    command("hpexpiretime", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, UNIX_MILLISECONDS)), ORIGIN, "Returns when fields expire, in milliseconds").with(NeedsRedis74),
+    command("hpttl", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, MILLISECONDS)), ORIGIN, "Returns the time to live of fields in milliseconds").with(NeedsRedis74),
+    command("httl", -5, &[ReadOnly, Fast], (1, 1, 1), Collections(|call, db, out| show(call, db, out, SECONDS)), ORIGIN, "Returns the time to live of fields in seconds").with(NeedsRedis74),
+    command("hpersist", -5, &[Write, Fast], (1, 1, 1), Collections(persist), ORIGIN, "Lets fields live for ever").with(NeedsRedis74).only_writes(),
 ];
 
 /// See [`Request::remove_expired_fields`]. No client can give it.

@@ -68,7 +68,7 @@ fn options<'c>(call: &'c Call<'_>, kind: Kind) -> Outcome<Options<'c>> {
             options.pattern = Some(call.arg(index + 1));
             2
         } else if call.is(index, "novalues") && kind == Kind::Hash {
-            call.cx.check_level_5()?;
+            call.cx.check_redis_74_commands()?;
             options.has_values = false;
             1
         } else {

@@ -270,7 +270,7 @@ pub(super) fn zrank(
 ) -> Outcome<()> {
     let has_score = match call.args.len() {
         3 => false,
-        4 if call.is(3, "withscore") => call.cx.check_level_5().map(|()| true)?,
+        4 if call.is(3, "withscore") => call.cx.check_redis_74_commands().map(|()| true)?,
         4 => return Err(Failure::SYNTAX),
         _ => return Err(call.wrong_arity()),
     };

@@ -88,7 +88,7 @@ impl Options {
             (b"$", None) => Ok(stream.last_id),
             (b"$", Some(_)) => Err(ONLY_WITHOUT_GROUP.into()),
             (b"+", None) => {
-                call.cx.check_level_5()?;
+                call.cx.check_redis_74_commands()?;
                 let before_last = stream.len().checked_sub(2).and_then(|index| stream.id_at(index));
                 Ok(before_last.unwrap_or(Id::MIN))
             }

@@ -6,7 +6,7 @@
 use cluster::Refusal;
 
 /// An earlier try was executed, and its result is no longer known.
-pub(super) const RESULT_GONE: &[u8] =
+pub(crate) const RESULT_GONE: &[u8] =
     b"-ERR the command was carried out, but its result is no longer known\r\n";
 
 const SENTENCES: [(Refusal, &[u8]); 6] = [
@@ -28,11 +28,11 @@ const SENTENCES: [(Refusal, &[u8]); 6] = [
 ];
 
 /// Returns the reply that such a server recognizes as this refusal, if there is one.
-pub(super) fn sentence_of(refusal: Refusal) -> Option<&'static [u8]> {
+pub(crate) fn sentence_of(refusal: Refusal) -> Option<&'static [u8]> {
     SENTENCES.into_iter().find(|(known, _)| *known == refusal).map(|(_, sentence)| sentence)
 }
 
 /// Returns the refusal that a reply of such a server stands for, if it is one.
-pub(super) fn recognize(reply: &[u8]) -> Option<Refusal> {
+pub(crate) fn recognize(reply: &[u8]) -> Option<Refusal> {
     SENTENCES.into_iter().find(|(_, sentence)| *sentence == reply).map(|(refusal, _)| refusal)
 }

@@ -1,0 +1,57 @@
+//! What each format level allows (R48). Other code asks for a feature, and never compares levels.
+
+use super::level::Level;
+
+/// Something that servers may use only when all of them know it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Feature {
+    /// Transactions over several slots, recorded replies, and clearing a slot.
+    Transactions,
+    /// Databases, collections and pub/sub.
+    Collections,
+    /// Placement by zones.
+    Zones,
+    /// The mark of a server that is stopping.
+    StopMarks,
+    /// Steps return a value that has expired since the time of the run (R40).
+    ReadsAtRunTime,
+    /// Transactions with any number of keys, prolonged locks, and staged or detached pages.
+    LargeRequests,
+    /// Several requests share one transaction (R66).
+    GroupCommit,
+    /// Pops may use the reserve of a full disk (R65).
+    FullDiskDrains,
+    /// Keyspace notifications.
+    Notifications,
+    /// The commands of Redis 7.4, expiring fields among them.
+    Redis74Commands,
+    /// Servers ask each other about clients, subscribers, key counts and Sentinel's master.
+    PeerQuestions,
+    /// Repairs of single records, and comparisons of copies.
+    Repairs,
+    /// `WATCH` notes deadlines (R45).
+    WatchedDeadlines,
+    /// `DBSIZE` adds up slots, not servers (R77).
+    CountsBySlot,
+}
+
+impl Level {
+    /// Returns whether a cluster of this level may use a feature.
+    #[must_use]
+    #[inline]
+    pub fn allows(self, feature: Feature) -> bool {
+        self >= match feature {
+            Feature::Transactions => Self::TRANSACTIONS,
+            Feature::Collections => Self::COLLECTIONS,
+            Feature::Zones | Feature::StopMarks | Feature::ReadsAtRunTime => Self::ZONES,
+            Feature::LargeRequests | Feature::GroupCommit | Feature::FullDiskDrains => {
+                Self::BACKLOGS
+            }
+            Feature::Notifications | Feature::Redis74Commands | Feature::PeerQuestions => {
+                Self::EVENTS
+            }
+            Feature::Repairs | Feature::WatchedDeadlines | Feature::CountsBySlot => Self::REPAIRS,
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! The released way to run a transaction's update, without waiting for records.
+//!
+//! **Owns** nothing.
+//!
+//! **May call** the coordinator and its run.
+
+use super::event::{Need, Supply};
+use super::machine::Transaction;
+use super::run::{Ran, RunHost};
+use super::steps::{Answer, Read};
+use crate::map::Map;
+use crate::types::SlotId;
+use crate::update::Compute;
+
+/// A host that has no copy, and cannot wait.
+struct NoHost;
+
+impl RunHost for NoHost {
+    fn read_unchecked(&mut self, _: SlotId, _: &Read) -> Option<Answer> {
+        None
+    }
+
+    fn read_by_permit(&mut self, _: SlotId, _: &Read) -> Option<Answer> {
+        None
+    }
+
+    fn wait(&mut self, need: Need) -> Option<Supply> {
+        match need {
+            Need::Records { .. } => None,
+            Need::Memory(_) | Need::Time => {
+                Some(Supply { found: Vec::new(), claimed_len: usize::MAX })
+            }
+        }
+    }
+}
+
+impl Transaction {
+    /// Runs the update without waiting. Each page that it needs costs another attempt.
+    #[deprecated(note = "use `begin_run`, whose run waits for what it needs")]
+    #[must_use]
+    pub fn run(&self, compute: &dyn Compute, map: &Map) -> Ran {
+        self.runner(self.attempt.keys.clone()).run(compute, map.ring(), &mut NoHost)
+    }
+}
