@@ -6,7 +6,8 @@ use std::thread;
 
 use bitcask::reserved::PREFIX;
 use bitcask::{Config, Lsn, Op, Store, Write};
-use cluster::txn::{Edit, FIRST_VOTE, Limits, Name, Wire as _};
+use cluster::execution::Budget;
+use cluster::txn::{Edit, FIRST_VOTE, Name, Wire as _};
 use cluster::{Bytes, SlotId};
 use harness::oracle::End;
 use harness::resp::Resp;
@@ -82,7 +83,7 @@ fn engine_slot_of(key: &str) -> bitcask::SlotId {
 fn a_standalone_server_votes_on_more_keys_than_one_step_commits_r69() {
     for vote_count in [0, 1] {
         let mut server = Server::start(&FLAGS);
-        let count = Limits::default().commit_count + vote_count;
+        let count = Budget::USUAL.commit_count + vote_count;
         let keys: Vec<_> = (0..count).map(|number| format!("key{number}")).collect();
         let request = format!("MSET {} 1", keys.join(" 1 "));
         assert_eq!(Resp::connect(server.address()).words(&request), "+OK\r\n");

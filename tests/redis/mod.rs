@@ -23,3 +23,4 @@ pub(crate) mod scripts;
 mod surveys;
 pub(crate) mod sweeps;
 pub(crate) mod transactions;
+mod ways;

@@ -141,7 +141,7 @@ fn a_script_that_is_killed_while_lua_starts_is_told_of_the_kill() {
 }
 
 #[test]
-fn a_channel_that_keeps_changing_is_counted_among_ten_thousand_names() {
+fn a_channel_that_keeps_changing_is_counted_among_any_number_of_names() {
     let server = Server::start(&["--sync=never"]);
     let [mut publisher, mut subscriber] = [server.address(); 2].map(Resp::connect);
     // Numbers are listed before the pattern that matches.
@@ -151,7 +151,9 @@ fn a_channel_that_keeps_changing_is_counted_among_ten_thousand_names() {
     assert_eq!(eval(&mut publisher, PUBLISH_AT_TIME), ":1");
     assert!(subscriber.gist().starts_with("pmessage at* "));
     subscriber.last_of("PSUBSCRIBE 0");
-    assert_eq!(eval(&mut publisher, PUBLISH_AT_TIME), ":0");
+    // After so many channels a run would go by the list, which is now incomplete.
+    let late = format!("for n = 1, 20 do redis.call('publish', 'c' .. n, 1) end {PUBLISH_AT_TIME}");
+    assert_eq!(eval(&mut publisher, &late), ":1");
 }
 
 #[test]

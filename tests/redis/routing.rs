@@ -81,12 +81,12 @@ fn tryagain_means_that_nothing_was_done_and_no_reply_leaves_a_dead_server_out_r3
     });
 
     let ask = |requests: &[String]| together(&mut Resp::connect(address), requests.to_vec());
-    let in_parts = format!("DEL {}{}", keys[2], format!(" {dead}").repeat(1024));
+    let many_keys = format!("DEL {}{}", keys[2], format!(" {dead}").repeat(1024));
     let pipelines = [
         (vec![format!("SET {dead} 2"), format!("INCR {live}")], &["-TRYAGAIN", "-TRYAGAIN"][..]),
         (vec![format!("INCR {dead}"), format!("INCR {live}")], &["-ERR the command was not", ":1"]),
         (vec![format!("DEL {live} {dead}")], &["-TRYAGAIN"]),
-        (vec![in_parts], &["-ERR only some of the keys were deleted"]),
+        (vec![many_keys], &["-TRYAGAIN"]),
         (vec![format!("MGET {live} {dead}")], &["-TRYAGAIN"]),
         (vec!["DBSIZE".to_owned()], &["-ERR the servers of some keys are changing"]),
     ];
@@ -105,6 +105,7 @@ fn tryagain_means_that_nothing_was_done_and_no_reply_leaves_a_dead_server_out_r3
         assert!(begun_at.elapsed() < 4 * Router::RETRY_MAX, "the time limits add up");
     });
     assert_eq!(counter(&mut connection, live), 1);
+    assert_eq!(counter(&mut connection, &keys[2]), 1);
 }
 
 #[test]

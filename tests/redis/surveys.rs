@@ -1,4 +1,4 @@
-//! Clean-up scripts: `SCAN` and `KEYS` inside a request find every key, in few runs.
+//! Clean-up scripts: `SCAN` and `KEYS` inside a request find every key.
 
 use harness::resp::Resp;
 use harness::{Cluster, Server};
@@ -41,7 +41,6 @@ fn the_usual_clean_up_scripts_delete_all_their_keys_and_no_others() {
         for prefix in ["loop:", "steps:", "list:", "kept:"] {
             fill(client, prefix, 300);
         }
-        // These are far more steps than a request may have runs.
         assert_eq!(eval(client, SCAN_AND_DELETE, &["loop:*", "0", "9999", "1"]), "0");
         assert_eq!(client.number("DBSIZE"), Some(900));
 
@@ -76,9 +75,8 @@ fn a_script_that_asks_too_much_is_refused_whole() {
     let client = &mut Resp::connect(server.address());
     let chain = "local count = redis.call('incr', 'count')
         for n = 1, ARGV[1] do assert(redis.call('info', 'server', n) ~= '') end return count";
-    assert_eq!(eval(client, chain, &["64"]), ":1");
-    assert!(eval(client, chain, &["65"]).contains("split the script"));
-    let many = "redis.call('incr', 'count') for n = 1, 16385 do redis.pcall('keys', n) end";
+    assert_eq!(eval(client, chain, &["500"]), ":1");
+    let many = "redis.call('incr', 'count') for n = 1, 16385 do redis.pcall('info', n) end";
     assert!(eval(client, many, &[]).contains("lists too many keys"));
     assert_eq!(client.last_of("GET count"), "1");
 }

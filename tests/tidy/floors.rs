@@ -6,8 +6,9 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 23] = [
+const FLOORS: [(&str, i8); 24] = [
     ("mutant", -1),
+    ("budget", 0),
     ("tls", 0),
     ("hashring", 0),
     ("resp", 0),

@@ -17,6 +17,8 @@ use node::EcsAddress;
 use process::flags::{long_form, parse_count, parse_level, parse_size};
 use protocol::Dialect;
 
+use crate::resp::BudgetName;
+
 /// A Ringcask server: keeps keys and values on disk and answers requests, one line each.
 ///
 /// Prints `listening <ip:port>` when it is ready, and logs to standard error. SIGTERM or SIGINT ends it cleanly.
@@ -57,6 +59,11 @@ pub struct Args {
     /// Most processor time of a Lua script, in milliseconds. Beyond 100 ms it holds up only the writes to its own keys
     #[arg(long, value_name = "MS", default_value_t = 15_000, value_parser = clap::value_parser!(u64).range(100..=60_000))]
     pub max_script_ms: u64,
+
+    /// Forces a way of execution, for tests
+    #[doc(hidden)]
+    #[arg(long, hide = true, value_enum, default_value_t = BudgetName::Usual)]
+    pub budget: BudgetName,
 
     /// TCP port for monitors: `/metrics` for Prometheus, `/healthz` and `/readyz` for load balancers; 0 lets the system choose
     #[arg(long, value_name = "PORT")]

@@ -377,6 +377,7 @@ fn appearance(args: &Args) -> redis::Appearance {
 }
 
 fn call_context(args: &Args, limits: Limits) -> redis::CallContext {
+    args.budget.choose();
     let mut cx = redis::CallContext::new(limits);
     cx.has_collections = false;
     cx.has_large_requests = false;

@@ -25,7 +25,7 @@
 //! | `server/` | one server: requests, replication, liveness, membership, locks and votes |
 //! | `router/` | one connection's commands, on their way to their primaries |
 //! | `txn/` | the coordinator of a transaction, its steps and its records |
-//! | `group_commit/` | requests that share keys, and run as one transaction |
+//! | `execution/` | the three ways to execute a request, and the choice among them |
 //! | `feed/` | the events of keyspace notifications, on their way to all servers |
 //! | `coordinator/` | the decisions of the ECS |
 //! | `gossip/` | hints between servers |
@@ -50,10 +50,10 @@ mod config;
 pub mod coordinator;
 mod event;
 #[doc(hidden)]
+pub mod execution;
+#[doc(hidden)]
 pub mod feed;
 pub mod gossip;
-#[doc(hidden)]
-pub mod group_commit;
 mod heartbeats;
 pub mod leader_search;
 pub mod lines;

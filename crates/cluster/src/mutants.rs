@@ -345,6 +345,18 @@ pub const GROUP_COMMIT_MUTANTS: &[(&str, &str)] = &[
     ("a lost write offered to a group", "R68"),
 ];
 
+/// Defects of the ways of execution. Tests of single state machines and simulated queues find them.
+const EXECUTION_MUTANTS: &[(&str, &str)] = &[
+    ("a read of several keys that is not validated", "R87"),
+    ("an exit that is not remembered", "R87"),
+    ("a listing in a shared batch", "R88"),
+    ("a grant without the time", "R89"),
+    ("a grant without the waits", "R90"),
+    ("a hold without a limit", "R90"),
+    ("a write that passes a blocked client", "R90"),
+    ("a pop from a later key without a second look", "R57"),
+];
+
 /// Every defect of the feed of events that can be planted, with the rule that it breaks.
 #[doc(hidden)]
 pub const FEED_MUTANTS: &[(&str, &str)] = &[
@@ -415,6 +427,7 @@ impl Planted {
             GROUP_COMMIT_MUTANTS,
             ELASTIC_MUTANTS,
             EXPIRY_MUTANTS,
+            EXECUTION_MUTANTS,
             FEED_MUTANTS,
             MEMORY_MUTANTS,
             STANDALONE_MUTANTS,

@@ -13,7 +13,7 @@
 //! Threads never wait for a permit. The simulator uses permits without threads.
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering, fence};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::time::Duration;
 
 use crate::rules::safe_reads;
@@ -26,6 +26,8 @@ const USED_FOR: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub struct Permits {
     slots: Box<[Permit]>,
+    /// Whether clients are blocked on keys of each slot. Each put asks, so this is kept compact.
+    are_awaited: Box<[AtomicBool]>,
 }
 
 #[derive(Debug, Default)]
@@ -47,7 +49,10 @@ pub struct PermitSnapshot {
 impl Permits {
     /// Returns the permits of this many slots. None is granted yet.
     pub(crate) fn new(slot_count: usize) -> Self {
-        Self { slots: (0..slot_count).map(|_| Permit::default()).collect() }
+        Self {
+            slots: (0..slot_count).map(|_| Permit::default()).collect(),
+            are_awaited: (0..slot_count).map(|_| AtomicBool::new(false)).collect(),
+        }
     }
 
     fn slot(&self, slot: SlotId) -> Option<&Permit> {
@@ -91,6 +96,30 @@ impl Permits {
             permit.withdrawn_count.fetch_add(1, Ordering::Release);
             // A thread that sees any later change also sees the withdrawal.
             fence(Ordering::Release);
+        }
+    }
+
+    /// Returns whether a value of the slot may be replaced unread. It may not while blocked clients
+    /// could be waiting for its elements (R90).
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn allows_blind_puts(&self, slot: SlotId) -> bool {
+        !self
+            .are_awaited
+            .get(usize::from(slot.index()))
+            .is_some_and(|it| it.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn forbid_blind_puts(&self, slot: SlotId) {
+        if let Some(is_awaited) = self.are_awaited.get(usize::from(slot.index())) {
+            is_awaited.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn allow_blind_puts(&self, slot: SlotId) {
+        if let Some(is_awaited) = self.are_awaited.get(usize::from(slot.index())) {
+            is_awaited.store(false, Ordering::Relaxed);
         }
     }
 

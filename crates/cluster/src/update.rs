@@ -7,13 +7,15 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
+use budget::{Allowance, Budget, Exit};
 use names::{Deadlines, PagesId};
 
 use crate::event::Refusal;
 use crate::feed::Announcement;
 use crate::storage_types::Entry;
-use crate::types::{Lsn, Record, SlotId};
+use crate::types::{Bytes, Lsn, Record, SlotId};
 
 /// The present value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,11 +147,53 @@ pub trait Records {
         Ok(())
     }
 
-    /// Says that the update cannot end here: it needs more time, or its client's own server. Returns
-    /// whether it will get that. This run then counts for nothing.
-    fn leave(&mut self) -> bool {
+    /// Returns what the run may spend.
+    #[doc(hidden)]
+    fn allowance(&self) -> &Allowance {
+        &Allowance::NOT_LONG
+    }
+
+    /// Says why the run should not go on here. Returns whether it ends. It then counts for nothing,
+    /// and the request runs again where it has what it lacks.
+    #[doc(hidden)]
+    fn exit(&mut self, _why: Exit) -> bool {
         false
     }
+
+    /// Says that the update needs more time. Returns whether it will get that. This run then counts
+    /// for nothing.
+    fn leave(&mut self) -> bool {
+        self.exit(Exit::Time)
+    }
+
+    /// Calls `ask`, which waits for other servers, if the run may wait. Otherwise it leaves (R88).
+    ///
+    /// # Errors
+    /// Why the run cannot go on.
+    #[doc(hidden)]
+    fn ask_servers(&mut self, why: Exit, _ask: &mut dyn FnMut()) -> Result<(), Refusal> {
+        Err(if self.exit(why) { Refusal::NeedsLocks } else { Refusal::CrossSlot })
+    }
+
+    /// Returns what blocked clients want of a key (R90).
+    #[doc(hidden)]
+    fn awaited(&self, _key: &[u8]) -> Vec<Bytes> {
+        Vec::new()
+    }
+
+    /// Returns the latest time that writers of the slot have shown, in microseconds since 1970 (R89).
+    #[doc(hidden)]
+    fn shown_us(&self) -> u64 {
+        0
+    }
+
+    /// Notes the latest time that this run may show.
+    #[doc(hidden)]
+    fn note_shown_time(&mut self, _shown_us: u64) {}
+
+    /// Notes the processor time that the run's scripts have taken.
+    #[doc(hidden)]
+    fn note_script_time(&mut self, _time: Duration) {}
 }
 
 /// An update. It has no side effects, because it may run more than once for a request.
@@ -185,6 +229,12 @@ pub trait Compute: fmt::Debug + Send + Sync {
         };
         keys.iter().zip(states).for_each(|(key, state)| records.write(slot, key, state));
         reply
+    }
+
+    /// Returns the thresholds of its runs.
+    #[doc(hidden)]
+    fn budget(&self) -> &Budget {
+        &Budget::USUAL
     }
 
     /// Returns whether it is a script or a transaction, which may take long even for one key.

@@ -67,7 +67,9 @@ pub use request::optimistic_reads;
 pub use request::permitted_reads::KeyRead;
 pub use request::pipeline::Pipeline;
 pub use request::pool::Pool;
-pub use request::routable::{Attempt, Client, Routable};
+#[doc(hidden)]
+pub use request::read_runs;
+pub use request::routable::{Attempt, Client, Routable, ScriptSettings};
 pub use scrub::ScrubSettings;
 pub use scrub::report::VerifyReport;
 pub use storage::adapter::{NodeStorage, engine_slot};

@@ -11,7 +11,6 @@ use crate::connection::hits;
 use crate::execution::change::{Change, Current};
 use crate::execution::run_time::RunTime;
 use crate::flag::Flag;
-use crate::survey::Need;
 use crate::table;
 use crate::types::collection::{CUT_COUNT_MIN, LEAF_LEN_MAX};
 
@@ -220,19 +219,11 @@ pub(crate) fn check_name_len(len: usize) -> Outcome<()> {
 pub(crate) struct KnownScript {
     pub(crate) sha: String,
     pub(crate) source: Vec<u8>,
-    pub(crate) survey_need: Need,
-    /// When it needs a survey for the reply to `PUBLISH`.
-    pub(crate) count_need: Need,
 }
 
 impl KnownScript {
     pub(crate) fn new(sha: String, source: &[u8]) -> Self {
-        Self {
-            sha,
-            source: source.into(),
-            survey_need: Need::of(source),
-            count_need: Need::of_counts(source),
-        }
+        Self { sha, source: source.into() }
     }
 }
 

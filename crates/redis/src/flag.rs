@@ -52,6 +52,8 @@ pub(crate) enum Flag {
     Cluster,
     /// Argument 3 is a payload, each byte of which may be an element.
     Unpacks,
+    /// It changes a part of a string.
+    Edits,
     /// It deletes keys.
     Deletes,
     /// It moves an element between lists, which workers must be able to do on a full disk.

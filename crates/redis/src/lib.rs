@@ -54,6 +54,8 @@ mod survey;
 mod table;
 mod types;
 
+#[doc(hidden)]
+pub use blocking::holds::AwaitedKey;
 pub use blocking::wait::Alarm;
 pub use call::{
     CROSS_SLOT, Call, CallContext, Failure, NOT_EXECUTED, Outcome, RESULT_GONE, WRONG_TYPE,

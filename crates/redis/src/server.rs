@@ -1,9 +1,11 @@
 //! What commands need from the server that runs them.
 
+use std::any::Any;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::blocking::holds::AwaitedKey;
 use crate::blocking::wait::{Alarm, Blocked};
 use crate::call::Outcome;
 use crate::connection::clients::Clients;
@@ -13,6 +15,7 @@ use crate::execution::request::Request;
 use crate::execution::run_time::RunTime;
 use crate::memory_limits::ClientBudget;
 use crate::peers::key_counts::{ReportedCounts, counts_of};
+use crate::peers::receivers::RecentReceivers;
 use crate::peers::sentinel::Sentinel;
 use crate::pubsub::exchange::Exchange;
 use crate::pubsub::subscriptions::{Outlet, Registry};
@@ -33,6 +36,13 @@ pub struct Appearance {
     pub client_id_base: i64,
 }
 
+impl Appearance {
+    /// Returns `cluster` or `standalone`, for `INFO` and `HELLO`.
+    pub(crate) fn mode(&self) -> &'static str {
+        if self.is_cluster_mode { "cluster" } else { "standalone" }
+    }
+}
+
 /// The state that all of a server's Redis connections share.
 #[derive(Debug, Default)]
 pub struct Shared {
@@ -44,6 +54,7 @@ pub struct Shared {
     pub(crate) scripts: ScriptCache,
     pub(crate) stats: Stats,
     pub(crate) subscriptions: Arc<Registry>,
+    pub(crate) recent_receivers: RecentReceivers,
     pub(crate) blocked: Blocked,
     pub(crate) client_budget: Arc<ClientBudget>,
 }
@@ -124,6 +135,18 @@ pub trait Server {
 
     /// Executes requests that have short replies, and returns these in the same order.
     fn execute(&mut self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>>;
+
+    /// Does the same for a blocked client. Requests that are refused are tried again only briefly.
+    #[doc(hidden)]
+    fn execute_briefly(&mut self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>> {
+        self.execute(requests)
+    }
+
+    /// Tells the primaries what the client waits for, until the result is dropped (R90).
+    #[doc(hidden)]
+    fn report_waits(&mut self, _waits: Vec<AwaitedKey>) -> Box<dyn Any> {
+        Box::new(())
+    }
 
     /// Returns the slot of a key. Keys of one slot change together with the least work.
     fn slot_of(&self, key: &[u8]) -> u16;

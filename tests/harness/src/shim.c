@@ -9,7 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
-static volatile const struct { int64_t sync_ms, are_writes_hung, clock_ahead_s; } *settings;
+static volatile const struct { int64_t sync_ms, are_writes_hung, clock_ahead_ms; } *settings;
 static int (*real_fdatasync)(int);
 static ssize_t (*real_pwrite64)(int, const void *, size_t, off64_t);
 static int (*real_clock_gettime)(clockid_t, struct timespec *);
@@ -36,6 +36,10 @@ ssize_t pwrite64(int file, const void *bytes, size_t len, off64_t offset) {
 
 int clock_gettime(clockid_t clock, struct timespec *time) {
     int outcome = real_clock_gettime(clock, time);
-    if (outcome == 0 && clock == CLOCK_REALTIME) time->tv_sec += settings->clock_ahead_s;
+    if (outcome == 0 && clock == CLOCK_REALTIME) {
+        int64_t ms = time->tv_sec * 1000 + time->tv_nsec / 1000000 + settings->clock_ahead_ms;
+        time->tv_sec = ms / 1000;
+        time->tv_nsec = ms % 1000 * 1000000 + time->tv_nsec % 1000000;
+    }
     return outcome;
 }

@@ -52,7 +52,12 @@ impl Shim {
 
     /// Sets the time of day ahead by so many seconds.
     pub fn set_clock_ahead(&self, seconds: i64) {
-        self.set(2, seconds);
+        self.set_clock_ahead_ms(seconds * 1000);
+    }
+
+    /// Sets the time of day ahead by so many milliseconds.
+    pub fn set_clock_ahead_ms(&self, ms: i64) {
+        self.set(2, ms);
     }
 
     fn set(&self, index: u64, value: i64) {

@@ -15,20 +15,29 @@ use super::member::EndWatch;
 use super::replies::final_reply;
 use super::window::Window;
 
+/// How long refused requests are tried again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Retries {
+    Usual,
+    /// The client is blocked, and tries again by itself.
+    Brief,
+}
+
 impl Window<'_, '_> {
     /// Executes requests after all earlier ones, and gives their replies to `take` in order. If that
     /// breaks, it still gets the rest of its batch, but no further batch is executed.
     pub(super) fn collect<'r>(
         &mut self,
         mut requests: impl Iterator<Item = Request<'r>>,
+        retries: Retries,
         take: impl FnMut(&[u8], &mut Replies) -> ControlFlow<()>,
     ) {
         self.flush();
         self.wait_count += 1;
-        let Connection { node, pipeline, exchange, .. } = self.connection;
+        let Connection { reach, pipeline, .. } = self.connection;
         let mut collector = Collector {
-            node,
-            exchange,
+            node: &reach.node,
+            exchange: &reach.exchange,
             replies: self.replies,
             take,
             is_synced: true,
@@ -36,12 +45,15 @@ impl Window<'_, '_> {
         };
         while collector.wants_more && !collector.replies.is_dead() {
             let batch = requests.by_ref().take(BATCH_COUNT_MAX);
-            let mut jobs: Vec<_> = batch.map(|request| Job::new(node, request)).collect();
+            let mut jobs: Vec<_> = batch.map(|request| Job::of_client(reach, request)).collect();
             if jobs.is_empty() {
                 return;
             }
             for job in jobs.iter_mut().filter(|job| job.request.may_block()) {
                 job.blocked_client = Some(EndWatch(Arc::new(collector.replies.end_watch())));
+            }
+            if retries == Retries::Brief {
+                pipeline.shorten_time_limit();
             }
             pipeline.run(&mut jobs, &mut collector);
         }

@@ -9,16 +9,22 @@ use redis::{Command, Exchange, Meter};
 use super::messages::Peers;
 use crate::context::ServerContext;
 
-/// A connection's ways to the node, to subscribers and to the counters.
+/// A connection's ways to the node and to subscribers. Its scripts use them on any thread (R88).
 #[derive(Debug)]
-pub(super) struct Connection {
+pub(super) struct Reach {
     pub(super) common: Arc<ServerContext>,
     pub(super) node: Arc<Node>,
     /// Selects the connection's counters and links.
     pub(super) number: u64,
+    pub(super) exchange: Exchange,
+}
+
+/// The state of a connection.
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub(super) reach: Arc<Reach>,
     pub(super) pipeline: Pipeline,
     pub(super) meter: Meter,
-    pub(super) exchange: Exchange,
 }
 
 impl Connection {
@@ -28,19 +34,18 @@ impl Connection {
         number: u64,
         meter: Meter,
     ) -> Self {
-        Self {
+        let reach = Reach {
             common: Arc::clone(common),
             node: Arc::clone(node),
             number,
-            pipeline: Pipeline::new(node, number),
-            meter,
             exchange: Exchange::new(&common.redis, Peers(Arc::clone(node))),
-        }
+        };
+        Self { reach: Arc::new(reach), pipeline: Pipeline::new(node, number), meter }
     }
 
     /// Adds requests to the server's counts by kind.
     pub(super) fn count_requests(&self, kind: Kind, count: u32) {
-        self.common.counts.add_many(self.number, kind, count);
+        self.reach.common.counts.add_many(self.reach.number, kind, count);
     }
 
     /// Adds a call that has not failed to the statistics of its command.

@@ -12,24 +12,24 @@ use cluster::{Epoch, Feature, SlotId};
 use resp::read_reply;
 
 use super::compat::counts_by_server::count_by_server;
-use super::connection::Connection;
+use super::connection::Reach;
 use super::questions::{CHANGING, UNREADABLE, about, ask};
 
 /// The bytes of one slot in an answer.
 const ENTRY_LEN: usize = 10;
 
 /// Returns how many keys a database has.
-pub(super) fn count(connection: &Connection, database: u8) -> redis::Outcome<usize> {
-    let node = &connection.node;
+pub(super) fn count(reach: &Reach, database: u8) -> redis::Outcome<usize> {
+    let node = &reach.node;
     if node.cluster().is_some() && node.map().allows(Feature::CountsBySlot) {
-        count_by_slot(connection, database)
+        count_by_slot(reach, database)
     } else {
-        count_by_server(connection, database)
+        count_by_server(reach, database)
     }
 }
 
-fn count_by_slot(connection: &Connection, database: u8) -> redis::Outcome<usize> {
-    let node = &connection.node;
+fn count_by_slot(reach: &Reach, database: u8) -> redis::Outcome<usize> {
+    let node = &reach.node;
     // A slot that never had an epoch was never written (R17).
     let mut uncounted: BTreeSet<_> =
         node.map().slots().filter(|(_, slot)| slot.epoch > Epoch(0)).map(|(id, _)| id).collect();
@@ -40,7 +40,7 @@ fn count_by_slot(connection: &Connection, database: u8) -> redis::Outcome<usize>
         let primary_of = |slot: &SlotId| Some((map.slot(*slot).primary_id()?, *slot));
         let primaries: BTreeMap<_, _> = uncounted.iter().filter_map(primary_of).collect();
         let words = about(database, b"slotsizes", &[]);
-        for answer in ask(connection, primaries.into_values(), &words) {
+        for answer in ask(reach, primaries.into_values(), &words) {
             for (slot, count) in decode(&answer?).ok_or(UNREADABLE)? {
                 if uncounted.remove(&slot) {
                     sum += count;

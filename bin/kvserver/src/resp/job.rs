@@ -1,20 +1,24 @@
 //! A request of a Redis client as the node sees it: something to route, and an update to run.
 
+use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bitcask::Found;
+use cluster::execution::batch::{BatchTime, Member};
+use cluster::execution::{Budget, Choice, Exit, Nature, Profile, Way};
 use cluster::feed::{Announcer, Classes};
-use cluster::group_commit::Member;
 use cluster::router::{self, Access};
-use cluster::txn::{KEY_COUNT_MAX, Limits, Plan};
+use cluster::txn::{KEY_COUNT_MAX, Plan};
 use cluster::{Compute, Feature, Map, Records, SlotId, Update};
 use names::token_of;
 use net::LARGE_REPLY_LEN;
-use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, Task, wall_clock};
+use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, ScriptSettings, Task, wall_clock};
 use redis::memory_limits::request_len_max;
 use redis::{CallContext, Current, Notices, Request, RunTime};
 
+use super::budget::budget;
+use super::connection::Reach;
 use super::link_replies::read_outcome;
 use super::link_requests::write_request;
 use super::member::{EndWatch, GroupedJob};
@@ -33,12 +37,16 @@ pub(super) struct Job<'a> {
     pub(super) request: Request<'a>,
     pub(super) command: router::Command,
     is_retry: bool,
-    /// Whether a disk is full. Only an update can then overwrite a value (R65).
-    meets_full_disk: bool,
+    pub(super) choice: Choice,
+    /// Whether a plain `SET` need not read the value that it replaces.
+    may_put_blindly: bool,
+    /// The way to the other servers, if it may ask them (R88).
+    reach: Option<Arc<Reach>>,
     /// The events that its runs announce.
     event_classes: Classes,
-    /// The time that its transaction has fixed. At a primary each run takes its own.
+    /// The time that its batch has fixed, and when. Any other run takes its own.
     fixed_time: Option<RunTime>,
+    locked_at: Option<Instant>,
     /// Where the replies end, in its window's `texts`, that come before its own.
     pub(super) text_end: usize,
     /// Whether the client wants no reply.
@@ -55,7 +63,46 @@ pub(super) fn set_level(cx: &mut CallContext, map: &Map) {
     cx.has_peer_questions = map.allows(Feature::PeerQuestions);
 }
 
+/// Returns what decides the way of a request.
+fn profile_of(request: &Request<'_>, slot: SlotId, shape: u64, node: &Node) -> Profile {
+    let nature = if request.is_for_primary() {
+        Nature::Internal
+    } else if request.is_write() || request.has_watched_keys() {
+        Nature::Write
+    } else {
+        Nature::Read
+    };
+    if request.is_simple() {
+        return Profile {
+            nature,
+            slot,
+            is_spanning: false,
+            has_script: false,
+            expected_exit: None,
+        };
+    }
+    let has_script = request.has_script();
+    let expected_exit = if request.has_listing() {
+        Some(Exit::Listing)
+    } else if has_script {
+        node.last_exit_of(shape)
+    } else {
+        None
+    };
+    let is_spanning = node.is_spanning(request.keys(), request.may_be_forwarded());
+    Profile { nature, slot, is_spanning, has_script, expected_exit }
+}
+
 impl<'a> Job<'a> {
+    /// Returns the job for a request of one of this server's own clients.
+    pub(super) fn of_client(reach: &Arc<Reach>, request: Request<'a>) -> Self {
+        let mut job = Self::new(&reach.node, request);
+        if job.may_run_long() {
+            job.reach = Some(Arc::clone(reach));
+        }
+        job
+    }
+
     pub(super) fn new(node: &Node, request: Request<'a>) -> Self {
         // A request that clears a slot names the slot instead of a key.
         let token = match request.cleared_position().and_then(SlotId::new) {
@@ -64,29 +111,34 @@ impl<'a> Job<'a> {
         };
         // Scripts, transactions, and commands for collections or several keys.
         let may_run_long = !request.is_simple();
+        let slot = node.slot_of(token);
+        let shape = request.shape();
+        let choice = node.choose_way(profile_of(&request, slot, shape, node), budget());
         let access = if request.is_write() {
             Access::Write
-        } else if may_run_long {
+        } else if may_run_long || choice.way != Way::Read {
             Access::Inspect
         } else {
             Access::Read
         };
         let command = router::Command {
-            slot: node.slot_of(token),
+            slot,
             key: if request.has_one_key() { Some(router::Command::hash_of(token)) } else { None },
-            shape: request.shape(),
+            shape,
             access,
             is_script: may_run_long,
-            is_spanning: may_run_long
-                && node.is_spanning(request.keys(), request.may_be_forwarded()),
+            is_spanning: choice.is_coordinated,
         };
         Self {
             request,
             command,
             is_retry: false,
-            meets_full_disk: node.knows_of_full_disk(),
+            choice,
+            may_put_blindly: node.allows_blind_puts(slot),
+            reach: None,
             event_classes: node.event_classes(),
             fixed_time: None,
+            locked_at: None,
             text_end: 0,
             is_silent: false,
             blocked_client: None,
@@ -95,18 +147,30 @@ impl<'a> Job<'a> {
 
     /// Returns a copy that has its own arguments, and has not been tried.
     fn to_owned(&self) -> Job<'static> {
-        let Self { command, meets_full_disk, text_end, is_silent, .. } = *self;
+        let Self { command, choice, may_put_blindly, text_end, is_silent, .. } = *self;
         Job {
             request: self.request.to_owned(),
             command,
             is_retry: false,
-            meets_full_disk,
+            choice,
+            may_put_blindly,
+            reach: self.reach.clone(),
             event_classes: self.event_classes,
             fixed_time: None,
+            locked_at: None,
             text_end,
             is_silent,
             blocked_client: self.blocked_client.clone(),
         }
+    }
+
+    /// Returns the time of a run that begins at `now_us`. What it shows is later than `shown_us`.
+    fn take_time(&self, now_us: u64, shown_us: impl FnOnce() -> u64) -> RunTime {
+        let count = self.request.shown_time_count();
+        if count > 0 {
+            run_time::pass(shown_us());
+        }
+        run_time::take(now_us, count)
     }
 
     /// Returns whether it may hold the state machine's lock for long.
@@ -116,7 +180,7 @@ impl<'a> Job<'a> {
 
     /// Returns whether it needs a transaction, and could also be executed key by key.
     pub(super) fn may_split(&self) -> bool {
-        self.command.is_spanning && self.request.split().is_some()
+        self.choice.is_coordinated && self.request.split().is_some()
     }
 
     /// Appends the reply to a read, if this server has a permit and the value has at most `len_max`
@@ -168,7 +232,7 @@ impl Routable for Job<'_> {
         let key = self.key();
         let Attempt { request, is_retry, .. } = attempt;
         match self.request.as_put() {
-            Some((value, expires_at_ms)) if !self.meets_full_disk => {
+            Some((value, expires_at_ms)) if self.may_put_blindly => {
                 match expires_at_ms.and_then(|_| self.request.as_timed_put()) {
                     Some((_, ttl_ms)) => attempt.timed_put(key, value, ttl_ms),
                     None => attempt.put(key, value, expires_at_ms),
@@ -201,8 +265,9 @@ impl Routable for Job<'_> {
         self.request.set_time(now_ms);
     }
 
-    fn fix_time(&mut self, now_us: u64) {
-        self.fixed_time = Some(run_time::take(now_us, self.request.shown_time_count()));
+    fn fix_batch_time(&mut self, time: BatchTime) {
+        self.fixed_time = Some(self.take_time(time.now_us, || time.shown_us));
+        self.locked_at = Some(Instant::now());
     }
 
     fn plan(&self) -> Plan {
@@ -215,22 +280,40 @@ impl Routable for Job<'_> {
     }
 
     /// A long `MGET` goes key by key instead, which needs little memory.
-    fn limits(&self) -> Limits {
-        Limits {
-            has_read_limit: self.may_split(),
-            memory_len: request_len_max(),
-            ..Limits::default()
+    fn batch_budget(&self) -> Budget {
+        Budget { has_read_limit: self.may_split(), memory_len: request_len_max(), ..*budget() }
+    }
+
+    fn group_budget(&self) -> Budget {
+        *budget()
+    }
+
+    fn is_edit(&self) -> bool {
+        self.request.is_edit()
+    }
+
+    fn with_read<T>(&self, run: impl FnOnce(&dyn Compute) -> T) -> Option<T> {
+        if self.choice.way == Way::Read { self.request.run_at_once(|| run(self)) } else { None }
+    }
+
+    fn run_in_batch(&self, scripts: &ScriptSettings, records: &mut dyn Records) -> Vec<u8> {
+        let ScriptSettings { seed, long_limit, is_long, ref on_long } = *scripts;
+        let run = || self.run(self.command.slot, self.key(), records);
+        if is_long {
+            self.request.run_apart(Some(long_limit), seed, run)
+        } else {
+            self.request.run_until_long(long_limit, seed, Rc::clone(on_long), run)
         }
     }
 
     fn may_join(&self) -> bool {
         let request = &self.request;
-        request.may_share_commit()
+        self.choice.may_share
             && request.byte_len() < LARGE_REPLY_LEN
             && (request.is_simple() || request.keys().nth(KEY_COUNT_MAX).is_none())
     }
 
-    fn to_member(&self) -> Box<dyn Member> {
+    fn to_member(&self) -> Box<dyn Member + Send> {
         Box::new(GroupedJob::new(self.to_owned()))
     }
 
@@ -256,15 +339,31 @@ impl Compute for Job<'_> {
 
     fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
         let mut reply = Vec::with_capacity(SHORT_REPLY_LEN);
-        let present = || run_time::take(wall_clock::now_us(), self.request.shown_time_count());
+        let present = || self.take_time(wall_clock::now_us(), || records.shown_us());
         let time = self.fixed_time.unwrap_or_else(present);
+        if self.may_run_long()
+            && let count @ 1.. = self.request.shown_time_count()
+        {
+            records.note_shown_time(time.shown_us + count as u64 - 1);
+        }
         let must_check_expiry = self.fixed_time.is_none() && !self.request.is_simple();
         let announcer = Announcer::new(self.event_classes, time.now_ms);
-        let mut stored = Stored { records, now_ms: time.now_ms, must_check_expiry, announcer };
+        let mut stored = Stored {
+            records,
+            now_ms: time.now_ms,
+            must_check_expiry,
+            announcer,
+            reach: self.reach.as_deref(),
+            locked_at: self.locked_at,
+        };
         let notices = self.request.run_at(time, &mut stored, &mut reply);
         stored.announcer.finish(stored.records);
         // Its messages and hints travel with the reply, because the client's server sends them.
         notices.around(reply)
+    }
+
+    fn budget(&self) -> &Budget {
+        budget()
     }
 
     fn is_script(&self) -> bool {

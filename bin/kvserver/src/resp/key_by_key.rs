@@ -7,6 +7,7 @@ use net::{LARGE_REPLY_LEN, Replies};
 use redis::{Failure, Merge, Request, after_deletes};
 use resp::{Protocol, Reply, Writer, read_reply};
 
+use super::collector::Retries;
 use super::replies::error;
 use super::window::Window;
 
@@ -69,7 +70,7 @@ impl Window<'_, '_> {
         if merge == Merge::Array {
             Writer::new(&mut merged.held, Protocol::Resp2).array(parts.len());
         }
-        self.collect(parts, |part, replies| merged.add(part, replies));
+        self.collect(parts, Retries::Usual, |part, replies| merged.add(part, replies));
         self.connection.meter.note(call.command, merged.failure.is_some());
         self.connection.meter.charge(Some(call));
 

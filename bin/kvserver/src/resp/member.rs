@@ -1,9 +1,9 @@
-//! A request of a Redis client as the member of a [group](cluster::group_commit).
+//! A request of a Redis client as the member of a [group](cluster::execution::batch).
 
 use std::fmt;
 use std::sync::Arc;
 
-use cluster::group_commit::Member;
+use cluster::execution::batch::{BatchTime, Member};
 use cluster::{Compute as _, Records};
 use node::Routable as _;
 
@@ -42,8 +42,8 @@ impl Member for GroupedJob {
         self.job.blocked_client.as_ref().is_some_and(|EndWatch(has_ended)| has_ended())
     }
 
-    fn fix_time(&mut self, now_us: u64) {
-        self.job.fix_time(now_us);
+    fn fix_time(&mut self, time: BatchTime) {
+        self.job.fix_batch_time(time);
     }
 
     fn run(&self, records: &mut dyn Records) -> Vec<u8> {

@@ -7,6 +7,7 @@
 //! | `output`, `replies` | send the node's replies in order, and in Redis's form |
 //! | `key_by_key`, `collector` | execute a command in parts, and collect their replies |
 //! | `job`, `member` | a request as the node sees it, and as a group does |
+//! | `budget` | the thresholds of the ways of execution |
 //! | `run_time`, `stored` | the time of its run, and the records at that time |
 //! | `server`, `questions` | what commands such as `SCAN` need from this server, and from the others |
 //! | `exact_count` | counts the keys of all servers for `DBSIZE` |
@@ -24,6 +25,7 @@
 //!
 //! **May call** the crates `redis` and `node`, and no other folder.
 
+mod budget;
 mod collector;
 mod compat;
 mod connection;
@@ -51,6 +53,7 @@ mod stored;
 mod watchers;
 mod window;
 
+pub(crate) use budget::BudgetName;
 pub(crate) use events::EventSubscribers;
 pub(crate) use field_remover::FieldRemover;
 pub(crate) use forwarded::ForwardedSession;

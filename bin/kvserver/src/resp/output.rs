@@ -5,12 +5,16 @@
 
 use std::ops::Range;
 
+use cluster::execution::Way;
+use cluster::execution::read::Unanswered;
 use cluster::router::Access;
 use cluster::{Refusal, Reply};
 use net::{LARGE_REPLY_LEN, Replies};
-use node::{Client, KeyRead, Node, Routable as _, failed_requests};
-use redis::{Exchange, Meter};
+use node::{Attempt, Client, KeyRead, Node, Routable as _, failed_requests};
+use redis::{Call, Exchange, Meter};
+use resp::{Protocol, Writer};
 
+use super::connection::Reach;
 use super::job::Job;
 use super::replies::{UNKNOWN, error, final_reply, refusal_text};
 
@@ -20,6 +24,17 @@ pub(super) enum Executed {
     All,
     /// The last one has no reply: a transaction cannot take it, so it must be executed key by key.
     AllButLast,
+}
+
+/// A message that is not published yet.
+#[derive(Debug)]
+pub(super) struct Message<'a> {
+    pub(super) call: Call<'a>,
+    /// Whether the client wants no reply.
+    pub(super) is_silent: bool,
+    /// How many of its window's requests come before it, and where the texts before it end.
+    pub(super) job_count: usize,
+    pub(super) text_end: usize,
 }
 
 /// The replies of one window on their way to the client.
@@ -32,6 +47,9 @@ pub(super) struct Output<'w> {
     texts: &'w [u8],
     /// How much of `texts` has been sent.
     sent_text_len: usize,
+    /// The messages that are left, and how many requests are answered.
+    messages: &'w [Message<'w>],
+    answered_count: usize,
     held: Option<Held>,
     /// Whether memory is claimed for the next reply.
     has_claim: bool,
@@ -75,16 +93,19 @@ impl Held {
 }
 
 impl<'w> Output<'w> {
-    pub(super) fn new(
-        node: &'w Node,
-        exchange: &'w Exchange,
+    /// Publishes the messages before the first request.
+    pub(super) fn begin(
+        reach: &'w Reach,
         meter: &'w mut Meter,
         replies: &'w mut Replies,
         texts: &'w [u8],
+        messages: &'w [Message<'w>],
     ) -> Self {
-        Self {
-            node,
-            exchange,
+        let mut output = Self {
+            node: &reach.node,
+            exchange: &reach.exchange,
+            messages,
+            answered_count: 0,
             meter,
             replies,
             texts,
@@ -92,25 +113,69 @@ impl<'w> Output<'w> {
             held: None,
             has_claim: false,
             executed: Executed::All,
+        };
+        output.publish_due();
+        output
+    }
+
+    /// Counts a request as answered.
+    fn end_request(&mut self) {
+        self.answered_count += 1;
+        if !self.messages.is_empty() {
+            self.publish_due();
+        }
+    }
+
+    /// Publishes the messages that wait for no more requests, and replies.
+    fn publish_due(&mut self) {
+        let count = self.messages.partition_point(|it| it.job_count <= self.answered_count);
+        let Some(due @ [_, ..]) = self.messages.split_off(..count) else { return };
+        // Subscribers must not hear of a write that may still be lost (R56).
+        self.replies.wait_completed();
+        if let Some(held) = &self.held {
+            self.node.await_sync(held.position);
+        }
+        let receiver_counts = self.exchange.publish(due.iter().map(|message| &message.call));
+        for (message, receiver_count) in due.iter().zip(receiver_counts) {
+            self.send_texts_up_to(message.text_end);
+            let has_failed = false;
+            self.meter.note(message.call.command, has_failed);
+            if !message.is_silent {
+                Writer::new(self.buffer(), Protocol::Resp2).integer(receiver_count);
+            }
+        }
+    }
+
+    /// Returns where the next reply goes, if it is true whatever becomes of the sync.
+    fn buffer(&mut self) -> &mut Vec<u8> {
+        match &mut self.held {
+            Some(held) => &mut held.bytes,
+            None => self.replies.buffer(),
         }
     }
 
     /// Answers the reads at the beginning of `jobs`, until one has no permit or is large. Returns how
     /// many it has answered. `buf` is memory for reading values.
-    pub(super) fn answer_first_reads(&mut self, jobs: &[Job<'_>], buf: &mut Vec<u8>) -> usize {
-        let count = jobs.iter().take_while(|job| job.command.access == Access::Read).count();
+    pub(super) fn answer_first_reads(&mut self, jobs: &mut [Job<'_>], buf: &mut Vec<u8>) -> usize {
+        let count = jobs.iter().take_while(|job| job.choice.way == Way::Read).count();
         if count == 0 {
             return 0;
         }
-        let reads = jobs.iter().take(count);
-        let keys = reads.clone().map(|job| (job.command.slot, job.key()));
+        let keys = jobs.iter().take(count).map(|job| (job.command.slot, job.key()));
         let begun_at = self.node.begin_reads(keys);
-        for (index, job) in reads.enumerate() {
+        for (index, job) in jobs.iter_mut().take(count).enumerate() {
             self.send_texts_up_to(job.text_end);
-            let read = KeyRead { slot: job.command.slot, key: job.key(), begun_at };
             let out = self.replies.buffer();
             let start = out.len();
-            if !job.read_by_permit(self.node, read, LARGE_REPLY_LEN - 1, buf, out) {
+            let is_answered = if job.command.access == Access::Read {
+                let read = KeyRead { slot: job.command.slot, key: job.key(), begun_at };
+                job.read_by_permit(self.node, read, LARGE_REPLY_LEN - 1, buf, out)
+            } else {
+                let ran = self.node.run_as_read(job, Attempt::default(), buf);
+                job.command.is_spanning |= matches!(ran, Err(Unanswered::Left(_)));
+                ran.map(|reply| out.extend_from_slice(&reply)).is_ok()
+            };
+            if !is_answered {
                 return index;
             }
             let has_failed = out.get(start) == Some(&b'-');
@@ -119,6 +184,7 @@ impl<'w> Output<'w> {
                 out.truncate(start);
             }
             self.replies.end_reply();
+            self.end_request();
         }
         count
     }
@@ -133,10 +199,7 @@ impl<'w> Output<'w> {
     fn send_texts_up_to(&mut self, end: usize) {
         let text = self.texts.get(self.sent_text_len..end).unwrap_or_default();
         self.sent_text_len = end;
-        match &mut self.held {
-            Some(held) => held.bytes.extend_from_slice(text),
-            None => self.replies.buffer().extend_from_slice(text),
-        }
+        self.buffer().extend_from_slice(text);
     }
 
     fn send_or_hold(&mut self, reply: &[u8], has_written: bool) {
@@ -166,7 +229,13 @@ impl Client<Job<'_>> for Output<'_> {
         let may_work_by_key = matches!(
             reply,
             Reply::Refused(
-                Refusal::CrossSlot | Refusal::TooLarge | Refusal::Full | Refusal::NoMemory
+                Refusal::CrossSlot
+                    | Refusal::TooLarge
+                    | Refusal::TooManyKeys
+                    | Refusal::TooMuchUsed
+                    | Refusal::SlotOverflow
+                    | Refusal::Full
+                    | Refusal::NoMemory
             )
         );
         if may_work_by_key && job.may_split() {
@@ -199,6 +268,7 @@ impl Client<Job<'_>> for Output<'_> {
                 self.hold(position);
             }
         }
+        self.end_request();
     }
 
     fn hold(&mut self, position: u64) {

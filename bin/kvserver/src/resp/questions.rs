@@ -12,11 +12,11 @@
 
 use cluster::router::{self, Access};
 use cluster::{Refusal, Reply, SlotId};
-use node::{Attempt, Client, Node, Outcome, Pipeline, Routable, Task};
+use node::{Attempt, BATCH_COUNT_MAX, Client, Node, Outcome, Pipeline, Routable, Task};
 use redis::KeyPage;
 use resp::{Arg, Protocol, Writer, parse_integer, read_reply};
 
-use super::connection::Connection;
+use super::connection::Reach;
 use super::exact_count;
 use super::link_replies::read_outcome;
 use super::link_requests::write_request;
@@ -143,8 +143,8 @@ impl Routable for Question<'_> {
 /// The answers to questions, in their order.
 struct Answers(Vec<redis::Outcome<Vec<u8>>>);
 
-impl Client<Question<'_>> for Answers {
-    fn reply(&mut self, _: &Question<'_>, reply: Reply, _: bool) {
+impl<R> Client<R> for Answers {
+    fn reply(&mut self, _: &R, reply: Reply, _: bool) {
         self.0.push(match reply {
             Reply::Updated { reply, .. } => match reply.strip_prefix(b"-") {
                 Some(text) => Err(String::from_utf8_lossy(text).trim_end().to_owned().into()),
@@ -164,15 +164,25 @@ impl Client<Question<'_>> for Answers {
 
 /// Asks the primaries of these slots, all at once, and returns their answers in that order.
 pub(super) fn ask(
-    connection: &Connection,
+    reach: &Reach,
     slots: impl IntoIterator<Item = SlotId>,
     words: &[Arg<'_>],
 ) -> Vec<redis::Outcome<Vec<u8>>> {
-    let question = |slot| Question { common: &connection.common, slot, words };
-    let mut questions: Vec<_> = slots.into_iter().map(question).collect();
+    let question = |slot| Question { common: &reach.common, slot, words };
+    read_apart(reach, &mut slots.into_iter().map(question).collect::<Vec<_>>())
+}
+
+/// Executes reads whose short replies no client gets, and returns these in their order.
+pub(super) fn read_apart(
+    reach: &Reach,
+    reads: &mut [impl Routable],
+) -> Vec<redis::Outcome<Vec<u8>>> {
     let mut answers = Answers(Vec::new());
     // A new pipeline has its own time limit: the client's commands go on if a script cannot be spread.
-    Pipeline::new(&connection.node, connection.number).run(&mut questions, &mut answers);
+    let mut pipeline = Pipeline::new(&reach.node, reach.number);
+    for round in reads.chunks_mut(BATCH_COUNT_MAX) {
+        pipeline.run(round, &mut answers);
+    }
     answers.0
 }
 

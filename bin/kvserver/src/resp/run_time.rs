@@ -25,6 +25,13 @@ pub(super) fn take(now_us: u64, count: usize) -> RunTime {
     RunTime { now_ms: now_us / 1000, shown_us }
 }
 
+/// Makes later runs show a later time than one that another server has shown (R89).
+pub(super) fn pass(shown_us: u64) {
+    if shown_us > 0 {
+        UNUSED_US.fetch_max(shown_us.saturating_add(1), Ordering::Relaxed);
+    }
+}
+
 /// Returns a run's first microsecond. `clock` tells a correction from a thread that was paused.
 fn first_us(unused_us: u64, now_us: u64, clock: impl FnOnce() -> u64) -> u64 {
     if now_us >= unused_us || unused_us.saturating_sub(clock()) > SETBACK_US_MAX {

@@ -1,18 +1,24 @@
 //! What commands such as `SCAN` and `INFO` need from this server and its cluster.
 
+use std::any::Any;
 use std::ops::ControlFlow;
 use std::time::Instant;
 
 use cluster::SlotId;
+use cluster::execution::Wait;
 use cluster::feed::Classes;
 use names::token_of;
 use node::request_counts::{Kind, note_blocked};
-use redis::{Exchange, Facts, KeyPage, Member, Request, RunTime};
+use redis::{AwaitedKey, Exchange, Facts, Failure, KeyPage, Member, Request, RunTime};
 use resp::Arg;
 
+use super::collector::Retries;
+use super::connection::Reach;
 use super::exact_count;
+use super::job::Job;
 use super::messages::Outlet;
 use super::questions::{self, CHANGING, about, read_key_page};
+use super::replies::error;
 use super::run_time;
 use super::window::Window;
 use crate::context::ServerContext;
@@ -20,42 +26,93 @@ use crate::info::{peak_resident_len, resident_len};
 
 const _: () = assert!(node::CURSOR_END == redis::CURSOR_END);
 
+/// This server, and who asks it.
+pub(super) enum ServerFor<'s, 'a, 'c> {
+    /// A command of a client, on its connection's thread.
+    Client(&'s mut Window<'a, 'c>),
+    /// A command inside a run, which only reads (R88).
+    Run(&'s Reach),
+}
+
 impl Window<'_, '_> {
+    fn replies_to(&mut self, requests: Vec<Request<'_>>, retries: Retries) -> Vec<Vec<u8>> {
+        let count = requests.len();
+        let mut all = Vec::new();
+        self.collect(requests.into_iter(), retries, |reply, _| {
+            all.push(reply.to_vec());
+            ControlFlow::Continue(())
+        });
+        // The client is gone if any is missing.
+        all.resize(count, error(CHANGING));
+        all
+    }
+}
+
+impl<'a, 'c> ServerFor<'_, 'a, 'c> {
+    fn reach(&self) -> &Reach {
+        match self {
+            Self::Client(window) => &window.connection.reach,
+            Self::Run(reach) => reach,
+        }
+    }
+
+    fn window(&mut self) -> &mut Window<'a, 'c> {
+        let Self::Client(window) = self else { unreachable!("a run does not use its connection") };
+        window
+    }
+
+    fn note_wait(&mut self) {
+        if let Self::Client(window) = self {
+            window.wait_count += 1;
+        }
+    }
+
     /// Asks the primaries of these slots, all at once.
     fn ask(
         &mut self,
         slots: impl IntoIterator<Item = SlotId>,
         words: &[Arg<'_>],
     ) -> Vec<redis::Outcome<Vec<u8>>> {
-        self.wait_count += 1;
-        questions::ask(self.connection, slots, words)
+        self.note_wait();
+        questions::ask(self.reach(), slots, words)
     }
 }
 
-impl redis::Server for Window<'_, '_> {
+impl redis::Server for ServerFor<'_, '_, '_> {
     fn settle(&mut self) {
-        self.flush();
+        self.window().flush();
     }
 
     fn execute(&mut self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>> {
-        let count = requests.len();
-        let mut all = Vec::new();
-        self.collect(requests.into_iter(), |reply, _| {
-            all.push(reply.to_vec());
-            ControlFlow::Continue(())
-        });
-        // The client is gone if any is missing.
-        all.resize(count, super::replies::error(CHANGING));
-        all
+        let Self::Run(reach) = self else {
+            return self.window().replies_to(requests, Retries::Usual);
+        };
+        let mut reads: Vec<_> = requests.into_iter().map(|it| Job::new(&reach.node, it)).collect();
+        let replies = questions::read_apart(reach, &mut reads).into_iter();
+        replies.map(|reply| reply.unwrap_or_else(|Failure(text)| error(&text))).collect()
+    }
+
+    fn execute_briefly(&mut self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>> {
+        self.window().replies_to(requests, Retries::Brief)
+    }
+
+    fn report_waits(&mut self, keys: Vec<AwaitedKey>) -> Box<dyn Any> {
+        let node = &self.reach().node;
+        let wait_for = |AwaitedKey { name, condition }| Wait {
+            slot: node.slot_of(token_of(&name)),
+            key: name.into(),
+            condition: condition.into(),
+        };
+        Box::new(node.report_waits(keys.into_iter().map(wait_for).collect()))
     }
 
     fn slot_of(&self, key: &[u8]) -> u16 {
-        self.connection.node.slot_of(token_of(key)).index()
+        self.reach().node.slot_of(token_of(key)).index()
     }
 
     fn keys_from(&mut self, database: u8, cursor: u64, count: usize) -> redis::Outcome<KeyPage> {
         let words = about(database, b"scan", &[cursor, count as u64]);
-        let slot = self.connection.node.slot_at(cursor);
+        let slot = self.reach().node.slot_at(cursor);
         match self.ask(slot, &words).pop() {
             Some(answer) => read_key_page(&answer?),
             // The cursor is past the last slot.
@@ -64,32 +121,32 @@ impl redis::Server for Window<'_, '_> {
     }
 
     fn key_count(&mut self, database: u8) -> redis::Outcome<usize> {
-        self.wait_count += 1;
-        exact_count::count(self.connection, database)
+        self.note_wait();
+        exact_count::count(self.reach(), database)
     }
 
     fn own_key_counts(&self, database: u8) -> (usize, usize) {
-        let counts = self.connection.node.own_key_counts(database);
+        let counts = self.reach().node.own_key_counts(database);
         (counts.live, counts.expiring)
     }
 
     fn recent_key_counts(&self) -> Vec<bitcask::KeyCounts> {
-        super::key_counts::recent(&self.connection.common, &self.connection.node)
+        super::key_counts::recent(&self.reach().common, &self.reach().node)
     }
 
     fn clearable_slot_count(&self) -> Option<u16> {
-        let map = self.connection.node.map();
+        let map = self.reach().node.map();
         if map.has_transactions() { Some(map.slot_count()) } else { None }
     }
 
     fn spread_script(&mut self, source: &[u8]) {
-        let slots = self.connection.node.live_primaries().into_values();
+        let slots = self.reach().node.live_primaries().into_values();
         self.ask(slots, &[b"script|load"[..].into(), source.into()]);
     }
 
     fn facts(&self) -> Facts {
-        let ServerContext { facts, counts, .. } = &*self.connection.common;
-        let node = &self.connection.node;
+        let ServerContext { facts, counts, .. } = &*self.reach().common;
+        let node = &self.reach().node;
         let (id, run_id) = node.identity();
         Facts {
             id: id.0,
@@ -108,7 +165,7 @@ impl redis::Server for Window<'_, '_> {
     }
 
     fn memory_len_max(&self) -> u64 {
-        self.connection.common.memory.read().limit_len
+        self.reach().common.memory.read().limit_len
     }
 
     fn peak_memory_len(&self) -> u64 {
@@ -116,11 +173,11 @@ impl redis::Server for Window<'_, '_> {
     }
 
     fn peer_count(&self) -> usize {
-        self.connection.node.map().servers().len().saturating_sub(1)
+        self.reach().node.map().servers().len().saturating_sub(1)
     }
 
     fn members(&self) -> Vec<Member> {
-        let node = &self.connection.node;
+        let node = &self.reach().node;
         let map = node.map();
         let member = |id: cluster::ServerId| {
             Some(Member { id: id.0, address: map.servers().get(&id)?.address.parse().ok()? })
@@ -129,44 +186,43 @@ impl redis::Server for Window<'_, '_> {
     }
 
     fn unavailable_slots(&self) -> (usize, usize) {
-        let node = &self.connection.node;
+        let node = &self.reach().node;
         (node.unavailable_count(), node.map().slot_count().into())
     }
 
     fn other_copy_count(&self) -> usize {
-        self.connection.node.other_copy_count()
+        self.reach().node.other_copy_count()
     }
 
     fn is_syncing_each_write(&self) -> bool {
-        self.connection.common.facts.sync == bitcask::SyncPolicy::Always
+        self.reach().common.facts.sync == bitcask::SyncPolicy::Always
     }
 
     fn has_event_letter(&self, letter: u8) -> bool {
-        self.connection.node.notification_setting().letters.has(letter)
+        self.reach().node.notification_setting().letters.has(letter)
     }
 
     fn set_event_letters(&mut self, letters: &[u8]) -> redis::Outcome<()> {
-        self.wait_count += 1;
-        let changed =
-            self.connection.node.change_notifications(Classes::of(letters.iter().copied()));
+        self.note_wait();
+        let changed = self.reach().node.change_notifications(Classes::of(letters.iter().copied()));
         changed.map_err(|error| format!("ERR {error}").into())
     }
 
     fn exchange(&self) -> &Exchange {
-        &self.connection.exchange
+        &self.reach().exchange
     }
 
     fn outlet(&mut self) -> Box<dyn redis::Outlet> {
-        Box::new(Outlet(self.replies.pusher()))
+        Box::new(Outlet(self.window().replies.pusher()))
     }
 
     fn wait(&mut self, wait: &mut dyn FnMut()) -> u64 {
-        self.replies.flush_all();
+        self.window().replies.flush_all();
         let begun_at = Instant::now();
         wait();
         note_blocked(begun_at.elapsed());
-        self.connection.meter.start();
-        self.connection.pipeline.resume();
+        self.window().connection.meter.start();
+        self.window().connection.pipeline.resume();
         node::wall_clock::now_ms()
     }
 
@@ -175,6 +231,6 @@ impl redis::Server for Window<'_, '_> {
     }
 
     fn has_client_ended(&self) -> bool {
-        self.replies.has_peer_ended()
+        matches!(self, Self::Client(window) if window.replies.has_peer_ended())
     }
 }

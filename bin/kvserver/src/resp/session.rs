@@ -15,6 +15,7 @@ use resp::{Arg, Limits, RequestReader};
 use super::connection::Connection;
 use super::job::set_level;
 use super::replies::error;
+use super::server::ServerFor;
 use super::window::Window;
 use crate::context::ServerContext;
 
@@ -131,7 +132,7 @@ fn accept<'a>(
     text: &mut Vec<u8>,
 ) {
     let wait_count = window.wait_count;
-    let accepted = session.accept(args, window, text);
+    let accepted = session.accept(args, &mut ServerFor::Client(window), text);
     let has_failed = text.starts_with(b"-");
     if !session.is_silent() && !text.is_empty() {
         window.push_text(text);
@@ -158,12 +159,12 @@ impl net::Session for RespSession {
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
         // The format level never falls, so the map is only asked until it allows all commands.
         if !self.session.cx.has_redis_74_commands {
-            if !await_map(&self.connection.node) {
+            if !await_map(&self.connection.reach.node) {
                 // The rest of a pipeline must not run without its `MULTI` or `SELECT`.
                 replies.buffer().extend(error(NO_MAP));
                 return Next::Close;
             }
-            set_level(&mut self.session.cx, &self.connection.node.map());
+            set_level(&mut self.session.cx, &self.connection.reach.node.map());
         }
         let mut rest = input;
         let next = self.execute_commands(&mut rest, replies);
@@ -185,7 +186,7 @@ impl net::Session for RespSession {
         if session.is_subscribed() || session.is_monitor() {
             replies.limit_idle(None);
         } else {
-            replies.limit_idle(connection.common.idle_timeouts.redis);
+            replies.limit_idle(connection.reach.common.idle_timeouts.redis);
         }
         replies.limit_stranger(session.login.is_pending());
         next

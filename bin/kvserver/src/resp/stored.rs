@@ -1,11 +1,16 @@
 //! The state machine's records, as the commands of one run see them: all expire by its time (R40).
 
+use std::time::{Duration, Instant};
+
+use cluster::execution::{Allowance, Exit};
 use cluster::feed::{Announcer, Event};
-use cluster::{Entry, NewState, Records, Refusal, SlotId};
+use cluster::{Bytes, Entry, NewState, Records, Refusal, SlotId};
 use node::wall_clock;
 use redis::{Current, Failure, KeyEvent, Version, Written};
 
+use super::connection::Reach;
 use super::replies::refusal_text;
+use super::server::ServerFor;
 
 /// The records of one run.
 pub(super) struct Stored<'a> {
@@ -15,6 +20,10 @@ pub(super) struct Stored<'a> {
     /// Whether it may take long, and no vote will check for values that have expired meanwhile.
     pub(super) must_check_expiry: bool,
     pub(super) announcer: Announcer,
+    /// The way to the other servers, if the request's client is at this one.
+    pub(super) reach: Option<&'a Reach>,
+    /// When its batch got the locks.
+    pub(super) locked_at: Option<Instant>,
 }
 
 fn failure(refusal: Refusal) -> Failure {
@@ -64,7 +73,7 @@ impl redis::Records for Stored<'_> {
         let slot = self.records.slot_of(key);
         if self.must_check_expiry && !names::is_page(key) && self.revives(slot, key, &written) {
             // Readers may have seen the value go, so the request runs again at a later time.
-            self.records.leave();
+            self.records.exit(Exit::Expiry);
         }
         let state = match written {
             Some((value, expires_at_ms)) => NewState::Value { value, expires_at_ms },
@@ -121,7 +130,42 @@ impl redis::Records for Stored<'_> {
         self.records.reserve(len).map_err(failure)
     }
 
-    fn leave(&mut self) -> bool {
-        self.records.leave()
+    fn exit(&mut self, why: Exit) -> bool {
+        self.records.exit(why)
+    }
+
+    fn allowance(&self) -> &Allowance {
+        self.records.allowance()
+    }
+
+    fn note_script_time(&mut self, time: Duration) {
+        self.records.note_script_time(time);
+    }
+
+    fn ask_servers(
+        &mut self,
+        why: Exit,
+        ask: &mut dyn FnMut(&mut dyn redis::Server),
+    ) -> redis::Outcome<()> {
+        // A forwarded request is never a batch, so it leaves before it would need a server.
+        let mut ask = || {
+            if let Some(reach) = self.reach {
+                ask(&mut ServerFor::Run(reach));
+            }
+        };
+        if why == Exit::Subscribers && self.reach.is_some_and(|it| it.node.cluster().is_none()) {
+            // A standalone server counts them without waiting.
+            ask();
+            return Ok(());
+        }
+        self.records.ask_servers(why, &mut ask).map_err(failure)
+    }
+
+    fn locked_at(&self) -> Option<Instant> {
+        self.locked_at
+    }
+
+    fn awaited(&self, key: &[u8]) -> Vec<Bytes> {
+        self.records.awaited(key)
     }
 }

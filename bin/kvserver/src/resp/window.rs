@@ -4,17 +4,16 @@
 //! Reads at its beginning are answered by permits, straight into the connection's buffer. All from the
 //! first other request on goes through the node's [`Pipeline`](node::Pipeline).
 
-use cluster::group_commit::MEMBER_COUNT_MAX;
-use cluster::txn::KEY_COUNT_MAX;
+use cluster::execution::batch::MEMBER_COUNT_MAX;
 use net::{LARGE_REPLY_LEN, Replies};
 use node::request_counts::Kind;
 use node::{BATCH_COUNT_MAX, Pool};
 use redis::{Call, Request};
-use resp::{Arg, Protocol, Writer};
+use resp::Arg;
 
 use super::connection::Connection;
 use super::job::Job;
-use super::output::{Executed, Output};
+use super::output::{Executed, Message, Output};
 use crate::recycle;
 
 /// Bytes of each buffer that is kept between windows.
@@ -35,15 +34,7 @@ struct Spare {
     args: Vec<Vec<Arg<'static>>>,
 }
 
-/// A message that is not published yet.
-#[derive(Debug)]
-struct Message<'a> {
-    call: Call<'a>,
-    /// Whether the client wants no reply.
-    is_silent: bool,
-}
-
-/// The requests or messages that are not executed yet. It never has both, which keeps their order.
+/// The requests and messages that are not executed yet.
 #[derive(Debug)]
 pub(super) struct Window<'a, 'c> {
     pub(super) connection: &'c mut Connection,
@@ -94,8 +85,7 @@ impl<'a, 'c> Window<'a, 'c> {
 
     /// Adds a reply that is known already.
     pub(super) fn push_text(&mut self, text: &[u8]) {
-        self.publish();
-        if self.jobs.is_empty() {
+        if self.is_empty() {
             self.replies.push_value(text, b"");
             self.replies.end_reply();
             return;
@@ -111,7 +101,7 @@ impl<'a, 'c> Window<'a, 'c> {
         self.connection.count_requests(Kind::Other, 1);
         self.connection.meter.note(call.command, has_failed);
         // While jobs wait, its time is charged with theirs.
-        if self.jobs.is_empty() {
+        if self.is_empty() {
             self.connection.meter.charge(Some(&call));
         }
         self.keep_args(call.args);
@@ -119,35 +109,21 @@ impl<'a, 'c> Window<'a, 'c> {
 
     /// Adds a message. It is published when the requests before it have ended.
     pub(super) fn push_message(&mut self, call: Call<'a>, is_silent: bool) {
-        if !self.jobs.is_empty() {
-            self.execute_jobs();
-        }
-        self.messages.push(Message { call, is_silent });
+        self.connection.count_requests(Kind::Other, 1);
+        self.messages.push(Message {
+            call,
+            is_silent,
+            job_count: self.jobs.len(),
+            text_end: self.texts.len(),
+        });
     }
 
-    /// Publishes the queued messages, and replies.
-    fn publish(&mut self) {
-        let Some(first) = self.messages.first() else { return };
-        // Subscribers must not hear of a write that may still be lost (R56).
-        self.replies.wait_completed();
-        let calls = self.messages.iter().map(|message| &message.call);
-        let receiver_counts = self.connection.exchange.publish(calls);
-        for (message, receiver_count) in self.messages.iter().zip(receiver_counts) {
-            self.connection.count_requests(Kind::Other, 1);
-            self.connection.note_success(message.call.command);
-            if !message.is_silent {
-                Writer::new(self.replies.buffer(), Protocol::Resp2).integer(receiver_count);
-            }
-        }
-        self.connection.meter.charge(Some(&first.call));
-        self.connection.pipeline.note_effect();
-        self.messages.clear();
-        self.wait_count += 1;
+    fn is_empty(&self) -> bool {
+        self.jobs.is_empty() && self.messages.is_empty()
     }
 
     /// Adds a request, and executes the queued ones if there are enough.
     pub(super) fn push(&mut self, request: Request<'a>, is_silent: bool) {
-        self.publish();
         let kind = kind_of(&request);
         if kind != self.last_kind {
             self.flush_counts();
@@ -155,7 +131,7 @@ impl<'a, 'c> Window<'a, 'c> {
         }
         self.uncounted_count += 1;
         self.jobs_len += request.byte_len();
-        let mut job = Job::new(&self.connection.node, request);
+        let mut job = Job::of_client(&self.connection.reach, request);
         job.text_end = self.texts.len();
         job.is_silent = is_silent;
         if job.may_split() {
@@ -182,21 +158,16 @@ impl<'a, 'c> Window<'a, 'c> {
     fn execute_or_split(&mut self, job: Job<'a>) {
         let request = job.request.clone();
         let is_silent = job.is_silent;
-        let has_too_many_keys = request.keys().nth(KEY_COUNT_MAX).is_some();
-        if !has_too_many_keys {
-            self.jobs.push(job);
-            if self.execute_jobs() == Executed::All {
-                return;
-            }
+        self.jobs.push(job);
+        if self.execute_jobs() == Executed::AllButLast {
+            self.execute_by_key(&request, is_silent);
         }
-        self.execute_by_key(&request, is_silent);
     }
 
     /// Executes whatever is queued, and replies.
     pub(super) fn flush(&mut self) {
-        self.publish();
         self.flush_counts();
-        if !self.jobs.is_empty() {
+        if !self.is_empty() {
             self.execute_jobs();
         }
     }
@@ -204,9 +175,12 @@ impl<'a, 'c> Window<'a, 'c> {
     /// Executes the queued requests, and replies. The last one may have to be split by key instead.
     fn execute_jobs(&mut self) -> Executed {
         self.flush_counts();
-        let Connection { node, pipeline, meter, exchange, .. } = self.connection;
-        let mut output = Output::new(node, exchange, meter, self.replies, &self.texts);
-        let read_count = output.answer_first_reads(&self.jobs, &mut self.read_buf);
+        let Connection { reach, pipeline, meter } = self.connection;
+        if !self.messages.is_empty() {
+            pipeline.note_effect();
+        }
+        let mut output = Output::begin(reach, meter, self.replies, &self.texts, &self.messages);
+        let read_count = output.answer_first_reads(&mut self.jobs, &mut self.read_buf);
         let (_, rest) = self.jobs.split_at_mut(read_count);
         if !rest.is_empty() {
             pipeline.run(rest, &mut output);
@@ -216,7 +190,10 @@ impl<'a, 'c> Window<'a, 'c> {
         // The jobs ran together, so the one that is probably the slowest stands for all.
         let first_long = self.jobs.iter().find(|job| job.may_run_long());
         let slowest = first_long.or(self.jobs.get(read_count)).or(self.jobs.first());
-        meter.charge(slowest.map(|job| job.request.call()));
+        meter.charge(
+            slowest.map(|job| job.request.call()).or(self.messages.first().map(|it| &it.call)),
+        );
+        self.messages.clear();
 
         self.spare_args.extend(self.jobs.drain(..).map(|job| job.request.into_args()));
         self.jobs_len = 0;

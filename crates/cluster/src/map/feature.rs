@@ -34,6 +34,12 @@ pub enum Feature {
     WatchedDeadlines,
     /// `DBSIZE` adds up slots, not servers (R77).
     CountsBySlot,
+    /// A primary sends a script back that lists keys or counts subscribers (R88).
+    ScriptsThatAsk,
+    /// Votes, commits and grants carry the time that scripts have shown (R89).
+    RisingTime,
+    /// Primaries know what blocked clients wait for (R90).
+    KnownWaits,
 }
 
 impl Level {
@@ -51,7 +57,12 @@ impl Level {
             Feature::Notifications | Feature::Redis74Commands | Feature::PeerQuestions => {
                 Self::EVENTS
             }
-            Feature::Repairs | Feature::WatchedDeadlines | Feature::CountsBySlot => Self::REPAIRS,
+            Feature::Repairs
+            | Feature::WatchedDeadlines
+            | Feature::CountsBySlot
+            | Feature::ScriptsThatAsk
+            | Feature::RisingTime
+            | Feature::KnownWaits => Self::REPAIRS,
         }
     }
 }

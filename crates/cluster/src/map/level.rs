@@ -8,7 +8,7 @@
 //! | 3 | 0.1.7 | zones, and servers that are stopping |
 //! | 4 | 0.1.9 | large transactions, staged and cut-off pages, and draining a full disk |
 //! | 5 | 0.1.11 | keyspace notifications, expiring fields of hashes, and the commands of Redis 7.4 |
-//! | 6 | 0.1.13 | repairs of single records, comparisons of copies, and limits of memory |
+//! | 6 | 0.1.13 | repairs of single records, comparisons of copies, limits of memory, and the turns of blocked clients |
 //!
 //! Older programs ignore unknown names in JSON, so they would drop a map's level. Wherever a change
 //! with a level is stored or pushed, it has a [`Guarded`] form, on which they fail and show why:
@@ -43,7 +43,7 @@ impl Level {
     pub const BACKLOGS: Self = Self(4);
     /// Keyspace notifications, expiring fields of hashes, and the commands of Redis 7.4.
     pub const EVENTS: Self = Self(5);
-    /// Repairs of single records, comparisons of copies, and limits of memory.
+    /// Repairs of single records, comparisons of copies, limits of memory, and the turns of blocked clients.
     pub const REPAIRS: Self = Self(6);
     /// The highest that this version knows.
     pub const OWN: Self = Self::REPAIRS;

@@ -32,7 +32,8 @@ pub struct View<'a> {
 pub enum Access {
     /// It reads one key, which any copy can answer.
     Read,
-    /// It changes nothing, but needs the primary.
+    /// It changes nothing, but may read several records. A copy with a permit can answer it, and
+    /// otherwise the primary runs it like a write.
     Inspect,
     /// It may change keys.
     Write,
@@ -103,6 +104,9 @@ pub struct Try {
     pub may_be_large: bool,
     /// The bytes that are claimed.
     pub claimed_len: usize,
+    /// Whether the command has waited long enough for blocked clients to go first (R90).
+    #[doc(hidden)]
+    pub ignores_waits: bool,
 }
 
 /// The outcome of a try.
@@ -122,6 +126,9 @@ pub enum Event {
     /// The same for a command that may run in a group.
     #[doc(hidden)]
     SubmitJoinable(Command),
+    /// The same for one that changes a part of a string, and so writes all of it again.
+    #[doc(hidden)]
+    SubmitEdit(Command),
     /// The outcome of [`Action::Offer`].
     #[doc(hidden)]
     Grouped(Grouped),

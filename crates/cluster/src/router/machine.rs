@@ -26,6 +26,13 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 /// without end could otherwise keep a client that has long gone.
 const OCCUPIED_MAX: Duration = Duration::from_secs(60);
 
+/// How long a write lets blocked clients go first (R90). A client whose hint is lost polls by then.
+const HOLD_MAX: Duration = Duration::from_secs(1);
+
+/// The time limit of a blocked client's try. With a check of the map and a second try, the wait
+/// still ends within a second of its time-out (R57).
+const BRIEF_RETRY_MAX: Duration = Duration::from_millis(400);
+
 /// How often the map is checked while tries are under way. A machine that has lost its power does
 /// not even close its connections.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -55,6 +62,8 @@ pub struct Router {
     has_written: bool,
     /// Whether the pipeline's time is over. The rest of it is refused.
     is_late: bool,
+    /// Whether its commands are the tries of a blocked client.
+    is_brief: bool,
 }
 
 /// Memory for a router's commands. Routers can share it, because an idle one needs none.
@@ -105,6 +114,7 @@ impl Router {
             occupied_since: None,
             has_written: false,
             is_late: false,
+            is_brief: false,
         }
     }
 
@@ -135,6 +145,25 @@ impl Router {
         self.is_late
     }
 
+    /// Gives the commands that are submitted next a short time limit, because their client tries
+    /// again by itself. A write that may have been executed still runs to its outcome.
+    #[doc(hidden)]
+    pub fn shorten_time_limit(&mut self) {
+        self.is_brief = true;
+    }
+
+    /// Returns how long the present commands are tried.
+    fn time_limit(&self) -> Duration {
+        let may_be_executed = |routed: &Routed| {
+            routed.is_lost || routed.is_write() && matches!(routed.state, State::Trying(_))
+        };
+        if self.is_brief && !self.commands.iter().any(may_be_executed) {
+            BRIEF_RETRY_MAX
+        } else {
+            Self::RETRY_MAX
+        }
+    }
+
     /// Returns whether a wait that began at `since` has lasted too long.
     #[must_use]
     pub fn has_timed_out(now: Time, since: Time, well_at: Time, limit: Duration) -> bool {
@@ -152,6 +181,10 @@ impl Router {
                 let mut routed = self.route(command);
                 routed.may_join = true;
                 self.commands.push(routed);
+            }
+            (Event::SubmitEdit(command), _) => {
+                let routed = self.route(command);
+                self.commands.push(Routed { may_join: true, is_edit: true, ..routed });
             }
             (Event::Grouped(grouped), Phase::Offering { count }) => {
                 self.end_offer(now, count, grouped, view, actions);
@@ -201,7 +234,10 @@ impl Router {
         let series = first_series(&mut self.commands, self.answered_count);
         let is_occupied =
             series.iter().any(|routed| routed.state == State::Open(Refusal::Occupied));
-        if !is_occupied || mutant!("a client refused for a long transaction") {
+        if !is_occupied
+            || self.time_limit() == BRIEF_RETRY_MAX
+            || mutant!("a client refused for a long transaction")
+        {
             return Self::RETRY_PAUSE;
         }
         let waited = now.since(*self.occupied_since.get_or_insert(now));
@@ -240,7 +276,7 @@ impl Router {
         let has_transaction =
             self.commands.iter().any(|routed| routed.state == State::Trying(Place::Coordinator));
         let is_over = !has_transaction
-            && Self::has_timed_out(now, self.waiting_since, view.well_at, Self::RETRY_MAX);
+            && Self::has_timed_out(now, self.waiting_since, view.well_at, self.time_limit());
         let awaited_server = |routed: &Routed| match routed.state {
             State::Trying(Place::Primary(id)) => Some(id),
             _ => None,
@@ -295,8 +331,8 @@ impl Router {
         let pause = self.begin_pause(now);
         // A try may take long and then fail, such as one at a server whose disk hangs.
         let failing_since = *self.failing_since.get_or_insert(now);
-        let is_over = Self::has_timed_out(now, self.waiting_since, view.well_at, Self::RETRY_MAX);
-        self.is_late |= is_over || now.since(failing_since) >= Self::RETRY_MAX;
+        let is_over = Self::has_timed_out(now, self.waiting_since, view.well_at, self.time_limit());
+        self.is_late |= is_over || now.since(failing_since) >= self.time_limit();
         if when == NextRound::AtOnce || self.is_late {
             return self.begin_round(now, view, actions);
         }
@@ -376,6 +412,7 @@ impl Router {
         self.series.end();
         self.answered_count = 0;
         self.phase = Phase::Idle;
+        self.is_brief = false;
     }
 
     /// Answers the commands that have ended, and tries the next ones.
@@ -402,18 +439,19 @@ impl Router {
 
     fn begin_tries(&mut self, now: Time, view: View<'_>, actions: &mut Vec<Action>) {
         self.round += 1;
-        let left_count = self.send_tries(view, actions);
+        let left_count = self.send_tries(now, view, actions);
         self.phase = Phase::Trying { since: now, left_count, has_progress: false };
         self.await_round(now, view, actions);
     }
 
     /// Sends a try for each open command of the round whose slot has a primary. Returns how many.
-    fn send_tries(&mut self, view: View<'_>, actions: &mut Vec<Action>) -> usize {
+    fn send_tries(&mut self, now: Time, view: View<'_>, actions: &mut Vec<Action>) -> usize {
         let round = first_round(first_series(&mut self.commands, self.answered_count));
         // Reads go with the round's writes, so that they keep their order.
         let is_update =
             round.iter().any(|routed| routed.is_open() && routed.command.access != Access::Read);
-        if !is_update && !mutant!("reads of one key tried at two places") {
+        let has_write = round.iter().any(|routed| routed.is_open() && routed.is_write());
+        if !has_write && !mutant!("reads of one key tried at two places") {
             key_order::keep_reads_together(round);
         }
         // A number's remainder is its place among the round's writes to its slot, and names its
@@ -425,7 +463,7 @@ impl Router {
             if !routed.is_open() {
                 continue;
             }
-            let place = if is_update {
+            let place = if has_write {
                 routed.place_for_update(view.map, self.settings)
             } else {
                 routed.choose_place_for_read(view.map, self.settings)
@@ -444,11 +482,13 @@ impl Router {
             actions.push(Action::Try(Try {
                 id: TryId { index: self.answered_count + position, round: self.round },
                 place,
-                is_update,
+                is_update: is_update && place != Place::Replica,
                 request: routed.request.map(RequestId::into),
                 is_retry: routed.is_lost,
                 may_be_large: routed.claimed_len.is_some(),
                 claimed_len: routed.claimed_len.unwrap_or(0),
+                ignores_waits: self.occupied_since.is_some_and(|at| now.since(at) >= HOLD_MAX)
+                    && !mutant!("a hold without a limit"),
             }));
         }
         sent_count

@@ -1,6 +1,9 @@
-//! Decides which of a connection's commands are offered to a [group](crate::group_commit) (R68).
+//! Decides which of a connection's commands are offered to a [group](crate::execution::batch) (R68).
 
+use std::collections::BTreeSet;
 use std::ops::Range;
+
+use budget::Exit;
 
 use super::event::Settings;
 use super::routed::{Routed, State};
@@ -15,12 +18,15 @@ const TRANSACTION_SYNC_COUNT: usize = 2;
 /// than their syncs do.
 const COMMANDS_PER_SYNC_MAX: usize = 64;
 
+/// With so many needless copies of strings, a pipeline saves more in a group than its locks cost.
+const REWRITE_COUNT_MIN: usize = 3;
+
 /// Commands that may run in a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Offer {
     /// Their positions, as in [`TryId`](super::TryId).
     pub indexes: Range<usize>,
-    /// Whether they save syncs as a group, even if nobody joins them.
+    /// Whether they save syncs or bytes as a group, even if nobody joins them.
     pub is_group: bool,
     /// Whether a primary of the cluster would execute the first without a transaction.
     pub is_for_primary: bool,
@@ -46,6 +52,8 @@ pub enum Rest {
     Again,
     /// They are not offered again.
     Apart,
+    /// The first needs a batch of its own, for this reason.
+    Left(Exit),
     /// The first was refused, and may succeed later.
     Refused(Refusal),
     /// The first is not tried again, because its client has gone.
@@ -59,8 +67,11 @@ pub(super) fn choose(all: &[Routed], first: usize, map: &Map, settings: Settings
     let candidates = waiting.get(..count)?;
     let sync_count: usize =
         candidates.chunk_by(|a, b| a.series == b.series).map(sync_count_of).sum();
-    let is_group =
+    let saves_syncs =
         sync_count > TRANSACTION_SYNC_COUNT && count < sync_count * COMMANDS_PER_SYNC_MAX;
+    // A script that has left a short write may be long, and would then start a third time.
+    let is_group = (saves_syncs || rewrite_count_of(candidates) >= REWRITE_COUNT_MIN)
+        && !waiting.first()?.has_left;
     let count = if is_group { count } else { crowd_series(waiting, map, settings)?.len() };
     // Only its own primary can tell whether a lost write was done, and only until the connection
     // commits a higher number there (R24).
@@ -71,6 +82,12 @@ pub(super) fn choose(all: &[Routed], first: usize, map: &Map, settings: Settings
     }
     let is_for_primary = !settings.is_standalone && !waiting.first()?.command.is_spanning;
     Some(Offer { indexes: first..first + count, is_group, is_for_primary, request: None })
+}
+
+/// Returns how many commands edit a string that an earlier one edits too.
+fn rewrite_count_of(commands: &[Routed]) -> usize {
+    let mut keys = BTreeSet::new();
+    commands.iter().filter(|routed| routed.is_edit && !keys.insert(routed.command.key)).count()
 }
 
 /// Returns how many syncs a series waits for, one after the other.
@@ -120,6 +137,15 @@ pub(super) fn apply(offered: &mut [Routed], Grouped { replies, rest }: Grouped) 
         }
         // Alone, a read needs no lock, and a replica may answer it.
         Rest::Refused(_) => next.may_join = false,
+        Rest::Left(why) => {
+            next.command.is_spanning = true;
+            let shape = next.command.shape;
+            // Later calls of the same script would leave too, unless they meet no blocked client.
+            let count = if why == Exit::Held { 1 } else { left.len() };
+            for routed in left.iter_mut().take(count).filter(|it| it.command.shape == shape) {
+                routed.may_join = false;
+            }
+        }
         Rest::Apart => {
             for routed in left {
                 routed.may_join = false;

@@ -19,6 +19,10 @@ pub(super) struct Routed {
     pub(super) claimed_len: Option<usize>,
     /// Whether it may be offered to a group.
     pub(super) may_join: bool,
+    /// Whether it changes a part of a string.
+    pub(super) is_edit: bool,
+    /// Whether a run of it has left its way.
+    pub(super) has_left: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -50,6 +54,8 @@ impl Routed {
             has_missed: false,
             claimed_len: None,
             may_join: false,
+            is_edit: false,
+            has_left: false,
         }
     }
 
@@ -132,6 +138,7 @@ impl Routed {
             }
             Outcome::Replied(Reply::Refused(Refusal::NeedsLocks)) if !was_coordinated => {
                 self.command.is_spanning = true;
+                self.has_left = true;
                 // The primary has fenced off all earlier tries (R46).
                 self.is_lost = false;
             }

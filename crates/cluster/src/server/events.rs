@@ -160,7 +160,7 @@ impl Server {
 
     /// Returns whether any class is announced.
     #[inline]
-    pub(super) fn has_notifications(&self) -> bool {
+    pub(crate) fn has_notifications(&self) -> bool {
         !self.events.classes.is_empty()
     }
 
@@ -191,7 +191,7 @@ impl Server {
     }
 
     /// Returns the events that changes of these records have if they are written now.
-    pub(super) fn events_of_changes<'n>(
+    pub(crate) fn events_of_changes<'n>(
         &self,
         slot: SlotId,
         names: impl Iterator<Item = &'n [u8]>,
@@ -233,7 +233,7 @@ impl Server {
     }
 
     /// Returns whether a key's newest record is a committed value that has expired by `now_ms`.
-    pub(super) fn has_expired(
+    pub(crate) fn has_expired(
         &self,
         slot: SlotId,
         key: &[u8],

@@ -22,7 +22,8 @@
 //! **Owns** all state of a server but its records, which the host keeps in a
 //! [`Storage`](crate::Storage).
 //!
-//! **May call** `map/` and `rules/`; `txn/` for the steps and records of transactions; `feed/` for
+//! **May call** `execution/` to run updates;
+//! `map/` and `rules/`; `txn/` for the steps and records of transactions; `feed/` for
 //! events.
 
 mod compat;
@@ -40,9 +41,12 @@ mod slot_status;
 mod txn;
 
 pub use repair::Verification;
+pub(crate) use replication::{Newest, Replica};
+pub(crate) use requests::ChangeSize;
 pub use requests::{ListMark, ListState, Waits};
 pub use server_machine::{Identity, Server};
 pub use slot_status::{Role, SlotStatus};
+pub(crate) use txn::{Awaited, Intent};
 pub use txn::{Mark, TransactionCounts};
 
 /// Whether to check the invariants that cost too much in production. Tests have the feature `mutants`.

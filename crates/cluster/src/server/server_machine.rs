@@ -320,7 +320,7 @@ impl Server {
         self.end_leaving(cx);
     }
 
-    pub(super) fn replica(&self, slot: SlotId) -> Option<&Replica> {
+    pub(crate) fn replica(&self, slot: SlotId) -> Option<&Replica> {
         self.replicas.get(usize::from(slot.index()))
     }
 

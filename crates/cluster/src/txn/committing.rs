@@ -18,6 +18,7 @@ use super::steps::{CHANGES_LEN_MAX, Commit, Edit, Name, Step};
 use super::vote_parts;
 use crate::event::{Refusal, Reply};
 use crate::feed::Announcement;
+use crate::map::feature::Feature;
 use crate::router::Outcome;
 use crate::types::{Bytes, SlotId};
 
@@ -46,8 +47,17 @@ fn len_of(edits: &[Edit]) -> usize {
 impl Transaction {
     /// Takes the run that counts: all its guesses were right.
     pub(super) fn conclude(&mut self, results: Results, cx: &mut Context<'_>) {
-        let Results { reply, edits, announcements, purpose, heads, refusal, fits_votes, .. } =
-            results;
+        let Results {
+            reply,
+            edits,
+            announcements,
+            purpose,
+            heads,
+            refusal,
+            fits_votes,
+            shown_us,
+            ..
+        } = results;
         if let Some(refusal) = refusal {
             return self.refuse(refusal, cx);
         }
@@ -70,6 +80,9 @@ impl Transaction {
         }
         self.attempt.reply = reply;
         self.attempt.purpose = purpose;
+        if !self.plan.is_standalone && cx.view.map.allows(Feature::RisingTime) {
+            self.attempt.shown_us = shown_us;
+        }
         let Some(name) = self.attempt.name else { return self.check_snapshot(cx) };
         let shares = &mut self.attempt.shares;
         for key in self.attempt.keys.used() {
@@ -84,9 +97,9 @@ impl Transaction {
             }
         }
         for (slot, share) in shares {
-            if len_of(&share.edits) > self.limits.piece_len && self.setting != Setting::OldCluster {
+            if len_of(&share.edits) > self.budget.piece_len && self.setting != Setting::OldCluster {
                 let is_stored = |id| heads.contains_key(&id);
-                let batches = staging::take_batches(&mut share.edits, is_stored, &self.limits);
+                let batches = staging::take_batches(&mut share.edits, is_stored, &self.budget);
                 for Batch { owner, pages } in batches {
                     let weight = Weight { count: pages.len(), len: len_of(&pages) };
                     self.round.push_step(
@@ -111,7 +124,7 @@ impl Transaction {
         let shares = self.attempt.shares.values();
         let key_count = shares.clone().map(|share| share.weight.count).sum();
         let lens = shares.flat_map(|share| &share.edits).map(Edit::byte_len);
-        self.limits.is_large_commit(key_count, lens)
+        self.budget.is_large_commit(key_count, lens)
     }
 
     fn has_votes_in_parts(&self) -> bool {
@@ -177,7 +190,7 @@ impl Transaction {
                 pieces.entry(key.slot).or_default().keys.push(key.name.clone());
             }
             for (slot, piece) in pieces {
-                self.round.push_read(slot, piece, self.limits.piece_count);
+                self.round.push_read(slot, piece, self.budget.piece_count);
             }
         }
         self.begin_round(Phase::Checking, cx);
@@ -241,7 +254,8 @@ impl Transaction {
                 continue;
             }
             let mut cast = |part, weight| {
-                let vote = Step::Vote(name, home, part).with(self.attempt.purpose);
+                let vote = Step::Vote(name, home, part)
+                    .with_time(self.attempt.purpose, self.attempt.shown_us);
                 self.round.push_step(slot, vote, weight);
                 share.part_weights.push(weight);
             };
@@ -249,7 +263,7 @@ impl Transaction {
                 cast(own, share.weight);
                 continue;
             }
-            for mut part in vote_parts::split(own, &self.limits) {
+            for mut part in vote_parts::split(own, &self.budget) {
                 part.extend(announcement.as_ref().map(|whole| whole.about(&part).to_edit()));
                 let weight =
                     Weight { count: share.weight.count.max(part.len()), len: len_of(&part) };
@@ -288,7 +302,8 @@ impl Transaction {
     pub(super) fn send_commit(&mut self, cx: &mut Context<'_>) {
         let lost_at = if let Phase::Committing { lost_at } = self.phase { lost_at } else { None };
         if let Some((home, commit)) = &self.attempt.commit {
-            let step = Step::Commit(commit.clone()).with(self.attempt.purpose);
+            let step =
+                Step::Commit(commit.clone()).with_time(self.attempt.purpose, self.attempt.shown_us);
             self.round.push_step(*home, step, Weight::default());
         }
         self.begin_round(Phase::Committing { lost_at }, cx);

@@ -117,6 +117,8 @@ pub enum Event {
     Claimed,
     /// That memory is not free.
     NotClaimed,
+    /// The run has proved long by itself, and goes on (R61).
+    ProvedLong,
     /// The answer to [`Action::Gather`].
     #[doc(hidden)]
     Gathered(Gathered),

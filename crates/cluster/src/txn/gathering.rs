@@ -1,11 +1,11 @@
-//! The transaction of a [group](crate::group_commit). Each attempt locks the hot key first, and
+//! The transaction of a [group](crate::execution::batch). Each attempt locks the hot key first, and
 //! learns its other keys when it has that lock (R66).
 
+use budget::Budget;
 use names::token_of;
 
 use super::event::{Action, Plan};
 use super::keys::Use;
-use super::limits::Limits;
 use super::machine::{Context, Phase, Transaction};
 use super::steps::CHANGES_LEN_MAX;
 use crate::event::Refusal;
@@ -34,9 +34,8 @@ pub struct Gathered {
 
 impl Transaction {
     /// Returns the transaction of a group. The plan has its hot key, or no key.
-    pub(crate) fn of_group(plan: Plan) -> Self {
-        let usual = Limits::default();
-        let limits = Limits {
+    pub(crate) fn of_group(plan: Plan, usual: Budget) -> Self {
+        let budget = Budget {
             // Nothing is staged: members that large have left.
             piece_len: CHANGES_LEN_MAX,
             wave_count: SIZE_FACTOR * usual.wave_count,
@@ -44,9 +43,14 @@ impl Transaction {
             long_read_count: SIZE_FACTOR * usual.long_read_count,
             ..usual
         };
-        let mut transaction = Self::with_limits(plan, limits);
+        let mut transaction = Self::with_budget(plan, budget);
         transaction.is_group = true;
         transaction
+    }
+
+    /// Makes sure that late replies to the steps of an ended transaction are not taken for its own.
+    pub(crate) fn succeed(&mut self, ended: &Self) {
+        self.round.wave = ended.round.wave;
     }
 
     /// Returns the slots whose refusal or silence has ended it.

@@ -7,16 +7,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use budget::{Budget, Exit};
 use names::token_of;
 
 use super::committing::Share;
 use super::event::{Action, Event, Plan, StepId, View};
 use super::keys::{Keys, Use};
-use super::limits::{Limits, Setting};
+use super::limits::Setting;
 use super::round::{Piece, Round, Sent, Task};
 use super::run::{Ran, Results};
 use super::settlement::Settlement;
-use super::steps::{Answer, Commit, Found, LONG_AGE, Lock, Name, Step};
+use super::steps::{Answer, Commit, Found, Grant, LONG_AGE, Lock, Name, Step};
 use crate::event::{Refusal, Reply};
 use crate::router::{Outcome, Router};
 use crate::types::{Bytes, SlotId, Time};
@@ -39,12 +40,14 @@ const VALUE_COST: usize = 3;
 #[derive(Debug)]
 pub struct Transaction {
     pub(super) plan: Plan,
-    pub(super) limits: Limits,
+    pub(super) budget: Budget,
     pub(super) setting: Setting,
     pub(super) phase: Phase,
     begun_at: Time,
     pub(super) attempt_count: u32,
     pub(super) is_group: bool,
+    /// Whether its request has waited long enough for blocked clients (R90).
+    ignores_waits: bool,
     pub(super) failed_slots: Vec<SlotId>,
     /// The age of the first attempt.
     first_age: u64,
@@ -82,6 +85,12 @@ pub(super) struct Attempt {
     /// The time of day of the last run, and whether that was taken for it.
     pub(super) run_ms: u64,
     pub(super) has_new_time: bool,
+    /// The latest time in its grants, and the latest that its own run has shown (R89).
+    granted_us: u64,
+    pub(super) shown_us: Option<u64>,
+    /// What blocked clients want of its keys, and whether the last run has lacked some of that.
+    pub(super) awaited: BTreeMap<Bytes, Vec<Bytes>>,
+    pub(super) has_unseen_waits: bool,
     /// The memory of the run that waits, and what has been read for it.
     pub(super) held_len: usize,
     pub(super) supplied: Vec<(Bytes, Found)>,
@@ -142,13 +151,13 @@ impl Transaction {
     /// Returns a transaction that begins at the first [`Event::Tick`].
     #[must_use]
     pub fn new(plan: Plan) -> Self {
-        Self::with_limits(plan, Limits::default())
+        Self::with_budget(plan, Budget::USUAL)
     }
 
     /// Returns one with other thresholds.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_limits(plan: Plan, limits: Limits) -> Self {
+    pub fn with_budget(plan: Plan, budget: Budget) -> Self {
         let mut keys: Vec<_> = plan.keys.iter().collect();
         keys.sort_unstable();
         let claimed_len = match plan.small_len_max {
@@ -161,12 +170,13 @@ impl Transaction {
             use_count_max: keys.chunk_by(|a, b| a == b).map(<[_]>::len).max().unwrap_or(1),
             needs_locks: plan.is_write,
             plan,
-            limits,
+            budget,
             setting: Setting::Standalone,
             phase: Phase::New,
             begun_at: Time(0),
             attempt_count: 0,
             is_group: false,
+            ignores_waits: false,
             failed_slots: Vec::new(),
             first_age: 0,
             is_long: false,
@@ -192,6 +202,38 @@ impl Transaction {
         undeclared.filter(|key| key.used == Use::Value).map(|key| &key.name)
     }
 
+    /// Returns why the last run's keys would not have fitted into a forwarded short write.
+    pub(crate) fn exit_by_keys(&self) -> Option<Exit> {
+        let all = self.attempt.keys.all();
+        let first_slot = all.first()?.slot;
+        let undeclared =
+            all.iter().skip(self.attempt.declared_count).filter(|key| key.used > Use::None);
+        undeclared
+            .map(|key| if key.slot == first_slot { Exit::UndeclaredKey } else { Exit::OtherSlot })
+            .max()
+    }
+
+    /// Lets the request take what blocked clients wait for.
+    pub(crate) fn ignore_waits(&mut self) {
+        self.ignores_waits = true;
+    }
+
+    /// Returns the latest time that earlier writers of its keys have shown (R89).
+    pub(crate) fn granted_us(&self) -> u64 {
+        self.attempt.granted_us
+    }
+
+    /// Returns the step that renews its locks once it is long.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn long_renewal(&self) -> Option<Step> {
+        self.attempt.name.map(if self.setting == Setting::OldCluster {
+            Step::Renew
+        } else {
+            Step::Prolong
+        })
+    }
+
     /// Returns whether the last [`Action::Run`] has the present time, and not an earlier run's.
     #[must_use]
     pub fn has_new_time(&self) -> bool {
@@ -201,8 +243,8 @@ impl Transaction {
     /// Returns the steps that renew its locks. While the host is too busy to step it, the host
     /// sends them by itself.
     pub fn renewals(&self) -> impl Iterator<Item = (SlotId, Step)> {
-        let is_prolonged = self.is_long && self.setting != Setting::OldCluster;
-        let step = self.attempt.name.map(if is_prolonged { Step::Prolong } else { Step::Renew });
+        let step =
+            if self.is_long { self.long_renewal() } else { self.attempt.name.map(Step::Renew) };
         self.attempt.slots.iter().filter_map(move |slot| Some((*slot, step.clone()?)))
     }
 
@@ -224,7 +266,44 @@ impl Transaction {
             (Event::Gathered(members), Phase::Gathering) => self.take_members(&members, cx),
             (Event::Needs(need), Phase::Running) => self.take_need(need, cx),
             (Event::Ran(Ran(results)), Phase::Running) => self.take_run(results, cx),
+            (Event::ProvedLong, Phase::Running) => self.become_long(cx),
             _ => {}
+        }
+        self.check_invariants();
+    }
+
+    fn check_invariants(&self) {
+        let has_steps = !self.round.open.is_empty();
+        let Attempt { name, slots, commit, .. } = &self.attempt;
+        assert!(name.is_some() || slots.is_empty(), "only an attempt with a name has locks");
+        assert!(self.is_running || self.interruption.is_none(), "only a run is interrupted");
+        match self.phase {
+            Phase::New | Phase::Ended => {
+                assert!(slots.is_empty() && !has_steps && !self.is_running, "nothing is left")
+            }
+            Phase::Running => assert!(self.is_running && !has_steps, "a run has all it asked for"),
+            Phase::Claiming | Phase::Gathering => {
+                assert!(!has_steps, "it waits for its host alone")
+            }
+            Phase::Reading => assert!(commit.is_none(), "nothing is read after the votes"),
+            Phase::Confirming | Phase::Checking | Phase::Staging => {
+                assert!(!self.is_running && commit.is_none(), "the run that counts has ended")
+            }
+            Phase::Voting | Phase::Committing { .. } | Phase::Resolving => {
+                assert!(name.is_some() && commit.is_some(), "votes and commits need locks")
+            }
+        }
+    }
+
+    /// Keeps what a primary has told with its locks.
+    fn take_grant(&mut self, grant: Grant) {
+        self.attempt.granted_us = self.attempt.granted_us.max(grant.shown_us);
+        if self.ignores_waits {
+            return;
+        }
+        for (key, conditions) in grant.awaited {
+            let is_new = self.attempt.awaited.insert(key, conditions).is_none();
+            self.attempt.has_unseen_waits |= is_new;
         }
     }
 
@@ -281,7 +360,7 @@ impl Transaction {
         }
         if self.is_long {
             // A wrong guess would cost a long run, and the keys that are met first are the busy ones.
-            for key in last.used().take(self.limits.piece_count) {
+            for key in last.used().take(self.budget.piece_count) {
                 add(keys, &key.name, key.used);
             }
         }
@@ -308,7 +387,7 @@ impl Transaction {
         if self.phase == Phase::Reading && !self.may_read_on(cx) {
             return;
         }
-        let wave = self.round.take_wave(&self.limits);
+        let wave = self.round.take_wave(&self.budget);
         if wave.is_empty() {
             return self.end_round(cx);
         }
@@ -379,7 +458,14 @@ impl Transaction {
             return self.fail(reply, cx);
         };
         let key_count = sent.piece.keys.len();
-        match (*answer, self.phase) {
+        let answer = match *answer {
+            Answer::Granted(found, age, grant) => {
+                self.take_grant(grant);
+                Answer::Found(found, age)
+            }
+            answer => answer,
+        };
+        match (answer, self.phase) {
             (Answer::Found(found, age), Phase::Reading) if found.len() == key_count => {
                 cx.view.names.see(age);
                 self.take_found(slot, sent.piece, found);

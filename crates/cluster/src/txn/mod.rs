@@ -24,7 +24,7 @@
 //! | `reading`, `committing` | the two halves of an attempt |
 //! | `gathering` | the beginning of a group's attempt |
 //! | `run`, `page_cache` | runs the update, which waits for what it lacks |
-//! | `keys`, `hot_keys` | what an attempt knows of its keys, and which it locks early |
+//! | `keys` | what an attempt knows of its keys |
 //! | `round`, `staging`, `vote_parts`, `limits` | cut large work into pieces |
 //! | `steps` | what a coordinator asks of a primary, and the answers |
 //! | `settlement` | resolves the votes after the client is answered |
@@ -43,7 +43,6 @@ mod committing;
 mod compat;
 mod event;
 mod gathering;
-mod hot_keys;
 mod keys;
 pub(crate) mod ledger;
 mod limits;
@@ -61,14 +60,12 @@ pub(crate) mod vote_parts;
 pub use codec::Wire;
 pub use event::{Action, Event, Names, Need, Plan, StepId, Supply, View};
 pub use gathering::Gathered;
-pub use hot_keys::{CallKind, HotKeys};
 pub use ledger::FIRST_VOTE;
-pub use limits::Limits;
 pub use machine::Transaction;
 pub use run::{Ran, RunHost, Runner};
 pub use settlement::Settlement;
 pub use steps::{
-    Answer, CHANGES_LEN_MAX, Commit, Edit, Found, KEY_COUNT_MAX, Lock, Name, READ_LEN_MAX, Read,
-    Step,
+    Answer, CHANGES_LEN_MAX, Commit, Edit, Found, Grant, KEY_COUNT_MAX, Lock, Name, READ_LEN_MAX,
+    Read, Step, WaitReport,
 };
 pub use stored_votes::committed_edits;

@@ -39,13 +39,14 @@ impl Transaction {
         Runner {
             keys,
             first_key: self.plan.keys.first().cloned().unwrap_or_default(),
-            limits: self.limits,
+            budget: self.budget,
             setting: self.setting,
             now_ms: self.attempt.run_ms,
             claimed_len: self.claimed_len,
             may_guess: self.attempt.run_count <= GUESSING_RUN_COUNT
                 || mutant!("a third run that guesses"),
             has_long_limit: self.is_long,
+            awaited: self.attempt.awaited.clone(),
         }
     }
 
@@ -60,7 +61,7 @@ impl Transaction {
             piece.wants_values |= key.used >= least;
         }
         for (slot, piece) in pieces {
-            self.round.push_read(slot, piece, self.limits.piece_count);
+            self.round.push_read(slot, piece, self.budget.piece_count);
         }
         self.begin_round(Phase::Reading, cx);
     }
@@ -109,7 +110,7 @@ impl Transaction {
         }
         let mut piece = Piece { known_len: len, ..sent.piece };
         let key_len = len.div_ceil(piece.keys.len().max(1)).max(1);
-        let mut count_max = (self.limits.piece_len / key_len).max(1);
+        let mut count_max = (self.budget.piece_len / key_len).max(1);
         if self.is_running {
             // The head and the first page must be read together. The others are only read ahead.
             count_max = count_max.max(2);
@@ -127,7 +128,8 @@ impl Transaction {
         let held_len = if self.is_running { self.attempt.held_len } else { keys_len + values_len };
         // After a run, what comes mostly takes the place of a guess.
         let new_len = if self.attempt.run_count == 0 { coming_len } else { 0 };
-        let checked = self.limits.check(self.setting, keys_len, values_len.saturating_add(new_len));
+        let checked =
+            self.setting.check(&self.budget, keys_len, values_len.saturating_add(new_len));
         if let Err(refusal) = checked {
             self.refuse(refusal, cx);
             return false;
@@ -183,7 +185,11 @@ impl Transaction {
             return self.ask_for_members(cx);
         }
         match self.attempt.results.take() {
-            Some(results) if !self.attempt.keys.has_wrong_guess => self.conclude(*results, cx),
+            Some(results)
+                if !self.attempt.keys.has_wrong_guess && !self.attempt.has_unseen_waits =>
+            {
+                self.conclude(*results, cx)
+            }
             _ => self.ask_for_run(cx),
         }
     }
@@ -198,6 +204,7 @@ impl Transaction {
             attempt.keys.now_ms = Some(attempt.run_ms);
         }
         attempt.run_count += 1;
+        attempt.has_unseen_waits = false;
         self.phase = Phase::Running;
         self.is_running = true;
         cx.actions.push(Action::Run { now_ms: attempt.run_ms, is_long: self.is_long });
@@ -229,7 +236,11 @@ impl Transaction {
             self.needs_locks = true;
             self.begin_attempt(cx);
         } else {
-            // A run whose time was taken before any lock only shows which keys it needs.
+            // A run whose time was taken before any lock only shows which keys it needs. The time of a
+            // long run is old in any case, so its keys count as locked late (R40).
+            if self.is_long && keys.all().iter().all(|key| key.origin != Origin::Fetched) {
+                keys.now_ms = Some(self.attempt.run_ms);
+            }
             let was_read = |key: &Key| key.origin != Origin::Unread;
             keys.has_wrong_guess |= keys.now_ms.is_none() && keys.used().any(was_read);
             self.attempt.results = Some(results);

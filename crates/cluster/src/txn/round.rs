@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::limits::Limits;
+use budget::Budget;
+
 use super::steps::Step;
 use crate::types::{Bytes, ServerId, SlotId, Time};
 
@@ -90,14 +91,14 @@ impl Round {
     }
 
     /// Takes the steps of the next wave. Each has another slot, which keeps a slot's steps in order.
-    pub(super) fn take_wave(&mut self, limits: &Limits) -> Vec<(SlotId, Task)> {
+    pub(super) fn take_wave(&mut self, budget: &Budget) -> Vec<(SlotId, Task)> {
         let mut slots = BTreeSet::new();
         let mut sum = Weight::default();
         for (slot, task) in &self.queue {
             let weight = task.weight();
             sum.count += weight.count.max(STEP_KEY_COUNT);
             sum.len = sum.len.saturating_add(weight.len);
-            let is_full = sum.count > limits.wave_count || sum.len > limits.wave_len;
+            let is_full = sum.count > budget.wave_count || sum.len > budget.wave_len;
             if is_full && !slots.is_empty() && !mutant!("all steps sent at once") {
                 break;
             }

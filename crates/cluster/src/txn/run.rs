@@ -11,12 +11,13 @@
 
 use std::collections::BTreeMap;
 
+use budget::{Budget, Exit};
 use hashring::Ring;
 use names::{PagesId, token_of};
 
 use super::event::{Need, Supply};
 use super::keys::{Keys, Origin, Use};
-use super::limits::{Limits, Setting};
+use super::limits::Setting;
 use super::page_cache::PageCache;
 use super::steps::{Answer, Edit, Found, Read};
 use super::vote_parts;
@@ -52,6 +53,11 @@ pub trait RunHost {
     /// [`Action::Resume`](super::Action::Resume).
     fn wait(&mut self, need: Need) -> Option<Supply>;
 
+    /// Calls `ask`, which waits for other servers, and keeps the locks meanwhile (R88).
+    fn ask_servers(&mut self, ask: &mut dyn FnMut()) {
+        ask();
+    }
+
     /// Returns how many bytes this server's disk takes before it is full.
     fn free_len(&self) -> u64 {
         0
@@ -64,12 +70,13 @@ pub trait RunHost {
 pub struct Runner {
     pub(super) keys: Keys,
     pub(super) first_key: Bytes,
-    pub(super) limits: Limits,
+    pub(super) budget: Budget,
     pub(super) setting: Setting,
     pub(super) now_ms: u64,
     pub(super) claimed_len: usize,
     pub(super) may_guess: bool,
-    pub(super) has_long_limit: bool,
+    pub(crate) has_long_limit: bool,
+    pub(super) awaited: BTreeMap<Bytes, Vec<Bytes>>,
 }
 
 /// What a run has brought.
@@ -83,6 +90,7 @@ pub(super) struct Results {
     pub(super) edits: Vec<(SlotId, Edit)>,
     pub(super) announcements: Vec<(SlotId, Announcement)>,
     pub(super) purpose: Purpose,
+    pub(super) shown_us: Option<u64>,
     /// The stored collections that it has met, each with the index of its head among the keys.
     pub(super) heads: BTreeMap<PagesId, usize>,
     /// Why its first read failed.
@@ -124,20 +132,17 @@ impl Runner {
     /// Runs the update.
     pub fn run(self, compute: &dyn Compute, ring: &Ring, host: &mut dyn RunHost) -> Ran {
         let first = self.first_key.clone();
-        let mut reply = Vec::new();
-        let mut ran = self.run_with(ring, host, &mut |records| {
-            reply = compute.run(records.slot_of(&first), &first, records);
-        });
-        ran.0.reply = reply;
-        ran
+        self.run_with(ring, host, &mut |records| {
+            compute.run(records.slot_of(&first), &first, records)
+        })
     }
 
-    /// Runs `work`, which keeps its replies itself.
+    /// Runs `work`, which returns the transaction's reply.
     pub fn run_with(
         mut self,
         ring: &Ring,
         host: &mut dyn RunHost,
-        work: &mut dyn FnMut(&mut dyn Records),
+        work: &mut dyn FnMut(&mut dyn Records) -> Vec<u8>,
     ) -> Ran {
         self.keys.begin_run();
         let mut run = Run {
@@ -153,7 +158,7 @@ impl Runner {
             read_count: 0,
             reserved_len: 0,
         };
-        work(&mut run);
+        run.results.reply = work(&mut run);
         run.results.fits_votes = run.fits_votes();
         run.results.keys = run.runner.keys;
         Ran(run.results)
@@ -165,7 +170,7 @@ impl Run<'_> {
         let lens = self.results.edits.iter().map(|(_, edit)| edit.byte_len());
         self.runner.setting == Setting::Standalone
             // This spares small requests a system call.
-            && self.runner.limits.is_large_commit(self.used_count, lens.clone())
+            && self.runner.budget.is_large_commit(self.used_count, lens.clone())
             && vote_parts::fit(lens, self.host.free_len())
     }
 
@@ -206,10 +211,10 @@ impl Run<'_> {
 
     /// Counts a record that was read or written, and checks the limits.
     fn count(&mut self, len: usize) -> Result<(), Refusal> {
-        let Runner { keys, limits, setting, .. } = &self.runner;
-        limits.check(*setting, keys.keys_len, keys.values_len)?;
+        let Runner { keys, budget, setting, .. } = &self.runner;
+        setting.check(budget, keys.keys_len, keys.values_len)?;
         self.read_count += 1 + len / READ_LEN;
-        if self.read_count > limits.long_read_count {
+        if self.read_count > budget.long_read_count {
             self.read_count = 0;
             self.wait(Need::Time)?;
         }
@@ -333,7 +338,7 @@ impl Run<'_> {
         if let Some(id) = self.ahead_id {
             let announced = self.ahead.iter().map(|number| Bytes::from(id.page(*number)));
             let later = announced.skip_while(|page| page != name).skip(1);
-            pages.extend(later.take(self.runner.limits.piece_count));
+            pages.extend(later.take(self.runner.budget.piece_count));
         }
         pages
     }
@@ -411,8 +416,39 @@ impl Records for Run<'_> {
         self.unless_failed(|run| run.claim(0))
     }
 
-    fn leave(&mut self) -> bool {
-        self.results.wants_time = !self.runner.has_long_limit;
-        self.results.wants_time
+    fn exit(&mut self, why: Exit) -> bool {
+        match why {
+            // The script could not become long in place, so it waits for its turn and starts again.
+            Exit::Time | Exit::LongScript => {
+                self.results.wants_time = !self.runner.has_long_limit;
+                self.results.wants_time
+            }
+            Exit::Size => self.unless_failed(|run| run.wait(Need::Time)).is_err(),
+            // The locks end, so the blocked client can try before the router comes back.
+            Exit::Held => {
+                self.results.refusal.get_or_insert(Refusal::Occupied);
+                true
+            }
+            Exit::Expiry
+            | Exit::UndeclaredKey
+            | Exit::OtherSlot
+            | Exit::Subscribers
+            | Exit::Listing => false,
+        }
+    }
+
+    fn ask_servers(&mut self, _: Exit, ask: &mut dyn FnMut()) -> Result<(), Refusal> {
+        self.unless_failed(|run| {
+            run.host.ask_servers(ask);
+            Ok(())
+        })
+    }
+
+    fn awaited(&self, key: &[u8]) -> Vec<Bytes> {
+        self.runner.awaited.get(key).cloned().unwrap_or_default()
+    }
+
+    fn note_shown_time(&mut self, shown_us: u64) {
+        self.results.shown_us = self.results.shown_us.max(Some(shown_us));
     }
 }

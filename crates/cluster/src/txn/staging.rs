@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
+use budget::Budget;
 use names::{Cut, PagesId};
 
-use super::limits::Limits;
 use super::steps::{CHANGES_LEN_MAX, Edit};
 use crate::types::Bytes;
 
@@ -21,7 +21,7 @@ pub(super) struct Batch {
 pub(super) fn take_batches(
     edits: &mut Vec<Edit>,
     is_stored: impl Fn(PagesId) -> bool,
-    limits: &Limits,
+    budget: &Budget,
 ) -> Vec<Batch> {
     let mut collections = BTreeMap::<PagesId, Batch>::new();
     for edit in &*edits {
@@ -43,7 +43,7 @@ pub(super) fn take_batches(
     }
     // Each batch takes a sync, which a small collection is not worth while the vote has room.
     if edits.iter().map(Edit::byte_len).sum::<usize>() <= CHANGES_LEN_MAX {
-        collections.retain(|id, _| lens.get(id).is_some_and(|len| *len > limits.piece_len / 16));
+        collections.retain(|id, _| lens.get(id).is_some_and(|len| *len > budget.piece_len / 16));
     }
     for edit in std::mem::take(edits) {
         match PagesId::in_name(&edit.key).and_then(|id| collections.get_mut(&id)) {
@@ -51,10 +51,10 @@ pub(super) fn take_batches(
             None => edits.push(edit),
         }
     }
-    collections.into_iter().flat_map(|(id, whole)| split(id, whole, limits)).collect()
+    collections.into_iter().flat_map(|(id, whole)| split(id, whole, budget)).collect()
 }
 
-fn split(id: PagesId, whole: Batch, limits: &Limits) -> Vec<Batch> {
+fn split(id: PagesId, whole: Batch, budget: &Budget) -> Vec<Batch> {
     let Batch { owner, mut pages } = whole;
     // The anchor goes first, because the sweep finds the pages of an aborted attempt by it.
     let anchor = id.anchor();
@@ -67,7 +67,7 @@ fn split(id: PagesId, whole: Batch, limits: &Limits) -> Vec<Batch> {
     for page in pages {
         len += page.byte_len();
         match batches.last_mut() {
-            Some(last) if len <= limits.piece_len => last.pages.push(page),
+            Some(last) if len <= budget.piece_len => last.pages.push(page),
             _ => {
                 len = page.byte_len();
                 batches.push(Batch { owner: owner.clone(), pages: vec![page] });

@@ -103,6 +103,26 @@ pub struct Commit {
     pub reply: Option<(Bytes, u64)>,
 }
 
+/// Says that clients of one server are blocked on a key (R90).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WaitReport {
+    /// The random number of that server's process.
+    pub run: u64,
+    /// The key.
+    pub key: Bytes,
+    /// What the key must have, in the front end's own form.
+    pub condition: Bytes,
+}
+
+/// What comes with locks, besides the states of their keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Grant {
+    /// The latest time that earlier writers have shown, in microseconds since 1970 (R89).
+    pub shown_us: u64,
+    /// The keys on which clients are blocked, with their conditions (R90).
+    pub awaited: Vec<(Bytes, Vec<Bytes>)>,
+}
+
 /// What is asked of a slot's primary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
@@ -131,6 +151,12 @@ pub enum Step {
     Stage(Name, Bytes, Vec<Edit>),
     /// A vote, a commit or staged pages that may use a share of a full disk's reserve (R65).
     Drain(Box<Step>),
+    /// A vote or a commit with its purpose, and the latest time that its run has shown (R89).
+    Timed(u64, Purpose, Box<Step>),
+    /// Reports or renews a wait of blocked clients.
+    Wait(WaitReport),
+    /// Ends that wait.
+    EndWait(WaitReport),
 }
 
 /// The answer to a step.
@@ -148,6 +174,8 @@ pub enum Answer {
     Undecided,
     /// The request was executed before, with this reply if that is known.
     Repeated(Option<Bytes>),
+    /// [`Found`](Self::Found), with what else the new holder of the locks must know.
+    Granted(Vec<Found>, u64, Grant),
 }
 
 wire!(struct Name { run, number });
@@ -156,16 +184,21 @@ wire!(struct Found { version, is_live, value, expires_at_ms });
 wire!(struct Edit { key, value, expires_at_ms });
 wire!(struct Lock { name, age, lifetime_ms, is_first, read });
 wire!(struct Commit { name, request, others, edits, reply });
+wire!(struct WaitReport { run, key, condition });
+wire!(struct Grant { shown_us, awaited });
+wire!(enum Purpose { 0 => Any, 1 => Drain, });
 wire!(enum Step {
     0 => Look(read), 1 => Lock(lock), 2 => Renew(name), 3 => Vote(name, home, edits),
     4 => Commit(commit), 5 => Resolve(name, is_committed), 6 => Decide(name), 7 => Forget(name),
     8 => Prolong(name), 9 => Stage(name, owner, pages), 10 => Drain(step),
+    11 => Timed(shown_us, purpose, step), 12 => Wait(report), 13 => EndWait(report),
 });
 wire!(enum Answer {
     0 => Found(found, age), 1 => Large(len), 2 => Yes, 3 => No, 4 => Undecided, 5 => Repeated(reply),
+    6 => Granted(found, age, grant),
 });
 
-/// The step in a [`Step::Drain`].
+/// The step in a [`Step::Drain`] or a [`Step::Timed`].
 impl Wire for Box<Step> {
     fn put(&self, out: &mut Vec<u8>) {
         Step::put(self, out);
@@ -202,6 +235,14 @@ impl Step {
         }
     }
 
+    /// Returns a vote or a commit with its purpose, and with the time that its run has shown.
+    pub(super) fn with_time(self, purpose: Purpose, shown_us: Option<u64>) -> Self {
+        match shown_us {
+            Some(shown_us) => Self::Timed(shown_us, purpose, Box::new(self)),
+            None => self.with(purpose),
+        }
+    }
+
     /// Returns the bytes of the keys and values that it brings to be written.
     #[must_use]
     pub fn byte_len(&self) -> usize {
@@ -210,7 +251,7 @@ impl Step {
                 edits.iter().map(Edit::byte_len).sum()
             }
             Self::Commit(commit) => commit.edits.iter().map(|(_, edit)| edit.byte_len()).sum(),
-            Self::Drain(step) => step.byte_len(),
+            Self::Drain(step) | Self::Timed(_, _, step) => step.byte_len(),
             _ => 0,
         }
     }
@@ -218,6 +259,9 @@ impl Step {
     /// Returns whether it brings records, and so needs credit (R26).
     #[must_use]
     pub fn is_write(&self) -> bool {
-        matches!(self, Self::Vote(..) | Self::Commit(_) | Self::Stage(..) | Self::Drain(_))
+        matches!(
+            self,
+            Self::Vote(..) | Self::Commit(_) | Self::Stage(..) | Self::Drain(_) | Self::Timed(..)
+        )
     }
 }

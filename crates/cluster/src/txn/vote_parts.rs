@@ -4,9 +4,9 @@
 //! its keys. Pages come first, then anchors and cuts, and heads last. So neither a reader nor the
 //! sweep finds a way to a page that is still to change.
 
+use budget::Budget;
 use names::PagesId;
 
-use super::limits::Limits;
 use super::steps::Edit;
 
 /// A part has at least this fraction of its slot's records or bytes. So a vote takes about a
@@ -42,10 +42,10 @@ pub(super) fn fit(mut lens: impl Iterator<Item = usize> + Clone, free_len: u64) 
 }
 
 /// Returns the parts in their order. A slot without changes has an empty one.
-pub(super) fn split(mut edits: Vec<Edit>, limits: &Limits) -> Vec<Vec<Edit>> {
+pub(super) fn split(mut edits: Vec<Edit>, budget: &Budget) -> Vec<Vec<Edit>> {
     let total_len: usize = edits.iter().map(Edit::byte_len).sum();
-    let full_len = limits.piece_len.max(total_len.div_ceil(FRACTION_MIN));
-    let full_count = limits.piece_count.max(edits.len().div_ceil(FRACTION_MIN));
+    let full_len = budget.piece_len.max(total_len.div_ceil(FRACTION_MIN));
+    let full_count = budget.piece_count.max(edits.len().div_ceil(FRACTION_MIN));
     edits.sort_by_cached_key(kind_of);
     let mut parts = Vec::new();
     let mut part = Vec::new();

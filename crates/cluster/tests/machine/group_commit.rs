@@ -1,12 +1,13 @@
 //! Who joins a group, who leaves it, and what a router offers (R66 to R68).
 
-use cluster::group_commit::{
-    Footprint, Group, Limits, MEMBER_COUNT_MAX, Member, Party, Progress, Registry,
+use cluster::execution::batch::{
+    BatchTime, Footprint, Group, MEMBER_COUNT_MAX, Member, Party, Progress, Registry,
 };
+use cluster::execution::{Allowance, Budget, CallHistory, CallKind, Exit};
 use cluster::router::{
     Access, Action, Command, Event, Grouped, Offer, Outcome, Rest, Router, Settings, View,
 };
-use cluster::txn::{CallKind, HotKeys, Plan};
+use cluster::txn::Plan;
 use cluster::{Current, Entry, Level, NewState, Records, Refusal, Reply, SlotId, Time};
 use hashring::Ring;
 
@@ -19,9 +20,11 @@ struct Writer {
     count: usize,
     len: usize,
     reply_len: usize,
+    /// Why it asks the servers, if it does.
+    asks: Option<Exit>,
 }
 
-const SMALL: Writer = Writer { count: 1, len: 1, reply_len: 1 };
+const SMALL: Writer = Writer { count: 1, len: 1, reply_len: 1, asks: None };
 
 const TRANSACTION: Offer =
     Offer { indexes: 0..1, is_group: false, is_for_primary: false, request: None };
@@ -35,9 +38,12 @@ impl Member for Writer {
         false
     }
 
-    fn fix_time(&mut self, _: u64) {}
+    fn fix_time(&mut self, _: BatchTime) {}
 
     fn run(&self, records: &mut dyn Records) -> Vec<u8> {
+        if let Some(why) = self.asks {
+            _ = records.ask_servers(why, &mut || ());
+        }
         for _ in 0..self.count {
             let state = NewState::Value { value: vec![0; self.len], expires_at_ms: None };
             records.write(slot(0), b"q", state);
@@ -71,12 +77,16 @@ impl Records for Counted {
     fn write(&mut self, _: SlotId, _: &[u8], _: NewState) {
         self.0 += 1;
     }
+
+    fn ask_servers(&mut self, _: Exit, _: &mut dyn FnMut()) -> Result<(), Refusal> {
+        Ok(())
+    }
 }
 
 /// Each letter is a key.
 fn footprint(keys: &str) -> Footprint {
     let plan = Plan { keys: keys.bytes().map(|key| [key].into()).collect(), ..Plan::default() };
-    Footprint::new(CallKind::of(0, &plan.keys), plan, &HotKeys::default())
+    Footprint::new(CallKind::of(0, &plan.keys), plan, &CallHistory::default())
 }
 
 fn party(keys: &'static str, member: Writer) -> Party<&'static str> {
@@ -136,7 +146,7 @@ fn a_group_takes_512_members_or_a_mebibyte_and_not_one_more_r66() {
 
 /// Returns a group that has run. It has written its key once, however many members have.
 fn ran(parties: Vec<Party<&'static str>>) -> Group<&'static str> {
-    let mut group = Group::new(None, Limits::default(), Time(0));
+    let mut group = Group::new(None, Budget::USUAL, Time(0));
     group.admit(parties);
     let mut records = Counted(0);
     group.run(&mut records, &|| Time(0));
@@ -151,7 +161,8 @@ fn exits(group: Group<&str>) -> Vec<Option<Rest>> {
 
 #[test]
 fn a_member_stays_up_to_each_limit_and_leaves_alone_one_past_it_r67() {
-    let Limits { access_count, member_len, reply_len, group_len } = Limits::default();
+    let Budget { shared, shared_reply_len: reply_len, batch_len: group_len, .. } = Budget::USUAL;
+    let Allowance { record_count: access_count, records_len: member_len, .. } = shared;
     for (member, expected) in [
         (Writer { count: access_count, ..SMALL }, [None, None]),
         (Writer { count: access_count + 1, ..SMALL }, [Some(Rest::Apart), None]),
@@ -166,6 +177,29 @@ fn a_member_stays_up_to_each_limit_and_leaves_alone_one_past_it_r67() {
     }
 }
 
+#[test]
+fn a_member_that_lists_keys_leaves_and_one_that_counts_subscribers_stays_r88() {
+    assert_caught(&["a listing in a shared batch"], || {
+        let parties = [Exit::Subscribers, Exit::Listing]
+            .map(|why| party("q", Writer { asks: Some(why), ..SMALL }));
+        exits(ran(parties.into())) == [None, Some(Rest::Left(Exit::Listing))]
+    });
+}
+
+#[test]
+fn a_batch_remembers_whether_the_last_call_would_have_fitted_into_a_short_write_r87() {
+    assert_caught(&["an exit that is not remembered"], || {
+        let host = Host::new(Vec::new());
+        let mut history = CallHistory::default();
+        let done = Outcome::Replied(Reply::Updated { reply: Vec::new().into(), has_written: true });
+        [Some(Exit::Subscribers), None].into_iter().all(|asks| {
+            let mut group = ran(vec![party("q", Writer { asks, ..SMALL })]);
+            group.take_outcome(Time(0), &done, &[], host.machine.map().ring(), &mut history);
+            history.exit_of(0) == asks
+        })
+    });
+}
+
 /// Ends the transaction of a writer with the key `a` and a reader, because of that key's slot.
 fn ended_by(reply: Reply) -> (Progress, Group<&'static str>) {
     let mut group = ran(vec![party("aq", SMALL), party("q", Writer { count: 0, ..SMALL })]);
@@ -173,7 +207,7 @@ fn ended_by(reply: Reply) -> (Progress, Group<&'static str>) {
     let ring: &Ring = host.machine.map().ring();
     let failed = [ring.slot_of(names::token_of(b"a"))];
     let outcome = Outcome::Replied(reply);
-    (group.take_outcome(Time(0), &outcome, &failed, ring, &mut HotKeys::default()), group)
+    (group.take_outcome(Time(0), &outcome, &failed, ring, &mut CallHistory::default()), group)
 }
 
 #[test]

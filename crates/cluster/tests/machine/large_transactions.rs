@@ -4,7 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use bitcask::reserved::PREFIX;
-use cluster::txn::{Found, Limits, Plan, Step};
+use cluster::execution::Budget;
+use cluster::txn::{Found, Plan, Step};
 use cluster::{
     Bytes, Compute, Level, Lsn, NewState, Records, Refusal, Reply, SlotId, Storage as _,
 };
@@ -194,7 +195,7 @@ fn ten_times_the_keys_take_ten_times_the_steps_and_no_larger_waves_r62() {
         });
         let mut counts = many.iter().map(|wave| wave.iter().map(key_count).sum::<usize>());
         many.concat().len() <= 10 * few.concat().len()
-            && counts.all(|count| count <= Limits::default().wave_count)
+            && counts.all(|count| count <= Budget::USUAL.wave_count)
     });
 }
 
@@ -202,7 +203,7 @@ fn ten_times_the_keys_take_ten_times_the_steps_and_no_larger_waves_r62() {
 fn keys_have_their_limit_of_bytes_and_not_one_more_r62() {
     for (less, refusal) in [(0, None), (1, Some(Refusal::TooMuchUsed))] {
         let mut rounds = Rounds::new();
-        rounds.limits.used_len = 40 * (256 + key_of(0).len()) - less;
+        rounds.budget.used_len = 40 * (256 + key_of(0).len()) - less;
         assert_eq!(refusal_in(&rounds.execute(write_keys(40))), refusal);
         assert_eq!(rounds.stored(&key_of(0)).is_some(), refusal.is_none());
     }
@@ -212,7 +213,7 @@ fn keys_have_their_limit_of_bytes_and_not_one_more_r62() {
 fn a_long_transaction_whose_resolution_is_lost_stays_committed_r62() {
     assert_caught(&["a commit aborted for a lost resolution"], || {
         let mut rounds = Rounds::new();
-        rounds.limits.wave_count = 1;
+        rounds.budget.wave_count = 1;
         rounds.loses_resolutions = true;
         let reply = rounds.execute(write_keys(4));
         refusal_in(&reply).is_none() && (0..4).all(|slot| rounds.stored(&key_of(slot)).is_some())
@@ -223,7 +224,7 @@ fn a_long_transaction_whose_resolution_is_lost_stays_committed_r62() {
 fn a_large_new_collection_is_staged_from_its_anchor_on_and_committed_by_its_head_r63() {
     assert_caught(&["pages staged before their anchor"], || {
         let mut rounds = Rounds::new();
-        rounds.limits.piece_len = 1000;
+        rounds.budget.piece_len = 1000;
         rounds.execute(write_collection);
         let Some(Step::Commit(commit)) = rounds.waves.concat().pop() else { panic!("no commit") };
         assert_eq!(commit.edits.len(), 1);
@@ -236,7 +237,7 @@ fn a_large_new_collection_is_staged_from_its_anchor_on_and_committed_by_its_head
 fn pages_to_which_a_stored_head_leads_are_not_staged_r63() {
     assert_caught(&["a stored collection staged"], || {
         let mut rounds = Rounds::new();
-        rounds.limits.piece_len = 1000;
+        rounds.budget.piece_len = 1000;
         rounds.store_collection(20, 100);
         refusal_in(&rounds.execute(write_collection)).is_none() && rounds.staged().is_empty()
     });
@@ -246,7 +247,7 @@ fn pages_to_which_a_stored_head_leads_are_not_staged_r63() {
 fn nothing_is_staged_below_format_level_4_r48() {
     assert_caught(&["large steps below their level"], || {
         let mut rounds = Rounds::at(Level::ZONES);
-        rounds.limits.piece_len = 1000;
+        rounds.budget.piece_len = 1000;
         refusal_in(&rounds.execute(write_collection)).is_none() && rounds.staged().is_empty()
     });
 }
@@ -254,7 +255,7 @@ fn nothing_is_staged_below_format_level_4_r48() {
 #[test]
 fn a_cut_is_not_staged_because_an_abort_would_leave_it_to_the_sweep_r64() {
     let mut rounds = Rounds::new();
-    rounds.limits.piece_len = 100;
+    rounds.budget.piece_len = 100;
     rounds.store_collection(1, 100);
     let reply = rounds.execute(|records| {
         get(records, &key_of(0));

@@ -18,6 +18,7 @@ mod commits;
 mod credit;
 mod damage;
 mod deferred;
+mod execution;
 mod expiry;
 mod full_disks;
 mod group_commit;

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use cluster::execution::Budget;
 use cluster::router::Outcome;
 use cluster::txn::{
-    Action, Answer, Event, Found, Limits, Name, Names, Need, Plan, Read, RunHost, Settlement, Step,
-    StepId, Supply, Transaction, View,
+    Action, Answer, Event, Found, Name, Names, Need, Plan, Read, RunHost, Settlement, Step, StepId,
+    Supply, Transaction, View,
 };
 use cluster::{Ask, Bytes, Compute, Level, NewState, OpId, Records, Refusal, Reply, SlotId};
 use sim::client::slot_of;
@@ -60,7 +61,7 @@ pub struct Rounds {
     pub mishaps: Vec<Reply>,
     /// Whether the resolutions that coordinators wait for get lost.
     pub loses_resolutions: bool,
-    pub limits: Limits,
+    pub budget: Budget,
     /// What coordinators guess.
     pub own_copy: BTreeMap<Bytes, Found>,
     supplies: Vec<Option<Supply>>,
@@ -90,7 +91,7 @@ impl Rounds {
             attempts,
             mishaps: Vec::new(),
             loses_resolutions: false,
-            limits: Limits::default(),
+            budget: Budget::USUAL,
             own_copy: BTreeMap::new(),
             supplies: Vec::new(),
             waves: Vec::new(),
@@ -127,7 +128,7 @@ impl Rounds {
         let request = Some((client as u64, self.host.last_op().0));
         self.clients.insert(
             client,
-            (Transaction::with_limits(Plan { request, ..plan }, self.limits), compute),
+            (Transaction::with_budget(Plan { request, ..plan }, self.budget), compute),
         );
         self.step(client, Event::Tick)
     }

@@ -187,3 +187,29 @@ fn a_client_waits_a_minute_for_a_long_transaction_and_asks_ten_times_a_second_r6
         (60..65).contains(&played.now.since(Time(0)).as_secs()) && try_count < 700
     });
 }
+
+#[test]
+fn the_try_of_a_blocked_client_ends_soon_unless_a_pop_may_have_been_executed_r57() {
+    for (pipeline, reply, round_counts) in [
+        ("GET a, GET b, GET c, GET d", REFUSED, 40..43),
+        ("POP a", REFUSED, 40..43),
+        ("POP a", Reply::Refused(Refusal::Occupied), 40..43),
+        ("POP a", Reply::Unknown, 400..403),
+    ] {
+        let mut played = Played::new(pipeline, false);
+        played.router.shorten_time_limit();
+        let round_count = played.finish(|_| reply.clone()).len();
+        assert!(round_counts.contains(&round_count), "{pipeline}, {reply:?}: {round_count}");
+    }
+}
+
+#[test]
+fn a_write_lets_blocked_clients_go_first_for_a_second_r90() {
+    assert_caught(&["a hold without a limit"], || {
+        let mut played = Played::new("MSET a", false);
+        let rounds = played.finish(|it| {
+            if it.ignores_waits { done(it) } else { Reply::Refused(Refusal::Occupied) }
+        });
+        (100..115).contains(&rounds.len())
+    });
+}

@@ -80,6 +80,7 @@ impl Ticker {
         });
         node.tick_ecs();
         node.keep_locks();
+        node.renew_waits();
         if self.has_unreported_loss && is_registered && !has_failed {
             // The ECS knows now which records may be missing.
             match node.disk.clear_unreported_loss() {

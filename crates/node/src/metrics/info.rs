@@ -1,10 +1,21 @@
 //! This crate's part of the reply to `info`.
 
+use cluster::execution::Exit;
 use cluster::{Role, SlotId, Standing};
 
 use crate::host::machine::Core;
 use crate::node::Node;
 use crate::{clock, wall_clock};
+
+/// The fields that count short writes which have left for a batch.
+const EXITS: [(&str, &[Exit]); 6] = [
+    ("exits_size", &[Exit::Size]),
+    ("exits_time", &[Exit::Time]),
+    ("exits_keys", &[Exit::UndeclaredKey, Exit::OtherSlot]),
+    ("exits_listing", &[Exit::Listing, Exit::Subscribers]),
+    ("exits_expiry", &[Exit::Expiry]),
+    ("exits_held", &[Exit::Held]),
+];
 
 fn pair(name: &'static str, value: String) -> protocol::InfoPair<'static> {
     (name.into(), value.into())
@@ -28,6 +39,14 @@ impl Node {
         metrics.push(pair("pages_swept", self.disk.swept_count().to_string()));
         metrics.extend(self.damage_metrics().map(|(name, value)| pair(name, value)));
         metrics.extend(self.group_counts().map(|(name, count)| pair(name, count.to_string())));
+        self.inspect(|core| {
+            metrics.push(pair("operations", core.submitted_count().to_string()));
+            metrics.push(pair("awaited_keys", core.machine().awaited_key_count().to_string()));
+            for (name, exits) in EXITS {
+                let count: u64 = exits.iter().map(|why| core.machine().exit_count(*why)).sum();
+                metrics.push(pair(name, count.to_string()));
+            }
+        });
         metrics
     }
 

@@ -4,6 +4,7 @@
 //! them, and the other server executes them in `local.rs`.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use cluster::{Map, ServerId};
 
@@ -33,6 +34,7 @@ impl Node {
         for (request, attempt) in tries {
             request.write_forwarded(attempt, &mut bytes);
         }
+        self.requests.forwarded_count.fetch_add(reply_to.indexes.len() as u64, Ordering::Relaxed);
         let lane = lane_for(first, bytes.len());
         let connection_number = reply_to.batch.connection_number();
         self.forward(Route { to, map, lane, connection_number }, &bytes, reply_to);

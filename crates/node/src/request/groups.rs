@@ -1,20 +1,20 @@
-//! Runs [groups](cluster::group_commit) for this server's clients. The leader's thread coordinates
+//! Runs [groups](cluster::execution::batch) for this server's clients. The leader's thread coordinates
 //! the transaction and runs all members, while the other connections' threads wait.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cluster::Reply;
-use cluster::group_commit::{Footprint, Group, GroupId, Lead, Party, Progress, Registry};
-use cluster::router::{self, Grouped, Offer, Rest};
-use cluster::txn::{CallKind, Event, Plan};
-use net::LARGE_REPLY_LEN;
+use cluster::execution::batch::{Batch, Footprint, Group, GroupId, Lead, Party, Registry};
+use cluster::execution::{Budget, CallKind};
+use cluster::router::{Grouped, Offer, Rest};
+use cluster::txn::Plan;
 
+use crate::clock;
 use crate::node::Node;
+use crate::request::coordinator::Coordinator;
 use crate::request::mailbox::{Address, Letter, Mailbox};
 use crate::request::routable::{Client, Routable};
-use crate::request::transactions::{Coordinator, Turn};
-use crate::{clock, simulation};
 
 /// The groups of a server.
 #[derive(Debug, Default)]
@@ -32,7 +32,7 @@ pub(super) struct KeysInUse {
 }
 
 impl Groups {
-    fn registry(&self) -> MutexGuard<'_, Registry<Address>> {
+    pub(super) fn registry(&self) -> MutexGuard<'_, Registry<Address>> {
         self.registry.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -50,10 +50,12 @@ impl Drop for KeysInUse {
 
 impl Node {
     /// Returns whether requests may form groups now. On a full disk each must be judged by itself
-    /// (R65), and on a standalone server without syncs nobody waits.
-    pub(super) fn forms_groups(&self) -> bool {
+    /// (R65), and on a standalone server without syncs nobody waits: only edits gain there.
+    pub(super) fn forms_groups(&self, requests: &[impl Routable]) -> bool {
         !self.knows_of_full_disk()
-            && (!self.requests.routing.is_standalone || self.disk.holds_replies())
+            && (!self.requests.routing.is_standalone
+                || self.disk.holds_replies()
+                || requests.iter().filter(|it| it.is_edit()).count() > 1)
     }
 
     /// Executes offered requests in a group, unless they are quicker without one. In that case it
@@ -82,8 +84,9 @@ impl Node {
             if lead.must_wait {
                 mailbox.await_turn(Lead::WAIT_MAX);
             }
-            let limits = requests.first().map(R::group_limits).unwrap_or_default();
-            self.lead_group(Group::new(lead.hot_key, limits, clock::now()), keys, offer, client);
+            let budget = requests.first().map_or(Budget::USUAL, R::group_budget);
+            let plan = self.complete_plan(Plan { request: offer.request, ..Plan::default() });
+            self.lead_group(Batch::of_group(clock::now(), lead, plan, budget), keys, client);
         }
         let letter = mailbox.await_letter().unwrap_or_else(|| {
             let replies = vec![Reply::Unknown; requests.len()];
@@ -95,95 +98,40 @@ impl Node {
     fn footprint_of(&self, request: &impl Routable) -> Footprint {
         let plan = request.plan();
         let kind = CallKind::of(request.command().shape, &plan.keys);
-        Footprint::new(kind, plan, &self.hot_keys())
+        Footprint::new(kind, plan, &self.history())
     }
 
     /// Coordinates a group's transactions, and tells all its connections the outcome.
     fn lead_group<R: Routable>(
         self: &Arc<Self>,
-        mut group: Group<Address>,
+        batch: Batch<'_, Address>,
         keys: KeysInUse,
-        offer: &Offer,
         client: &mut impl Client<R>,
     ) {
         let groups = &self.requests.groups;
-        let plan = Plan {
-            request: offer.request,
-            small_len_max: Some(LARGE_REPLY_LEN),
-            own: Some(self.id),
-            is_standalone: self.requests.routing.is_standalone,
-            ..Plan::default()
-        };
-        // On a standalone server a claim first queues the leader's held replies, which may wait for
-        // its client. Nobody else must wait for that.
-        let mut raise_claim = |len| !plan.is_standalone && client.raise_claim(len);
-        let mut unsynced = None;
-        let mut progress = Progress::TryAgain;
-        while progress == Progress::TryAgain {
-            let mut coordinator =
-                Coordinator::<R>::new(self, group.transaction(&plan), &mut raise_claim);
-            let outcome = self.execute_group(&mut coordinator, &mut group, keys.id);
-            unsynced = unsynced.max(coordinator.unsynced);
-            // It is still open if its first lock was refused.
-            group.admit(groups.registry().close(clock::now(), keys.id));
-            let failed = coordinator.transaction.failed_slots();
-            let map = self.map();
-            progress = group.take_outcome(
-                clock::now(),
-                &outcome,
-                failed,
-                map.ring(),
-                &mut self.hot_keys(),
-            );
-        }
-        if let member_count @ 1.. = group.member_count() {
+        let kept_locks = self.requests.lock_keeper.add(clock::now());
+        let mut raise_claim = |len| client.raise_claim(len);
+        let mut coordinator = Coordinator::<R>::new(self, batch, kept_locks, &mut raise_claim);
+        coordinator.execute();
+        let Coordinator { batch, unsynced, .. } = coordinator;
+        if let Some(member_count @ 1..) = batch.group().map(Group::member_count) {
             groups.group_count.fetch_add(1, Ordering::Relaxed);
             groups.member_count.fetch_add(member_count as u64, Ordering::Relaxed);
         }
-        for (address, grouped) in group.finish() {
+        for (address, grouped) in batch.finish() {
             address.send(Letter { grouped, unsynced });
         }
         self.when_synced(unsynced, move |_| drop(keys));
     }
 
-    /// Steps a group's transaction and runs its members, until there is an outcome.
-    fn execute_group<R: Routable>(
-        &self,
-        coordinator: &mut Coordinator<'_, R>,
-        group: &mut Group<Address>,
-        id: GroupId,
-    ) -> router::Outcome {
-        let mut event = Event::Tick;
-        loop {
-            event = match coordinator.drive(event) {
-                Turn::Gather => {
-                    group.admit(self.requests.groups.registry().close(clock::now(), id));
-                    Event::Gathered(group.gather())
-                }
-                Turn::Run { now_us, .. } => {
-                    if coordinator.transaction.has_new_time() {
-                        group.fix_time(now_us);
-                    }
-                    let runner = coordinator.begin_run();
-                    let ran = runner.run_with(self.map().ring(), coordinator, &mut |records| {
-                        group.run(records, &clock::now);
-                    });
-                    simulation::with(|it| it.note_group_run(&mut group.replies()));
-                    Event::Ran(ran)
-                }
-                Turn::End(outcome) => return outcome,
-                Turn::Resume(_) => unreachable!("no run waits"),
-            };
-        }
-    }
-
-    /// Returns the counts of groups and runs, with their names in `info`.
-    pub(crate) fn group_counts(&self) -> [(&'static str, u64); 4] {
+    /// Returns the counts of groups, forwarded requests and runs, with their names in `info`.
+    pub(crate) fn group_counts(&self) -> [(&'static str, u64); 5] {
         let groups = &self.requests.groups;
         [
             ("groups", groups.group_count.load(Ordering::Relaxed)),
             ("group_members", groups.member_count.load(Ordering::Relaxed)),
             ("group_members_waiting", groups.registry().waiting_count() as u64),
+            ("requests_forwarded", self.requests.forwarded_count.load(Ordering::Relaxed)),
             ("repeated_runs", self.requests.repeated_run_count.load(Ordering::Relaxed)),
         ]
     }

@@ -13,7 +13,8 @@
 use std::sync::Arc;
 
 use bitcask::Intent;
-use cluster::{Refusal, SlotId};
+use cluster::router::Access;
+use cluster::{Refusal, Reply, SlotId};
 use names::token_of;
 use net::LARGE_REPLY_LEN;
 use smallvec::SmallVec;
@@ -47,11 +48,26 @@ impl Node {
         let mut reads = Vec::new();
         let mut ended = Vec::new();
         let mut buf = Vec::new();
+        // Whether permits have answered all earlier tries of the round.
+        let mut is_leading = false;
         for (index, request, attempt) in tries {
             if attempt.is_first {
                 // A new round has its own order.
                 *is_cut = false;
+                is_leading = true;
             }
+            if is_leading
+                && attempt.is_update
+                && request.command().access != Access::Write
+                && let Some(outcome) = self.try_as_read(request, attempt, &mut buf)
+            {
+                *is_cut = matches!(outcome, Outcome::Replied(Reply::Refused(_)));
+                is_leading = !*is_cut;
+                ended.push((index, outcome));
+                continue;
+            }
+            // Reads at this server's replicas are of other slots, so they have no order with updates.
+            is_leading &= !attempt.is_update;
             let task = if attempt.is_update { Some(request.task(attempt)) } else { None };
             let len = match task {
                 // A blind put does not read the present value.
@@ -61,6 +77,7 @@ impl Node {
             };
             if len >= LARGE_REPLY_LEN && !attempt.may_be_large {
                 *is_cut = true;
+                is_leading = false;
                 ended.push((index, Outcome::Large(len)));
             } else if *is_cut {
                 ended.push((index, Outcome::refused(Refusal::Stopped)));
@@ -70,7 +87,7 @@ impl Node {
                 }
                 updates.push(Operation { index, slot: slot(request), task });
             } else {
-                reads.push(WaitingRead { index, request });
+                reads.push(WaitingRead { index, request, attempt });
             }
         }
         if !updates.is_empty() {
@@ -83,7 +100,7 @@ impl Node {
     }
 
     /// Gives the keys whose values a request reads to `visit`, each with its slot.
-    fn visit_keys(&self, request: &impl Routable, mut visit: impl FnMut(SlotId, &[u8])) {
+    pub(super) fn visit_keys(&self, request: &impl Routable, mut visit: impl FnMut(SlotId, &[u8])) {
         let command = request.command();
         request.visit_read_keys(&mut |key| {
             // The slot of a single key is known, which saves hashing it again.

@@ -20,12 +20,16 @@ const BUSY_MAX: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(super) struct LockKeeper(Mutex<Vec<Weak<Mutex<Locks>>>>);
 
-/// A transaction's part. Its renewals end when this is dropped.
+/// A transaction's part. Its renewals end when the last clone is dropped.
+#[derive(Clone)]
 pub(super) struct KeptLocks(Arc<Mutex<Locks>>);
 
 #[derive(Debug, Default)]
 struct Locks {
     renewal: Option<Step>,
+    /// The renewal of a long attempt, and from when on the present run makes it one.
+    long_renewal: Option<Step>,
+    long_from: Option<Time>,
     slots: Vec<SlotId>,
     renewed_at: Time,
     busy_since: Option<Time>,
@@ -49,11 +53,27 @@ impl KeptLocks {
         lock(&self.0).busy_since = since;
     }
 
+    /// Makes the attempt long at this time, unless it is so earlier.
+    pub(super) fn set_long_from(&self, at: Time) {
+        lock(&self.0).long_from.get_or_insert(at);
+    }
+
+    /// Takes that back, unless the time has come.
+    pub(super) fn cancel_long(&self) {
+        lock(&self.0).long_from.take_if(|at| *at > clock::now());
+    }
+
+    /// Returns whether the run has made the attempt long since the last call.
+    pub(super) fn take_long(&self) -> bool {
+        lock(&self.0).long_from.take().is_some()
+    }
+
     /// Follows a transaction's locks by its actions. To copy them all would cost too much for a run
     /// that waits for each key.
     pub(super) fn follow(&self, transaction: &Transaction, actions: &[Action], now: Time) {
         let mut locks = lock(&self.0);
         locks.renewal = transaction.renewals().next().map(|(_, step)| step);
+        locks.long_renewal = transaction.long_renewal();
         for action in actions {
             match action {
                 Action::Send(id, _, Step::Lock(Lock { is_first: true, .. })) => {
@@ -76,8 +96,13 @@ impl Node {
         lock(&self.requests.lock_keeper.0).retain(|locks| {
             let Some(locks) = locks.upgrade() else { return false };
             let mut locks = lock(&locks);
+            let becomes_long =
+                locks.long_from.is_some_and(|at| at <= now) && locks.renewal != locks.long_renewal;
+            if becomes_long {
+                locks.renewal = locks.long_renewal.clone();
+            }
             if locks.busy_since.is_some_and(|since| now.since(since) < busy_max)
-                && now.since(locks.renewed_at) >= Transaction::RENEW_EVERY
+                && (becomes_long || now.since(locks.renewed_at) >= Transaction::RENEW_EVERY)
                 && let Some(step) = &locks.renewal
             {
                 steps.extend(locks.slots.iter().map(|slot| (*slot, step.clone())));

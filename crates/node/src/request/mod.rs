@@ -3,7 +3,7 @@
 //! ```text
 //! a front end ─▶ pipeline ─┬─▶ local ──────────────────▶ this server's state machine
 //!                    ▲     ├─▶ forward ────────────────▶ another server
-//!                  batch   └─▶ transactions ─▶ steps ──▶ both
+//!                  batch   └─▶ coordinator ──▶ steps ──▶ both
 //! ```
 //!
 //! | file | what it does |
@@ -13,11 +13,13 @@
 //! | `forward` | sends tries to another server |
 //! | `local`, `ordered_reads` | execute tries here |
 //! | `operations`, `batch` | what the state machine is asked, and the outcomes |
-//! | `transactions`, `steps` | coordinate a request over several slots, and send its steps |
-//! | `groups`, `mailbox` | run the requests of several connections as one transaction |
+//! | `coordinator`, `steps` | step a batch of requests, and send its steps |
+//! | `single` | makes a batch of one request |
+//! | `groups`, `mailbox` | make a batch of the requests of several connections |
+//! | `waits` | tells primaries what blocked clients wait for |
 //! | `lock_keeper` | renews the locks of coordinators that are busy |
 //! | `multi_key` | executes `txn` and `snapshot` of the line protocol as such requests |
-//! | `permitted_reads`, `optimistic_reads` | read keys without the lock |
+//! | `permitted_reads`, `optimistic_reads`, `read_runs` | read keys without the lock |
 //! | `listing`, `key_pages` | list and count keys without the lock |
 //!
 //! **Owns** each connection's router, the transactions that this server coordinates, and their ids.
@@ -27,6 +29,7 @@
 
 pub(crate) mod batch;
 mod client_ids;
+mod coordinator;
 mod forward;
 mod groups;
 pub(crate) mod key_pages;
@@ -42,16 +45,20 @@ mod ordered_reads;
 pub(crate) mod permitted_reads;
 pub(crate) mod pipeline;
 pub(crate) mod pool;
+#[doc(hidden)]
+pub mod read_runs;
 pub(crate) mod routable;
+mod single;
 pub(crate) mod steps;
-pub(crate) mod transactions;
+pub(crate) mod waits;
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cluster::execution::{CallHistory, WaitReporter};
 use cluster::router;
-use cluster::txn::{HotKeys, Names};
+use cluster::txn::Names;
 
 use crate::request::client_ids::FreeIds;
 use crate::request::groups::Groups;
@@ -64,7 +71,10 @@ pub(crate) struct Requests {
     free_ids: FreeIds,
     /// The names of transactions' attempts.
     names: Names,
-    hot_keys: Mutex<HotKeys>,
+    history: Mutex<CallHistory>,
+    waits: Mutex<WaitReporter>,
+    /// The tries that were sent to other servers.
+    forwarded_count: AtomicU64,
     lock_keeper: LockKeeper,
     groups: Arc<Groups>,
     /// The runs of transactions that were not their first.
@@ -79,7 +89,9 @@ impl Requests {
             routing,
             free_ids: FreeIds::default(),
             names: Names::new(run_id),
-            hot_keys: Mutex::default(),
+            history: Mutex::default(),
+            waits: Mutex::new(WaitReporter::new(run_id)),
+            forwarded_count: AtomicU64::new(0),
             lock_keeper: LockKeeper::default(),
             groups: Arc::default(),
             repeated_run_count: AtomicU64::new(0),

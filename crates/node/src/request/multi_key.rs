@@ -5,9 +5,10 @@
 
 use std::collections::BTreeSet;
 
+use cluster::execution::Budget;
 use cluster::feed::{Announcer, Classes, Event};
 use cluster::router::{self, Access};
-use cluster::txn::{Limits, Plan};
+use cluster::txn::Plan;
 use cluster::{Compute, Current, Lsn, NewState, Records, Refusal, Reply, SlotId, Update};
 use hashring::Token;
 use net::Replies;
@@ -292,8 +293,8 @@ impl Routable for Job<'_> {
     }
 
     /// A snapshot's reply is in one piece.
-    fn limits(&self) -> Limits {
-        Limits { has_read_limit: true, ..Limits::default() }
+    fn batch_budget(&self) -> Budget {
+        Budget { has_read_limit: true, ..Budget::USUAL }
     }
 
     fn plan(&self) -> Plan {

@@ -3,7 +3,7 @@
 
 use bitcask::Store;
 use cluster::txn::{Answer, Found, Read};
-use cluster::{Entry, Lsn, Permits, SlotId, Storage, Time, has_just_expired};
+use cluster::{Current, Entry, Lsn, Permits, SlotId, Storage, Time, has_just_expired};
 
 use crate::simulation::{self, Delay};
 use crate::storage::adapter::engine_slot;
@@ -29,13 +29,14 @@ pub trait Published {
     /// Returns whether a key has a value that has not expired.
     fn is_live(&self, slot: SlotId, key: &[u8]) -> Result<bool, Unreadable>;
 
-    /// Returns that value. `buf` is memory for reading it.
-    fn live_value(
+    /// Returns that value, if its record has at most `len_max` bytes. `buf` is memory for reading it.
+    fn live_value<'b>(
         &self,
         slot: SlotId,
         key: &[u8],
-        buf: &mut Vec<u8>,
-    ) -> Result<Option<Found>, Unreadable>;
+        len_max: usize,
+        buf: &'b mut Vec<u8>,
+    ) -> Result<Option<Current<'b>>, Unreadable>;
 
     /// Returns when a key's newest value expires or has expired, if it does.
     fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64>;
@@ -125,8 +126,11 @@ fn find(
         false
     } else if !wants_value && records.is_live(slot, key).ok()? {
         true
-    } else if wants_value && let Some(found) = records.live_value(slot, key, buf).ok()? {
-        return Some(found);
+    } else if wants_value
+        && let Some(found) = records.live_value(slot, key, usize::MAX, buf).ok()?
+    {
+        let Current { value, expires_at_ms, version } = found;
+        return Some(Found { version, is_live: true, value: Some(value.into()), expires_at_ms });
     } else if records.expires_at_ms(slot, key) > Some(read.now_ms) {
         // The value was still live at the time of the run. Only the primary returns such a one.
         return None;
@@ -159,17 +163,17 @@ impl Published for Store {
         self.contains(engine_slot(slot), key).or(Err(Unreadable))
     }
 
-    fn live_value(
+    fn live_value<'b>(
         &self,
         slot: SlotId,
         key: &[u8],
-        buf: &mut Vec<u8>,
-    ) -> Result<Option<Found>, Unreadable> {
-        let found = self.get(engine_slot(slot), key, buf).or(Err(Unreadable))?;
-        Ok(found.map(|found| Found {
+        len_max: usize,
+        buf: &'b mut Vec<u8>,
+    ) -> Result<Option<Current<'b>>, Unreadable> {
+        let found = self.get_up_to(engine_slot(slot), key, len_max, buf).or(Err(Unreadable))?;
+        Ok(found.map(|found| Current {
             version: found.lsn,
-            is_live: true,
-            value: Some(found.value.into()),
+            value: found.value,
             expires_at_ms: found.expires_at_ms,
         }))
     }
@@ -209,22 +213,19 @@ impl<S: Storage + ?Sized> Published for OfStorage<'_, S> {
         Ok(self.0.newest(slot, key).is_some_and(|entry| entry.is_live))
     }
 
-    fn live_value(
+    fn live_value<'b>(
         &self,
         slot: SlotId,
         key: &[u8],
-        _: &mut Vec<u8>,
-    ) -> Result<Option<Found>, Unreadable> {
+        len_max: usize,
+        buf: &'b mut Vec<u8>,
+    ) -> Result<Option<Current<'b>>, Unreadable> {
         if !self.is_live(slot, key)? {
             return Ok(None);
         }
         let record = self.0.read(slot, key).ok_or(Unreadable)?;
-        Ok(Some(Found {
-            version: record.lsn,
-            is_live: true,
-            value: record.value,
-            expires_at_ms: record.expires_at_ms,
-        }))
+        *buf = record.value.filter(|value| value.len() <= len_max).ok_or(Unreadable)?.to_vec();
+        Ok(Some(Current { version: record.lsn, value: buf, expires_at_ms: record.expires_at_ms }))
     }
 
     fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {

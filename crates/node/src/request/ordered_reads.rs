@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::router::Access;
 use cluster::{Event, Refusal, Reply, SlotId, Time};
 
 use crate::clock;
@@ -19,6 +20,7 @@ pub(super) struct WaitingRead<'r, R> {
     /// The position of its outcome in its batch.
     pub(super) index: usize,
     pub(super) request: &'r R,
+    pub(super) attempt: Attempt,
 }
 
 impl<R: Routable> WaitingRead<'_, R> {
@@ -31,8 +33,16 @@ impl<R: Routable> WaitingRead<'_, R> {
         !self.request.key().is_empty()
     }
 
+    /// Returns whether it may read several records. It then asks for its permit by itself.
+    fn needs_run(&self) -> bool {
+        self.request.command().access == Access::Inspect
+    }
+
     /// Returns its outcome, unless this server may not answer it now.
-    fn answer(&self, node: &Node) -> Option<Outcome> {
+    fn answer(&self, node: &Arc<Node>) -> Option<Outcome> {
+        if self.needs_run() {
+            return node.try_as_read(self.request, self.attempt, &mut Vec::new());
+        }
         let reply = self.request.read(node)?.into();
         Some(Outcome::Replied(Reply::Updated { reply, has_written: false }))
     }
@@ -68,12 +78,16 @@ impl Node {
             ended.push((read.index, outcome));
             reads = rest;
         }
-        if reads.is_empty() {
-            return;
-        }
+        let Some(first_slot) = reads.first().map(WaitingRead::slot) else { return };
         let refusals = self.ask_for_permits(reads);
         for (position, (read, refusal)) in reads.iter().zip(refusals).enumerate() {
-            if let Some(outcome) = read.answer(self).or(refusal) {
+            // Once a run has failed, more of them would only cost the state machine's lock.
+            let answer = if read.needs_run() && read.slot() == first_slot {
+                None
+            } else {
+                read.answer(self)
+            };
+            if let Some(outcome) = answer.or(refusal) {
                 ended.push((read.index, outcome));
             } else if read.has_key() && self.map().slot(read.slot()).primary_id() == Some(self.id) {
                 // A slot with an open vote has no permit, and in a busy one that may last (R42).
@@ -98,7 +112,7 @@ impl Node {
         let mut gets = Vec::new();
         let mut wanted = Vec::new();
         for (position, read) in reads.iter().enumerate() {
-            if !read.has_key() {
+            if !read.has_key() || read.needs_run() {
                 continue;
             }
             let slot = read.slot();

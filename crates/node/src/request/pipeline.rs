@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use cluster::group_commit::GroupId;
+use cluster::execution::batch::GroupId;
 use cluster::router::{Action, Event, Memory, Offer, Place, Router, Try, View};
 use cluster::{Map, ServerId, Time};
 
@@ -85,7 +85,7 @@ impl Pipeline {
     }
 
     /// Returns whether its last requests ran as one group (R68). If more of that pipeline follows, a
-    /// cluster takes it in parts of up to [`cluster::group_commit::MEMBER_COUNT_MAX`] requests.
+    /// cluster takes it in parts of up to [`cluster::execution::batch::MEMBER_COUNT_MAX`] requests.
     #[doc(hidden)]
     #[must_use]
     pub fn is_grouped(&self) -> bool {
@@ -113,6 +113,12 @@ impl Pipeline {
         }
     }
 
+    /// Gives the requests of the next [`run`](Self::run) the short time limit of a blocked client.
+    #[doc(hidden)]
+    pub fn shorten_time_limit(&mut self) {
+        self.router.shorten_time_limit();
+    }
+
     /// Executes requests and answers them in order. The rest is dropped if the client is gone.
     pub fn run<R: Routable>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         let mut spare = SPARE.take();
@@ -136,12 +142,14 @@ impl Pipeline {
 
     /// Steps the router until all requests are answered, or the client is gone.
     fn run_rounds<R: Routable>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
-        let forms_groups = self.node.forms_groups();
+        let forms_groups = self.node.forms_groups(requests);
         let submits = requests.iter().map(|request| {
-            if forms_groups && request.may_join() {
-                Event::SubmitJoinable(request.command())
-            } else {
+            if !forms_groups || !request.may_join() {
                 Event::Submit(request.command())
+            } else if request.is_edit() {
+                Event::SubmitEdit(request.command())
+            } else {
+                Event::SubmitJoinable(request.command())
             }
         });
         let mut map = self.step(clock::now(), submits.chain([Event::Tick]));
@@ -300,7 +308,7 @@ impl Pipeline {
             && only.place == Place::Coordinator
             && let Some(request) = requests.get_mut(only.id.index)
         {
-            node.transact(request, only, &self.batch, &mut |len| client.raise_claim(len));
+            node.execute_single(request, only, &self.batch, &mut |len| client.raise_claim(len));
             return;
         }
         let requests = &*requests;

@@ -1,10 +1,12 @@
 //! What a front end implements to have its requests executed anywhere in the cluster.
 
+use std::rc::Rc;
 use std::time::Duration;
 
-use cluster::group_commit::{self, Member};
-use cluster::txn::{Limits, Plan};
-use cluster::{Reply, Write, router};
+use cluster::execution::Budget;
+use cluster::execution::batch::{BatchTime, Member};
+use cluster::txn::Plan;
+use cluster::{Compute, Records, Reply, Write, router};
 
 use crate::node::Node;
 use crate::request::batch::Outcome;
@@ -23,6 +25,19 @@ pub struct Attempt {
     pub may_be_large: bool,
     /// Whether it is the first of those that a connection sends to this server together.
     pub is_first: bool,
+}
+
+/// How the scripts of a batch of one run.
+#[doc(hidden)]
+pub struct ScriptSettings {
+    /// All runs of the request draw the same random numbers (R60).
+    pub seed: u64,
+    /// The processor time of a long script.
+    pub long_limit: Duration,
+    /// Whether the request has proved long before this run.
+    pub is_long: bool,
+    /// Says that it proves long during the run, so its locks must be prolonged (R61).
+    pub on_long: Rc<dyn Fn()>,
 }
 
 /// A request of a front end that can be executed at any server.
@@ -61,10 +76,10 @@ pub trait Routable {
         Plan::default()
     }
 
-    /// Returns the thresholds of that transaction.
+    /// Returns the thresholds of a batch that has only this request.
     #[doc(hidden)]
-    fn limits(&self) -> Limits {
-        Limits::default()
+    fn batch_budget(&self) -> Budget {
+        Budget::USUAL
     }
 
     /// Returns whether it may run in a group. It then needs a [`plan`](Self::plan).
@@ -75,14 +90,42 @@ pub trait Routable {
 
     /// Returns a copy that another connection's thread can run.
     #[doc(hidden)]
-    fn to_member(&self) -> Box<dyn Member> {
+    fn to_member(&self) -> Box<dyn Member + Send> {
         unreachable!("it may not join a group")
     }
 
     /// Returns the thresholds of a group that it leads.
     #[doc(hidden)]
-    fn group_limits(&self) -> group_commit::Limits {
-        group_commit::Limits::default()
+    fn group_budget(&self) -> Budget {
+        Budget::USUAL
+    }
+
+    /// Returns whether it changes a part of a string.
+    #[doc(hidden)]
+    fn is_edit(&self) -> bool {
+        false
+    }
+
+    /// Gives it to `run`, if it may run as a read now.
+    #[doc(hidden)]
+    fn with_read<T>(&self, _run: impl FnOnce(&dyn Compute) -> T) -> Option<T> {
+        None
+    }
+
+    /// Fixes the time for its runs in a batch.
+    #[doc(hidden)]
+    fn fix_batch_time(&mut self, time: BatchTime) {
+        self.fix_time(time.now_us);
+    }
+
+    /// Runs it as the only request of a batch, and returns its reply.
+    #[doc(hidden)]
+    fn run_in_batch(&self, scripts: &ScriptSettings, records: &mut dyn Records) -> Vec<u8> {
+        let Task::Run { key, program, .. } = self.task(Attempt::default()) else {
+            unreachable!("a put needs no batch")
+        };
+        let limit = if scripts.is_long { Some(scripts.long_limit) } else { None };
+        self.run_apart(limit, scripts.seed, || program.run(records.slot_of(key), key, records))
     }
 
     /// Calls `wait` in the middle of a run. Meanwhile this thread may run other requests.

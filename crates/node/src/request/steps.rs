@@ -224,7 +224,7 @@ impl Node {
 /// Returns whether a step is one of the many by which a large transaction writes.
 fn is_bulk_write(step: &Step) -> bool {
     match step {
-        Step::Drain(step) => is_bulk_write(step),
+        Step::Drain(step) | Step::Timed(_, _, step) => is_bulk_write(step),
         Step::Stage(..) | Step::Vote(..) | Step::Resolve(_, true) => true,
         _ => false,
     }

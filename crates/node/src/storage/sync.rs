@@ -172,6 +172,11 @@ impl Node {
         self.disk.unsynced_replies.as_ref().is_none_or(|unsynced| unsynced.wait_for_slot(slot))
     }
 
+    /// Returns whether the visible writes of a slot are synced.
+    pub(crate) fn is_slot_synced(&self, slot: SlotId) -> bool {
+        self.disk.unsynced_replies.as_ref().is_none_or(|unsynced| unsynced.is_slot_synced(slot))
+    }
+
     /// Returns whether replies that wait for this position may be sent.
     #[must_use]
     pub fn is_synced(&self, position: u64) -> bool {

@@ -1,10 +1,11 @@
 //! Makes ordinary requests of a blocking command.
 //!
-//! A pop goes key by key, because keys of several slots would need a transaction. Among many keys it
-//! first finds those that exist, with one round of reads that any copy answers. A pop after a wait
-//! also counts what it leaves, so that as many clients can be woken together.
+//! A pop takes one key, because keys of several slots would need a transaction. Among several keys
+//! it first finds the first that exists, with reads that any copy answers. A pop after a wait also
+//! counts what it leaves, so that as many clients can be woken together.
 
 use std::collections::BTreeSet;
+use std::time::Instant;
 
 use resp::{Arg, parse_integer};
 
@@ -18,9 +19,8 @@ use crate::flag::Group;
 use crate::server::Server;
 use crate::table;
 
-/// So many keys are tried without asking which exist. That question costs about as much as a try,
-/// and waits for the slots of all keys.
-const UNPROBED_COUNT_MAX: usize = 3;
+/// Most keys that a server reads in one round. An unavailable one would fail all later rounds.
+const PROBED_COUNT_MAX: usize = 128;
 
 impl Call<'_> {
     pub(super) fn wanted(&self) -> Wanted {
@@ -71,6 +71,8 @@ impl Call<'_> {
 pub(super) enum Tried {
     Reply(Vec<u8>, Leaving),
     Nothing,
+    /// A key is unavailable for now.
+    Refused,
     Gone,
 }
 
@@ -96,18 +98,19 @@ fn awaited<'c>(call: &'c Call<'_>) -> impl Iterator<Item = Awaited<'c>> {
 
 impl Session {
     /// Tries all keys of a command that has just come.
-    pub(super) fn try_first(&self, call: &Call<'_>, server: &mut dyn Server) -> Tried {
+    pub(super) fn try_first(
+        &self,
+        call: &Call<'_>,
+        ends_at: Option<Instant>,
+        server: &mut dyn Server,
+    ) -> Tried {
         let is_pop = call.command.origin.group != Group::Stream;
         if !is_pop || call.awaited_keys().nth(1).is_none() || !server.facts().is_cluster {
             return try_once(self.request_of(call.clone(), None), server);
         }
-        for Awaited { key, .. } in without_absent(awaited(call).collect(), call, server) {
-            match try_once(self.request_of(call.for_key(key), None), server) {
-                Tried::Nothing => {}
-                tried => return tried,
-            }
-        }
-        Tried::Nothing
+        pop_first(awaited(call).collect(), call, ends_at, server, |from, server| {
+            try_once(self.request_of(call.for_key(from.key), None), server)
+        })
     }
 
     /// Tries the keys at the positions that are `due`.
@@ -115,6 +118,7 @@ impl Session {
         &self,
         call: &Call<'_>,
         due: &BTreeSet<usize>,
+        ends_at: Option<Instant>,
         server: &mut dyn Server,
     ) -> Tried {
         if call.command.origin.group == Group::Stream {
@@ -124,15 +128,13 @@ impl Session {
             return self.pop_and_count(call.clone(), Awaited { index: 0, key: call.key() }, server);
         }
         let keys = awaited(call).filter(|it| due.contains(&it.index)).collect();
-        for from in without_absent(keys, call, server) {
+        pop_first(keys, call, ends_at, server, |from, server| {
             match self.pop_and_count(call.for_key(from.key), from, server) {
-                Tried::Nothing => {}
                 // As in Redis, a key that gets another type does not end a wait.
-                Tried::Reply(reply, _) if is_error(&reply, WRONG_TYPE) => {}
-                tried => return tried,
+                Tried::Reply(reply, _) if is_error(&reply, WRONG_TYPE) => Tried::Nothing,
+                tried => tried,
             }
-        }
-        Tried::Nothing
+        })
     }
 
     /// Pops from one key and counts its other elements, in one `MULTI`.
@@ -164,38 +166,79 @@ fn take_count(replies: &mut Vec<u8>) -> Option<usize> {
     count?.try_into().ok()
 }
 
-/// Drops the keys that have no value, if there are many. One that gets a value later has a hint.
-fn without_absent<'k>(
+/// Pops from the first of these keys that has something. One that gets a value later has a hint.
+fn pop_first<'k>(
     keys: Vec<Awaited<'k>>,
     call: &Call<'_>,
+    ends_at: Option<Instant>,
     server: &mut dyn Server,
-) -> Vec<Awaited<'k>> {
-    if keys.len() <= UNPROBED_COUNT_MAX {
-        return keys;
+    pop: impl Fn(Awaited<'k>, &mut dyn Server) -> Tried,
+) -> Tried {
+    if let [only] = keys[..] {
+        return pop(only, server);
     }
-    let questions = keys.iter().map(|it| Request::of(Call::of(&EXISTS, [it.key], call.cx)));
-    let replies = server.execute(questions.collect());
-    if replies.iter().any(|reply| reply.starts_with(b"-")) {
-        // The pops get their full time.
-        server.wait(&mut || {});
+    let Probed { mut present, mut absent } = probe(&keys, call, server);
+    // The reads have no order, so a transaction may have come between two of them. The keys before
+    // the first one with a value are read again, until none of them has one.
+    while let Some(first) = present.first()
+        && !mutant!("a pop from a later key without a second look")
+    {
+        absent.retain(|it| it.index < first.index);
+        let again = probe(&absent, call, server);
+        if again.present.is_empty() {
+            break;
+        }
+        present.splice(..0, again.present);
+        absent = again.absent;
     }
-    keys.into_iter()
-        .zip(replies)
-        .filter(|(_, reply)| reply != b":0\r\n")
-        .map(|(it, _)| it)
-        .collect()
+    for from in present {
+        match pop(from, server) {
+            // Each further key could be refused for as long.
+            Tried::Refused if ends_at.is_some_and(|at| at <= server.now()) => break,
+            Tried::Nothing | Tried::Refused => {}
+            tried => return tried,
+        }
+    }
+    Tried::Nothing
+}
+
+/// Keys in their order, without those that are unavailable.
+#[derive(Default)]
+struct Probed<'k> {
+    present: Vec<Awaited<'k>>,
+    absent: Vec<Awaited<'k>>,
+}
+
+/// Asks which keys have a value. After a lasting error a key counts as present, so its pop shows
+/// that error.
+fn probe<'k>(keys: &[Awaited<'k>], call: &Call<'_>, server: &mut dyn Server) -> Probed<'k> {
+    let mut probed = Probed::default();
+    for keys in keys.chunks(PROBED_COUNT_MAX) {
+        let questions = keys.iter().map(|it| Request::of(Call::of(&EXISTS, [it.key], call.cx)));
+        for (key, reply) in keys.iter().zip(server.execute_briefly(questions.collect())) {
+            if reply == b":0\r\n" {
+                probed.absent.push(*key);
+            } else if reply.strip_prefix(b"-").is_some_and(is_transient) {
+                // The next requests get their full time.
+                server.wait(&mut || {});
+            } else {
+                probed.present.push(*key);
+            }
+        }
+    }
+    probed
 }
 
 fn try_once(request: Request<'_>, server: &mut dyn Server) -> Tried {
     if server.has_client_ended() && !mutant!("a pop for a client that has gone") {
         return Tried::Gone;
     }
-    let reply = server.execute(vec![request]).pop().unwrap_or_default();
+    let reply = server.execute_briefly(vec![request]).pop().unwrap_or_default();
     if reply.strip_prefix(b"-").is_some_and(is_transient) {
         // Nothing was done, and the client is willing to wait. Its other keys may be served.
         server.wait(&mut || {});
         // A group refuses the try of a client that has gone (R67), which must pass its turn on.
-        return if server.has_client_ended() { Tried::Gone } else { Tried::Nothing };
+        return if server.has_client_ended() { Tried::Gone } else { Tried::Refused };
     }
     Tried::of(reply, Leaving::Served)
 }

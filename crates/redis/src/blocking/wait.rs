@@ -142,7 +142,7 @@ impl<'b> Place<'b> {
         let pins = call.command.pins.filter(|_| !mutant!("a stream's end taken anew by each try"));
         let Some(pins) = pins else { return Ok(None) };
         let arrived_at_ms = call.cx.now_ms;
-        // Each try waits for seconds itself. A sleep between two would only miss new entries.
+        // Each try pauses by itself. A sleep between two would only miss new entries.
         while let Err(failure) = pins(call, arrived_at_ms, server) {
             if !is_transient(failure.0.as_bytes()) {
                 return Err(failure);
@@ -196,8 +196,8 @@ impl Session {
         self.cx.now_ms = server.wait(&mut || {});
         let mut call = Call { cx: self.cx, ..call.clone() };
         let shared = Arc::clone(&self.shared);
-        let early =
-            mutant!("a first try before its client queues").then(|| self.try_first(&call, server));
+        let early = mutant!("a first try before its client queues")
+            .then(|| self.try_first(&call, None, server));
         let now = server.now();
         let ends_at = if let Wait::For(limit) = wait { now.checked_add(limit) } else { None };
         // It joins before its first try, so that no hint falls between the two.
@@ -206,7 +206,8 @@ impl Session {
         if let Some(end) = place.pin(&mut call, server)? {
             return self.end_wait(end, out);
         }
-        let mut tried = early.unwrap_or_else(|| self.try_first(&call, server));
+        let mut tried = early.unwrap_or_else(|| self.try_first(&call, ends_at, server));
+        let mut reported = None;
         let end = loop {
             match tried {
                 _ if mutant!("a time-out that abandons a try")
@@ -223,8 +224,10 @@ impl Session {
                     return Ok(());
                 }
                 Tried::Gone => break End::Closed,
-                Tried::Nothing => {}
+                Tried::Nothing | Tried::Refused => {}
             }
+            // A worker that always finds a job costs no report.
+            reported.get_or_insert_with(|| server.report_waits(call.waits()));
             let step = place.step(server.now());
             let limit = if let Step::Sleep(limit) = step { limit } else { Duration::ZERO };
             call.cx.now_ms = server.await_alarm(&place.alarm, limit);
@@ -236,7 +239,7 @@ impl Session {
                 Step::Try(indexes) => {
                     self.login.refresh();
                     permissions::check(&self.login, &call)?;
-                    self.try_again(&call, &indexes, server)
+                    self.try_again(&call, &indexes, ends_at, server)
                 }
             };
         };

@@ -8,6 +8,7 @@
 //! | a client begins to wait | that client |
 //! | a hint comes | the first of each queue; all plain readers of a stream |
 //! | a client has not polled for [`POLL_EVERY`] | that client, if a hint would be for it, and each tenth time in any case |
+//! | a client must try a name that it gives after this one | that client, if it is the first |
 //! | a client leaves with a turn | the first of the others |
 //! | its pop has left n elements | the first n, so that their pops share a commit |
 //! | it is the n-th in a row to be served, and nobody knows what is left | the first n, which doubles them with each commit |
@@ -154,6 +155,12 @@ impl Queues {
         self.0.get_mut(name)?.iter_mut().find(|queue| queue.wanted == *wanted)
     }
 
+    fn is_first(&mut self, client: i64, name: &[u8], wanted: &Wanted) -> bool {
+        self.get(name, wanted)
+            .and_then(|queue| queue.entries.front())
+            .is_some_and(|it| it.client == client)
+    }
+
     fn join(&mut self, name: &[u8], wanted: &Wanted, entry: Entry) {
         if let Some(queue) = self.get(name, wanted) {
             // A client may name a key twice.
@@ -247,18 +254,23 @@ impl Waiters {
             (waiter.poll_at, waiter.poll_count) = (now + POLL_EVERY, waiter.poll_count + 1);
             let tries_all =
                 waiter.wanted == Wanted::Stream || waiter.poll_count.is_multiple_of(POLL_ALL_EVERY);
-            let mut is_first = |name: &Vec<u8>| {
-                let queue = self.queues.get(name, &waiter.wanted);
-                queue.and_then(|queue| queue.entries.front()).is_some_and(|it| it.client == client)
-            };
             let all = waiter.names.iter().enumerate();
-            let polled = all.filter(|(_, name)| tries_all || is_first(name));
+            let polled = all.filter(|(_, name)| {
+                tries_all || self.queues.is_first(client, name, &waiter.wanted)
+            });
             let polled = polled.filter(|_| !mutant!("waiters that rely on hints"));
             waiter.due.extend(polled.map(|(index, _)| index));
         }
         if waiter.due.is_empty() {
             waiter.is_blocked = true;
             return Step::Sleep(waiter.poll_at.min(waiter.ends_at.unwrap_or(waiter.poll_at)) - now);
+        }
+        // One transaction may have filled an earlier name too, whose hint is still on its way.
+        let last_due = waiter.due.last().copied().unwrap_or(0);
+        for (index, name) in waiter.names.iter().enumerate().take(last_due) {
+            if self.queues.is_first(client, name, &waiter.wanted) {
+                waiter.due.insert(index);
+            }
         }
         for index in &waiter.due {
             let queue =
@@ -337,7 +349,7 @@ mod tests {
         ]);
         assert_eq!(waiters.hint(b"b"), [1, 3, 4, 5]);
         assert_eq!([waiters.hint(b"b"), waiters.hint(b"d")], [[]; 2]);
-        assert_eq!(waiters.step(now, 1), Step::Try([1].into()));
+        assert_eq!(waiters.step(now, 1), Step::Try([0, 1].into()), "it prefers its first name");
         assert_eq!([waiters.step(now, 1), waiters.step(now, 2)], [ASLEEP; 2]);
         assert_eq!(waiters.blocked_count(), 2);
     }

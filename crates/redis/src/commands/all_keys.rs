@@ -12,7 +12,6 @@ use resp::{Writer, parse_integer};
 use crate::call::{Call, CallContext, Failure, Outcome, RESULT_GONE, count};
 use crate::command::Run::{One, Session};
 use crate::command::{Command, command};
-use crate::connection::permissions::check_database;
 use crate::connection::session::Context;
 use crate::execution::request::{KEY_COUNT_MAX, Request};
 use crate::flag::Flag::{Fast, ReadOnly, Write};
@@ -20,14 +19,15 @@ use crate::flag::{Flag, Group, Origin};
 use crate::glob;
 use crate::memory_limits::request_len_max;
 use crate::server::{CURSOR_END, KeyPage, Server};
+use crate::survey::Inquiry;
 use crate::table;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("dbsize", 1, &[ReadOnly, Fast], (0, 0, 0), Session(dbsize), Group::Server.since("1.0.0"), "Counts the keys").with(Flag::AllKeys).surveyed(|view, call, _, out| view.dbsize(call, out)),
+    command("dbsize", 1, &[ReadOnly, Fast], (0, 0, 0), Session(dbsize), Group::Server.since("1.0.0"), "Counts the keys").with(Flag::AllKeys).surveyed(|view, call, keyspace, out| view.dbsize(call, keyspace, out)),
     command("flushall", -1, &[Write], (0, 0, 0), Session(flushall), Group::Server.since("1.0.0"), "Deletes all keys of all databases").with_all(&[Flag::AllKeys, Flag::AllDatabases]),
     command("flushdb", -1, &[Write], (0, 0, 0), Session(flushdb), Group::Server.since("1.0.0"), "Deletes all keys of the database").with(Flag::AllKeys),
-    command("keys", 2, &[ReadOnly], (0, 0, 0), Session(keys), Group::Generic.since("1.0.0"), "Returns all keys that match a pattern").with_all(&[Flag::AllKeys, Flag::NeedsRead]).surveyed(|view, call, _, out| view.keys(call, out)),
+    command("keys", 2, &[ReadOnly], (0, 0, 0), Session(keys), Group::Generic.since("1.0.0"), "Returns all keys that match a pattern").with_all(&[Flag::AllKeys, Flag::NeedsRead]).surveyed(|view, call, keyspace, out| view.keys(call, keyspace, out)),
     command("randomkey", 1, &[ReadOnly], (0, 0, 0), Session(randomkey), Group::Generic.since("1.0.0"), "Returns any key").with_all(&[Flag::AllKeys, Flag::NeedsRead]),
     command("scan", -2, &[ReadOnly], (0, 0, 0), Session(scan), Group::Generic.since("2.8.0"), "Returns the keys in parts").with_all(&[Flag::AllKeys, Flag::NeedsRead]).surveyed(|view, call, keyspace, out| view.scan(call, keyspace, out)),
 ];
@@ -69,16 +69,16 @@ const STRETCH_COUNT: u64 = 8;
 /// Gives all keys of a database from a cursor on to `take`, page by page, with the number of keys on the page that
 /// the user may not read.
 pub(crate) fn walk(
-    cx: &mut Context<'_>,
+    cx: &mut Inquiry<'_>,
     (database, mut cursor, count): (u8, u64, usize),
     mut take: impl FnMut(KeyPage, usize) -> ControlFlow<()>,
 ) -> Outcome<()> {
-    check_database(&cx.session.login, database)?;
+    cx.check_database(database)?;
     while cursor < CURSOR_END {
         let mut page = cx.server.keys_from(database, cursor, count)?;
         cursor = if page.next == 0 { CURSOR_END } else { page.next };
         let all_count = page.keys.len();
-        page.keys.retain(|key| cx.session.login.may_read(key));
+        page.keys.retain(|key| cx.may_read(key));
         let hidden_count = all_count - page.keys.len();
         if take(page, hidden_count).is_break() {
             break;
@@ -138,13 +138,13 @@ fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     let count = affordable_count(count, call.cx);
     let is_wanted = |key: &Vec<u8>| pattern.is_none_or(|it| glob::matches(it, key));
     let (mut found, mut seen_count, mut next) = (Vec::new(), 0, 0);
-    walk(cx, (call.cx.database, cursor, count), |page, hidden_count| {
+    walk(&mut cx.inquiry(), (call.cx.database, cursor, count), |page, hidden_count| {
         (seen_count, next) = (seen_count + page.keys.len() + hidden_count, page.next);
         found.extend(page.keys.into_iter().filter(is_wanted));
         if seen_count >= count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
     if let Some(kind) = kind {
-        keep_type(&mut found, kind, (call, cx))?;
+        keep_type(&mut found, kind, (call, &mut cx.inquiry()))?;
     }
     out.array(2);
     out.bulk(next.to_string());
@@ -156,7 +156,7 @@ fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
 pub(crate) fn keep_type(
     keys: &mut Vec<Vec<u8>>,
     kind: &[u8],
-    (call, cx): (&Call<'_>, &mut Context<'_>),
+    (call, cx): (&Call<'_>, &mut Inquiry<'_>),
 ) -> Outcome<()> {
     let command = table::find(b"type").ok_or(Failure::SYNTAX)?;
     let questions = keys.iter().map(|key| Request::of(Call::of(command, [&**key], call.cx)));
@@ -174,13 +174,17 @@ fn keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     let mut found = Vec::new();
     let mut found_len = 0;
     let len_max = request_len_max();
-    walk(cx, (call.cx.database, 0, affordable_count(PAGE_COUNT, call.cx)), |page, _| {
-        for key in page.keys.into_iter().filter(|key| glob::matches(call.arg(1), key)) {
-            found_len += KEY_HEAD_LEN + key.len();
-            found.push(key);
-        }
-        if found_len > len_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    })?;
+    walk(
+        &mut cx.inquiry(),
+        (call.cx.database, 0, affordable_count(PAGE_COUNT, call.cx)),
+        |page, _| {
+            for key in page.keys.into_iter().filter(|key| glob::matches(call.arg(1), key)) {
+                found_len += KEY_HEAD_LEN + key.len();
+                found.push(key);
+            }
+            if found_len > len_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        },
+    )?;
     if found_len > len_max {
         return Err("OOM these keys need more memory than --max-memory leaves; use SCAN".into());
     }
@@ -191,7 +195,7 @@ fn keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
 fn randomkey(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     for from in [fastrand::u64(..CURSOR_END), 0] {
         let mut found = None;
-        walk(cx, (call.cx.database, from, 1), |page, _| {
+        walk(&mut cx.inquiry(), (call.cx.database, from, 1), |page, _| {
             found = fastrand::choice(page.keys);
             if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;

@@ -17,7 +17,6 @@ use crate::execution::request::{Step, Transaction};
 use crate::flag::Flag;
 use crate::script::cache::{NO_SCRIPT, ScriptCache};
 use crate::script::sha1_hex;
-use crate::survey;
 
 /// A transaction that is being put together.
 #[derive(Default)]
@@ -101,7 +100,7 @@ impl Execution {
         Ok(())
     }
 
-    /// Leaves the request for the server to execute and answer. With deferred commands or a survey it
+    /// Leaves the request for the server to execute and answer. With deferred commands it
     /// does both itself, because the connection's next command depends on them.
     pub(super) fn begin(
         self,
@@ -110,18 +109,11 @@ impl Execution {
         out: &mut Writer<'_>,
     ) -> Outcome<()> {
         let request = cx.session.request_of(exec, Some(Box::new(self.transaction)));
-        let reply = if request.calls().any(Call::needs_survey) {
-            survey::execute(request, cx)?
-        } else if self.placeholder.is_some() {
-            cx.server.execute(vec![request]).pop().unwrap_or_default()
-        } else {
+        let Some(placeholder) = self.placeholder else {
             cx.session.request = Some(request);
             return Ok(());
         };
-        let Some(placeholder) = self.placeholder else {
-            out.raw(&reply);
-            return Ok(());
-        };
+        let reply = cx.server.execute(vec![request]).pop().unwrap_or_default();
         let error = reply.strip_prefix(b"-");
         if error.is_some_and(|text| text.starts_with(RESULT_GONE.as_bytes())) {
             for call in &self.deferred {

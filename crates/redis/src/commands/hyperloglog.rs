@@ -8,13 +8,13 @@ use crate::command::{Command, KeyUse, command};
 use crate::connection::hits;
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
-use crate::flag::Flag::{DenyOom, Fast, NeedsRedis74, ReadOnly, Write};
+use crate::flag::Flag::{DenyOom, Edits, Fast, NeedsRedis74, ReadOnly, Write};
 use crate::flag::Group;
 use crate::types::hyperloglog::{HyperLogLog, REGISTER_COUNT, estimate};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("pfadd", -2, &[Write, DenyOom, Fast], (1, 1, 1), One(pfadd), Group::HyperLogLog.since("2.8.9"), "Adds elements to a HyperLogLog").with(NeedsRedis74).only_writes().counts_its_change(),
+    command("pfadd", -2, &[Write, DenyOom, Fast], (1, 1, 1), One(pfadd), Group::HyperLogLog.since("2.8.9"), "Adds elements to a HyperLogLog").with(NeedsRedis74).only_writes().counts_its_change().with(Edits),
     command("pfcount", -2, &[ReadOnly], (1, -1, 1), Keys(pfcount), Group::HyperLogLog.since("2.8.9"), "Estimates how many distinct elements some HyperLogLogs have").with(NeedsRedis74),
     command("pfmerge", -2, &[Write, DenyOom], (1, -1, 1), Keys(pfmerge), Group::HyperLogLog.since("2.8.9"), "Adds other HyperLogLogs to the first").with(NeedsRedis74).key_use(|_, index| if index == 0 { KeyUse::Both } else { KeyUse::Read }).confirms_its_change().events(|it| it.replaced("pfadd")),
 ];

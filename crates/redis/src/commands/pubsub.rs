@@ -7,7 +7,7 @@ use resp::{Arg, Writer};
 
 use crate::call::{Call, CallContext, Failure, Outcome, count};
 use crate::command::Run::{Keys, Session};
-use crate::command::{Command, Surveyed, command};
+use crate::command::{Command, command};
 use crate::connection::permissions::check_channel;
 use crate::connection::session::Context;
 use crate::events::channels::is_for_events;
@@ -18,6 +18,7 @@ use crate::peers::sentinel::SWITCH_CHANNEL;
 use crate::pubsub::envelope::NO_COUNT;
 use crate::pubsub::subscriptions::Kind::{self, Channel, Pattern, Shard};
 use crate::pubsub::subscriptions::{Message, Subscriptions, subscription_len};
+use crate::survey::Inquiry;
 
 /// The flags of commands that change subscriptions. They have a reply for each name, which the reply
 /// to `EXEC` has no place for.
@@ -26,28 +27,19 @@ const LISTENS: &[Flag] = &[Flag::ForSubscribers, Flag::NoMulti];
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
     command("psubscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Listens to the channels that match patterns").with_all(LISTENS),
-    command("publish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("2.0.0"), "Sends a message to a channel").publishes(Channel).surveyed(SURVEYED_PUBLISH),
-    command("pubsub|channels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Channel)), Group::PubSub.since("2.8.0"), "Lists the channels that have subscribers").surveyed(SURVEYED_CHANNELS),
-    command("pubsub|numpat", 2, &[PubSub, Loading, Stale], (0, 0, 0), Session(numpat), Group::PubSub.since("2.8.0"), "Counts the patterns that have subscribers").surveyed(SURVEYED_NUMPAT),
-    command("pubsub|numsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Channel)), Group::PubSub.since("2.8.0"), "Counts the subscribers of channels").surveyed(SURVEYED_NUMSUB),
-    command("pubsub|shardchannels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, cx, out, Shard)), Group::PubSub.since("7.0.0"), "Lists the shard channels that have subscribers").surveyed(SURVEYED_CHANNELS),
-    command("pubsub|shardnumsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, cx, out, Shard)), Group::PubSub.since("7.0.0"), "Counts the subscribers of shard channels").surveyed(SURVEYED_NUMSUB),
+    command("publish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("2.0.0"), "Sends a message to a channel").publishes(Channel),
+    command("pubsub|channels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, &cx.inquiry(), out, Channel)), Group::PubSub.since("2.8.0"), "Lists the channels that have subscribers").surveyed(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Channel), call, keyspace, out)),
+    command("pubsub|numpat", 2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numpat(call, &cx.inquiry(), out)), Group::PubSub.since("2.8.0"), "Counts the patterns that have subscribers").surveyed(|view, call, keyspace, out| view.reply(numpat, call, keyspace, out)),
+    command("pubsub|numsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, &cx.inquiry(), out, Channel)), Group::PubSub.since("2.8.0"), "Counts the subscribers of channels").surveyed(|view, call, keyspace, out| view.reply(|call, cx, out| numsub(call, cx, out, Channel), call, keyspace, out)),
+    command("pubsub|shardchannels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, &cx.inquiry(), out, Shard)), Group::PubSub.since("7.0.0"), "Lists the shard channels that have subscribers").surveyed(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Shard), call, keyspace, out)),
+    command("pubsub|shardnumsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, &cx.inquiry(), out, Shard)), Group::PubSub.since("7.0.0"), "Counts the subscribers of shard channels").surveyed(|view, call, keyspace, out| view.reply(|call, cx, out| numsub(call, cx, out, Shard), call, keyspace, out)),
     command("punsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Stops listening to patterns").with_all(LISTENS),
-    command("spublish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("7.0.0"), "Sends a message to a shard channel").publishes(Shard).surveyed(SURVEYED_PUBLISH),
+    command("spublish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("7.0.0"), "Sends a message to a shard channel").publishes(Shard),
     command("ssubscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Shard)), Group::PubSub.since("7.0.0"), "Listens to shard channels").with_all(LISTENS),
     command("subscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Channel)), Group::PubSub.since("2.0.0"), "Listens to channels").with_all(LISTENS),
     command("sunsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Shard)), Group::PubSub.since("7.0.0"), "Stops listening to shard channels").with_all(LISTENS),
     command("unsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Channel)), Group::PubSub.since("2.0.0"), "Stops listening to channels").with_all(LISTENS),
 ];
-
-const SURVEYED_PUBLISH: Surveyed = |view, call, _, out| view.receiver_count(call, out);
-const SURVEYED_CHANNELS: Surveyed =
-    |view, call, _, out| view.reply_or(call, out, |out| out.array(0));
-const SURVEYED_NUMPAT: Surveyed =
-    |view, call, _, out| view.reply_or(call, out, |out| out.integer(0));
-const SURVEYED_NUMSUB: Surveyed = |view, call, _, out| {
-    view.reply_or(call, out, |out| write_counts(call.args_from(1), std::iter::repeat(0), out))
-};
 
 /// Most subscriptions of one kind that a connection can have.
 const SUBSCRIPTION_COUNT_MAX: usize = 1 << 20;
@@ -87,9 +79,10 @@ fn publish(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -
     let Some(message) = call.as_message() else { unreachable!("its row has the kind") };
     call.cx.check_channel(message.channel)?;
     keyspace.publish(message, Some(out.written_len()))?;
-    // A script that ignores the count has no survey. A transaction gets it after its commit.
-    let may_have_count = call.cx.is_in_script && call.cx.has_peer_questions;
-    if !may_have_count || keyspace.survey(call, out).is_err() {
+    if call.cx.is_in_script && call.cx.has_peer_questions {
+        out.integer(keyspace.receiver_count(message)?);
+    } else {
+        // A transaction gets the count after its commit.
         out.raw(NO_COUNT);
     }
     Ok(())
@@ -149,12 +142,7 @@ fn unsubscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()>
 }
 
 /// `PUBSUB CHANNELS [pattern]`. It leaves out the channels that the user may not read.
-fn channels(
-    call: &Call<'_>,
-    cx: &mut Context<'_>,
-    out: &mut Writer<'_>,
-    kind: Kind,
-) -> Outcome<()> {
+fn channels(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>, kind: Kind) -> Outcome<()> {
     let pattern = match call.args_from(1) {
         [] => &b"*"[..],
         [pattern] => pattern,
@@ -162,22 +150,24 @@ fn channels(
     };
     call.cx.check_channel(pattern)?;
     let mut names = cx.server.exchange().names(kind, pattern);
-    names.retain(|name| cx.session.login.may_read(name));
+    names.retain(|name| cx.may_read(name));
     out.array(names.len());
     names.iter().for_each(|name| out.bulk(name));
     Ok(())
 }
 
-fn numpat(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn numpat(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     call.cx.check_messages()?;
     out.integer(count(cx.server.exchange().names(Pattern, b"*").len()));
     Ok(())
 }
 
-fn numsub(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>, kind: Kind) -> Outcome<()> {
+fn numsub(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>, kind: Kind) -> Outcome<()> {
     let names = call.args_from(1);
     call.cx.check_messages()?;
-    names.iter().try_for_each(|name| check_channel(&cx.session.login, Need::Read(name)))?;
+    if let Some(login) = cx.login {
+        names.iter().try_for_each(|name| check_channel(login, Need::Read(name)))?;
+    }
     write_counts(names, cx.server.exchange().subscriber_counts(kind, names), out);
     Ok(())
 }

@@ -6,7 +6,6 @@ use resp::{Writer, parse_integer};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::{Plain, Session};
 use crate::command::{Command, command};
-use crate::connection::permissions::check_database;
 use crate::connection::session::Context;
 use crate::connection::stats::Totals;
 use crate::connection::{hits, monitors};
@@ -14,10 +13,11 @@ use crate::execution::run_time::write_time;
 use crate::flag::Flag::{Admin, Fast, Loading, NoScript, Stale};
 use crate::flag::{Flag, Group};
 use crate::pubsub::subscriptions::Kind;
+use crate::survey::Inquiry;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("info", -1, &[Loading, Stale], (0, 0, 0), Session(info), Group::Server.since("1.0.0"), "Describes the server").surveyed(|view, call, _, out| view.reply_or(call, out, |out| out.verbatim(""))),
+    command("info", -1, &[Loading, Stale], (0, 0, 0), Session(|call, cx, out| info(call, &cx.inquiry(), out)), Group::Server.since("1.0.0"), "Describes the server").surveyed(|view, call, keyspace, out| view.reply(info, call, keyspace, out)),
     command("lastsave", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(lastsave), Group::Server.since("1.0.0"), "Returns the time of the last write to disk"),
     command("config|resetstat", 2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(resetstat), Group::Server.since("2.0.0"), "Resets the statistics of INFO"),
     command("monitor", 1, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(monitor), Group::Server.since("1.0.0"), "Shows the commands of this server's clients").with(Flag::NoMulti),
@@ -45,7 +45,7 @@ const SECTIONS: [&str; 9] = [
 /// The section that is not among the default ones.
 const COMMANDSTATS: &str = "Commandstats";
 
-fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let has =
         |word: &str| call.args_from(1).iter().any(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
     let wants_default = call.args.len() == 1 || has("default");
@@ -54,11 +54,12 @@ fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     };
     let texts = SECTIONS.into_iter().filter(is_asked).map(|section| {
         let fields = match section {
-            COMMANDSTATS => cx.session.shared.stats.lines(),
+            COMMANDSTATS => cx.shared().stats.lines(),
             "Keyspace" => keyspace(cx),
-            _ => {
-                fields(section, cx).into_iter().map(|(name, value)| (name.into(), value)).collect()
-            }
+            _ => fields(section, call, cx)
+                .into_iter()
+                .map(|(name, value)| (name.into(), value))
+                .collect(),
         };
         let lines: String =
             fields.iter().map(|(name, value)| format!("{name}:{value}\r\n")).collect();
@@ -69,16 +70,16 @@ fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
 }
 
 /// Returns a line for each database that has keys, and that the user may use.
-fn keyspace(cx: &Context<'_>) -> Vec<(String, String)> {
+fn keyspace(cx: &Inquiry<'_>) -> Vec<(String, String)> {
     let line = |(database, KeyCounts { live, expiring, .. })| {
-        check_database(&cx.session.login, database).ok()?;
+        cx.check_database(database).ok()?;
         let counts = format!("keys={live},expires={expiring},avg_ttl=0");
         (live > 0).then(|| (format!("db{database}"), counts))
     };
     (0..).zip(cx.server.recent_key_counts()).filter_map(line).collect()
 }
 
-fn memory_fields(cx: &Context<'_>) -> Vec<(&'static str, String)> {
+fn memory_fields(cx: &Inquiry<'_>) -> Vec<(&'static str, String)> {
     let len = cx.server.memory_len();
     let peak_len = cx.server.peak_memory_len().max(len);
     let human = |len: u64| format!("{:.2}M", len as f64 / 1_048_576.0);
@@ -93,10 +94,10 @@ fn memory_fields(cx: &Context<'_>) -> Vec<(&'static str, String)> {
     ]
 }
 
-fn totals(cx: &Context<'_>) -> Totals {
+fn totals(cx: &Inquiry<'_>) -> Totals {
     let facts = cx.server.facts();
     [
-        ("total_connections_received", cx.session.shared.clients.total().unsigned_abs()),
+        ("total_connections_received", cx.shared().clients.total().unsigned_abs()),
         ("total_commands_processed", facts.request_count),
         ("rejected_connections", facts.refused_count),
         ("keyspace_hits", hits::hit_count()),
@@ -104,8 +105,8 @@ fn totals(cx: &Context<'_>) -> Totals {
     ]
 }
 
-fn stats_fields(cx: &Context<'_>) -> Vec<(&'static str, String)> {
-    let shared = &cx.session.shared;
+fn stats_fields(cx: &Inquiry<'_>) -> Vec<(&'static str, String)> {
+    let shared = cx.shared();
     let name_count = |kind| shared.subscriptions.name_count(kind).to_string();
     let totals = shared.stats.since_reset(totals(cx));
     let mut fields = Vec::from(totals.map(|(name, total)| (name, total.to_string())));
@@ -118,16 +119,16 @@ fn stats_fields(cx: &Context<'_>) -> Vec<(&'static str, String)> {
 }
 
 /// Returns a section with the fields that Redis clients and monitors read.
-fn fields(section: &str, cx: &Context<'_>) -> Vec<(&'static str, String)> {
-    let (facts, shared) = (cx.server.facts(), &cx.session.shared);
+fn fields(section: &str, call: &Call<'_>, cx: &Inquiry<'_>) -> Vec<(&'static str, String)> {
+    let (facts, shared) = (cx.server.facts(), cx.shared());
     let uptime = facts.uptime_s;
     let run_id = format!("{:040x}", facts.id ^ u128::from(facts.run_id));
     let text = |text: &str| text.to_owned();
     match section {
         "Server" => vec![
-            ("redis_version", text(cx.session.cx.redis_version())),
+            ("redis_version", text(call.cx.redis_version())),
             ("ringcask_version", text(env!("CARGO_PKG_VERSION"))),
-            ("redis_mode", text(cx.mode())),
+            ("redis_mode", text(shared.appearance.mode())),
             ("os", text(std::env::consts::OS)),
             ("arch_bits", usize::BITS.to_string()),
             ("process_id", std::process::id().to_string()),
@@ -244,7 +245,8 @@ fn slowlog_reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Ou
 }
 
 fn resetstat(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    cx.session.shared.stats.reset(totals(cx));
+    let totals = totals(&cx.inquiry());
+    cx.session.shared.stats.reset(totals);
     out.simple("OK");
     Ok(())
 }

@@ -10,12 +10,12 @@ use crate::events::letters::GENERIC;
 use crate::events::log::KeyEvents;
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
-use crate::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
+use crate::flag::Flag::{DenyOom, Edits, Fast, ReadOnly, Write};
 use crate::flag::{Flag, Group};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("append", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(append), Group::String.since("2.0.0"), "Adds bytes to the end of a value"),
+    command("append", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(append), Group::String.since("2.0.0"), "Adds bytes to the end of a value").with(Edits),
     command("get", 2, &[ReadOnly, Fast], (1, 1, 1), One(get), Group::String.since("1.0.0"), "Returns the value of a key"),
     command("getdel", 2, &[Write, Fast], (1, 1, 1), One(getdel), Group::String.since("6.2.0"), "Returns the value of a key and deletes it"),
     command("getex", -2, &[Write, Fast], (1, 1, 1), One(getex), Group::String.since("6.2.0"), "Returns the value of a key and changes its time to live").events(getex_events),
@@ -25,7 +25,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("set", -3, &[Write, DenyOom], (1, 1, 1), One(set), Group::String.since("1.0.0"), "Stores a value").key_use(set_key_use).put(set_as_put).repeated(|call| (!has_get(call)).then_some(b"+OK\r\n")).with(Flag::AnyType).events(set_events),
     command("setex", 4, &[Write, DenyOom], (1, 1, 1), One(setex), Group::String.since("2.0.0"), "Stores a value with a time to live in seconds").only_writes().put(|call| timed_put(call, Unit::Seconds)).confirms_its_change().with(Flag::AnyType).events(setex_events),
     command("setnx", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(setnx), Group::String.since("1.0.0"), "Stores a value if the key has none").only_writes().with_all(&[Flag::Blind, Flag::AnyType]).counts_its_change().events(|it| it.replaced("set")),
-    command("setrange", 4, &[Write, DenyOom], (1, 1, 1), One(setrange), Group::String.since("2.2.0"), "Overwrites a part of a value").grows_to(|call| call.at_least(2, 0, "").unwrap_or(0)),
+    command("setrange", 4, &[Write, DenyOom], (1, 1, 1), One(setrange), Group::String.since("2.2.0"), "Overwrites a part of a value").grows_to(|call| call.at_least(2, 0, "").unwrap_or(0)).with(Edits),
     command("strlen", 2, &[ReadOnly, Fast], (1, 1, 1), One(strlen), Group::String.since("2.2.0"), "Returns the length of a value"),
     command("substr", 4, &[ReadOnly], (1, 1, 1), One(getrange), Group::String.since("1.0.0"), "Returns a part of a value"),
 ];

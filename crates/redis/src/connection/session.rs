@@ -18,7 +18,6 @@ use crate::flag::Flag;
 use crate::memory_limits::Claim;
 use crate::pubsub::subscriptions::{Kind, Subscriptions};
 use crate::server::{Server, Shared};
-use crate::survey;
 use crate::table;
 
 /// How much of an unknown command is shown in the error.
@@ -67,11 +66,6 @@ pub(crate) struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// Returns `cluster` or `standalone`, for `INFO` and `HELLO`.
-    pub(crate) fn mode(&self) -> &'static str {
-        if self.session.shared.appearance.is_cluster_mode { "cluster" } else { "standalone" }
-    }
-
     /// Returns a server's address for this client. A standalone server may listen on 0.0.0.0.
     pub(crate) fn reachable(&self, mut address: SocketAddr) -> SocketAddr {
         if address.ip().is_unspecified() {
@@ -258,16 +252,6 @@ impl Session {
             Run::One(_) => return Accepted::Request(Request::of(call)),
             _ if call.command.publishes.is_some() => return Accepted::Message(call),
             Run::Keys(_) | Run::Collections(_) => match self.shared.scripts.attach(&mut call) {
-                Ok(()) if call.needs_survey() => {
-                    let request = self.request_of(call.clone(), None);
-                    return match survey::execute(request, &mut Context { session: self, server }) {
-                        Ok(mut reply) => {
-                            out.append(&mut reply);
-                            Accepted::Answered(call)
-                        }
-                        Err(failure) => Self::fail(call, failure, out),
-                    };
-                }
                 Ok(()) => self.request_of(call, None),
                 Err(failure) => return Self::fail(call, failure, out),
             },

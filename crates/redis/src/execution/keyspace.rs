@@ -1,5 +1,9 @@
 //! The keys that commands work on: the stored [`Records`], and a [`Keyspace`] with changes on top.
 
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use budget::{Allowance, Exit};
 use hashring::SlotId;
 use names::{Deadlines, PagesId};
 use resp::Writer;
@@ -12,6 +16,8 @@ use crate::execution::change::{Change, Current, Written};
 use crate::flag::Flag;
 use crate::pubsub::envelope::Notice;
 use crate::pubsub::subscriptions::Message;
+use crate::server::Server;
+use crate::survey::Inquiry;
 use crate::types::collection::Database;
 
 /// Longest reply to a request: about this long, since it may end with a large value.
@@ -125,7 +131,48 @@ pub trait Records {
     fn leave(&mut self) -> bool {
         false
     }
+
+    /// Does the same, and says why.
+    #[doc(hidden)]
+    fn exit(&mut self, _why: Exit) -> bool {
+        self.leave()
+    }
+
+    /// Returns what the run may spend.
+    #[doc(hidden)]
+    fn allowance(&self) -> &Allowance {
+        &Allowance::NOT_LONG
+    }
+
+    /// Notes the processor time that the run's scripts have taken.
+    #[doc(hidden)]
+    fn note_script_time(&mut self, _time: Duration) {}
+
+    /// Gives the client's server to `ask`, which may wait for other servers (R88). Records that
+    /// belong to no server do not call it.
+    ///
+    /// # Errors
+    /// This run may not wait, and counts for nothing.
+    #[doc(hidden)]
+    fn ask_servers(&mut self, _why: Exit, _ask: &mut dyn FnMut(&mut dyn Server)) -> Outcome<()> {
+        Ok(())
+    }
+
+    /// Returns when the run's batch got its locks. What was counted since then is recent enough.
+    #[doc(hidden)]
+    fn locked_at(&self) -> Option<Instant> {
+        None
+    }
+
+    /// Returns what blocked clients want of a key (R90).
+    #[doc(hidden)]
+    fn awaited(&self, _key: &[u8]) -> Vec<Arc<[u8]>> {
+        Vec::new()
+    }
 }
+
+/// A question for all servers.
+pub(crate) type Ask<'q> = &'q mut dyn FnMut(&mut Inquiry<'_>) -> Outcome<()>;
 
 /// A look at the present value of a key.
 pub(crate) type Look<'l> = &'l mut dyn FnMut(Option<Current<'_>>) -> Change;
@@ -170,6 +217,12 @@ pub(crate) trait Keyspace {
 
     /// Executes a command about all servers, from the request's [survey](crate::survey).
     fn survey(&mut self, call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()>;
+
+    /// Waits while `ask` fetches answers for that survey. A failure refuses the whole request.
+    fn inquire(&mut self, ask: Ask<'_>) -> Outcome<()>;
+
+    /// Returns how many subscribers of all servers a message will reach.
+    fn receiver_count(&mut self, message: Message<'_>) -> Outcome<i64>;
 
     /// Takes a command's error. Some refuse the whole request, even if a script catches them.
     fn note_failure(&mut self, failure: &Failure);
@@ -247,6 +300,14 @@ impl<C: Fn(&[u8]) -> Outcome<()>> Keyspace for Guarded<'_, C> {
 
     fn survey(&mut self, call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
         self.keyspace.survey(call, out)
+    }
+
+    fn inquire(&mut self, ask: Ask<'_>) -> Outcome<()> {
+        self.keyspace.inquire(ask)
+    }
+
+    fn receiver_count(&mut self, message: Message<'_>) -> Outcome<i64> {
+        self.keyspace.receiver_count(message)
     }
 
     fn note_failure(&mut self, failure: &Failure) {

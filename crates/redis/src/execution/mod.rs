@@ -13,7 +13,8 @@
 //!
 //! **Owns** the changes of one run. The caller commits them.
 //!
-//! **May call** `commands/`, `events/`, `script/`, `survey/`, `types/` and `pubsub/`, and the
+//! **May call** `blocking/`, `peers/`,
+//! `commands/`, `events/`, `script/`, `survey/`, `types/` and `pubsub/`, and the
 //! permissions of `connection/`.
 
 pub(crate) mod change;

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use budget::Exit;
 use hashring::SlotId;
 use names::{PagesId, is_page};
 use resp::Writer;
@@ -14,19 +15,18 @@ use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::events::letters::NEW;
 use crate::events::log::{ChangedKey, EventLog};
 use crate::execution::change::{Change, Current, Edit, Written};
-use crate::execution::keyspace::{Keyspace, Look, Use};
+use crate::execution::keyspace::{Ask, Keyspace, Look, Use};
 use crate::execution::memory::Memory;
 use crate::execution::read_cache::ReadCache;
+use crate::peers::receivers::ReceiverCounts;
 use crate::pubsub::envelope::Notice;
 use crate::pubsub::subscriptions::Message;
-use crate::survey::{self, KeyChange, View};
+use crate::survey::{Asker, Inquiry, KeyChange, View};
 
 /// What a change takes besides its key and value.
 const CHANGE_HEAD_LEN: usize = 64;
 
-/// Changes of more bytes need a transaction anyway (R69). A script, or a command that can change
-/// several records, leaves its server's lock when it finds so many.
-const SHORT_RUN_LEN_MAX: usize = 16 << 20;
+const NO_SERVERS: &str = "ERR there are no servers to ask";
 
 /// Present values, and changes to them that are not written yet.
 pub(crate) struct Overlay<'a> {
@@ -35,6 +35,8 @@ pub(crate) struct Overlay<'a> {
     /// Bytes of the changes, and the most that they may have.
     pub(super) len: usize,
     pub(super) len_max: usize,
+    /// Beyond these bytes, a script or a command of several records asks to leave its way.
+    changes_len_max: usize,
     /// Most bytes of one slot's changes that are not staged.
     pub(super) slot_len_max: usize,
     /// Bytes of the changes in each slot, without pages. It is made when a slot may have too many.
@@ -49,8 +51,10 @@ pub(crate) struct Overlay<'a> {
     savepoint: Option<Savepoint>,
     /// Why none of the changes may be written.
     pub(crate) refusal: Option<Failure>,
-    /// The request's survey, if it has one, and the changed keys that this has not been told of.
-    pub(crate) view: Option<View<'a>>,
+    pub(super) asker: Option<Asker<'a>>,
+    receiver_counts: ReceiverCounts,
+    /// The request's survey once it has listed keys, and the changed keys that this lacks.
+    view: Option<Box<View<'a>>>,
     unreported: BTreeSet<Vec<u8>>,
 }
 
@@ -90,6 +94,7 @@ impl<'a> Overlay<'a> {
     /// Returns present values, of which changes of up to `len_max` bytes are collected.
     pub(crate) fn new(source: ReadCache<'a>, len_max: usize) -> Self {
         Self {
+            changes_len_max: source.records.allowance().changes_len,
             source,
             changes: BTreeMap::new(),
             len: 0,
@@ -103,6 +108,8 @@ impl<'a> Overlay<'a> {
             now_ms: 0,
             savepoint: None,
             refusal: None,
+            asker: None,
+            receiver_counts: ReceiverCounts::default(),
             view: None,
             unreported: BTreeSet::new(),
         }
@@ -135,10 +142,13 @@ impl<'a> Overlay<'a> {
             // A script that went on could leave half of a tree's change.
             return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
         }
-        let is_long = self.savepoint.is_some() && len - new_len > SHORT_RUN_LEN_MAX;
-        if is_long && self.source.records.leave() {
-            // This only ends the run, which counts for nothing.
-            return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
+        let is_long = self.savepoint.is_some() && len - new_len > self.changes_len_max;
+        if is_long {
+            if self.source.records.exit(Exit::Size) {
+                // This only ends the run, which counts for nothing.
+                return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
+            }
+            self.changes_len_max = usize::MAX;
         }
         if let Some(savepoint) = &mut self.savepoint {
             savepoint.replaced_len = savepoint.len.min(savepoint.replaced_len + old_len);
@@ -377,11 +387,39 @@ impl Keyspace for Overlay<'_> {
 
     fn survey(&mut self, call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
         let run = call.command.surveyed.ok_or(Failure::SYNTAX)?;
-        let mut view = self.view.take().ok_or_else(|| survey::unforeseen(call))?;
+        let mut view = match self.view.take() {
+            Some(view) => view,
+            None => {
+                self.unreported.extend(self.changes.keys().filter(|name| !is_page(name)).cloned());
+                Box::new(View::new(self.asker.ok_or(NO_SERVERS)?))
+            }
+        };
         let reported = self.report_changes(&mut view, call.cx.now_ms);
         let ran = reported.and_then(|()| run(&mut view, call, self, out));
         self.view = Some(view);
         ran
+    }
+
+    fn inquire(&mut self, ask: Ask<'_>) -> Outcome<()> {
+        let login = self.asker.and_then(|asker| asker.login);
+        let mut answered = Err(NO_SERVERS.into());
+        let asked = self.source.records.ask_servers(Exit::Listing, &mut |server| {
+            answered = ask(&mut Inquiry { login, server });
+        });
+        self.or_refuse(asked.and(answered))
+    }
+
+    fn receiver_count(&mut self, message: Message<'_>) -> Outcome<i64> {
+        let channel = (message.kind, message.channel.to_vec());
+        if let Some(count) = self.receiver_counts.get(&channel) {
+            return Ok(count);
+        }
+        let since = self.source.records.locked_at();
+        let asked = self.source.records.ask_servers(Exit::Subscribers, &mut |server| {
+            self.receiver_counts.fetch(&channel, since, server.exchange());
+        });
+        self.or_refuse(asked)?;
+        Ok(self.receiver_counts.get(&channel).unwrap_or(0))
     }
 
     fn note_failure(&mut self, failure: &Failure) {

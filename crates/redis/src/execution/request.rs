@@ -6,12 +6,14 @@
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::sync::Arc;
+use std::rc::Rc;
 use std::time::Duration;
 
 use access::Login;
+use budget::{Allowance, Exit};
 use resp::{Arg, Writer, parse_integer};
 
+use crate::blocking::holds;
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::{Command, Merge, Run};
 use crate::commands::abort_on_error::check_replies;
@@ -26,17 +28,11 @@ use crate::execution::read_cache::ReadCache;
 use crate::execution::run_time::{RunTime, write_time};
 use crate::flag::Flag;
 use crate::pubsub::envelope::Notices;
-use crate::script::{is_time_over, seed_random, share_time, take_turn_for};
-use crate::survey::{Survey, View};
+use crate::script::{self, seed_random, take_turn_for};
+use crate::survey::{Asker, KeptSurvey};
 
 /// Most keys of a request in a cluster.
 pub(crate) const KEY_COUNT_MAX: usize = 1024;
-
-/// A request with more arguments for collections would hold up its server for tens of milliseconds.
-const SHORT_ARG_COUNT_MAX: usize = 4096;
-
-/// A transaction with more commands would hold it up for longer than a script may.
-const SHORT_STEP_COUNT_MAX: usize = 100_000;
 
 /// A command, a transaction or a script.
 #[derive(Clone, Debug)]
@@ -47,7 +43,7 @@ pub struct Request<'a> {
     scope: Scope,
     /// The [names] of its keys, if any is not in database 0. Otherwise they are the keys themselves.
     names: Box<[Vec<u8>]>,
-    pub(crate) survey: Option<Arc<Survey>>,
+    survey: KeptSurvey,
 }
 
 /// The keys that a request may use.
@@ -91,7 +87,8 @@ impl<'a> Request<'a> {
         transaction: Option<Box<Transaction<'a>>>,
         scope: Scope,
     ) -> Self {
-        let mut request = Self { call, transaction, scope, names: Box::default(), survey: None };
+        let mut request =
+            Self { call, transaction, scope, names: Box::default(), survey: KeptSurvey::default() };
         let may_have_names = request.call.cx.database > 0 || request.transaction.is_some();
         if may_have_names && request.calls().any(|call| call.cx.database > 0) {
             let named =
@@ -155,7 +152,7 @@ impl<'a> Request<'a> {
     #[must_use]
     pub fn may_be_forwarded(&self) -> bool {
         let is_local = |step| matches!(step, &Step::Time | &Step::AbortOnError);
-        if self.survey.is_some() || self.steps().any(is_local) {
+        if self.has_listing() || self.steps().any(is_local) {
             return false;
         }
         let Scope::Any(Some(login)) = &self.scope else { return true };
@@ -171,13 +168,47 @@ impl<'a> Request<'a> {
         })
     }
 
-    /// Returns whether it may run on the uncommitted changes of other requests. One that shows a
-    /// version, lists keys or clears a slot would miss them.
+    /// Returns whether one of its own commands lists or counts keys. A script may do so too.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_listing(&self) -> bool {
+        self.calls().any(|call| call.command.surveyed.is_some())
+    }
+
+    /// Returns whether only its primary can execute it: it shows a version, or clears a slot.
     #[doc(hidden)]
     #[must_use]
     #[inline]
-    pub fn may_share_commit(&self) -> bool {
-        self.survey.is_none() && !self.call.command.is_any(&[Flag::AtPrimary, Flag::Clears])
+    pub fn is_for_primary(&self) -> bool {
+        self.call.command.is_any(&[Flag::AtPrimary, Flag::Clears])
+    }
+
+    /// Returns whether it compares the versions that `WATCH` has noted.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn has_watched_keys(&self) -> bool {
+        self.transaction.as_ref().is_some_and(|it| !it.watched.is_empty())
+    }
+
+    /// Returns whether it runs a script.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn has_script(&self) -> bool {
+        if self.transaction.is_none() {
+            self.call.is_script()
+        } else {
+            self.calls().any(Call::is_script)
+        }
+    }
+
+    /// Returns whether it changes a part of a string, and so writes all of it again.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn is_edit(&self) -> bool {
+        self.call.command.is(Flag::Edits)
     }
 
     /// Returns whether it has a command for which a client may block.
@@ -382,9 +413,11 @@ impl<'a> Request<'a> {
             Run::One(_) if !self.is_blind() && !records.wants_events() => {
                 self.run_simple(time, records, out)
             }
-            _ if self.calls().any(Call::is_script) => {
-                share_time(|| self.run_steps(time, records, out, &mut notices))
-            }
+            _ if self.has_script() => script::with_time(records.allowance().script_time, || {
+                let ran = self.run_steps(time, records, out, &mut notices);
+                records.note_script_time(script::used_time());
+                ran
+            }),
             _ => self.run_steps(time, records, out, &mut notices),
         };
         if let Err(Failure(text)) = ran {
@@ -398,7 +431,32 @@ impl<'a> Request<'a> {
     /// time, or the usual time if that is `None`. Runs with the same `seed` draw the same random numbers.
     pub fn run_apart<T>(&self, limit: Option<Duration>, seed: u64, run: impl FnOnce() -> T) -> T {
         seed_random(seed);
-        if self.calls().any(Call::is_script) { take_turn_for(limit, seed, run) } else { run() }
+        if self.has_script() { take_turn_for(limit, seed, run) } else { run() }
+    }
+
+    /// Does the same for the only request of a batch. If its scripts pass the usual time while no other
+    /// script is long, it calls `on_long`, and they go on up to `long_limit` (R61).
+    #[doc(hidden)]
+    pub fn run_until_long<T>(
+        &self,
+        long_limit: Duration,
+        seed: u64,
+        on_long: Rc<dyn Fn()>,
+        run: impl FnOnce() -> T,
+    ) -> T {
+        self.run_apart(None, seed, || {
+            if self.has_script() && self.call.cx.may_run_long {
+                script::with_extension(long_limit, seed, on_long, run)
+            } else {
+                run()
+            }
+        })
+    }
+
+    /// Calls `run`, which runs it as a read, unless its script would have to wait for another.
+    #[doc(hidden)]
+    pub fn run_at_once<T>(&self, run: impl FnOnce() -> T) -> Option<T> {
+        if self.has_script() { script::try_turn(run) } else { Some(run()) }
     }
 
     /// Runs a command for one key, which needs no overlay.
@@ -415,7 +473,11 @@ impl<'a> Request<'a> {
         if !self.call.may_add() {
             records.mark_as_drain();
         }
-        written.into_iter().for_each(|written| records.write(key, written));
+        if let Some(written) = written
+            && !holds::leaves_for_waiters(self, key, &written, time.now_ms, records)?
+        {
+            records.write(key, written);
+        }
         Ok(())
     }
 
@@ -442,17 +504,10 @@ impl<'a> Request<'a> {
                 return Ok(());
             }
         }
-        if self.calls().map(Call::element_count).sum::<usize>() > SHORT_ARG_COUNT_MAX
-            && records.leave()
-        {
-            return Ok(());
-        }
-        if self.steps().count() > SHORT_STEP_COUNT_MAX && records.leave() {
-            return Ok(());
-        }
-        let lists_much =
-            self.survey.as_ref().is_some_and(|it| it.is_long_for(self.calls().count()));
-        if lists_much && records.leave() {
+        let Allowance { element_count, command_count, .. } = *records.allowance();
+        let is_large = self.calls().map(Call::element_count).sum::<usize>() > element_count
+            || self.steps().count() > command_count;
+        if is_large && records.exit(Exit::Size) {
             return Ok(());
         }
         self.run_on_overlay(time, records, out, notices)
@@ -479,11 +534,11 @@ impl<'a> Request<'a> {
     ) -> Outcome<()> {
         let protocol = self.call.protocol();
         let is_declared = matches!(self.scope, Scope::Declared);
-        let has_script = self.calls().any(Call::is_script);
         let may_stray = self.calls().any(|call| call.command.is(Flag::AnyKeys));
         let declared = if is_declared && may_stray { self.distinct_keys() } else { Vec::new() };
         let mut overlay = self.overlay_on(records, time.now_ms);
-        overlay.view = self.survey.as_deref().map(View::new);
+        let login = if let Scope::Any(login) = &self.scope { login.as_deref() } else { None };
+        overlay.asker = Some(Asker { login, survey: &self.survey });
         let has_strayed = Cell::new(false);
         let drains = DrainCheck::default();
         let mut run = |call: &Call<'_>, out: &mut Vec<u8>| {
@@ -525,27 +580,37 @@ impl<'a> Request<'a> {
                 });
             }
         }
-        let answered = overlay.view.take().map_or(Ok(()), View::finish);
-        if answered.is_ok() {
-            overlay.reserve(Use::Reply, out.len())?;
+        overlay.reserve(Use::Reply, out.len())?;
+        if has_strayed.get() {
+            // Only a cluster whose format level has no transactions keeps the request.
+            return if overlay.source.records.exit(Exit::UndeclaredKey) {
+                Ok(())
+            } else {
+                Err(Failure::NOT_ONE_SLOT)
+            };
         }
-        let is_cut_short =
-            has_strayed.get() || has_script && self.call.cx.may_run_long && is_time_over();
-        if is_cut_short && overlay.source.records.leave() {
+        if self.wants_more_time() && overlay.source.records.exit(Exit::Time) {
             return Ok(());
         }
-        // A run that was cut short has not found all its questions, so it gets its time first.
-        answered?;
-        if has_strayed.get() {
-            // The cluster's format level has no transactions.
-            return Err(Failure::NOT_ONE_SLOT);
-        }
         check_replies(self.steps().next(), out.get(reply_start..).unwrap_or_default())?;
+        for (name, written) in &overlay.changes {
+            if holds::leaves_for_waiters(self, name, written, time.now_ms, overlay.source.records)?
+            {
+                return Ok(());
+            }
+        }
         if drains.is_drain() {
             overlay.source.records.mark_as_drain();
         }
         notices.0 = overlay.write(self.call.cx)?;
         Ok(())
+    }
+
+    /// Returns whether the time of its scripts is over, and another run would get more.
+    fn wants_more_time(&self) -> bool {
+        self.has_script()
+            && script::passed_short_limit()
+                .is_some_and(|limit| self.call.cx.may_run_long || limit < script::SHORT_RUN_MAX)
     }
 
     /// Checks that a script may give a command.

@@ -1,9 +1,11 @@
 //! Counts the subscribers of all servers, for the reply to `PUBLISH` in a script.
 //!
-//! A run names its channels, and the next run has their counts. But a channel may depend on the
-//! time or on a busy key, and differ in each run. Then the servers list their subscriptions.
+//! A run waits for each count (R88). The requests of a batch share the counts, and a run that
+//! publishes to many channels has the servers list their subscriptions instead.
 
 use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use resp::{Arg, Reply, Writer};
 
@@ -16,8 +18,54 @@ use crate::pubsub::subscriptions::{Kind, Registry};
 /// Most names that a server lists: a few milliseconds, in which messages wait behind its answer.
 const LISTED_COUNT_MAX: usize = 10_000;
 
+/// A run that has waited for so many counts fetches the list.
+const SINGLE_COUNT_MAX: usize = 16;
+
+/// Most counts that a server keeps: two for each request of a batch.
+const RECENT_COUNT_MAX: usize = 1024;
+
 /// A channel or a pattern.
 pub(crate) type Name = (Kind, Vec<u8>);
+
+/// The last counts of channels, each with the time at which the servers were asked.
+#[derive(Debug, Default)]
+pub(crate) struct RecentReceivers(Mutex<BTreeMap<Name, (Instant, i64)>>);
+
+impl RecentReceivers {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Name, (Instant, i64)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The counts that one run has.
+#[derive(Debug, Default)]
+pub(crate) struct ReceiverCounts {
+    by_name: BTreeMap<Name, i64>,
+    /// The subscriptions of all servers, if none of them has had to leave any out.
+    list: Option<SubscriptionList>,
+}
+
+impl ReceiverCounts {
+    pub(crate) fn get(&self, channel: &Name) -> Option<i64> {
+        let listed = || Some(self.list.as_ref()?.receiver_count(channel));
+        self.by_name.get(channel).copied().or_else(listed)
+    }
+
+    /// Gets a channel's count. It may be one that another request has asked for after `since`.
+    pub(crate) fn fetch(&mut self, channel: &Name, since: Option<Instant>, exchange: &Exchange) {
+        let count = match since {
+            Some(since) => exchange.receiver_count_since(channel, since),
+            None => exchange.receiver_count(channel),
+        };
+        self.by_name.insert(channel.clone(), count);
+        if self.by_name.len() == SINGLE_COUNT_MAX {
+            let list = exchange.list_subscriptions();
+            if list.0.len() < LISTED_COUNT_MAX {
+                self.list = Some(list);
+            }
+        }
+    }
+}
 
 /// How many subscribers each name has.
 #[derive(Clone, Debug)]
@@ -54,10 +102,6 @@ impl SubscriptionList {
         }
     }
 
-    pub(crate) fn names(&self) -> impl Iterator<Item = &Name> {
-        self.0.keys()
-    }
-
     /// Returns how many subscribers a message would reach, by name or by pattern.
     pub(crate) fn receiver_count(&self, channel: &Name) -> i64 {
         let named_count = self.0.get(channel).copied().unwrap_or_default();
@@ -69,12 +113,28 @@ impl SubscriptionList {
 }
 
 impl Exchange {
-    /// Returns how many subscribers of all servers a message would reach, for each channel.
-    pub(crate) fn receiver_counts(&self, channels: &[Name]) -> Vec<i64> {
-        let registry = &self.shared.subscriptions;
-        let own = channels.iter().map(|(kind, name)| count(registry.receiver_count(*kind, name)));
-        let args = channels.iter().flat_map(|(kind, name)| [kind.prefix(), name]).map(Arg::from);
-        add_up(own.collect(), &self.ask_peers(RECEIVERS, &args.collect::<Vec<_>>()))
+    /// Returns how many subscribers of all servers a message would reach.
+    fn receiver_count(&self, (kind, name): &Name) -> i64 {
+        let own = count(self.shared.subscriptions.receiver_count(*kind, name));
+        let answers = self.ask_peers(RECEIVERS, &[kind.prefix(), name].map(Arg::from));
+        add_up(vec![own], &answers).into_iter().sum()
+    }
+
+    fn receiver_count_since(&self, channel: &Name, since: Instant) -> i64 {
+        let recent = &self.shared.recent_receivers;
+        if let Some(&(asked_at, count)) = recent.lock().get(channel)
+            && asked_at > since
+        {
+            return count;
+        }
+        let asked_at = Instant::now();
+        let count = self.receiver_count(channel);
+        let mut recent = recent.lock();
+        if recent.len() >= RECENT_COUNT_MAX {
+            recent.clear();
+        }
+        recent.insert(channel.clone(), (asked_at, count));
+        count
     }
 
     /// Returns the subscriptions of all servers.

@@ -5,17 +5,25 @@
 //! may be over.
 
 use std::cell::Cell;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use budget::Allowance;
 use rustix::time::{ClockId, clock_gettime};
 
-use super::kill::Watch;
+use super::kill::{LongRun, Watch};
+use super::pool;
 
-/// Longest time of the processor for a script under the server's lock: a quarter of a lease.
-pub const TIME_MAX: Duration = Duration::from_millis(100);
+/// Longest time of the processor for a script that is not long: a quarter of a lease.
+pub const TIME_MAX: Duration = Allowance::NOT_LONG.script_time;
+
+/// A script that has ended sooner is not worth a system call to measure it.
+const MEASURED_MIN: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
+    limit: Duration,
+    begun_at: Instant,
     /// In the thread's processor time.
     until: Duration,
     /// When that can be reached at the earliest.
@@ -24,7 +32,17 @@ struct Deadline {
     watch: Option<Watch>,
 }
 
+/// The long time limit that a script may get without starting again.
+struct Extension {
+    limit: Duration,
+    seed: u64,
+    on_long: Rc<dyn Fn()>,
+}
+
 thread_local! {
+    static EXTENSION: Cell<Option<Extension>> = const { Cell::new(None) };
+    /// The run that has taken its extension.
+    static EXTENDED: Cell<Option<LongRun>> = const { Cell::new(None) };
     static DEADLINE: Cell<Option<Deadline>> = const { Cell::new(None) };
 }
 
@@ -36,8 +54,42 @@ pub(super) fn processor_time() -> Duration {
 
 /// Runs `work`, whose scripts have the time of one together, because the server does nothing else
 /// meanwhile.
-pub(crate) fn share_time<T>(work: impl FnOnce() -> T) -> T {
+pub(super) fn share_time<T>(work: impl FnOnce() -> T) -> T {
     with_limit(TIME_MAX, None, work)
+}
+
+/// Does the same with another limit.
+pub(crate) fn with_time<T>(limit: Duration, work: impl FnOnce() -> T) -> T {
+    with_limit(limit, None, work)
+}
+
+/// Runs `work`, whose scripts may go on up to `limit` when this thread's present limit has passed.
+pub(crate) fn with_extension<T>(
+    limit: Duration,
+    seed: u64,
+    on_long: Rc<dyn Fn()>,
+    work: impl FnOnce() -> T,
+) -> T {
+    EXTENSION.set(Some(Extension { limit, seed, on_long }));
+    let done = work();
+    EXTENSION.set(None);
+    EXTENDED.set(None);
+    done
+}
+
+/// Makes the running script long, and returns whether it has. The script does not wait for another
+/// long one, because each waiting script would keep its memory.
+fn extend(deadline: Deadline) -> bool {
+    let Some(Extension { limit, seed, on_long }) = EXTENSION.take() else { return false };
+    if !pool::try_long_turn() {
+        return false;
+    }
+    let run = LongRun::begin(seed);
+    let until = deadline.until + limit.saturating_sub(deadline.limit);
+    DEADLINE.set(Some(Deadline { limit, until, watch: Some(run.0), ..deadline }));
+    EXTENDED.set(Some(run));
+    on_long();
+    true
 }
 
 /// Runs `work`, whose scripts have `limit` together, unless this thread has a limit already.
@@ -45,8 +97,9 @@ pub(super) fn with_limit<T>(limit: Duration, watch: Option<Watch>, work: impl Fn
     if DEADLINE.get().is_some() {
         return work();
     }
-    let not_before = Instant::now() + limit;
-    DEADLINE.set(Some(Deadline { until: processor_time() + limit, not_before, watch }));
+    let begun_at = Instant::now();
+    let until = processor_time() + limit;
+    DEADLINE.set(Some(Deadline { limit, begun_at, until, not_before: begun_at + limit, watch }));
     let done = work();
     DEADLINE.set(None);
     done
@@ -54,16 +107,20 @@ pub(super) fn with_limit<T>(limit: Duration, watch: Option<Watch>, work: impl Fn
 
 /// Calls `wait` without this thread's limit. The time of that does not count.
 pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
-    let Some(Deadline { until, not_before, watch }) = DEADLINE.take() else { return wait() };
-    let left = until.saturating_sub(processor_time());
+    let Some(deadline) = DEADLINE.take() else { return wait() };
+    let extension = EXTENSION.take();
+    let left = deadline.until.saturating_sub(processor_time());
     let waited = wait();
-    DEADLINE.set(Some(Deadline { until: processor_time() + left, not_before, watch }));
+    DEADLINE.set(Some(Deadline { until: processor_time() + left, ..deadline }));
+    EXTENSION.set(extension);
     waited
 }
 
 /// Returns whether the time of this thread's scripts is over. If it is, it stays over.
 pub(crate) fn is_over() -> bool {
-    let Some(Deadline { until, not_before, watch }) = DEADLINE.get() else { return false };
+    let Some(deadline @ Deadline { until, not_before, watch, .. }) = DEADLINE.get() else {
+        return false;
+    };
     if watch.is_some_and(Watch::was_killed) {
         return true;
     }
@@ -72,8 +129,27 @@ pub(crate) fn is_over() -> bool {
         return false;
     }
     let left = until.saturating_sub(processor_time());
-    DEADLINE.set(Some(Deadline { until, not_before: now + left, watch }));
-    left.is_zero()
+    DEADLINE.set(Some(Deadline { not_before: now + left, ..deadline }));
+    left.is_zero() && !extend(deadline)
+}
+
+/// Returns the limit of this thread's scripts, if they have passed it and it is not the long one.
+pub(crate) fn passed_short_limit() -> Option<Duration> {
+    if !is_over() {
+        return None;
+    }
+    let deadline = DEADLINE.get()?;
+    if deadline.watch.is_some() { None } else { Some(deadline.limit) }
+}
+
+/// Returns about how much time this thread's scripts have taken.
+pub(crate) fn used_time() -> Duration {
+    match DEADLINE.get() {
+        Some(Deadline { limit, begun_at, until, .. }) if begun_at.elapsed() >= MEASURED_MIN => {
+            limit.saturating_sub(until.saturating_sub(processor_time()))
+        }
+        _ => Duration::ZERO,
+    }
 }
 
 /// Returns whether `SCRIPT KILL` has ended that time.

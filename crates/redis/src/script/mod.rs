@@ -7,9 +7,8 @@
 //!
 //! Scripts are Lua 5.1 with its libraries `string`, `table` and `math`, and Redis's `cjson`,
 //! `cmsgpack`, `bit` and `struct`. They have no access to files, processes or the time, and share no
-//! variables. A script that runs longer than 100 ms of the processor, or needs more than 256 MiB,
-//! ends with an error, and nothing of it is done. It holds up all writes of the server meanwhile,
-//! and in a cluster its leases: so the time is short.
+//! variables. A script that passes its limit of time, or needs more than 256 MiB, ends with an error,
+//! and nothing of it is done. Its way of execution sets the time (R87).
 //!
 //! | file | what it does |
 //! |---|---|
@@ -50,11 +49,11 @@ mod values;
 mod vm;
 
 pub use deadline::TIME_MAX as SHORT_RUN_MAX;
-pub(crate) use deadline::{is_over as is_time_over, share_time, was_killed};
-pub(crate) use kill::{KILLED, kill_long_runs};
+pub(crate) use deadline::{passed_short_limit, used_time, with_extension, with_time};
+pub(crate) use kill::kill_long_runs;
 pub(crate) use limits::check_time;
 pub use pool::suspend_scripts;
-pub(crate) use pool::take_turn_for;
+pub(crate) use pool::{take_turn_for, try_turn};
 pub(crate) use random::{index_below as random_index, seed as seed_random};
 pub(crate) use run::check;
 pub(crate) use source::{Script, sha1_hex};

@@ -7,7 +7,7 @@
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
 use corosensei::stack::DefaultStack;
@@ -47,6 +47,39 @@ fn take_turn(mutex: &'static Mutex<()>) {
     OWN_TURN.set(Some(Turn { mutex, _guard: lock(mutex) }));
 }
 
+/// Ends the turn, also after a panic.
+struct End;
+impl Drop for End {
+    fn drop(&mut self) {
+        OWN_TURN.set(None);
+    }
+}
+
+/// Takes a turn in place of this thread's present one, unless another thread has it.
+fn try_take_turn(mutex: &'static Mutex<()>) -> bool {
+    let guard = match mutex.try_lock() {
+        Ok(guard) => guard,
+        Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
+        Err(TryLockError::WouldBlock) => return false,
+    };
+    OWN_TURN.set(Some(Turn { mutex, _guard: guard }));
+    true
+}
+
+/// Exchanges this thread's turn for that of long scripts. Returns whether that was free.
+pub(super) fn try_long_turn() -> bool {
+    try_take_turn(&LONG_TURN)
+}
+
+/// Runs scripts without the state machine's lock, unless they would have to wait for their turn.
+pub(crate) fn try_turn<T>(work: impl FnOnce() -> T) -> Option<T> {
+    if !try_take_turn(&TURN) {
+        return None;
+    }
+    let _end = End;
+    Some(work())
+}
+
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -58,13 +91,6 @@ pub(crate) fn take_turn_for<T>(
     seed: u64,
     work: impl FnOnce() -> T,
 ) -> T {
-    /// Ends the turn, also after a panic.
-    struct End;
-    impl Drop for End {
-        fn drop(&mut self) {
-            OWN_TURN.set(None);
-        }
-    }
     let _end = End;
     take_turn(if long_limit.is_some() { &LONG_TURN } else { &TURN });
     let Some(limit) = long_limit else { return deadline::share_time(work) };

@@ -1,19 +1,19 @@
-//! The questions of a request, and how the client's server answers them.
+//! The answers that the servers have given to one request.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
 
-use access::Login;
 use resp::{Protocol, Writer};
 
+use super::inquiry::{Describe, Inquiry};
 use super::listing::{Filter, Listing};
-use crate::call::{Call, Failure, Outcome};
-use crate::command::Run;
+use crate::call::{Call, Outcome};
 use crate::commands::all_keys::{PAGE_COUNT, walk};
-use crate::connection::session::Context;
+use crate::execution::keyspace::Keyspace;
 use crate::memory_limits::check_request;
-use crate::peers::receivers::{Name, SubscriptionList};
 
 /// Most bytes of a survey: as much as a script's own memory.
 const LEN_MAX: usize = 256 << 20;
@@ -24,24 +24,12 @@ pub(super) const ITEM_HEAD_LEN: usize = 64;
 /// What a question counts besides its bytes. Each goes to all servers, so this limits their number.
 const QUESTION_HEAD_LEN: usize = 16 << 10;
 
-/// How often the channels of one request are counted by name. If it then has still other ones, all
-/// subscriptions are fetched, which costs more.
-const CHANNEL_ROUND_COUNT_MAX: usize = 2;
+/// A request that has waited so long for answers may ask for no more. It keeps its locks meanwhile,
+/// and waiting does not count as the time of its scripts.
+const WAIT_MAX: Duration = Duration::from_secs(20);
 
-/// What a run wants to know.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Question {
-    KeyCount { database: u8 },
-    Keys(Filter),
-    Scan { filter: Filter, cursor: u64, count: usize },
-    Reply(Wording),
-}
-
-/// Channels whose subscribers a run wants to count. They are all fetched together.
-pub(super) type Channels = BTreeSet<Name>;
-
-/// Questions, each with the first call that has asked it.
-pub(super) type Questions = BTreeMap<Question, Call<'static>>;
+const TOO_MUCH: &str =
+    "ERR this request lists too many keys or channels; use one step of SCAN in each";
 
 /// A call whose reply does not depend on the request's changes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,138 +45,144 @@ impl Wording {
     }
 }
 
-/// The bytes that a survey has taken.
+/// The bytes and the time that a survey has taken.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Budget {
-    pub(super) len: usize,
+pub(super) struct Footprint {
+    len: usize,
+    waited: Duration,
 }
 
-impl Budget {
+impl Footprint {
     pub(super) fn take(&mut self, len: usize) -> Outcome<()> {
         self.len += len;
         if self.len > LEN_MAX {
-            let text =
-                "ERR this request lists too many keys or channels; use one step of SCAN in each";
-            return Err(text.into());
+            return Err(TOO_MUCH.into());
         }
         check_request(self.len)
     }
 
     pub(super) fn take_question(&mut self, call: &Call<'_>) -> Outcome<()> {
+        if self.waited > WAIT_MAX {
+            return Err(TOO_MUCH.into());
+        }
         let args_len = call.byte_len() + ITEM_HEAD_LEN * call.args.len();
         self.take(QUESTION_HEAD_LEN + 2 * args_len)
     }
 }
 
-/// The answers for one request. They have only what its user may read.
-#[derive(Clone, Debug)]
-pub(crate) struct Survey {
-    pub(super) login: Login,
+/// A request's survey. Few requests have one, so it is made when it is first needed.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KeptSurvey(OnceLock<Arc<Mutex<Survey>>>);
+
+impl KeptSurvey {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Survey> {
+        self.0.get_or_init(Arc::default).lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The answers for one request. They have only what its user may read. Each `fetch` does
+/// nothing if its answer is known.
+#[derive(Debug, Default)]
+pub(super) struct Survey {
     pub(super) key_counts: BTreeMap<u8, usize>,
     pub(super) keys: BTreeMap<Filter, Vec<Vec<u8>>>,
     pub(super) listings: BTreeMap<Filter, Listing>,
     pub(super) replies: BTreeMap<Wording, Outcome<Vec<u8>>>,
-    receiver_counts: BTreeMap<Name, i64>,
-    subscriptions: Option<SubscriptionList>,
-    channel_round_count: usize,
-    pub(super) budget: Budget,
-    /// What the last run has lacked.
-    questions: Arc<Mutex<(Questions, Channels)>>,
+    footprint: Footprint,
 }
 
 impl Survey {
-    pub(super) fn new(login: Login) -> Self {
-        Self {
-            login,
-            key_counts: BTreeMap::new(),
-            keys: BTreeMap::new(),
-            listings: BTreeMap::new(),
-            replies: BTreeMap::new(),
-            receiver_counts: BTreeMap::new(),
-            subscriptions: None,
-            channel_round_count: 0,
-            budget: Budget::default(),
-            questions: Arc::default(),
-        }
-    }
-
-    /// Returns whether a run of so many commands may go through too many keys for the server's lock.
-    pub(crate) fn is_long_for(&self, call_count: usize) -> bool {
-        /// So many keys take some milliseconds.
-        const SHORT_KEY_COUNT_MAX: usize = 20_000;
-        (self.budget.len / ITEM_HEAD_LEN + call_count) * call_count > SHORT_KEY_COUNT_MAX
-    }
-
-    pub(super) fn set_questions(&self, questions: Questions, channels: Channels) {
-        *self.questions.lock().unwrap_or_else(PoisonError::into_inner) = (questions, channels);
-    }
-
-    pub(super) fn take_questions(&self) -> (Questions, Channels) {
-        std::mem::take(&mut self.questions.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-
-    /// Returns how many subscribers a message would reach, if that is known.
-    pub(super) fn receiver_count(&self, channel: &Name) -> Option<i64> {
-        let listed = || Some(self.subscriptions.as_ref()?.receiver_count(channel));
-        self.receiver_counts.get(channel).copied().or_else(listed)
-    }
-
-    /// Counts the subscribers of channels at all servers.
-    pub(super) fn fetch_counts(&mut self, channels: Channels, cx: &Context<'_>) -> Outcome<()> {
-        let len_of = |(_, name): &Name| ITEM_HEAD_LEN + name.len();
-        if self.channel_round_count == CHANNEL_ROUND_COUNT_MAX {
-            let list = self.subscriptions.insert(cx.server.exchange().list_subscriptions());
-            self.budget.take(list.names().map(len_of).sum())?;
-        }
-        // A list may be incomplete, so these channels are counted by name as well.
-        self.budget.take(channels.iter().map(len_of).sum())?;
-        self.channel_round_count += 1;
-        let channels = Vec::from_iter(channels);
-        let counts = cx.server.exchange().receiver_counts(&channels);
-        self.receiver_counts.extend(channels.into_iter().zip(counts));
-        Ok(())
-    }
-
-    /// Asks the servers, and keeps their answer.
-    pub(super) fn fetch(
+    /// Has the run wait while `fetch` asks the servers. It does so even for a known answer, because a
+    /// run that may not wait may not list either.
+    pub(super) fn ask(
         &mut self,
-        question: Question,
-        call: &Call<'_>,
-        cx: &mut Context<'_>,
+        keyspace: &mut dyn Keyspace,
+        fetch: impl Fn(&mut Self, &mut Inquiry<'_>) -> Outcome<()>,
     ) -> Outcome<()> {
-        self.budget.take_question(call)?;
-        match question {
-            Question::KeyCount { database } => {
-                self.key_counts.insert(database, cx.server.key_count(database)?);
-            }
-            Question::Keys(filter) => {
-                let keys = self.fetch_keys(&filter, cx)?;
-                self.keys.insert(filter, keys);
-            }
-            Question::Scan { filter, cursor, count } => {
-                let listing = self.listings.entry(filter.clone()).or_insert(Listing::new(filter));
-                listing.extend(cursor, count, call, cx, &mut self.budget)?;
-            }
-            Question::Reply(wording) => {
-                let Run::Session(run) = call.command.run else { return Err(Failure::SYNTAX) };
-                let mut reply = Vec::new();
-                let ran = run(call, cx, &mut Writer::new(&mut reply, call.protocol()));
-                self.budget.take(reply.len())?;
-                self.replies.insert(wording, ran.map(|()| reply));
-            }
+        keyspace.inquire(&mut |cx| {
+            let begun_at = Instant::now();
+            let fetched = fetch(self, cx);
+            self.footprint.waited += begun_at.elapsed();
+            fetched
+        })
+    }
+
+    pub(super) fn fetch_key_count(&mut self, database: u8, cx: &mut Inquiry<'_>) -> Outcome<()> {
+        if let Entry::Vacant(entry) = self.key_counts.entry(database) {
+            entry.insert(cx.server.key_count(database)?);
         }
         Ok(())
     }
 
-    fn fetch_keys(&mut self, filter: &Filter, cx: &mut Context<'_>) -> Outcome<Vec<Vec<u8>>> {
+    /// Fetches at least the keys of one step of a scan.
+    pub(super) fn fetch_step(
+        &mut self,
+        filter: &Filter,
+        cursor: u64,
+        count: usize,
+        call: &Call<'_>,
+        cx: &mut Inquiry<'_>,
+    ) -> Outcome<()> {
+        if self.listings.get(filter).is_some_and(|it| it.end_of_step(cursor, count).is_some()) {
+            return Ok(());
+        }
+        self.footprint.take_question(call)?;
+        let listing = self.listings.entry(filter.clone()).or_insert(Listing::new(filter.clone()));
+        listing.extend(cursor, count, call, cx, &mut self.footprint)
+    }
+
+    pub(super) fn fetch_reply(
+        &mut self,
+        describe: Describe,
+        call: &Call<'_>,
+        cx: &Inquiry<'_>,
+    ) -> Outcome<()> {
+        if self.replies.contains_key(&Wording::of(call)) {
+            return Ok(());
+        }
+        self.footprint.take_question(call)?;
+        let mut reply = Vec::new();
+        let ran = describe(call, cx, &mut Writer::new(&mut reply, call.protocol()));
+        self.footprint.take(reply.len())?;
+        self.replies.insert(Wording::of(call), ran.map(|()| reply));
+        Ok(())
+    }
+
+    pub(super) fn fetch_keys(
+        &mut self,
+        filter: &Filter,
+        call: &Call<'_>,
+        cx: &mut Inquiry<'_>,
+    ) -> Outcome<()> {
+        if self.keys.contains_key(filter) {
+            return Ok(());
+        }
+        self.footprint.take_question(call)?;
         let mut found = Vec::new();
         let mut taken = Ok(());
         walk(cx, (filter.database, 0, PAGE_COUNT), |mut page, _| {
             page.keys.retain(|key| filter.matches(key));
-            taken = self.budget.take(page.keys.iter().map(|key| ITEM_HEAD_LEN + key.len()).sum());
+            taken =
+                self.footprint.take(page.keys.iter().map(|key| ITEM_HEAD_LEN + key.len()).sum());
             found.append(&mut page.keys);
             if taken.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
-        taken.map(|()| found)
+        taken?;
+        self.keys.insert(filter.clone(), found);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::call::CallContext;
+
+    #[test]
+    fn a_request_may_ask_until_it_has_waited_for_its_limit_r88() {
+        let cx = CallContext::new(protocol::Limits::default());
+        let call = Call::parse(vec![b"info"[..].into()], cx).unwrap();
+        let may_ask = |waited| Footprint { len: 0, waited }.take_question(&call).is_ok();
+        assert_eq!([WAIT_MAX, WAIT_MAX + Duration::from_nanos(1)].map(may_ask), [true, false]);
     }
 }

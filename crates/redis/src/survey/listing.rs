@@ -6,17 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bitcask::SLOT_COUNT;
 
-use super::answers::{Budget, ITEM_HEAD_LEN};
+use super::answers::{Footprint, ITEM_HEAD_LEN};
+use super::inquiry::Inquiry;
 use crate::call::{Call, Outcome};
 use crate::commands::all_keys::{PAGE_COUNT, keep_type};
-use crate::connection::permissions::check_database;
-use crate::connection::session::Context;
 use crate::glob;
 use crate::server::CURSOR_END;
 
 /// A scan that passes the end of its listing gets this many times as much. So a scan of a million
-/// keys takes six runs, and one that stops early has fetched at most this multiple of what it used.
-const GROWTH: usize = 16;
+/// keys waits some twenty times, and one that stops early has fetched little more than it used.
+const GROWTH: usize = 2;
 
 /// Most keys of a part, and so about the most by which a step exceeds its `COUNT`. Scripts pass a
 /// step's keys to `unpack`, which takes fewer than 8,000.
@@ -105,14 +104,12 @@ impl Listing {
         mut cursor: u64,
         count: usize,
         call: &Call<'_>,
-        cx: &mut Context<'_>,
-        budget: &mut Budget,
+        cx: &mut Inquiry<'_>,
+        footprint: &mut Footprint,
     ) -> Outcome<()> {
         let database = self.filter.database;
-        check_database(&cx.session.login, database)?;
-        if self.end_of_step(cursor, count).is_some() {
-            return Ok(());
-        }
+        cx.check_database(database)?;
+
         let goal = self.seen_count.saturating_add(count).max(self.seen_count * GROWTH);
         while cursor < CURSOR_END && self.seen_count < goal {
             if let Some(part) = self.part_at(cursor) {
@@ -131,7 +128,7 @@ impl Listing {
             let keys_len: usize = wanted.iter().map(|key| ITEM_HEAD_LEN + key.len()).sum();
             let old_part_count = self.parts.len();
             self.add(cursor, end, seen, &wanted);
-            budget.take(keys_len + ITEM_HEAD_LEN * (self.parts.len() - old_part_count))?;
+            footprint.take(keys_len + ITEM_HEAD_LEN * (self.parts.len() - old_part_count))?;
         }
         Ok(())
     }
@@ -141,9 +138,9 @@ impl Listing {
         &self,
         seen: &[Placed],
         call: &Call<'_>,
-        cx: &mut Context<'_>,
+        cx: &mut Inquiry<'_>,
     ) -> Outcome<Vec<Vec<u8>>> {
-        let is_wanted = |key: &&Vec<u8>| self.filter.matches(key) && cx.session.login.may_read(key);
+        let is_wanted = |key: &&Vec<u8>| self.filter.matches(key) && cx.may_read(key);
         let mut keys = seen.iter().map(|placed| &placed.key).filter(is_wanted).cloned().collect();
         if let Some(kind) = &self.filter.kind {
             keep_type(&mut keys, kind, (call, cx))?;

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use bitcask::CrashMode;
+use bitcask::{CrashMode, SimWorld, Store};
 use cluster::txn::{Edit, FIRST_VOTE};
-use cluster::{Planted, Record, STANDALONE_MUTANTS};
+use cluster::{Epoch, Planted, Record, STANDALONE_MUTANTS, SlotId, Storage as _, Write};
+use node::NodeStorage;
 
 use super::process::RESERVE_LEN;
 use super::{Process, World, clients, run};
@@ -19,7 +20,7 @@ const RARE: &[(&str, u64)] = &[("an unreadable reply taken for none", 832)];
 const FOUND_BY_DRILL: &str = "a vote settled by its first part";
 
 /// The defect that needs a disk which fills up between two updates of one turn.
-const FOUND_BY_CROWD: &str = "an update built on a lost write";
+const FOUND_BY_HAND: &str = "an update built on a lost write";
 
 /// Asserts that a defect fails a seed which passes without it.
 fn assert_found(name: &'static str) {
@@ -44,11 +45,26 @@ fn a_standalone_server_is_strictly_serializable_and_keeps_what_it_has_told_r3() 
 
 #[test]
 fn no_update_takes_effect_that_has_read_a_write_which_found_no_room_r8() {
-    let plan = Plan { has_crowds: true, ..Plan::standalone(3_970_619_175_759_249_060) };
-    let violation = run(&plan).violation;
-    assert!(violation.is_none(), "{violation:?}");
-    let _planted = Planted::new(FOUND_BY_CROWD);
-    assert!(run(&plan).violation.is_some());
+    let commits_after_loss = || {
+        let world = SimWorld::new(1);
+        let (store, _) =
+            Store::open_on(Arc::new(world.folder("/store")), bitcask::Config::default()).unwrap();
+        let mut storage = NodeStorage::of_member(store, 1);
+        let value = Some(&[0; 8192][..]);
+        let write = Write { key: b"k", value, expires_at_ms: None, condition: None, request: None };
+        for (number, capacity) in [(1, None), (2, Some(0))] {
+            storage.commit(SlotId::FIRST, Epoch(1).lsn(number), &write, None).unwrap();
+            world.set_capacity(capacity);
+            storage.flush();
+        }
+        world.set_capacity(None);
+        storage
+            .commit(SlotId::FIRST, Epoch(1).lsn(3), &Write { value: None, ..write }, None)
+            .is_ok()
+    };
+    assert!(!commits_after_loss());
+    let _planted = Planted::new(FOUND_BY_HAND);
+    assert!(commits_after_loss());
 }
 
 #[test]
@@ -61,7 +77,7 @@ fn a_seed_gives_the_threads_the_same_turns_each_time() {
 
 #[test]
 fn every_planted_defect_of_a_standalone_server_is_found() {
-    let with_own_test = [FOUND_BY_CROWD, FOUND_BY_DRILL];
+    let with_own_test = [FOUND_BY_HAND, FOUND_BY_DRILL];
     for (name, _) in STANDALONE_MUTANTS.iter().filter(|(name, _)| !with_own_test.contains(name)) {
         assert_found(name);
     }

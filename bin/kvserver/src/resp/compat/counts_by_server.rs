@@ -1,6 +1,6 @@
 //! Counts the keys of a cluster whose servers cannot count by slot.
 
-use crate::resp::connection::Connection;
+use crate::resp::connection::Reach;
 use crate::resp::questions::{CHANGING, about, ask, read_key_count};
 
 /// How often servers count before it is given up, because each time one was replaced meanwhile.
@@ -8,19 +8,16 @@ const SUM_TRY_COUNT: usize = 5;
 
 /// Adds up what each primary has, for servers that cannot count by slot. That is exact only if all
 /// have this server's map.
-pub(in crate::resp) fn count_by_server(
-    connection: &Connection,
-    database: u8,
-) -> redis::Outcome<usize> {
+pub(in crate::resp) fn count_by_server(reach: &Reach, database: u8) -> redis::Outcome<usize> {
     for _ in 0..SUM_TRY_COUNT {
-        let primaries = connection.node.all_primaries();
+        let primaries = reach.node.all_primaries();
         let words = about(database, b"dbsize", &[]);
         let mut sum = 0;
-        for answer in ask(connection, primaries.values().copied(), &words) {
+        for answer in ask(reach, primaries.values().copied(), &words) {
             sum += read_key_count(&answer?)?;
         }
         // After a failover, a successor may have answered twice, or before it had the slots.
-        if connection.node.all_primaries() == primaries {
+        if reach.node.all_primaries() == primaries {
             return Ok(sum);
         }
     }

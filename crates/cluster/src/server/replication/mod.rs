@@ -45,9 +45,9 @@ mod waiters;
 mod window;
 
 pub(super) use follower_progress::Follower;
-pub(super) use log::{Newest, is_published};
+pub(crate) use log::{Newest, is_published};
 pub(super) use primary::Proposal;
-pub(super) use replica::{Phase, Primary, Replica, RoleNumber, RoleState, SlotEpoch};
+pub(crate) use replica::{Phase, Primary, Replica, RoleNumber, RoleState, SlotEpoch};
 pub(super) use session_state::Sessions;
 pub(super) use state::Replication;
 pub(super) use window::{Credit, is_small};

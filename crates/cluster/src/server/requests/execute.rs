@@ -11,10 +11,12 @@
 //! is one that takes too long, and its router then runs it as a transaction. An update that meets a
 //! locked key waits, and runs again.
 
+use budget::Exit;
+
 use super::operation::{Begun, Operation};
 use super::packed_reply;
-use super::update_run::{Changes, KeyChange, Ran, outcome_of};
 use crate::event::{OpId, Refusal, Reply};
+use crate::execution::short_write::{Changes, KeyChange, Ran, outcome_of};
 use crate::request_id::RequestId;
 use crate::rules::old_messages;
 use crate::server::replication::Proposal;
@@ -37,6 +39,25 @@ struct RequestRecords {
 }
 
 impl Server {
+    /// Returns how many short writes have left for this reason.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn exit_count(&self, why: Exit) -> u64 {
+        self.requests.exit_counts.get(&why).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn count_exit(&mut self, why: Exit) {
+        *self.requests.exit_counts.entry(why).or_default() += 1;
+    }
+
+    pub(crate) fn is_standalone(&self) -> bool {
+        self.config.is_standalone
+    }
+
+    pub(crate) fn has_failed_disk(&self) -> bool {
+        self.disk.has_failed()
+    }
+
     /// Executes an update if this also commits it, as [`write_alone`](Self::write_alone) does with
     /// a write. The host gives it no more scripts in a row than its leases can wait for.
     pub fn update_alone(
@@ -55,6 +76,8 @@ impl Server {
         self.replica_alone(slot, request.map(RequestId::from), storage)?;
         let ran = match self.run_update(slot, key, compute, storage) {
             Ok(ran) if ran.locked.is_some() => return None,
+            // Only the replicated path refuses the writes behind it by their request ids (R46).
+            Err(Refusal::NeedsLocks) if request.is_some() => return None,
             Ok(ran) => ran,
             Err(refusal) => return Some(Reply::Refused(refusal)),
         };

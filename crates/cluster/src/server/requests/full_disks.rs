@@ -58,7 +58,7 @@ impl<'a> ChangeSize<'a> {
         Self { slot, key: &edit.key, value_len: edit.value.as_ref().map(|value| value.len()) }
     }
 
-    pub(super) fn record_len(self) -> usize {
+    pub(crate) fn record_len(self) -> usize {
         Edit::HEAD_LEN + self.key.len() + self.value_len.unwrap_or(0)
     }
 }

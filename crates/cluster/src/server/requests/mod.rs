@@ -41,12 +41,11 @@ mod reads;
 mod repeats;
 mod state;
 mod unreplicated;
-mod update_run;
 mod wait_queue;
 mod writes;
 
 pub(super) use credit::WAIT_MAX;
-pub(super) use full_disks::ChangeSize;
+pub(crate) use full_disks::ChangeSize;
 pub use listing::{ListMark, ListState};
 pub(super) use misses::has_just_expired;
 pub(super) use operation::{Begun, Operation};

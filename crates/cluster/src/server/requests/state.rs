@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use budget::Exit;
+
 use super::credit_queue::CreditQueue;
 use super::full_disks::Shortage;
 use super::operation::Operation;
@@ -43,6 +45,8 @@ pub(crate) struct Requests {
     pub(super) updates_refused_at: BTreeMap<SlotId, Time>,
     /// The slots whose last drain did not fit on a full disk (R65).
     pub(super) shortages: BTreeMap<SlotId, Shortage>,
+    /// How many short writes have left for each reason.
+    pub(super) exit_counts: BTreeMap<Exit, u64>,
 }
 
 /// An operation, and the locked key that it has met.

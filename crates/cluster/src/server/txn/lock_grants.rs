@@ -146,7 +146,7 @@ impl Server {
         {
             table.grant(lock, found.iter().map(|found| found.is_live), cx.now);
         }
-        Ok(Some(answer))
+        Ok(Some(self.complete_grant(answer, slot, &lock.read.keys, cx.storage)))
     }
 
     /// Has all that wait for a key of the slot checked when this step ends.

@@ -23,6 +23,7 @@
 
 mod backup_cuts;
 mod commits;
+mod grant_notes;
 mod key_reads;
 mod ledger_records;
 mod lock_grants;
@@ -38,6 +39,6 @@ mod vote_resolution;
 mod votes;
 
 pub use backup_cuts::Mark;
-pub(super) use lock_waits::{Awaited, Intent, KeyState};
+pub(crate) use lock_waits::{Awaited, Intent, KeyState};
 pub use state::TransactionCounts;
 pub(super) use state::Transactions;

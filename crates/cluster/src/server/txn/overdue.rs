@@ -36,6 +36,7 @@ impl Server {
         }
         self.transactions.checked_at = cx.now;
         self.forget_old_diversions();
+        self.forget_old_waits(cx.now);
         self.ask_about_votes(cx);
         let mut untidy = Vec::new();
         for (&slot, table) in &mut self.transactions.tables {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::lock_table::LockTable;
+use crate::execution::KnownWaits;
 use crate::server::server_machine::Server;
 use crate::server::slot_set::SlotSet;
 use crate::types::{SlotId, Time};
@@ -23,6 +24,9 @@ pub(crate) struct Transactions {
     pub(super) prolonged_at: Option<Time>,
     /// The highest age of an attempt that it has seen: its Lamport clock.
     pub(super) age_max: u64,
+    /// The latest time that a writer has shown, in microseconds since 1970 (R89).
+    pub(super) shown_us: u64,
+    pub(super) waits: KnownWaits,
     pub(super) counts: TransactionCounts,
 }
 

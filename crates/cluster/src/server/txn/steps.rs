@@ -103,6 +103,13 @@ impl Server {
             Step::Vote(name, home, edits) => self.vote(slot, name, home, edits, purpose, cx),
             Step::Commit(commit) => self.commit_attempt(slot, commit, purpose, cx),
             Step::Drain(step) => self.execute_step(slot, op, *step, Purpose::Drain, cx),
+            Step::Timed(shown_us, purpose, step) => {
+                // The next grant may come before the commit, so the time counts from now on.
+                self.note_shown_time(shown_us, cx.storage);
+                self.execute_step(slot, op, *step, purpose, cx)
+            }
+            Step::Wait(report) => Ok(self.begin_wait(slot, report, cx.now)),
+            Step::EndWait(report) => Ok(self.end_wait(slot, report)),
             Step::Resolve(name, is_committed) => {
                 let decision = if is_committed { Decision::Committed } else { Decision::Aborted };
                 self.resolve(slot, name, decision, cx)

@@ -18,18 +18,18 @@ use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
-use crate::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
+use crate::flag::Flag::{DenyOom, Edits, Fast, ReadOnly, Write};
 use crate::flag::Group;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
     command("bitcount", -2, &[ReadOnly], (1, 1, 1), One(bitcount), Group::Bitmap.since("2.6.0"), "Counts the bits that are set"),
-    command("bitfield", -2, &[Write, DenyOom], (1, 1, 1), One(fields::bitfield), Group::Bitmap.since("3.2.0"), "Reads and changes numbers within a value").grows_to(fields::bitfield_len).events(|it| it.replaced("setbit")),
+    command("bitfield", -2, &[Write, DenyOom], (1, 1, 1), One(fields::bitfield), Group::Bitmap.since("3.2.0"), "Reads and changes numbers within a value").grows_to(fields::bitfield_len).events(|it| it.replaced("setbit")).with(Edits),
     command("bitfield_ro", -2, &[ReadOnly, Fast], (1, 1, 1), One(fields::bitfield), Group::Bitmap.since("6.0.0"), "Reads numbers within a value"),
     command("bitop", -4, &[Write, DenyOom], (2, -1, 1), Keys(bitop), Group::Bitmap.since("2.6.0"), "Combines values bit by bit, and stores the result").key_use(super::members::algebra::store_use).events(|it| it.replaced("set")),
     command("bitpos", -3, &[ReadOnly], (1, 1, 1), One(bitpos), Group::Bitmap.since("2.8.7"), "Finds the first bit that is set or clear"),
     command("getbit", 3, &[ReadOnly, Fast], (1, 1, 1), One(fields::getbit), Group::Bitmap.since("2.2.0"), "Returns a bit"),
-    command("setbit", 4, &[Write, DenyOom], (1, 1, 1), One(fields::setbit), Group::Bitmap.since("2.2.0"), "Sets or clears a bit").grows_to(fields::setbit_len),
+    command("setbit", 4, &[Write, DenyOom], (1, 1, 1), One(fields::setbit), Group::Bitmap.since("2.2.0"), "Sets or clears a bit").grows_to(fields::setbit_len).with(Edits),
 ];
 
 /// Returns the number of bits in the unit that an argument names, if it is given.

@@ -130,7 +130,7 @@ pub(super) fn pin(call: &mut Call<'_>, arrived_at_ms: u64, server: &mut dyn Serv
         if call.arg(id) == b"$" {
             let args = [b"xrevrange", call.arg(key), b"+", b"-", b"count", b"1"].map(Into::into);
             let last = Request::of(Call::parse(args.into(), call.cx)?);
-            let mut last_id = first_id_in(&server.execute(vec![last]).concat())?;
+            let mut last_id = first_id_in(&server.execute_briefly(vec![last]).concat())?;
             // After an outage a writer may be faster than this question. An id from the time of
             // the wait shows that its entry is new to the client.
             let new_from_ms = arrived_at_ms + SKEW_MS_MAX;

@@ -65,6 +65,12 @@ impl Head {
         Some(Self { kind, id: PagesId::in_head(value), last_page, page_count, meta, roots, expiry })
     }
 
+    /// Returns how many elements are stored.
+    pub(crate) fn element_count(&self) -> usize {
+        let [main, _] = &self.roots;
+        main.count()
+    }
+
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let id = self.id.map_or(0, |id| id.0).to_be_bytes();
         let number = if self.expiry.is_some() { EXPIRING_HASH } else { self.kind as u8 };

@@ -1,5 +1,6 @@
 //! A client's connection: gives its commands to a shipped session, and is that session's server.
 
+use std::any::Any;
 use std::borrow::Cow;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, MutexGuard};
@@ -7,14 +8,15 @@ use std::time::{Duration, Instant};
 
 use corosensei::Yielder;
 use redis::{
-    Accepted, Alarm, Endpoints, Exchange, Facts, KeyPage, Member, Outcome, Outlet, Request, Server,
-    Session,
+    Accepted, Alarm, AwaitedKey, Endpoints, Exchange, Facts, KeyPage, Member, Outcome, Outlet,
+    Request, Server, Session,
 };
 
 use super::checks::Inbox;
 use super::links::{ANSWER_WAIT_MAX, Peers, id_of};
+use super::turns::Reported;
 use super::{Happening, State, UPGRADED_AT, World};
-use crate::queue::{MS, Nanos};
+use crate::queue::{MS, Nanos, SECOND};
 
 /// A connection to one server.
 pub struct Connection<'t> {
@@ -110,12 +112,27 @@ impl Host<'_> {
         let is_lost = self.may_lose_write && self.state().has_mishap();
         let reply = match is_lost {
             true => self.state().store.clone().execute(request),
-            false => self.state().store.execute(request),
+            false => self.execute_after_waiters(request),
         };
         self.travel();
         let reply = self.exchange.open(Cow::Owned(reply), || !is_lost).into_owned();
         self.await_answers();
         if is_lost { b"-ERR the write was lost\r\n".to_vec() } else { reply }
+    }
+
+    /// Executes a request, and lets blocked clients go first as a router does (R90).
+    fn execute_after_waiters(&self, request: &Request<'_>) -> Vec<u8> {
+        let held_until = self.time() + SECOND;
+        loop {
+            let mut state = self.state();
+            state.store.ignores_waits = state.now >= held_until;
+            let reply = state.store.execute(request);
+            if !state.store.is_held {
+                return reply;
+            }
+            drop(state);
+            self.pause(10 * MS);
+        }
     }
 
     /// Waits for the servers that it has broadcast to.
@@ -136,6 +153,10 @@ impl Server for Host<'_> {
         }
         self.state().log.note_try(self.number);
         requests.iter().map(|request| self.try_once(request)).collect()
+    }
+
+    fn report_waits(&mut self, keys: Vec<AwaitedKey>) -> Box<dyn Any> {
+        Box::new(Reported::new(&self.peers.world, self.peers.server, keys))
     }
 
     fn await_alarm(&mut self, alarm: &Alarm, limit: Duration) -> u64 {

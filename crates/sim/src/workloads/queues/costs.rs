@@ -79,9 +79,9 @@ fn the_jobs_of_one_push_are_taken_in_two_rounds() {
 }
 
 #[test]
-fn a_pop_from_the_last_of_many_lists_takes_two_rounds() {
+fn a_pop_from_the_last_of_many_lists_takes_two_rounds_of_reads_and_one_pop() {
     let work: Client = |client| {
-        for (list_count, round_count) in [(1, 1), (3, 3), (4, 2), (100, 2)] {
+        for (list_count, round_count) in [(1, 1), (3, 3), (4, 3), (100, 3)] {
             settle(client);
             push(client, 1);
             let mut words = vec!["BRPOP".to_owned()];

@@ -10,6 +10,7 @@
 //! | `connection` | a client's connection, as the host of its session |
 //! | `links` | broadcasts between the servers |
 //! | `store` | the records |
+//! | `turns` | the reports of waits, and tests of who goes first |
 //! | `clients` | what clients do, and what they demand of their replies |
 //! | `checks` | what must hold of all of them together |
 //! | `costs` | tests that count the tries of many idle clients |
@@ -29,11 +30,13 @@ mod links;
 mod store;
 #[cfg(test)]
 mod tests;
+mod turns;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use cluster::execution::WaitReporter;
 use corosensei::{Coroutine, CoroutineResult};
 use fastrand::Rng;
 use node::audience::Audience;
@@ -79,6 +82,7 @@ struct State {
     /// Rises with all that is planned.
     counter: u64,
     store: Store,
+    reporters: [WaitReporter; SERVER_COUNT],
     audiences: [Audience; SERVER_COUNT],
     /// When the last broadcast from one server to another arrives.
     last_arrivals: BTreeMap<(usize, usize), Nanos>,
@@ -158,8 +162,19 @@ fn run_clients(
 ) -> Result<(usize, usize), String> {
     let (happenings, store, audiences, last_arrivals, log) = Default::default();
     let (now, counter) = (0, 0);
-    let mut state =
-        State { now, rng, mishap_rate, happenings, counter, store, audiences, last_arrivals, log };
+    let reporters = [0, 1, 2].map(WaitReporter::new);
+    let mut state = State {
+        reporters,
+        now,
+        rng,
+        mishap_rate,
+        happenings,
+        counter,
+        store,
+        audiences,
+        last_arrivals,
+        log,
+    };
     state.plan(0, Happening::Probe);
     let end = QUIET_AT + 2 * state.patience() + SECOND;
     let (servers, origin) = (Default::default(), Instant::now());

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use cluster::execution::{Exit, KnownWaits};
+use cluster::{Bytes, SlotId};
 use redis::{Current, Outcome, Records, Request, Version, Written};
 
 pub const LISTS: [&str; 2] = ["high", "low"];
@@ -17,6 +19,12 @@ pub struct Store {
     entry_count: Option<usize>,
     /// How many entries each consumer group was given. Consumers take one at a time.
     pub given_counts: BTreeMap<Vec<u8>, usize>,
+    /// What blocked clients have reported. All keys count as one slot.
+    pub waits: KnownWaits,
+    /// Whether the last request has left for them.
+    pub is_held: bool,
+    /// Whether the next request has waited long enough.
+    pub ignores_waits: bool,
 }
 
 impl Store {
@@ -24,6 +32,7 @@ impl Store {
     pub fn execute(&mut self, request: &Request<'_>) -> Vec<u8> {
         let mut reply = Vec::new();
         self.page_count = 0;
+        self.is_held = false;
         self.entry_count.take_if(|_| request.is_write() && request.key() == STREAM.as_bytes());
         let notices = request.run(self, &mut reply);
         if *request.call().args[0] == *b"XREADGROUP" && reply.starts_with(b"*1") {
@@ -55,6 +64,15 @@ impl Records for Store {
 
     fn version(&mut self, name: &[u8], _: u64) -> Outcome<Version> {
         Ok(Version { number: 1, is_live: self.records.contains_key(name) })
+    }
+
+    fn awaited(&self, name: &[u8]) -> Vec<Bytes> {
+        if self.ignores_waits { Vec::new() } else { self.waits.conditions(SlotId::FIRST, name) }
+    }
+
+    fn exit(&mut self, why: Exit) -> bool {
+        self.is_held = why == Exit::Held;
+        self.is_held
     }
 
     fn write(&mut self, name: &[u8], written: Written) {

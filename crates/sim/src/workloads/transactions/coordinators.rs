@@ -1,4 +1,4 @@
-//! The host of transactions and settlements, which does what `node` does in a real server.
+//! Carries the steps of the shipped [`Batch`] and of settlements over the simulated network.
 //!
 //! Two seeds in five have transactions. Four connections send scripts, snapshots, gets and puts for
 //! up to eight keys of up to four slots. A run is a coroutine, so other requests and faults come
@@ -8,15 +8,16 @@
 
 use std::collections::BTreeMap;
 
+use cluster::execution::CallKind;
+use cluster::execution::batch::Batch;
 use cluster::router::{Outcome, Try, TryId};
 use cluster::txn::{
-    Action, Answer, CallKind, Event, Lock, Names, Plan, Read, Settlement, Step, StepId,
-    Transaction, View,
+    Action, Answer, Event, Lock, Names, Plan, Read, Settlement, Step, StepId, View,
 };
 use cluster::{Ask, Bytes, Refusal, Reply, ServerId, SlotId};
 use node::optimistic_reads::{OfStorage, answer_by_permit};
 
-use super::groups::Leading;
+use super::groups::{Leading, SharedByBatches};
 use super::runs::{Due, Running, Told};
 use super::{Happening, Waiter};
 use crate::hosts::asks::Owner;
@@ -29,10 +30,10 @@ use crate::world::World;
 /// Bytes of pages that a transaction reads without a claim: those of a few dozen elements.
 const SMALL_LEN_MAX: usize = 1024;
 
-/// A transaction under way.
+/// A batch under way.
 #[derive(Debug)]
 pub struct Coordinator {
-    pub(super) transaction: Transaction,
+    pub(super) batch: Batch<'static, u64>,
     pub(super) work: Work,
     pub(super) running: Running,
     /// The client id of its router.
@@ -47,14 +48,14 @@ pub struct Coordinator {
 /// What a coordinator executes.
 #[derive(Debug)]
 pub enum Work {
-    Request { request: usize, kind: CallKind, tried: TryId },
+    Request(TryId),
     Group(Leading),
 }
 
 impl Coordinator {
-    pub(super) fn new(client: u64, transaction: Transaction, work: Work) -> Self {
+    pub(super) fn new(client: u64, batch: Batch<'static, u64>, work: Work) -> Self {
         let running = Running::default();
-        Self { transaction, work, running, client, wake_at: 0, due: None, reads: BTreeMap::new() }
+        Self { batch, work, running, client, wake_at: 0, due: None, reads: BTreeMap::new() }
     }
 }
 
@@ -80,18 +81,19 @@ pub struct Look {
 impl World {
     pub(super) fn begin_coordinator(&mut self, index: usize, request: usize, tried: Try) {
         let all = &mut self.transactions;
-        let plan = all.workload.plan(&all.requests[request], tried.request);
-        let small_len_max =
-            Some(SMALL_LEN_MAX).filter(|_| self.plan.has_lists && !tried.may_be_large);
+        let small_len_max = self.plan.has_lists.then_some(SMALL_LEN_MAX);
+        let plan = Plan { small_len_max, ..all.workload.plan(&all.requests[request], None) };
         let kind = CallKind::of(all.workload.command(&all.requests[request]).shape, &[]);
-        let plan = Plan { small_len_max, claimed_len: tried.claimed_len, ..plan };
-        let mut transaction = Transaction::with_limits(plan, all.limits_of(request));
-        transaction.lock_early(all.hot_keys.get(kind));
+        let mut program = all.program(request, self.now, false);
+        program.is_apart = self.plan.has_lists;
+        let budget = all.budget_of(request);
         let connection = all.connections[index].as_ref().unwrap();
         let node = connection.node;
         let client = connection.router.ids().0;
-        let work = Work::Request { request, kind, tried: tried.id };
-        self.add_coordinator(node, Coordinator::new(client, transaction, work), 0);
+        let registry = all.registries.entry(self.servers[node].life).or_default();
+        let shared = &mut SharedByBatches { registry, history: &mut all.history };
+        let batch = Batch::of_one(Box::new(program), kind, plan, &tried, budget, shared);
+        self.add_coordinator(node, Coordinator::new(client, batch, Work::Request(tried.id)), 0);
     }
 
     /// Lets a coordinator begin after some time.
@@ -145,7 +147,9 @@ impl World {
             names: all.names.entry(host.life).or_insert_with(|| Names::new(host.life)),
         };
         let coordinator = self.coordinators.get_mut(&number).unwrap();
-        coordinator.transaction.step(host.local(self.now), event, view, &mut actions);
+        let registry = all.registries.entry(host.life).or_default();
+        let shared = &mut SharedByBatches { registry, history: &mut all.history };
+        coordinator.batch.step(host.local(self.now), event, view, shared, &mut actions);
         // A leader ends only with its server.
         let is_leader = matches!(coordinator.work, Work::Group(_));
         let vanishes = !is_leader && self.has_mishap(1) && self.transactions.rng.u8(..4) == 0;
@@ -201,7 +205,7 @@ impl World {
                 let event = if is_free { Event::Claimed } else { Event::NotClaimed };
                 self.defer(number, node, Due::Step(event), 0);
             }
-            Action::Gather => self.gather(number, node),
+            Action::Gather => unreachable!("the batch answers it"),
             Action::Settle(settlement) => self.settle(node, settlement),
             Action::WakeAt(at) => {
                 let time = at.since(self.servers[node].local(self.now)).as_nanos() as Nanos;
@@ -209,15 +213,10 @@ impl World {
             }
             Action::End(outcome) => {
                 let ended = self.coordinators.remove(&number).unwrap();
-                let Work::Request { kind, tried, .. } = ended.work else {
+                let Work::Request(tried) = ended.work else {
                     return self.end_group(node, ended, &outcome);
                 };
                 let is_done = matches!(outcome, Outcome::Replied(Reply::Updated { .. }));
-                if is_done {
-                    self.transactions.hot_keys.note(kind, ended.transaction.undeclared_keys());
-                } else {
-                    self.transactions.hot_keys.forget(kind);
-                }
                 self.tally.transactions += u64::from(is_done);
                 self.end_try(ended.client, tried, outcome);
             }

@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 
-use cluster::txn::Limits;
+use cluster::execution::Budget;
 
 use super::Transactions;
 use super::workload::{Kind, Request};
@@ -108,16 +108,16 @@ impl Transactions {
     }
 
     /// Returns the thresholds for a request.
-    pub(super) fn limits_of(&self, request: usize) -> Limits {
+    pub(super) fn budget_of(&self, request: usize) -> Budget {
         if self.drill.is_none() {
-            return super::runs::limits_of(request);
+            return super::runs::budget_of(request);
         }
-        Limits {
+        Budget {
             piece_count: 2,
             piece_len: PIECE_LEN,
             wave_count: 2,
             commit_count: 1,
-            ..Limits::default()
+            ..Budget::USUAL
         }
     }
 }

@@ -1,20 +1,18 @@
-//! The host of the shipped [`Registry`] and [`Group`], which does what `node` does in a real server
-//! (R66 to R68).
+//! Offers requests to the shipped [`Registry`], and tells routers what their group has done (R66 to
+//! R68).
 //!
 //! With `--crowds`, seven connections at two servers send scripts or list commands, often with tiny
 //! limits. Such a seed has 2 s of dense faults. `--transactions`, `--lists` or `--standalone` give
 //! it their longer seeds.
 
-use std::cell::RefCell;
-use std::rc::Rc;
-
-use cluster::SlotId;
-use cluster::group_commit::{Footprint, Group, GroupId, Lead, Party, Progress, Registry};
+use cluster::execution::batch::{Batch, Footprint, Group, GroupId, Lead, Party, Registry, Shared};
+use cluster::execution::{CallHistory, CallKind};
 use cluster::router::{self, Grouped, Offer, Outcome, Rest};
-use cluster::txn::{CallKind, Event, Plan};
+use cluster::txn::{Event, Plan};
+use cluster::{SlotId, Time};
 
 use super::coordinators::{Coordinator, Work};
-use super::members::{Joined, limits_of};
+use super::members::{Joined, budget_of};
 use super::runs::Due;
 use crate::queue::{Nanos, SECOND};
 use crate::tell;
@@ -24,13 +22,26 @@ use crate::world::World;
 #[derive(Debug)]
 pub struct Leading {
     id: GroupId,
-    /// Its run borrows it for as long as that lasts.
-    pub group: Rc<RefCell<Group<u64>>>,
-    plan: Plan,
+    has_request_id: bool,
     begun_at: Nanos,
-    is_retry: bool,
     /// Whether it waits for the group before it.
     pub is_waiting: bool,
+}
+
+/// What the batches of a server share.
+pub struct SharedByBatches<'a> {
+    pub registry: &'a mut Registry<u64>,
+    pub history: &'a mut CallHistory,
+}
+
+impl Shared<u64> for SharedByBatches<'_> {
+    fn close(&mut self, now: Time, id: GroupId) -> Vec<Party<u64>> {
+        self.registry.close(now, id)
+    }
+
+    fn with_history<T>(&mut self, work: impl FnOnce(&mut CallHistory) -> T) -> T {
+        work(self.history)
+    }
 }
 
 impl World {
@@ -53,7 +64,7 @@ impl World {
         for sent in offered {
             let request = &all.requests[sent.request];
             let kind = CallKind::of(all.workload.command(request).shape, &[]);
-            let footprint = Footprint::new(kind, all.workload.plan(request, None), &all.hot_keys);
+            let footprint = Footprint::new(kind, all.workload.plan(request, None), &all.history);
             footprints.push(footprint.clone());
             party.push(Joined::boxed(all.program(sent.request, self.now, false)), footprint);
         }
@@ -64,75 +75,39 @@ impl World {
         }
         let lead = self.registry_at(node).join(party);
         tell!(self, "{} requests from {first} on join a group: {lead:?}", footprints.len());
-        let Some(Lead { id, hot_key, must_wait }) = lead else { return };
-        let limits = limits_of(first, self.plan.has_lists);
-        let group = Group::new(hot_key, limits, now);
+        let Some(lead) = lead else { return };
         let small_len_max = if first.is_multiple_of(4) { Some(1024) } else { None };
         // Without an id a lost commit is unknown at once. With one, few outages last long enough.
         let request = if first.is_multiple_of(5) { None } else { offer.request };
         let plan = Plan { request, small_len_max, ..Plan::default() };
-        let group = Rc::new(RefCell::new(group));
-        self.coordinate_group(
-            client,
-            node,
-            Leading { id, group, plan, begun_at: self.now, is_retry: false, is_waiting: must_wait },
-        );
+        let leading = Leading {
+            id: lead.id,
+            has_request_id: request.is_some(),
+            begun_at: self.now,
+            is_waiting: lead.must_wait,
+        };
+        let wait = if lead.must_wait { Lead::WAIT_MAX.as_nanos() as Nanos } else { 0 };
+        let batch = Batch::of_group(now, lead, plan, budget_of(first, self.plan.has_lists));
+        self.add_coordinator(node, Coordinator::new(client, batch, Work::Group(leading)), wait);
     }
 
-    fn coordinate_group(&mut self, client: u64, node: usize, leading: Leading) {
-        let transaction = leading.group.borrow().transaction(&leading.plan);
-        let wait = if leading.is_waiting { Lead::WAIT_MAX.as_nanos() as Nanos } else { 0 };
-        self.add_coordinator(
-            node,
-            Coordinator::new(client, transaction, Work::Group(leading)),
-            wait,
-        );
-    }
-
-    /// Closes the group of a coordinator, which then learns its keys.
-    pub(super) fn gather(&mut self, number: usize, node: usize) {
-        let Work::Group(leading) = &self.coordinators[&number].work else { unreachable!() };
-        let id = leading.id;
-        let group = Rc::clone(&leading.group);
-        let mut group = group.borrow_mut();
-        let now = self.servers[node].local(self.now);
-        group.admit(self.registry_at(node).close(now, id));
-        self.defer(number, node, Due::Step(Event::Gathered(group.gather())), 0);
-    }
-
-    /// Takes the outcome of a group's transaction.
+    /// Takes the outcome of a group.
     pub(super) fn end_group(&mut self, node: usize, ended: Coordinator, outcome: &Outcome) {
         let Work::Group(leading) = ended.work else { unreachable!() };
-        let mut group = Rc::into_inner(leading.group).unwrap().into_inner();
-        let now = self.servers[node].local(self.now);
-        group.admit(self.registry_at(node).close(now, leading.id));
-        let host = &self.servers[node];
-        let progress = group.take_outcome(
-            now,
-            outcome,
-            ended.transaction.failed_slots(),
-            host.machine.as_ref().unwrap().map().ring(),
-            &mut self.transactions.hot_keys,
-        );
-        tell!(self, "{:?} has {outcome:?}: {progress:?}", leading.id);
-        if progress == Progress::TryAgain {
-            let group = Rc::new(RefCell::new(group));
-            return self.coordinate_group(
-                ended.client,
-                node,
-                Leading { group, is_retry: true, ..leading },
-            );
-        }
-        if let count @ 2.. = group.member_count() {
+        tell!(self, "{:?} has {outcome:?}", leading.id);
+        let group = ended.batch.group();
+        let is_retry = group.is_some_and(Group::was_refused_before);
+        if let Some(count @ 2..) = group.map(Group::member_count) {
             self.tally.members += count as u64;
         }
         self.free_keys(node, leading.id);
-        let parties: Vec<_> = group.finish().collect();
-        if !leading.is_retry && self.now < leading.begun_at + SECOND {
-            self.check_blame(&parties, ended.transaction.failed_slots());
+        let failed_slots = ended.batch.transaction().failed_slots().to_vec();
+        let parties = ended.batch.finish();
+        if !is_retry && self.now < leading.begun_at + SECOND {
+            self.check_blame(&parties, &failed_slots);
         }
         for (client, grouped) in parties {
-            if leading.plan.request.is_none() {
+            if !leading.has_request_id {
                 self.excuse_lost_replies(client);
             }
             self.tell_party(client, grouped);

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::group_commit::{self, Member};
+use cluster::execution::{Budget, batch};
 use cluster::router::{self, Command};
 use cluster::{Compute, Lsn, Records, Reply, SlotId, Update, txn};
 use node::simulation::{self, Delay};
@@ -27,7 +27,7 @@ pub(crate) struct Job {
     pipeline: Range<usize>,
     command: Command,
     program: Program,
-    limits: txn::Limits,
+    budget: Budget,
     /// The value, if it is a put.
     value: Option<Vec<u8>>,
     may_join: bool,
@@ -57,17 +57,17 @@ impl Transactions {
                 program.request.1.is_slow = self.rng.u8(..3) == 0;
             }
             let may_join = plan.has_crowds && request.may_join();
-            let mut limits = self.limits_of(number);
+            let mut budget = self.budget_of(number);
             // In half of the seeds many transactions count as large, and are voted on (R69).
             if plan.seed % 2 == 1 && number % 3 < 2 {
-                limits.commit_count = 1;
+                budget.commit_count = 1;
             }
             jobs.push(Job {
                 id,
                 pipeline: pipeline.clone(),
                 command,
                 program,
-                limits,
+                budget,
                 value,
                 may_join,
             });
@@ -181,20 +181,25 @@ impl Routable for Job {
         self.program.workload.plan(self.request(), None)
     }
 
-    fn limits(&self) -> txn::Limits {
-        self.limits
+    fn batch_budget(&self) -> Budget {
+        self.budget
     }
 
     fn may_join(&self) -> bool {
         self.may_join
     }
 
-    fn to_member(&self) -> Box<dyn Member> {
+    fn to_member(&self) -> Box<dyn batch::Member + Send> {
         Joined::boxed(self.program.clone())
     }
 
-    fn group_limits(&self) -> group_commit::Limits {
-        members::limits_of(self.number(), self.request().list.is_some())
+    fn with_read<T>(&self, run: impl FnOnce(&dyn Compute) -> T) -> Option<T> {
+        let program = Program { now_ms: wall_clock::now_ms(), ..self.program.clone() };
+        Some(wall_clock::as_of(program.now_ms, || run(&program)))
+    }
+
+    fn group_budget(&self) -> Budget {
+        members::budget_of(self.number(), self.request().list.is_some())
     }
 
     fn run_apart<T>(&self, limit: Option<Duration>, _: u64, run: impl FnOnce() -> T) -> T {

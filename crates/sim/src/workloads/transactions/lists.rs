@@ -11,6 +11,7 @@
 
 use std::sync::Arc;
 
+use cluster::execution::Exit;
 use cluster::{Bytes, NewState, Records, Refusal, SlotId};
 use fastrand::Rng;
 use names::{is_page, key_in};
@@ -226,8 +227,8 @@ impl redis::Records for Watched<'_> {
         self.records.mark_as_drain();
     }
 
-    fn leave(&mut self) -> bool {
-        self.records.leave()
+    fn exit(&mut self, why: Exit) -> bool {
+        self.records.exit(why)
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::sync::atomic::Ordering;
 
+use cluster::Records;
 use cluster::coordinator::Settings;
-use cluster::group_commit::{Limits, Member};
-use cluster::{Compute as _, Records};
+use cluster::execution::batch::{BatchTime, Member};
+use cluster::execution::{Allowance, Budget};
 
 use super::workload::{Program, Request, Workload, run_in};
 use crate::plan::Plan;
@@ -53,19 +54,45 @@ pub fn is_abandoned(request: usize) -> bool {
 }
 
 /// Returns the thresholds of a group that this request leads. In half of them members often leave.
-pub fn limits_of(request: usize, has_lists: bool) -> Limits {
+pub fn budget_of(request: usize, has_lists: bool) -> Budget {
     let scale = if has_lists { 10 } else { 1 };
+    let len = 20 * scale * scale;
+    let shared = Budget::USUAL.shared;
     match request % 6 {
-        0 => Limits { access_count: 3 * scale, ..Limits::default() },
-        1 => Limits { member_len: 20 * scale * scale, ..Limits::default() },
-        2 => Limits { group_len: 20 * scale * scale, ..Limits::default() },
-        _ => Limits::default(),
+        0 => Budget { shared: Allowance { record_count: 3 * scale, ..shared }, ..Budget::USUAL },
+        1 => Budget {
+            shared: Allowance { records_len: len, memory_len: len, ..shared },
+            ..Budget::USUAL
+        },
+        2 => Budget { batch_len: len, ..Budget::USUAL },
+        _ => Budget::USUAL,
     }
 }
 
 impl Joined {
-    pub fn boxed(program: Program) -> Box<dyn Member> {
+    pub fn boxed(program: Program) -> Box<dyn Member + Send> {
         Box::new(Self { program: Program { is_apart: true, ..program }, shown_time: 0 })
+    }
+}
+
+/// The request of a batch of one.
+impl Member for Program {
+    fn byte_len(&self) -> usize {
+        cluster::Compute::byte_len(self)
+    }
+
+    fn is_abandoned(&self) -> bool {
+        false
+    }
+
+    fn fix_time(&mut self, time: BatchTime) {
+        self.now_ms = time.now_us / 1000;
+        self.has_fixed_time = true;
+    }
+
+    fn run(&self, records: &mut dyn Records) -> Vec<u8> {
+        let (slot, key) = &self.workload.keys[self.request.1.keys[0]];
+        cluster::Compute::run(self, *slot, key, records)
     }
 }
 
@@ -78,16 +105,14 @@ impl Member for Joined {
         is_abandoned(self.program.request.0)
     }
 
-    fn fix_time(&mut self, now_us: u64) {
-        self.program.now_ms = now_us / 1000;
-        self.program.has_fixed_time = true;
+    fn fix_time(&mut self, time: BatchTime) {
+        self.program.fix_time(time);
         self.shown_time = self.program.workload.shown_time.fetch_add(1, Ordering::Relaxed);
     }
 
     fn run(&self, records: &mut dyn Records) -> Vec<u8> {
         let workload = &self.program.workload;
-        let (slot, key) = &workload.keys[self.program.request.1.keys[0]];
-        let reply = self.program.run(*slot, key, records);
+        let reply = self.program.run(records);
         if !reply.is_empty() {
             workload.runs.lock().unwrap()[run_in(&reply)].shown_time = self.shown_time;
         }

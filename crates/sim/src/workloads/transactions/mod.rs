@@ -5,7 +5,8 @@
 //! |---|---|
 //! | `workload` | the requests, and the log of their runs |
 //! | `mod` | connections and their routers |
-//! | `coordinators`, `runs` | the host of transactions and settlements |
+//! | `coordinators`, `runs` | the network, clock and threads of the shipped batch |
+//! | `reads` | the shipped read at a replica |
 //! | `jobs` | the requests as a front end gives them to a standalone server |
 //! | `checks` | what must hold at the end |
 //! | `lists`, `list_checks` | the shipped commands for lists as the requests; what must hold of them |
@@ -34,6 +35,7 @@ mod jobs;
 mod list_checks;
 mod lists;
 mod members;
+mod reads;
 mod runs;
 mod sweeps;
 mod workload;
@@ -43,9 +45,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use cluster::group_commit::{GroupId, Registry};
+use cluster::execution::CallHistory;
+use cluster::execution::batch::{GroupId, Registry};
 use cluster::router::{Access, Event, Outcome, Place, Try, TryId};
-use cluster::txn::{HotKeys, Names, StepId};
+use cluster::txn::{Names, StepId};
 use cluster::{Ask, Lsn, Reply, ServerId, SlotId, Update};
 use fastrand::Rng;
 
@@ -60,6 +63,7 @@ pub use coordinators::Coordinator;
 use coordinators::{Look, Settling};
 pub(crate) use jobs::Job;
 pub use lists::context;
+use reads::EndedRead;
 use sweeps::Sweeping;
 pub use workload::is_of_transactions;
 use workload::{Kind, Program, Request, Run, Workload};
@@ -87,6 +91,8 @@ pub enum Happening {
     Tick(usize),
     /// A look is tried with a permit.
     Look(usize),
+    /// The read of this number has run at a replica.
+    Read(usize),
     /// An attempt has ended.
     Ended(usize),
     /// The server at this place looks for pages to sweep.
@@ -131,6 +137,7 @@ pub struct Transactions {
     wake_at: [Nanos; CROWD_COUNT],
     settlements: BTreeMap<usize, Settling>,
     looks: BTreeMap<usize, Look>,
+    reads: BTreeMap<usize, EndedRead>,
     sweeps: BTreeMap<usize, Sweeping>,
     /// The names of each life of a server.
     names: BTreeMap<u64, Names>,
@@ -138,7 +145,7 @@ pub struct Transactions {
     registries: BTreeMap<u64, Registry<u64>>,
     lone_keys: BTreeMap<u64, GroupId>,
     /// All servers share them, so that predictions are frequent, and often wrong.
-    hot_keys: HotKeys,
+    history: CallHistory,
     /// The attempts under way, with their replies once these have arrived.
     waiters: BTreeMap<usize, (Waiter, Reply)>,
     /// The last number given to a connection, a coordinator, a settlement, a look or a sweep.
@@ -187,11 +194,12 @@ impl Transactions {
             wake_at: [0; CROWD_COUNT],
             settlements: BTreeMap::new(),
             looks: BTreeMap::new(),
+            reads: BTreeMap::new(),
             sweeps: BTreeMap::new(),
             names: BTreeMap::new(),
             registries: BTreeMap::new(),
             lone_keys: BTreeMap::new(),
-            hot_keys: HotKeys::default(),
+            history: CallHistory::default(),
             waiters: BTreeMap::new(),
             counter: 0,
             mishap_rate: if plan.drill.is_some() { 0 } else { [0, 10, 40][rng.usize(..3)] },
@@ -349,6 +357,7 @@ impl World {
             Happening::Wake(index) => self.tick_connection(index),
             Happening::Tick(number) => self.tick_coordinator(number),
             Happening::Look(number) => self.try_permit(number),
+            Happening::Read(number) => self.end_read(number),
             Happening::Sweep(node) => self.begin_sweeps(node),
             Happening::Ended(attempt) => {
                 match self.transactions.waiters.remove(&attempt).unwrap() {
@@ -448,8 +457,14 @@ impl World {
         let is_idle = connection.router.is_idle();
         // The first and the last attempt for each server. They travel behind each other.
         let mut links = BTreeMap::new();
+        // A get takes its time, so it could not keep its order with the reads that run at once.
+        let sent = &self.transactions;
+        let has_run = all.iter().any(|routed| matches!(routed, Routed::Try(id, _) if sent.requests[sent.sent[*id].request].access() == Access::Inspect));
         for routed in all {
             match routed {
+                Routed::Try(id, tried) if has_run && tried.place == Place::Replica => {
+                    self.read_at_replica(index, id, tried.id)
+                }
                 Routed::Try(id, tried) => self.begin_try(index, (id, tried), &mut links),
                 Routed::Reply { id, reply, may_repeat } => {
                     self.note_reply((index, id), reply, may_repeat)

@@ -3,14 +3,15 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::rc::Rc;
 
-use cluster::txn::{Answer, Event, Limits, Need, Ran, Read, RunHost, Supply};
+use cluster::execution::Budget;
+use cluster::execution::batch::EndedRun;
+use cluster::txn::{Answer, Event, Need, Read, RunHost, Supply};
 use cluster::{Bytes, Reply, SlotId, Time};
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 use node::optimistic_reads::{OfStorage, answer_unchecked};
 
-use super::coordinators::{Coordinator, Work};
+use super::coordinators::Coordinator;
 use crate::queue::{MS, Nanos};
 use crate::world::World;
 
@@ -35,7 +36,7 @@ pub struct Told {
 /// A coordinator's last run.
 #[derive(Default)]
 pub struct Running {
-    coroutine: Option<Coroutine<Told, Asked, Ran>>,
+    coroutine: Option<Coroutine<Told, Asked, EndedRun<'static, u64>>>,
     is_long: bool,
     /// The keys that it has guessed, and its numbers in the log once it has ended.
     guessed: BTreeSet<Bytes>,
@@ -77,17 +78,17 @@ impl RunHost for Host<'_> {
 
 /// Returns the thresholds for a request. A third have such tiny ones that a few keys or pages take
 /// several waves, count as long, and are staged.
-pub fn limits_of(request: usize) -> Limits {
+pub fn budget_of(request: usize) -> Budget {
     if !request.is_multiple_of(3) {
-        return Limits::default();
+        return Budget::USUAL;
     }
-    Limits {
+    Budget {
         piece_count: 1 + request % 2,
         piece_len: [300, 600, 2000, 2000][request % 4],
         wave_count: [2, 4, 4, 6, 8][request % 5],
         wave_len: 1000,
         long_read_count: [2, 5, 10, 20, 50, 100, 300][request % 7],
-        ..Limits::default()
+        ..Budget::USUAL
     }
 }
 
@@ -95,33 +96,13 @@ impl World {
     pub(super) fn begin_run(&mut self, number: usize, node: usize, now_ms: u64, is_long: bool) {
         let coordinator = self.coordinators.get_mut(&number).unwrap();
         let map = self.servers[node].machine.as_ref().unwrap().shared_map();
-        let runner = coordinator.transaction.begin_run();
-        let coroutine = match &coordinator.work {
-            Work::Request { request, .. } => {
-                let mut program = self.transactions.program(*request, self.now, false);
-                program.now_ms = now_ms;
-                program.has_fixed_time = true;
-                program.is_apart = self.plan.has_lists;
-                Coroutine::new(move |yielder, _| {
-                    runner.run(&program, map.ring(), &mut Host(yielder))
-                })
-            }
-            Work::Group(leading) => {
-                let group = Rc::clone(&leading.group);
-                if coordinator.transaction.has_new_time() {
-                    group.borrow_mut().fix_time(now_ms * 1000);
-                }
-                // In some groups each member seems to take long.
-                let member_time = if number.is_multiple_of(8) { 100 * MS } else { 0 };
-                let time = Cell::new(0);
-                let clock = move || Time(time.replace(time.get() + member_time));
-                Coroutine::new(move |yielder, _| {
-                    runner.run_with(map.ring(), &mut Host(yielder), &mut |records| {
-                        group.borrow_mut().run(records, &clock);
-                    })
-                })
-            }
-        };
+        let run = coordinator.batch.begin_run(now_ms * 1000);
+        // In some groups each member seems to take long.
+        let member_time = if number.is_multiple_of(8) { 100 * MS } else { 0 };
+        let time = Cell::new(0);
+        let clock = move || Time(time.replace(time.get() + member_time));
+        let coroutine =
+            Coroutine::new(move |yielder, _| run.execute(map.ring(), &mut Host(yielder), &clock));
         coordinator.running = Running { coroutine: Some(coroutine), is_long, ..Running::default() };
         self.defer(number, node, Due::Resume(Told::default()), 0);
     }
@@ -129,7 +110,7 @@ impl World {
     /// Lets a run go on until it asks for something, or ends.
     pub(super) fn resume_run(&mut self, number: usize, node: usize, told: Told) {
         let all = &mut self.transactions;
-        let Coordinator { running, work, .. } = self.coordinators.get_mut(&number).unwrap();
+        let Coordinator { running, batch, .. } = self.coordinators.get_mut(&number).unwrap();
         let logged_count = || all.workload.runs.lock().unwrap().len();
         let next_number = logged_count();
         let answer = match running.coroutine.as_mut().unwrap().resume(told) {
@@ -153,12 +134,13 @@ impl World {
             }
             CoroutineResult::Return(ran) => {
                 running.coroutine = None;
-                running.numbers = match work {
-                    Work::Request { .. } => (next_number..logged_count()).collect(),
-                    Work::Group(it) => all.workload.log_group(&mut it.group.borrow().replies()),
+                let event = batch.end_run(ran);
+                running.numbers = match batch.group() {
+                    Some(group) => all.workload.log_group(&mut group.replies()),
+                    None => (next_number..logged_count()).collect(),
                 };
                 let takes = all.rng.u64(..if running.is_long { LONG_RUN_MAX } else { MS / 10 });
-                return self.defer(number, node, Due::Step(Event::Ran(ran)), takes);
+                return self.defer(number, node, Due::Step(event), takes);
             }
         };
         let rng = &mut self.transactions.rng;

@@ -1,22 +1,22 @@
-//! Runs an update on the newest records, pending ones included, and collects its changes. Nothing
-//! is written here.
+//! The way of a short write: the primary runs an update under its state machine's lock, on the
+//! newest records, pending ones included (R87).
+//!
+//! This file only collects the changes, and `server/requests/execute.rs` commits them. A run that
+//! does not fit has one exit, which sends the request back to its router for a batch (R46).
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use budget::{Allowance, Exit, Spent};
 use names::{Deadlines, FieldExpiry, is_page, token_of};
 use smallvec::SmallVec;
 
-use super::full_disks::ChangeSize;
 use crate::event::{Outcome, Refusal};
 use crate::feed::{Announcement, Events};
 use crate::map::feature::Feature;
 use crate::rules::expiry;
-use crate::server::replication::{Newest, Replica};
-use crate::server::server_machine::Server;
-use crate::server::txn::{Awaited, Intent};
+use crate::server::{Awaited, ChangeSize, Intent, Newest, Replica, Server};
 use crate::storage::Storage;
 use crate::storage_types::Entry;
-use crate::txn::Limits;
 use crate::txn::steps::{CHANGES_LEN_MAX, Edit, READ_LEN_MAX};
 use crate::types::{Bytes, Lsn, Record, SlotId};
 use crate::update::{Compute, Current, NewState, Purpose, Records};
@@ -25,35 +25,32 @@ use crate::write::Write;
 /// Shorter values do not count against [`READ_LEN_MAX`]: all keys of an update have 4 MiB of them.
 const COUNTED_LEN_MIN: usize = 4096;
 
-/// An update that reads more pages, or more bytes of them, runs as a transaction. That holds up no
-/// other key, and has memory claimed for its reply.
-const PAGE_COUNT_MAX: usize = 256;
-const PAGES_LEN_MAX: usize = 512 << 10;
-
 /// A change of one key.
 #[derive(Debug)]
-pub(super) struct KeyChange {
-    pub(super) slot: SlotId,
+pub(crate) struct KeyChange {
+    pub(crate) slot: SlotId,
     /// `None` stands for the operation's own key, which needs no copy.
-    pub(super) key: Option<Bytes>,
-    pub(super) state: NewState,
+    pub(crate) key: Option<Bytes>,
+    pub(crate) state: NewState,
 }
 
 /// Most updates change one key.
-pub(super) type Changes = SmallVec<[KeyChange; 1]>;
+pub(crate) type Changes = SmallVec<[KeyChange; 1]>;
 
 /// What a run of an update has brought.
 #[derive(Debug, Default)]
-pub(super) struct Ran {
-    pub(super) changes: Changes,
-    pub(super) purpose: Purpose,
-    pub(super) reply: Vec<u8>,
+pub(crate) struct Ran {
+    pub(crate) changes: Changes,
+    pub(crate) purpose: Purpose,
+    pub(crate) reply: Vec<u8>,
     /// The events of its changes, by slot.
-    pub(super) events: Vec<(SlotId, Events)>,
+    pub(crate) events: Vec<(SlotId, Events)>,
     /// The newest pending record that it has read.
-    pub(super) pending: Option<Lsn>,
+    pub(crate) pending: Option<Lsn>,
     /// The locked key that it has met. The run then counts for nothing.
-    pub(super) locked: Option<Awaited>,
+    pub(crate) locked: Option<Awaited>,
+    /// The latest time that it may have shown (R89).
+    shown_us: u64,
 }
 
 /// The newest records, while an update runs.
@@ -69,13 +66,14 @@ struct Run<'a> {
     /// The keys whose values count against [`READ_LEN_MAX`], and the bytes of these.
     counted: BTreeSet<Bytes>,
     counted_len: usize,
-    /// How many pages it has read, and their bytes.
-    page_count: usize,
-    pages_len: usize,
+    allowance: &'a Allowance,
+    spent: Spent,
+    /// Why the run has left, if it has.
+    exit: Option<Exit>,
 }
 
 impl KeyChange {
-    pub(super) fn as_write<'a>(&'a self, own_key: &'a [u8]) -> Write<'a> {
+    pub(crate) fn as_write<'a>(&'a self, own_key: &'a [u8]) -> Write<'a> {
         let (value, expires_at_ms) = self.state.parts();
         let key = self.key.as_deref().unwrap_or(own_key);
         Write { key, value, expires_at_ms, condition: None, request: None }
@@ -83,17 +81,17 @@ impl KeyChange {
 }
 
 /// Returns what the request table remembers of an update.
-pub(super) fn outcome_of(changes: &[KeyChange]) -> Outcome {
+pub(crate) fn outcome_of(changes: &[KeyChange]) -> Outcome {
     let is_delete = matches!(changes, [KeyChange { state: NewState::Absent, .. }]);
     if is_delete { Outcome::Deleted } else { Outcome::Replaced }
 }
 
 impl Ran {
-    pub(super) fn has_put(&self) -> bool {
+    pub(crate) fn has_put(&self) -> bool {
         self.changes.iter().any(|change| change.state != NewState::Absent)
     }
 
-    pub(super) fn sizes<'a>(
+    pub(crate) fn sizes<'a>(
         &'a self,
         own_key: &'a [u8],
     ) -> impl Iterator<Item = ChangeSize<'a>> + Clone {
@@ -103,13 +101,8 @@ impl Ran {
         })
     }
 
-    /// Returns whether a standalone server must write its changes in several steps (R69).
-    fn is_large_commit(&self, own_key: &[u8]) -> bool {
-        Limits::default().is_large_commit(0, self.sizes(own_key).map(ChangeSize::record_len))
-    }
-
     /// Returns the bytes of its changes, as [`CHANGES_LEN_MAX`] counts them.
-    pub(super) fn changes_len(&self, own_key: &[u8]) -> usize {
+    pub(crate) fn changes_len(&self, own_key: &[u8]) -> usize {
         let writes = self.changes.iter().map(|change| change.as_write(own_key));
         writes
             .map(|write| Edit::HEAD_LEN + write.key.len() + write.value.map_or(0, <[u8]>::len))
@@ -126,8 +119,9 @@ impl Run<'_> {
     /// Checks that a key is in reach, and not locked.
     #[inline]
     fn check(&mut self, slot: SlotId, key: &[u8], intent: Intent) -> Result<(), Refusal> {
-        if slot != self.own_slot && !self.server.config.is_standalone {
-            let refusal = if self.leave() { Refusal::NeedsLocks } else { Refusal::CrossSlot };
+        if slot != self.own_slot && !self.server.is_standalone() {
+            let refusal =
+                if self.exit(Exit::OtherSlot) { Refusal::NeedsLocks } else { Refusal::CrossSlot };
             return self.refuse(refusal);
         }
         if self.server.is_locked(slot, key, intent) && !mutant!("a sweep passes locks") {
@@ -177,24 +171,59 @@ impl Run<'_> {
         }
     }
 
-    /// Counts a page that was read. After too many, the update must run as a transaction (R53).
-    fn count_page(&mut self, len: usize) -> Result<(), Refusal> {
-        self.page_count += 1;
-        self.pages_len += len;
-        let is_long = self.page_count > PAGE_COUNT_MAX || self.pages_len > PAGES_LEN_MAX;
-        if is_long && !mutant!("many pages read in the state machine") && self.leave() {
+    /// Counts a record that was read. After too many, the update must run in a batch (R53).
+    fn count_read(&mut self, name: &[u8], len: usize) -> Result<(), Refusal> {
+        if is_page(name) {
+            self.spent.add_page(len);
+        } else {
+            self.spent.add_record(len);
+            self.count_value(name, len)?;
+        }
+        if self.spent.exceeds(self.allowance)
+            && !mutant!("many pages read in the state machine")
+            && self.exit(Exit::Size)
+        {
             return Err(Refusal::NeedsLocks);
         }
         Ok(())
     }
 
+    /// Ends a run that has more bytes than a primary takes. A batch reads in pieces and stages new
+    /// collections, unless the cluster is too old for that.
+    fn end_too_large(&mut self, refusal: Refusal) -> Refusal {
+        if self.server.map().allows(Feature::LargeRequests) {
+            self.exit(Exit::Size);
+        }
+        *self.refusal.get_or_insert(refusal)
+    }
+
+    /// Checks that one step can commit the changes.
+    fn check_changes(&mut self, compute: &dyn Compute) {
+        if self.ran.changes.len() <= 1 {
+            return;
+        }
+        if self.server.is_standalone() {
+            let lens = self.ran.sizes(self.own_key).map(ChangeSize::record_len);
+            if compute.budget().is_large_commit(0, lens) {
+                self.exit(Exit::Size);
+            }
+        } else if self.ran.changes_len(self.own_key) > CHANGES_LEN_MAX {
+            // An atomic batch must fit into one message to the replicas.
+            self.end_too_large(Refusal::TooManyBytes);
+        }
+    }
+
     /// Counts a value against [`READ_LEN_MAX`], once for each key.
     fn count_value(&mut self, key: &[u8], len: usize) -> Result<(), Refusal> {
-        let is_counted = len >= COUNTED_LEN_MIN && !self.server.config.is_standalone;
+        let is_counted = len >= COUNTED_LEN_MIN && !self.server.is_standalone();
         if is_counted && self.counted.insert(key.into()) {
             self.counted_len += len;
         }
-        if self.counted_len > READ_LEN_MAX { self.refuse(Refusal::TooLarge) } else { Ok(()) }
+        if self.counted_len > READ_LEN_MAX {
+            Err(self.end_too_large(Refusal::TooLarge))
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -203,7 +232,7 @@ impl Records for Run<'_> {
         if key == self.own_key {
             self.own_slot
         } else {
-            self.server.map.ring().slot_of(token_of(key))
+            self.server.map().ring().slot_of(token_of(key))
         }
     }
 
@@ -240,7 +269,7 @@ impl Records for Run<'_> {
         if must_await_lock && !mutant!("a field's expiry told under a lock") {
             self.check(slot, key, Intent::Write)?;
         }
-        if is_page(key) { self.count_page(len) } else { self.count_value(key, len) }
+        self.count_read(key, len)
     }
 
     fn newest(&mut self, slot: SlotId, key: &[u8], now_ms: u64) -> Result<Option<Entry>, Refusal> {
@@ -250,7 +279,7 @@ impl Records for Run<'_> {
             });
             return Ok(Some(Entry { lsn: newest.lsn, is_live }));
         }
-        if self.server.disk.has_failed() {
+        if self.server.has_failed_disk() {
             // Only a read shows whether the failure has lost this record.
             self.read(slot, key, &mut |_| ())?;
         }
@@ -297,7 +326,7 @@ impl Records for Run<'_> {
 
     fn deadlines(&mut self, slot: SlotId, key: &[u8]) -> Result<Deadlines, Refusal> {
         // Older servers would not understand what `WATCH` makes of them.
-        if !self.server.map.allows(Feature::WatchedDeadlines) {
+        if !self.server.map().allows(Feature::WatchedDeadlines) {
             return Ok(Deadlines::default());
         }
         let Some(newest) = self.pending(slot, key)? else {
@@ -313,24 +342,53 @@ impl Records for Run<'_> {
         self.server.replica(slot).map(Replica::commit_point).unwrap_or_default()
     }
 
-    fn leave(&mut self) -> bool {
-        let may_leave = self.server.map.has_transactions();
-        if may_leave {
-            self.refusal.get_or_insert(Refusal::NeedsLocks);
+    fn allowance(&self) -> &Allowance {
+        self.allowance
+    }
+
+    fn exit(&mut self, why: Exit) -> bool {
+        let may_leave = self.server.map().allows(Feature::Transactions);
+        if may_leave && self.refusal.is_none() {
+            self.refusal = Some(Refusal::NeedsLocks);
+            self.exit = Some(why);
         }
         may_leave
+    }
+
+    fn awaited(&self, key: &[u8]) -> Vec<Bytes> {
+        let waits = self.server.known_waits();
+        // This spares most writes the hash of their keys.
+        if waits.is_empty() { Vec::new() } else { waits.conditions(self.slot_of(key), key) }
+    }
+
+    fn shown_us(&self) -> u64 {
+        self.server.shown_us(self.storage)
+    }
+
+    fn note_shown_time(&mut self, shown_us: u64) {
+        self.ran.shown_us = shown_us;
     }
 }
 
 impl Server {
     /// Runs an update whose operation names `key`, and returns its changes and its reply.
-    pub(super) fn run_update(
-        &self,
+    pub(crate) fn run_update(
+        &mut self,
         slot: SlotId,
         key: &[u8],
         compute: &dyn Compute,
         storage: &mut dyn Storage,
     ) -> Result<Ran, Refusal> {
+        // The batches of an older cluster take less than its primaries do, so scripts stay longer.
+        let old = Allowance {
+            script_time: Allowance::NOT_LONG.script_time,
+            ..compute.budget().short_write
+        };
+        let allowance = if self.map().allows(Feature::LargeRequests) {
+            &compute.budget().short_write
+        } else {
+            &old
+        };
         let mut run = Run {
             server: self,
             storage,
@@ -341,29 +399,22 @@ impl Server {
             refusal: None,
             counted: BTreeSet::new(),
             counted_len: 0,
-            page_count: 0,
-            pages_len: 0,
+            allowance,
+            spent: Spent::default(),
+            exit: None,
         };
         run.ran.reply = compute.run(slot, key, &mut run);
-        // An atomic batch must fit into one message to the replicas.
-        let is_limited = run.ran.changes.len() > 1 && !self.config.is_standalone;
-        if is_limited && run.ran.changes_len(key) > CHANGES_LEN_MAX {
-            run.refusal.get_or_insert(Refusal::TooManyBytes);
-        }
-        if self.config.is_standalone && run.ran.changes.len() > 1 && run.ran.is_large_commit(key) {
-            run.leave();
-        }
+        run.check_changes(compute);
         if self.has_notifications() && run.refusal.is_none() {
             run.find_events();
         }
-        match run.refusal {
-            // A transaction reads in pieces, and stages new collections.
-            Some(Refusal::TooManyBytes | Refusal::TooLarge)
-                if self.map.allows(Feature::LargeRequests) =>
-            {
-                Err(Refusal::NeedsLocks)
-            }
-            None | Some(Refusal::Locked) => Ok(run.ran),
+        let Run { ran, refusal, exit, .. } = run;
+        if let Some(why) = exit {
+            self.count_exit(why);
+        }
+        self.note_shown_time(ran.shown_us, storage);
+        match refusal {
+            None | Some(Refusal::Locked) => Ok(ran),
             Some(refusal) => Err(refusal),
         }
     }

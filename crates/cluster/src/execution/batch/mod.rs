@@ -1,4 +1,8 @@
-//! Group commit: requests that would wait for the same keys run as one [transaction](crate::txn).
+//! The way of a batch: one or more requests run at their own server, outside the state machine's
+//! lock, as one [transaction](crate::txn) (R87).
+//!
+//! A request that no primary can execute is a batch of one. Requests that would wait for the same
+//! keys share a batch, and are a *group*:
 //!
 //! ```text
 //! a router offers requests ─▶ does anything at this server use their keys?
@@ -14,6 +18,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
+//! | `machine` | steps the transaction, runs the requests, and learns from them |
 //! | `member` | members, parties, and what a party is told |
 //! | `registry` | decides who joins whom, and which key a group locks first (R66) |
 //! | `group` | runs the members, and decides who leaves (R67) |
@@ -25,11 +30,12 @@
 //! `feed/` for announcements.
 
 mod group;
+mod machine;
 mod member;
 mod overlay;
 mod registry;
 
 pub use group::{Group, Progress};
-pub use member::{Footprint, Member, Party};
-pub use overlay::Limits;
+pub use machine::{Batch, EndedRun, Run, Shared};
+pub use member::{BatchTime, Footprint, Member, Party};
 pub use registry::{GroupId, Lead, MEMBER_COUNT_MAX, Registry};

@@ -2,7 +2,8 @@
 //!
 //! | a member leaves because | and then |
 //! |---|---|
-//! | it is long or large | goes without a group |
+//! | it is large | goes without a group |
+//! | it is long, lists keys, or must let a blocked client go first | runs in a batch of its own |
 //! | the group has enough to do | joins the next group |
 //! | a slot of its keys refuses for now | is tried again, within its own time limit |
 //! | a slot of its keys refuses for good | goes without a group, and gets its own answer |
@@ -10,14 +11,16 @@
 
 use std::time::Duration;
 
+use budget::{Budget, Exit};
 use hashring::Ring;
 use names::token_of;
 
-use super::member::{Party, Seat};
-use super::overlay::{Limits, Overlay, Verdict};
+use super::member::{BatchTime, Party, Seat};
+use super::overlay::{Overlay, Verdict};
 use crate::event::{Refusal, Reply};
+use crate::execution::CallHistory;
 use crate::router::{Grouped, Outcome, Rest};
-use crate::txn::{Gathered, HotKeys, Plan, Transaction};
+use crate::txn::{Gathered, Plan, Transaction};
 use crate::types::{Bytes, SlotId, Time};
 use crate::update::Records;
 
@@ -41,29 +44,51 @@ pub enum Progress {
 #[derive(Debug)]
 pub struct Group<C> {
     hot_key: Option<Bytes>,
-    limits: Limits,
+    budget: Budget,
     begun_at: Time,
     parties: Vec<Party<C>>,
     is_unknown: bool,
+    has_run: bool,
+    was_refused_before: bool,
 }
 
 impl<C> Group<C> {
     /// Returns a group whose parties come later.
     #[must_use]
-    pub fn new(hot_key: Option<Bytes>, limits: Limits, now: Time) -> Self {
-        Self { hot_key, limits, begun_at: now, parties: Vec::new(), is_unknown: false }
+    pub fn new(hot_key: Option<Bytes>, budget: Budget, now: Time) -> Self {
+        Self {
+            hot_key,
+            budget,
+            begun_at: now,
+            parties: Vec::new(),
+            is_unknown: false,
+            has_run: false,
+            was_refused_before: false,
+        }
     }
 
     /// Returns its next transaction. `plan` has what the leader's server and connection add.
     #[must_use]
     pub fn transaction(&self, plan: &Plan) -> Transaction {
         let keys = self.hot_key.iter().cloned().collect();
-        Transaction::of_group(Plan { keys, is_write: true, ..plan.clone() })
+        Transaction::of_group(Plan { keys, is_write: true, ..plan.clone() }, self.budget)
     }
 
     /// Takes the parties from [`Registry::close`](super::Registry::close).
     pub fn admit(&mut self, parties: Vec<Party<C>>) {
+        assert!(parties.is_empty() || !self.has_run, "nobody joins after the first run");
+        assert!(parties.iter().all(|party| !party.seats.is_empty()), "each party has a request");
         self.parties.extend(parties);
+    }
+
+    /// Returns whether it has gone on without some members, after a refusal.
+    #[must_use]
+    pub fn was_refused_before(&self) -> bool {
+        self.was_refused_before
+    }
+
+    pub(super) fn connection_count(&self) -> usize {
+        self.parties.len()
     }
 
     fn seats(&self) -> impl Iterator<Item = &Seat> {
@@ -104,20 +129,22 @@ impl<C> Group<C> {
     }
 
     /// Gives the members the time of the runs, in their order.
-    pub fn fix_time(&mut self, now_us: u64) {
+    pub fn fix_time(&mut self, time: BatchTime) {
         let mut seats: Vec<_> = self.parties.iter_mut().flat_map(|it| &mut it.seats).collect();
         if mutant!("time that falls from member to member") {
             seats.reverse();
         }
         for seat in seats {
-            seat.member.fix_time(now_us);
+            seat.member.fix_time(time);
         }
     }
 
     /// Runs the members one after the other, and gives their changes to `stored`.
     pub fn run(&mut self, stored: &mut dyn Records, clock: &dyn Fn() -> Time) {
+        assert!(!self.is_unknown, "nothing runs after a commit that may have been done");
+        self.has_run = true;
         let begun_at = clock();
-        let mut overlay = Overlay::new(stored, self.limits);
+        let mut overlay = Overlay::new(stored, &self.budget);
         let mut has_enough = false;
         for party in &mut self.parties {
             let mut index = 0;
@@ -128,7 +155,8 @@ impl<C> Group<C> {
                 }
                 match overlay.run(seat) {
                     Verdict::Stays => index += 1,
-                    Verdict::Leaves => party.leave_from(index, Rest::Apart),
+                    Verdict::Leaves(Exit::Size) => party.leave_from(index, Rest::Apart),
+                    Verdict::Leaves(why) => party.leave_from(index, Rest::Left(why)),
                     Verdict::RunFailed => return,
                 }
                 has_enough = overlay.is_full() || clock().since(begun_at) >= RUN_MAX;
@@ -144,12 +172,14 @@ impl<C> Group<C> {
         outcome: &Outcome,
         failed_slots: &[SlotId],
         ring: &Ring,
-        hot_keys: &mut HotKeys,
+        history: &mut CallHistory,
     ) -> Progress {
         let refusal = match outcome {
             Outcome::Replied(Reply::Updated { .. }) => {
+                assert!(self.has_run, "a commit follows a run");
                 for Seat { footprint, last_run, .. } in self.seats() {
-                    hot_keys.note(footprint.kind, last_run.undeclared_reads.iter());
+                    history.note(footprint.kind, last_run.undeclared_reads.iter());
+                    history.note_exit(footprint.kind, last_run.exit);
                 }
                 return Progress::Ended;
             }
@@ -176,7 +206,7 @@ impl<C> Group<C> {
                 || mutant!("a slot that refuses the members of others");
             if is_to_blame {
                 // It may have been refused for a key that it no longer needs.
-                hot_keys.forget(seat.footprint.kind);
+                history.forget(seat.footprint.kind);
             }
             is_to_blame
         });
@@ -189,6 +219,7 @@ impl<C> Group<C> {
         {
             self.hot_key = None;
         }
+        self.was_refused_before = true;
         Progress::TryAgain
     }
 

@@ -1,13 +1,16 @@
 //! The records as a member sees them: the stored ones, under the changes of the members before it.
 //!
 //! A member's own changes are added only when it has ended within its limits. So one that leaves
-//! is undone alone (R67).
+//! is undone alone (R67). The request of a batch of one has no such limits, and its changes go
+//! straight to the transaction.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use names::PagesId;
+use budget::{Allowance, Budget, Exit, Spent};
+use names::{PagesId, is_page};
 
-use super::member::{MemberRun, Seat};
+use super::member::{Member, MemberRun, Seat};
 use crate::event::Refusal;
 use crate::feed::Announcement;
 use crate::rules::pages::stands_for_itself;
@@ -19,30 +22,6 @@ use crate::update::{Current, NewState, Records};
 /// so `WATCH` fails also if the old value was restored.
 const UNCOMMITTED: Lsn = Lsn(u64::MAX);
 
-/// The sizes at which members leave a group. Tests make them tiny.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
-    /// Most reads and writes of one member: a few milliseconds of them.
-    pub access_count: usize,
-    /// Most bytes that one member reads and writes, and most memory that it needs.
-    pub member_len: usize,
-    /// Longest reply. A longer one needs memory that only its own connection can claim.
-    pub reply_len: usize,
-    /// Bytes of changes and replies after which the other members go to the next group.
-    pub group_len: usize,
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self {
-            access_count: 2048,
-            member_len: 1 << 20,
-            reply_len: (256 << 10) - 1,
-            group_len: 1 << 20,
-        }
-    }
-}
-
 #[derive(Debug)]
 struct Change {
     slot: SlotId,
@@ -53,8 +32,7 @@ struct Change {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Stays,
-    /// It is long or large.
-    Leaves,
+    Leaves(Exit),
     /// A stored record could not be read, so the whole run counts for nothing.
     RunFailed,
 }
@@ -62,7 +40,7 @@ pub(super) enum Verdict {
 /// The changes of a group's run so far.
 pub(super) struct Overlay<'a> {
     stored: &'a mut dyn Records,
-    limits: Limits,
+    budget: &'a Budget,
     changes: BTreeMap<Vec<u8>, Change>,
     announcements: BTreeMap<SlotId, Announcement>,
     /// Whether a member has changed keys without announcing it, because it had an older setting.
@@ -74,12 +52,12 @@ pub(super) struct Overlay<'a> {
 /// The run of one member.
 struct MemberRecords<'o, 'a> {
     overlay: &'o mut Overlay<'a>,
-    declared: &'o [Bytes],
+    /// The keys that the request names, if it shares its batch.
+    declared: Option<&'o [Bytes]>,
     run: MemberRun,
     changes: Vec<(Vec<u8>, Change)>,
     announcements: Vec<(SlotId, Announcement)>,
-    access_count: usize,
-    accessed_len: usize,
+    spent: Spent,
     verdict: Verdict,
 }
 
@@ -90,10 +68,10 @@ impl Change {
 }
 
 impl<'a> Overlay<'a> {
-    pub(super) fn new(stored: &'a mut dyn Records, limits: Limits) -> Self {
+    pub(super) fn new(stored: &'a mut dyn Records, budget: &'a Budget) -> Self {
         Self {
             stored,
-            limits,
+            budget,
             changes: BTreeMap::new(),
             announcements: BTreeMap::new(),
             has_unannounced: false,
@@ -102,25 +80,36 @@ impl<'a> Overlay<'a> {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.len > self.limits.group_len
+        self.len > self.budget.batch_len
     }
 
-    /// Runs a member, and keeps its changes if it stays.
-    pub(super) fn run(&mut self, seat: &mut Seat) -> Verdict {
-        let mut records = MemberRecords {
+    fn records_for<'o>(&'o mut self, declared: Option<&'o [Bytes]>) -> MemberRecords<'o, 'a> {
+        MemberRecords {
             overlay: self,
-            declared: &seat.footprint.declared,
+            declared,
             run: MemberRun::default(),
             changes: Vec::new(),
             announcements: Vec::new(),
-            access_count: 0,
-            accessed_len: 0,
+            spent: Spent::default(),
             verdict: Verdict::Stays,
-        };
-        let reply = seat.member.run(&mut records);
-        if reply.len() > records.overlay.limits.reply_len {
-            records.leave();
         }
+    }
+
+    /// Runs the request of a batch of one.
+    pub(super) fn run_only(mut self, member: &dyn Member) -> MemberRun {
+        let mut records = self.records_for(None);
+        let reply = member.run(&mut records);
+        MemberRun { reply, ..records.run }
+    }
+
+    /// Runs a member of a group, and keeps its changes if it stays.
+    pub(super) fn run(&mut self, seat: &mut Seat) -> Verdict {
+        let mut records = self.records_for(Some(&seat.footprint.declared));
+        let reply = seat.member.run(&mut records);
+        if reply.len() > records.overlay.budget.shared_reply_len {
+            records.exit(Exit::Size);
+        }
+        records.note_undeclared_slots();
         let MemberRecords { run, changes, announcements, verdict, .. } = records;
         seat.last_run = MemberRun { reply, has_written: !changes.is_empty(), ..run };
         if verdict == Verdict::Stays || mutant!("a member that leaves is not undone") {
@@ -168,21 +157,47 @@ impl MemberRecords<'_, '_> {
         if self.verdict == Verdict::Stays { Ok(()) } else { Err(Refusal::NeedsLocks) }
     }
 
-    /// Counts a read or a write against the member's limits.
-    fn count(&mut self, len: usize) -> Result<(), Refusal> {
-        self.access_count += 1;
-        self.accessed_len += len;
-        let limits = self.overlay.limits;
-        if self.access_count > limits.access_count || self.accessed_len > limits.member_len {
-            self.leave();
+    fn is_shared(&self) -> bool {
+        self.declared.is_some()
+    }
+
+    /// Notes why the request would not fit into a short write.
+    fn note_exit(&mut self, why: Exit) {
+        self.run.exit = self.run.exit.max(Some(why));
+    }
+
+    fn note_undeclared_slots(&mut self) {
+        let Some([first, ..]) = self.declared else { return };
+        if self.run.undeclared_slots.is_empty() {
+            return;
+        }
+        let own = self.slot_of(first);
+        let has_other = self.run.undeclared_slots.iter().any(|slot| *slot != own);
+        self.note_exit(if has_other { Exit::OtherSlot } else { Exit::UndeclaredKey });
+    }
+
+    /// Compares what the request has spent with its allowance.
+    fn check_spent(&mut self) -> Result<(), Refusal> {
+        if self.spent.exceeds(&self.overlay.budget.short_write) {
+            self.note_exit(Exit::Size);
+        }
+        if self.spent.exceeds(self.allowance()) {
+            self.exit(Exit::Size);
         }
         self.check()
     }
 
+    /// Counts a write, or the read of a key.
+    fn count(&mut self, len: usize) -> Result<(), Refusal> {
+        self.spent.add_record(len);
+        self.check_spent()
+    }
+
     /// Notes the slot of a key that the request does not name. Returns whether it is such a key.
     fn note_if_undeclared(&mut self, slot: SlotId, key: &[u8]) -> bool {
+        let Some(declared) = self.declared else { return false };
         let is_undeclared =
-            stands_for_itself(key) && self.declared.binary_search_by(|it| (**it).cmp(key)).is_err();
+            stands_for_itself(key) && declared.binary_search_by(|it| (**it).cmp(key)).is_err();
         if is_undeclared {
             self.run.undeclared_slots.push(slot);
         }
@@ -229,7 +244,11 @@ impl Records for MemberRecords<'_, '_> {
         } else {
             self.use_stored(|stored| stored.read(slot, key, &mut look))?;
         }
-        self.count(len)
+        if !is_page(key) {
+            return self.count(len);
+        }
+        self.spent.add_page(len);
+        self.check_spent()
     }
 
     fn newest(&mut self, slot: SlotId, key: &[u8], now_ms: u64) -> Result<Option<Entry>, Refusal> {
@@ -246,6 +265,9 @@ impl Records for MemberRecords<'_, '_> {
     }
 
     fn write(&mut self, slot: SlotId, key: &[u8], state: NewState) {
+        if !self.is_shared() {
+            return self.overlay.stored.write(slot, key, state);
+        }
         let change = Change { slot, state };
         if change.state != NewState::Same && self.count(key.len() + change.value_len()).is_ok() {
             self.note_if_undeclared(slot, key);
@@ -254,7 +276,18 @@ impl Records for MemberRecords<'_, '_> {
     }
 
     fn announce(&mut self, slot: SlotId, announcement: Announcement) {
-        self.announcements.push((slot, announcement));
+        if self.is_shared() {
+            self.announcements.push((slot, announcement));
+        } else {
+            self.overlay.stored.announce(slot, announcement);
+        }
+    }
+
+    fn mark_as_drain(&mut self) {
+        // A full disk judges each request by itself (R65).
+        if !self.is_shared() {
+            self.overlay.stored.mark_as_drain();
+        }
     }
 
     fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {
@@ -262,17 +295,50 @@ impl Records for MemberRecords<'_, '_> {
     }
 
     fn reserve(&mut self, len: usize) -> Result<(), Refusal> {
-        if len > self.overlay.limits.member_len {
-            self.leave();
+        if len > self.allowance().memory_len {
+            self.exit(Exit::Size);
         }
         let group_len = self.overlay.len;
         self.use_stored(|stored| stored.reserve(group_len + len))
     }
 
-    fn leave(&mut self) -> bool {
+    fn allowance(&self) -> &Allowance {
+        if self.is_shared() { &self.overlay.budget.shared } else { &Allowance::NOT_LONG }
+    }
+
+    fn exit(&mut self, why: Exit) -> bool {
+        self.note_exit(why);
+        if !self.is_shared() {
+            return self.overlay.stored.exit(why);
+        }
         if self.verdict == Verdict::Stays {
-            self.verdict = Verdict::Leaves;
+            self.verdict = Verdict::Leaves(why);
         }
         true
+    }
+
+    fn ask_servers(&mut self, why: Exit, ask: &mut dyn FnMut()) -> Result<(), Refusal> {
+        self.note_exit(why);
+        // A listing would miss the uncommitted writes of the requests before it (R88).
+        if why.needs_own_batch() && !mutant!("a listing in a shared batch") {
+            self.exit(why);
+        }
+        self.use_stored(|stored| stored.ask_servers(why, ask))
+    }
+
+    fn awaited(&self, key: &[u8]) -> Vec<Bytes> {
+        self.overlay.stored.awaited(key)
+    }
+
+    fn note_shown_time(&mut self, shown_us: u64) {
+        self.overlay.stored.note_shown_time(shown_us);
+    }
+
+    fn note_script_time(&mut self, time: Duration) {
+        if time >= Allowance::NOT_LONG.script_time {
+            self.note_exit(Exit::LongScript);
+        } else if time >= self.overlay.budget.short_write.script_time {
+            self.note_exit(Exit::Time);
+        }
     }
 }

@@ -1,35 +1,36 @@
-//! Coordinates [transactions](cluster::txn) for this server's clients.
+//! Hosts the [batches](cluster::execution::batch) of this server's clients.
 //!
-//! The connection's thread steps a [`Transaction`], has its steps sent (`steps.rs`), waits for their
-//! replies, and runs the request. When the run waits for a record, the same thread steps the
-//! transaction further, from within the run.
+//! A connection's thread steps the batch, has its steps sent (`steps.rs`), waits for their replies,
+//! and runs the requests. When a run waits for a record, the same thread steps the batch further,
+//! from within the run.
 
 use std::marker::PhantomData;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use cluster::txn::{
-    Action, Answer, CallKind, Event, HotKeys, KEY_COUNT_MAX, Need, Plan, Read, RunHost, Runner,
-    Supply, Transaction, View,
-};
-use cluster::{Reply, SlotId, Time, TransactionCounts, router};
+use cluster::execution::batch::{Batch, GroupId, Party, Shared};
+use cluster::execution::{self, Budget, CallHistory, Choice, Exit, Profile};
+use cluster::txn::{Action, Answer, Event, KEY_COUNT_MAX, Need, Plan, Read, RunHost, Supply, View};
+use cluster::{SlotId, Time, TransactionCounts, router};
 use names::token_of;
 use net::LARGE_REPLY_LEN;
 
 use crate::node::Node;
-use crate::request::batch::{Batch, Outcome};
 use crate::request::lock_keeper::KeptLocks;
-use crate::request::operations::Task;
+use crate::request::mailbox::Address;
 use crate::request::optimistic_reads::{answer_by_permit, answer_unchecked};
-use crate::request::routable::{Attempt, Routable};
+use crate::request::routable::Routable;
 use crate::request::steps::{AwaitedStep, Round};
-use crate::{clock, wall_clock};
+use crate::{clock, simulation, wall_clock};
 
-/// A transaction under way, for a request of type `R`.
+/// A run that waits so long for other servers' answers is long, like a script of that time (R88).
+const LONG_WAIT: Duration = Duration::from_millis(100);
+
+/// A batch under way, for requests of type `R`.
 pub(super) struct Coordinator<'a, R> {
     node: &'a Arc<Node>,
-    pub(super) transaction: Transaction,
-    has_run: bool,
+    pub(super) batch: Batch<'a, Address>,
     kept_locks: KeptLocks,
     raise_claim: &'a mut dyn FnMut(usize) -> bool,
     /// What the transaction has not been told yet.
@@ -43,9 +44,8 @@ pub(super) struct Coordinator<'a, R> {
 }
 
 /// Why the transaction is stepped no further for now.
-pub(super) enum Turn {
-    Gather,
-    Run { now_us: u64, is_long: bool },
+enum Turn {
+    Run { now_us: u64 },
     Resume(Option<Supply>),
     End(router::Outcome),
 }
@@ -53,14 +53,14 @@ pub(super) enum Turn {
 impl<'a, R: Routable> Coordinator<'a, R> {
     pub(super) fn new(
         node: &'a Arc<Node>,
-        transaction: Transaction,
+        batch: Batch<'a, Address>,
+        kept_locks: KeptLocks,
         raise_claim: &'a mut dyn FnMut(usize) -> bool,
     ) -> Self {
         Self {
             node,
-            transaction,
-            has_run: false,
-            kept_locks: node.requests.lock_keeper.add(clock::now()),
+            batch,
+            kept_locks,
             raise_claim,
             events: Vec::new(),
             actions: Vec::new(),
@@ -71,42 +71,33 @@ impl<'a, R: Routable> Coordinator<'a, R> {
         }
     }
 
-    pub(super) fn begin_run(&mut self) -> Runner {
-        if self.has_run {
-            self.node.requests.repeated_run_count.fetch_add(1, Ordering::Relaxed);
-        }
-        self.has_run = true;
-        self.transaction.begin_run()
-    }
-
-    /// Steps the transaction and runs the request, until there is an outcome.
-    fn execute(&mut self, request: &mut R, attempt: Attempt) -> router::Outcome {
-        // All runs of the request draw the same random numbers.
-        let seed = fastrand::u64(..);
+    /// Steps the batch and runs its requests, until there is an outcome.
+    pub(super) fn execute(&mut self) -> router::Outcome {
         let mut event = Event::Tick;
+        let mut has_run = false;
         loop {
-            let (now_us, is_long) = match self.drive(event) {
-                Turn::Run { now_us, is_long } => (now_us, is_long),
+            let run = match self.drive(event) {
+                Turn::Run { now_us } => self.batch.begin_run(now_us),
                 Turn::End(outcome) => return outcome,
                 Turn::Resume(_) => unreachable!("no run waits"),
-                Turn::Gather => unreachable!("it is no group"),
             };
-            if self.transaction.has_new_time() {
-                request.fix_time(now_us);
+            if has_run {
+                self.node.requests.repeated_run_count.fetch_add(1, Ordering::Relaxed);
             }
-            let Task::Run { program, .. } = request.task(attempt) else {
-                unreachable!("a put has one key")
-            };
-            let limit = if is_long { Some(self.node.requests.long_run_max) } else { None };
-            let map = self.node.map();
-            let runner = self.begin_run();
-            let run = || runner.run(program, map.ring(), self);
-            event = Event::Ran(request.run_apart(limit, seed, run));
+            has_run = true;
+            let ended = run.execute(self.node.map().ring(), self, &clock::now);
+            event = self.batch.end_run(ended);
+            if let Some(group) = self.batch.group() {
+                simulation::with(|it| it.note_group_run(&mut group.replies()));
+            }
         }
     }
 
     /// Gives the transaction an event, and steps it until it is the request's turn.
-    pub(super) fn drive(&mut self, event: Event) -> Turn {
+    fn drive(&mut self, event: Event) -> Turn {
+        if self.kept_locks.take_long() {
+            self.events.push(Event::ProvedLong);
+        }
         self.events.push(event);
         loop {
             if let Some(turn) = self.step() {
@@ -131,9 +122,9 @@ impl<'a, R: Routable> Coordinator<'a, R> {
         let view = View { map: &map, well_at: node.well_at(), now_ms: now_us / 1000, names };
         self.kept_locks.set_busy(Some(now));
         for event in self.events.drain(..) {
-            self.transaction.step(now, event, view, &mut self.actions);
+            self.batch.step(now, event, view, &mut &**node, &mut self.actions);
         }
-        self.kept_locks.follow(&self.transaction, &self.actions, now);
+        self.kept_locks.follow(self.batch.transaction(), &self.actions, now);
         let mut awaited = Vec::new();
         let mut unawaited = Vec::new();
         let mut turn = None;
@@ -144,11 +135,14 @@ impl<'a, R: Routable> Coordinator<'a, R> {
                 Action::Settle(settlement) => node.settle(settlement),
                 Action::WakeAt(at) => self.wake_at = at,
                 Action::Claim(len) => {
-                    let is_claimed = (self.raise_claim)(len);
+                    // On a standalone server a claim first queues the leader's held replies, which may wait
+                    // for its client. Nobody else must wait for that.
+                    let may_claim = !node.requests.routing.is_standalone || !self.batch.is_shared();
+                    let is_claimed = may_claim && (self.raise_claim)(len);
                     self.events.push(if is_claimed { Event::Claimed } else { Event::NotClaimed });
                 }
-                Action::Run { is_long, .. } => turn = Some(Turn::Run { now_us, is_long }),
-                Action::Gather => turn = Some(Turn::Gather),
+                Action::Run { .. } => turn = Some(Turn::Run { now_us }),
+                Action::Gather => unreachable!("the batch answers it"),
                 Action::Resume(supply) => turn = Some(Turn::Resume(supply)),
                 Action::End(outcome) => return Some(Turn::End(outcome)),
             }
@@ -192,6 +186,14 @@ impl<R: Routable> RunHost for Coordinator<'_, R> {
         try_permit()
     }
 
+    fn ask_servers(&mut self, ask: &mut dyn FnMut()) {
+        outside_the_run::<R, _>(|| {
+            self.kept_locks.set_long_from(clock::now() + LONG_WAIT);
+            ask();
+            self.kept_locks.cancel_long();
+        });
+    }
+
     fn free_len(&self) -> u64 {
         self.node.store.room().unwrap_or(0)
     }
@@ -207,12 +209,35 @@ impl<R: Routable> RunHost for Coordinator<'_, R> {
     fn wait(&mut self, need: Need) -> Option<Supply> {
         match outside_the_run::<R, _>(|| self.drive(Event::Needs(need))) {
             Turn::Resume(supply) => supply,
-            Turn::Gather | Turn::Run { .. } | Turn::End(_) => unreachable!("a run ends first"),
+            Turn::Run { .. } | Turn::End(_) => unreachable!("a run ends first"),
         }
     }
 }
 
+impl Shared<Address> for &Node {
+    fn close(&mut self, now: Time, id: GroupId) -> Vec<Party<Address>> {
+        self.requests.groups.registry().close(now, id)
+    }
+
+    fn with_history<T>(&mut self, work: impl FnOnce(&mut CallHistory) -> T) -> T {
+        work(&mut self.history())
+    }
+}
+
 impl Node {
+    /// Chooses the way of a request at this server.
+    #[doc(hidden)]
+    #[inline]
+    pub fn choose_way(&self, profile: Profile, budget: &Budget) -> Choice {
+        execution::choose(profile, &self.borrow_map(), self.requests.routing, budget)
+    }
+
+    /// Returns why the last call of a script would not have fitted into a short write.
+    #[doc(hidden)]
+    pub fn last_exit_of(&self, shape: u64) -> Option<Exit> {
+        self.history().exit_of(shape)
+    }
+
     /// Returns whether no single primary can execute a request that names these keys. One that may
     /// not leave this server can be executed here only as a transaction.
     pub fn is_spanning<'k>(&self, keys: impl Iterator<Item = &'k [u8]>, may_leave: bool) -> bool {
@@ -229,43 +254,18 @@ impl Node {
         has_other_slot || slots.next().is_some()
     }
 
-    /// Executes a request as a transaction, and waits for it. Its outcome is the only one of `batch`.
-    pub(super) fn transact(
-        self: &Arc<Self>,
-        request: &mut impl Routable,
-        tried: &router::Try,
-        batch: &Batch,
-        raise_claim: &mut dyn FnMut(usize) -> bool,
-    ) {
-        let attempt = Attempt::of(tried, 0);
-        let plan = request.plan();
-        let kind = CallKind::of(request.command().shape, &plan.keys);
-        let plan = Plan {
-            request: plan.request.or(attempt.request),
-            small_len_max: if attempt.may_be_large { None } else { Some(LARGE_REPLY_LEN) },
-            claimed_len: tried.claimed_len,
+    /// Returns a batch's plan with what this server adds.
+    pub(super) fn complete_plan(&self, plan: Plan) -> Plan {
+        Plan {
+            small_len_max: Some(LARGE_REPLY_LEN),
             own: Some(self.id),
             is_standalone: self.requests.routing.is_standalone,
             ..plan
-        };
-        let mut transaction = Transaction::with_limits(plan, request.limits());
-        transaction.lock_early(self.hot_keys().get(kind));
-        let mut coordinator = Coordinator::new(self, transaction, raise_claim);
-        let outcome = coordinator.execute(request, attempt);
-        let Coordinator { transaction, unsynced, .. } = coordinator;
-        if let router::Outcome::Replied(Reply::Updated { .. }) = outcome {
-            self.hot_keys().note(kind, transaction.undeclared_keys());
-        } else {
-            self.hot_keys().forget(kind);
-        }
-        match outcome {
-            router::Outcome::Replied(reply) => batch.add([(0, Outcome::Replied(reply))], unsynced),
-            router::Outcome::Large(len) => batch.add([(0, Outcome::Large(len))], None),
         }
     }
 
-    pub(super) fn hot_keys(&self) -> MutexGuard<'_, HotKeys> {
-        self.requests.hot_keys.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn history(&self) -> MutexGuard<'_, CallHistory> {
+        self.requests.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns what this server has counted of transactions.

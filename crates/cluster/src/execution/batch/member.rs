@@ -2,22 +2,37 @@
 
 use std::fmt;
 
+use budget::Exit;
+
+use crate::execution::{CallHistory, CallKind};
 use crate::router::Rest;
-use crate::txn::{CallKind, HotKeys, Plan};
+use crate::txn::Plan;
 use crate::types::{Bytes, SlotId};
 use crate::update::Records;
 
-/// A request that another connection's thread can run. It brings its own user, database and limits.
-pub trait Member: fmt::Debug + Send {
+/// The time of an attempt's runs, in microseconds since 1970.
+#[derive(Clone, Copy, Debug)]
+pub struct BatchTime {
+    /// The clock, which decides expiry.
+    pub now_us: u64,
+    /// What earlier writers of the keys have shown. `TIME` must be later (R89).
+    pub shown_us: u64,
+}
+
+/// A request in a batch. It brings its own user, database and limits.
+pub trait Member: fmt::Debug {
     /// Returns about how many bytes it has.
     fn byte_len(&self) -> usize;
 
     /// Returns whether it is the try of a blocked client that has gone (R57).
     fn is_abandoned(&self) -> bool;
 
-    /// Fixes the time of its runs, in microseconds since 1970. What it shows of the time is later
+    /// Fixes the time of its runs. What it shows of the time is later
     /// than what the members before it show.
-    fn fix_time(&mut self, now_us: u64);
+    fn fix_time(&mut self, time: BatchTime);
+
+    /// Gives its next runs the long time limit (R61). Only the request of a batch of one gets that.
+    fn make_long(&mut self) {}
 
     /// Runs it, and returns its reply. It has no other effect, and may run again.
     fn run(&self, records: &mut dyn Records) -> Vec<u8>;
@@ -38,11 +53,11 @@ pub struct Footprint {
 impl Footprint {
     /// Returns that of a request of this kind.
     #[must_use]
-    pub fn new(kind: CallKind, plan: Plan, hot_keys: &HotKeys) -> Self {
+    pub fn new(kind: CallKind, plan: Plan, history: &CallHistory) -> Self {
         let mut declared = plan.keys;
         declared.sort_unstable();
         declared.dedup();
-        Self { kind, declared, predicted: hot_keys.get(kind), is_blind: plan.is_blind }
+        Self { kind, declared, predicted: history.get(kind), is_blind: plan.is_blind }
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
@@ -53,7 +68,7 @@ impl Footprint {
 /// A member in its party.
 #[derive(Debug)]
 pub(super) struct Seat {
-    pub(super) member: Box<dyn Member>,
+    pub(super) member: Box<dyn Member + Send>,
     pub(super) footprint: Footprint,
     pub(super) last_run: MemberRun,
 }
@@ -66,6 +81,8 @@ pub(super) struct MemberRun {
     /// The slots of the undeclared keys that it has used, and those of the keys that it has read.
     pub(super) undeclared_slots: Vec<SlotId>,
     pub(super) undeclared_reads: Vec<Bytes>,
+    /// Why it would not have fitted into a short write.
+    pub(super) exit: Option<Exit>,
 }
 
 /// The members of one connection, in its order. The host reaches the connection by a `C`.
@@ -84,7 +101,7 @@ impl<C> Party<C> {
     }
 
     /// Adds the connection's next request.
-    pub fn push(&mut self, member: Box<dyn Member>, footprint: Footprint) {
+    pub fn push(&mut self, member: Box<dyn Member + Send>, footprint: Footprint) {
         self.seats.push(Seat { member, footprint, last_run: MemberRun::default() });
     }
 

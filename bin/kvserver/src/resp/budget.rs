@@ -1,0 +1,36 @@
+//! The thresholds by which this process executes Redis requests. Only tests change them.
+
+use std::sync::OnceLock;
+
+use cluster::execution::{Budget, Way};
+
+static CHOSEN: OnceLock<Budget> = OnceLock::new();
+
+/// A set of thresholds. Each must give the same results (R87).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum BudgetName {
+    /// Those of every server outside of tests.
+    Usual,
+    /// Reads run at their primary, like short writes.
+    ShortWrites,
+    /// Every request is a batch.
+    Batches,
+    /// Small requests leave their way, and work in pieces.
+    Tiny,
+}
+
+impl BudgetName {
+    /// Makes these the thresholds of the process. Only the first call counts.
+    pub(crate) fn choose(self) {
+        CHOSEN.get_or_init(|| match self {
+            Self::Usual => Budget::USUAL,
+            Self::ShortWrites => Budget { first_way: Way::ShortWrite, ..Budget::USUAL },
+            Self::Batches => Budget { first_way: Way::Batch, ..Budget::USUAL },
+            Self::Tiny => Budget::TINY,
+        });
+    }
+}
+
+pub(super) fn budget() -> &'static Budget {
+    CHOSEN.get().unwrap_or(&Budget::USUAL)
+}

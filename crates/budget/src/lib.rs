@@ -1,0 +1,151 @@
+//! How much a request may spend in each way of execution, and why a run leaves its way (R87).
+//!
+//! No threshold here changes a result: a run that passes one counts for nothing, and the request
+//! runs again in a batch of its own. Only the limits of memory refuse a request.
+
+mod allowance;
+mod exit;
+
+use std::time::Duration;
+
+pub use allowance::{Allowance, Spent};
+pub use exit::Exit;
+
+/// Most bytes of a transaction's keys and of the values that it reads, in a cluster. Its
+/// coordinator keeps them all in memory. Pages do not count.
+const USED_LEN_MAX: usize = 1 << 30;
+
+/// A way to execute a request, from the cheapest to the most general.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Way {
+    /// Without locks, at any server that has a permit.
+    Read,
+    /// Under the lock of the primary's state machine.
+    ShortWrite,
+    /// At the client's server, under the locks of its keys, with one commit for all its requests.
+    Batch,
+}
+
+/// All thresholds of execution. Tests make them tiny.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Budget {
+    /// The cheapest way that may be chosen. Only tests raise it.
+    pub first_way: Way,
+    /// What a read may spend without a claim of memory.
+    pub read: Allowance,
+    /// What a short write may spend.
+    pub short_write: Allowance,
+    /// What a request may spend in a batch that it shares with others.
+    pub shared: Allowance,
+    /// Longest reply in a shared batch. A longer one needs a claim by its own connection.
+    pub shared_reply_len: usize,
+    /// Bytes of changes and replies after which the other requests go to the next batch.
+    pub batch_len: usize,
+    /// Most keys that one step reads.
+    pub piece_count: usize,
+    /// Most bytes of pages in one step. A slot with more changes has its new collections staged.
+    pub piece_len: usize,
+    /// Most keys of the steps that are under way together: a few milliseconds of a server's lock.
+    pub wave_count: usize,
+    /// Most bytes of those steps, unless it is only one.
+    pub wave_len: usize,
+    /// Most keys or records that a standalone server commits in one step: some 40 ms of its lock.
+    pub commit_count: usize,
+    /// Most bytes of those records, without the largest.
+    pub commit_len: usize,
+    /// Reads after which a run is long: about 20 ms of them.
+    pub long_read_count: usize,
+    /// Most bytes of keys and values in a cluster.
+    pub used_len: usize,
+    /// Most bytes of keys and values that the coordinator has memory for (R78).
+    pub memory_len: usize,
+    /// Whether its values have 64 MiB at most at any format level, also standalone.
+    pub has_read_limit: bool,
+}
+
+/// A few milliseconds of the state machine's lock.
+const SHORT_WRITE: Allowance = Allowance {
+    page_count: 256,
+    pages_len: 512 << 10,
+    script_time: Duration::from_millis(10),
+    ..Allowance::NOT_LONG
+};
+
+const TINY: Allowance =
+    Allowance { record_count: 6, page_count: 2, element_count: 8, command_count: 3, ..SHORT_WRITE };
+
+impl Budget {
+    /// The thresholds of a server.
+    pub const USUAL: Self = Self {
+        first_way: Way::Read,
+        read: Allowance { memory_len: 1 << 20, ..SHORT_WRITE },
+        short_write: SHORT_WRITE,
+        shared: Allowance {
+            record_count: 2048,
+            records_len: 1 << 20,
+            memory_len: 1 << 20,
+            ..Allowance::NOT_LONG
+        },
+        shared_reply_len: (256 << 10) - 1,
+        batch_len: 1 << 20,
+        piece_count: 1024,
+        piece_len: 1 << 20,
+        wave_count: 2048,
+        wave_len: 1 << 20,
+        commit_count: 16_384,
+        commit_len: 8 << 20,
+        long_read_count: 4096,
+        used_len: USED_LEN_MAX,
+        memory_len: usize::MAX,
+        has_read_limit: false,
+    };
+
+    /// Thresholds that requests of a few keys or pages pass.
+    pub const TINY: Self = Self {
+        read: TINY,
+        short_write: TINY,
+        shared: TINY,
+        shared_reply_len: 200,
+        batch_len: 1000,
+        piece_count: 2,
+        piece_len: 1500,
+        wave_count: 4,
+        wave_len: 2000,
+        commit_count: 2,
+        long_read_count: 8,
+        ..Self::USUAL
+    };
+
+    /// Returns whether a standalone server would hold its lock for long if it ended so many locks
+    /// and wrote records of these lengths in one step (R69).
+    #[must_use]
+    pub fn is_large_commit(&self, key_count: usize, lens: impl Iterator<Item = usize>) -> bool {
+        let mut count = 0;
+        let mut total_len = 0;
+        let mut largest_len = 0;
+        for len in lens {
+            count += 1;
+            total_len += len;
+            largest_len = largest_len.max(len);
+        }
+        // No step is smaller than one record.
+        key_count.max(count) > self.commit_count || total_len - largest_len > self.commit_len
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_step_commits_up_to_its_limits_and_not_one_past_r69() {
+        let budget = Budget::USUAL;
+        for more in [0, 1] {
+            let count = budget.commit_count + more;
+            let beside_largest = vec![budget.commit_len + more, 100 << 20];
+            for (key_count, lens) in [(count, vec![1]), (1, vec![1; count]), (2, beside_largest)] {
+                assert_eq!(budget.is_large_commit(key_count, lens.into_iter()), more == 1);
+            }
+        }
+    }
+}

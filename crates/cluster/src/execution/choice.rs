@@ -1,0 +1,86 @@
+//! Chooses the way of a request, before anything runs (R87).
+
+use budget::{Budget, Exit, Way};
+
+use crate::map::Map;
+use crate::map::feature::Feature;
+use crate::router::Settings;
+use crate::types::SlotId;
+
+/// What a request does with its keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Nature {
+    /// The request is known not to write.
+    Read,
+    /// The request may write, or compares versions that only primaries have.
+    Write,
+    /// Only its primary's state machine can execute the request: `WATCH`, or clearing a slot.
+    Internal,
+}
+
+/// What is known of a request from its arguments, and from its script's last call.
+#[derive(Clone, Copy, Debug)]
+pub struct Profile {
+    /// What the request does with its keys.
+    pub nature: Nature,
+    /// The slot of its first key.
+    pub slot: SlotId,
+    /// Whether its keys, or its user's permissions, rule out any single primary.
+    pub is_spanning: bool,
+    /// Whether it runs a script.
+    pub has_script: bool,
+    /// Why it will probably not fit into a short write.
+    pub expected_exit: Option<Exit>,
+}
+
+/// How a request is executed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Choice {
+    /// The way that is tried first.
+    pub way: Way,
+    /// Whether no primary is asked to run the request. A read without permits is then a batch that
+    /// takes no locks (R45).
+    pub is_coordinated: bool,
+    /// Whether the request may share a batch with others, where that saves syncs (R66, R68).
+    pub may_share: bool,
+}
+
+/// Chooses the way of a request.
+#[must_use]
+#[inline]
+pub fn choose(profile: Profile, map: &Map, settings: Settings, budget: &Budget) -> Choice {
+    if profile.nature == Nature::Internal {
+        return Choice { way: Way::ShortWrite, is_coordinated: false, may_share: false };
+    }
+    let is_foreign =
+        || !settings.is_standalone && map.slot(profile.slot).primary_id() != Some(settings.own);
+    let would_leave_primary = match profile.expected_exit {
+        None | Some(Exit::Expiry | Exit::Held) => false,
+        Some(Exit::UndeclaredKey) => is_foreign(),
+        Some(Exit::OtherSlot | Exit::Subscribers) => !settings.is_standalone,
+        Some(Exit::Size | Exit::Time | Exit::Listing | Exit::LongScript) => true,
+    };
+    // An older primary would give a script that lists keys an error, and not send it back.
+    let has_old_primary = profile.has_script
+        && map.allows(Feature::Transactions)
+        && !map.allows(Feature::ScriptsThatAsk)
+        && is_foreign();
+    let is_coordinated = profile.is_spanning
+        || would_leave_primary
+        || has_old_primary
+        || budget.first_way == Way::Batch;
+    let fits_read =
+        profile.expected_exit < Some(Exit::Subscribers) && budget.first_way == Way::Read;
+    let way = if profile.nature == Nature::Read && fits_read {
+        Way::Read
+    } else if is_coordinated {
+        Way::Batch
+    } else {
+        Way::ShortWrite
+    };
+    Choice {
+        way,
+        is_coordinated,
+        may_share: !profile.expected_exit.is_some_and(Exit::needs_own_batch),
+    }
+}

@@ -1,0 +1,36 @@
+//! The three ways to execute a request, and the choice among them (R87).
+//!
+//! ```text
+//! choose ─┬─▶ read ───────── no permit ─▶ at the primary, in order with the writes
+//!         │     └──────────┐
+//!         ├─▶ short write ─┤ an exit: the run counts for nothing, and says why
+//!         │                ▼
+//!         └─────────────▶ batch ─▶ the history, for the script's next call
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `choice`, `history` | choose a way; what the last calls of a script have needed |
+//! | `read` | runs a request on this server's copies, by permits |
+//! | `short_write` | runs a request at its primary, under the state machine's lock |
+//! | `batch/` | runs one or more requests at their own server, as one transaction |
+//! | `waits` | tells primaries what blocked clients wait for (R90) |
+//!
+//! `docs/internals/execution.md` says what goes where.
+//!
+//! **Owns** the runs of requests, until their changes are ready to be committed.
+//!
+//! **May call** `server/` for a primary's records and locks; `txn/` to lock and to commit;
+//! `router/` for outcomes; `feed/`, `map/` and `rules/`.
+
+pub mod batch;
+mod choice;
+mod history;
+pub mod read;
+pub(crate) mod short_write;
+mod waits;
+
+pub use budget::{Allowance, Budget, Exit, Way};
+pub use choice::{Choice, Nature, Profile, choose};
+pub use history::{CallHistory, CallKind};
+pub use waits::{KnownWaits, Wait, WaitReporter};

@@ -1,0 +1,178 @@
+//! What blocked clients wait for, as their own server reports it and as a primary knows it (R90).
+//!
+//! This is soft state. A server repeats its reports each second, and a primary forgets those that
+//! are not repeated. So nothing is replicated, and a failover costs the clients only their turn.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::time::Duration;
+
+use crate::txn::{Step, WaitReport};
+use crate::types::{Bytes, SlotId, Time};
+
+/// How often a server repeats its reports, and how often a primary looks for old ones.
+const RENEW_EVERY: Duration = Duration::from_secs(1);
+
+/// How long a primary keeps a report, so one renewal may be lost.
+const LIFETIME: Duration = Duration::from_secs(3);
+
+/// Most different waits that a server reports, since it repeats them all at once.
+const REPORTED_COUNT_MAX: usize = 16_384;
+
+/// Most reports that a primary keeps for a key, since each write of the key goes through them.
+const KEY_REPORT_COUNT_MAX: usize = 256;
+
+/// What one or more blocked clients wait for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Wait {
+    /// The key's slot.
+    pub slot: SlotId,
+    /// The key.
+    pub key: Bytes,
+    /// What the key must have. Only the front end understands these bytes.
+    pub condition: Bytes,
+}
+
+/// The waits of one server's clients. The host sends the returned steps in order.
+#[derive(Debug)]
+pub struct WaitReporter {
+    /// The random number of this process.
+    run: u64,
+    client_counts: BTreeMap<Wait, usize>,
+    renewed_at: Time,
+}
+
+impl WaitReporter {
+    /// Returns the reporter of the process with this random number.
+    #[must_use]
+    pub fn new(run: u64) -> Self {
+        Self { run, client_counts: BTreeMap::new(), renewed_at: Time(0) }
+    }
+
+    /// Notes that a client begins these waits. Those that it has no space for are taken out.
+    pub fn begin(&mut self, waits: &mut Vec<Wait>) -> Vec<(SlotId, Step)> {
+        let mut steps = Vec::new();
+        waits.retain(|wait| {
+            if let Some(count) = self.client_counts.get_mut(wait) {
+                *count += 1;
+                return true;
+            }
+            if self.client_counts.len() >= REPORTED_COUNT_MAX {
+                return false;
+            }
+            self.client_counts.insert(wait.clone(), 1);
+            steps.push((wait.slot, Step::Wait(self.report(wait))));
+            true
+        });
+        steps
+    }
+
+    /// Notes that a client ends the waits that it has begun.
+    pub fn end(&mut self, waits: &[Wait]) -> Vec<(SlotId, Step)> {
+        let mut steps = Vec::new();
+        for wait in waits {
+            let Some(count) = self.client_counts.get_mut(wait) else {
+                unreachable!("it has begun")
+            };
+            *count -= 1;
+            if *count == 0 {
+                self.client_counts.remove(wait);
+                steps.push((wait.slot, Step::EndWait(self.report(wait))));
+            }
+        }
+        steps
+    }
+
+    /// Returns the renewals that are due.
+    pub fn tick(&mut self, now: Time) -> Vec<(SlotId, Step)> {
+        if now.since(self.renewed_at) < RENEW_EVERY {
+            return Vec::new();
+        }
+        self.renewed_at = now;
+        self.client_counts.keys().map(|wait| (wait.slot, Step::Wait(self.report(wait)))).collect()
+    }
+
+    fn report(&self, wait: &Wait) -> WaitReport {
+        WaitReport { run: self.run, key: wait.key.clone(), condition: wait.condition.clone() }
+    }
+}
+
+/// When each condition of a key was last reported by each process.
+type Reports = BTreeMap<(Bytes, u64), Time>;
+
+/// The waits that a primary has been told of.
+#[derive(Clone, Debug, Default)]
+pub struct KnownWaits {
+    /// No map in it is empty.
+    slots: BTreeMap<SlotId, BTreeMap<Bytes, Reports>>,
+    checked_at: Time,
+}
+
+impl KnownWaits {
+    /// Adds or renews a wait.
+    pub fn add(&mut self, now: Time, slot: SlotId, report: WaitReport) {
+        let reports = self.slots.entry(slot).or_default().entry(report.key).or_default();
+        reports.insert((report.condition, report.run), now);
+        if reports.len() > KEY_REPORT_COUNT_MAX {
+            reports.pop_last();
+        }
+    }
+
+    /// Removes a wait.
+    pub fn remove(&mut self, slot: SlotId, report: WaitReport) {
+        let Some(keys) = self.slots.get_mut(&slot) else { return };
+        let Entry::Occupied(mut reports) = keys.entry(report.key) else { return };
+        reports.get_mut().remove(&(report.condition, report.run));
+        if reports.get().is_empty() {
+            reports.remove();
+        }
+        if keys.is_empty() {
+            self.slots.remove(&slot);
+        }
+    }
+
+    /// Forgets the waits that were not renewed, and returns the slots that have lost their last.
+    pub fn tick(&mut self, now: Time) -> Vec<SlotId> {
+        let mut emptied = Vec::new();
+        if now.since(self.checked_at) < RENEW_EVERY {
+            return emptied;
+        }
+        self.checked_at = now;
+        self.slots.retain(|slot, keys| {
+            keys.retain(|_, reports| {
+                reports.retain(|_, reported_at| now.since(*reported_at) < LIFETIME);
+                !reports.is_empty()
+            });
+            if keys.is_empty() {
+                emptied.push(*slot);
+            }
+            !keys.is_empty()
+        });
+        emptied
+    }
+
+    /// Returns what clients want of a key.
+    #[must_use]
+    pub fn conditions(&self, slot: SlotId, key: &[u8]) -> Vec<Bytes> {
+        let Some(reports) = self.slots.get(&slot).and_then(|keys| keys.get(key)) else {
+            return Vec::new();
+        };
+        let mut conditions: Vec<_> =
+            reports.keys().map(|(condition, _)| condition.clone()).collect();
+        conditions.dedup();
+        conditions
+    }
+
+    /// Returns whether a client waits for any key of the slot.
+    pub(crate) fn has_slot(&self, slot: SlotId) -> bool {
+        self.slots.contains_key(&slot)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.slots.is_empty()
+    }
+
+    pub(crate) fn key_count(&self) -> usize {
+        self.slots.values().map(BTreeMap::len).sum()
+    }
+}

@@ -1,0 +1,171 @@
+//! The choice of a way, the validation of a read, and what a grant tells (R87 to R90).
+
+use cluster::execution::read::{Copies, Reader, Unanswered};
+use cluster::execution::{Budget, Exit, Nature, Profile, Wait, WaitReporter, Way, choose};
+use cluster::router::Settings;
+use cluster::txn::{Answer, Grant, Step, Wire as _};
+use cluster::{Bytes, Current, Entry, Event, Level, Lsn, Purpose, SlotId, Time};
+use sim::disk::Disk as _;
+
+use crate::heard::assert_caught;
+use crate::host::{B, Host, ME, held, slot};
+use crate::reads::ms;
+use crate::rounds::{Rounds, Script, key_of};
+use crate::votes::{ask, lock, name, take, vote};
+
+#[test]
+fn the_way_follows_from_the_request_its_last_call_and_the_map_r87() {
+    let own = Profile {
+        nature: Nature::Write,
+        slot: slot(0),
+        is_spanning: false,
+        has_script: true,
+        expected_exit: None,
+    };
+    let foreign = Profile { slot: slot(1), ..own };
+    let read = Profile { nature: Nature::Read, ..own };
+    let after = |exit, profile| Profile { expected_exit: Some(exit), ..profile };
+    for (profile, level, way) in [
+        (foreign, Level::OWN, Way::ShortWrite),
+        (foreign, Level::EVENTS, Way::Batch),
+        (own, Level::EVENTS, Way::ShortWrite),
+        (Profile { is_spanning: true, ..own }, Level::OWN, Way::Batch),
+        (Profile { is_spanning: true, ..read }, Level::OWN, Way::Read),
+        (after(Exit::UndeclaredKey, own), Level::OWN, Way::ShortWrite),
+        (after(Exit::UndeclaredKey, foreign), Level::OWN, Way::Batch),
+        (after(Exit::Time, own), Level::OWN, Way::Batch),
+        (after(Exit::Listing, read), Level::OWN, Way::Batch),
+    ] {
+        let mut host =
+            Host::new(vec![(slot(0), held(1, ME, &[], None)), (slot(1), held(1, B, &[], None))]);
+        host.raise_level_to(level);
+        let settings = Settings { own: ME, is_standalone: false, is_strict: false };
+        let choice = choose(profile, host.machine.map(), settings, &Budget::USUAL);
+        assert_eq!(choice.way, way, "{profile:?} at {level}");
+    }
+}
+
+/// Keys whose versions all rise by `step` whenever a value is read.
+struct Changing {
+    now: Time,
+    version: u64,
+    step: u64,
+}
+
+impl Copies for Changing {
+    fn now(&self) -> Time {
+        self.now
+    }
+
+    fn now_ms(&self) -> u64 {
+        0
+    }
+
+    fn value(&mut self, _: SlotId, _: &[u8], _: usize) -> Result<Option<Current<'_>>, Unanswered> {
+        self.version += self.step;
+        Ok(Some(Current { value: b"v", expires_at_ms: None, version: Lsn(self.version) }))
+    }
+
+    fn version(&self, _: SlotId, _: &[u8]) -> Result<Entry, Unanswered> {
+        Ok(Entry { lsn: Lsn(self.version), is_live: true })
+    }
+
+    fn is_durable(&self, _: SlotId) -> bool {
+        true
+    }
+}
+
+#[test]
+fn a_read_of_two_keys_counts_only_if_neither_has_changed_r87() {
+    assert_caught(&["a read of several keys that is not validated"], || {
+        let mut host = Rounds::new().host;
+        host.step(Event::PermitWanted(slot(0)));
+        host.step(Event::PermitWanted(slot(1)));
+        let script = Script(vec![key_of(0), key_of(1)], Vec::new());
+        let outcomes = [0, 1].map(|step| {
+            let copies = &mut Changing { now: host.now, version: 1, step };
+            let permits = &host.machine.permits();
+            let reader = Reader {
+                copies,
+                permits,
+                ring: host.machine.map().ring(),
+                allowance: Budget::USUAL.read,
+            };
+            reader.run(slot(0), &script.0[0], &script)
+        });
+        outcomes == [Ok(Vec::new()), Err(Unanswered::NotNow)]
+    });
+}
+
+fn primary() -> Host {
+    let mut host = Host::new(vec![(slot(0), held(1, ME, &[], None))]);
+    host.raise_level_to(Level::OWN);
+    host
+}
+
+/// Locks a key for a moment, and returns what has come with the lock.
+fn grant_of(host: &mut Host, key: &str) -> Grant {
+    let answer = ask(host, lock(9, key)).unwrap();
+    ask(host, Step::Resolve(name(9), false));
+    match Answer::from_bytes(&answer.to_bytes()).unwrap() {
+        Answer::Granted(_, _, grant) => grant,
+        _ => Grant::default(),
+    }
+}
+
+#[test]
+fn a_grant_has_the_time_of_an_open_vote_unless_that_is_over_two_seconds_ahead_r89() {
+    assert_caught(&["a grant without the time"], || {
+        let granted = [12_000_999, 12_001_000].map(|shown_us| {
+            let mut host = primary();
+            host.storage.inner.set_clock(10_000);
+            let timed = Step::Timed(shown_us, Purpose::Any, Box::new(vote(1, "k")));
+            take(&mut host, [lock(1, "k"), Step::from_bytes(&timed.to_bytes()).unwrap()]);
+            grant_of(&mut host, "other").shown_us
+        });
+        granted == [12_000_999, 0]
+    });
+}
+
+fn wait_for(key: &str, condition: &str) -> Vec<Wait> {
+    vec![Wait { slot: slot(0), key: key.as_bytes().into(), condition: condition.as_bytes().into() }]
+}
+
+/// Gives reports to a primary, and returns the conditions that it then knows for the key `k`.
+fn conditions_after(host: &mut Host, steps: Vec<(SlotId, Step)>) -> Vec<Bytes> {
+    take(host, steps.into_iter().map(|(_, step)| step));
+    grant_of(host, "k").awaited.pop().map(|(_, conditions)| conditions).unwrap_or_default()
+}
+
+#[test]
+fn a_primary_knows_a_wait_until_its_last_client_leaves_or_its_server_falls_silent_r90() {
+    assert_caught(&["a grant without the waits"], || {
+        let host = &mut primary();
+        let mut reporter = WaitReporter::new(1);
+        let waits = &mut wait_for("k", "l");
+        let mut counts = Vec::new();
+        for steps in [
+            reporter.begin(waits),
+            reporter.begin(waits),
+            reporter.end(waits),
+            reporter.end(waits),
+            reporter.begin(waits),
+        ] {
+            counts.push(conditions_after(host, steps).len());
+        }
+        host.wait(ms(4_200));
+        counts.push(conditions_after(host, Vec::new()).len());
+        let renewals = reporter.tick(host.now);
+        counts.push(conditions_after(host, renewals).len());
+        counts == [1, 1, 1, 0, 1, 0, 1]
+    });
+}
+
+#[test]
+fn waits_are_kept_up_to_their_limits_and_not_one_past_r90() {
+    let mut waits = (0..=16_384).flat_map(|number| wait_for("k", &number.to_string())).collect();
+    let mut steps = WaitReporter::new(1).begin(&mut waits);
+    assert_eq!((steps.len(), waits.len()), (16_384, 16_384));
+    steps.truncate(257);
+    assert_eq!(conditions_after(&mut primary(), steps).len(), 256);
+}

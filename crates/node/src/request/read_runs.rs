@@ -1,0 +1,131 @@
+//! Hosts the [way of a read](cluster::execution::read), for requests that read several records.
+
+use std::sync::Arc;
+
+use cluster::execution::read::{Copies, Reader, Unanswered};
+use cluster::txn::READ_LEN_MAX;
+use cluster::{Compute, Current, Entry, Feature, Refusal, Reply, SlotId, Time};
+use names::token_of;
+use net::LARGE_REPLY_LEN;
+
+use crate::clock;
+use crate::node::Node;
+use crate::request::batch::Outcome;
+use crate::request::optimistic_reads::{Published, may_report_miss};
+use crate::request::routable::{Attempt, Routable};
+use crate::simulation::{self, Delay};
+
+/// Published records, as a read sees them.
+pub struct PublishedCopies<'a, P> {
+    /// The records.
+    pub records: &'a P,
+    /// The clock of leases.
+    pub now: &'a dyn Fn() -> Time,
+    /// Returns whether a slot's visible writes are durable.
+    pub is_durable: &'a dyn Fn(SlotId) -> bool,
+    /// Memory for a value.
+    pub buf: &'a mut Vec<u8>,
+}
+
+impl<P: Published> Copies for PublishedCopies<'_, P> {
+    fn now(&self) -> Time {
+        (self.now)()
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.records.now_ms()
+    }
+
+    fn value(
+        &mut self,
+        slot: SlotId,
+        name: &[u8],
+        len_max: usize,
+    ) -> Result<Option<Current<'_>>, Unanswered> {
+        simulation::delay(Delay::Preemption);
+        self.records.live_value(slot, name, len_max, self.buf).or(Err(Unanswered::NotNow))
+    }
+
+    fn version(&self, slot: SlotId, key: &[u8]) -> Result<Entry, Unanswered> {
+        let records = self.records;
+        let lsn = records.newest_lsn(slot, key);
+        let is_live = lsn.is_some() && records.is_live(slot, key).or(Err(Unanswered::NotNow))?;
+        if !is_live && !may_report_miss(records, slot, key) {
+            return Err(Unanswered::NotNow);
+        }
+        let newest = lsn.map(|lsn| Entry { lsn, is_live });
+        Ok(Entry { lsn: Entry::version(newest, || records.horizon(slot)), is_live })
+    }
+
+    fn is_durable(&self, slot: SlotId) -> bool {
+        (self.is_durable)(slot)
+    }
+}
+
+impl Node {
+    /// Runs a request as a read, with the permits that this server has. `buf` is memory for values.
+    ///
+    /// # Errors
+    /// The request must go another way.
+    pub fn run_as_read(
+        &self,
+        request: &impl Routable,
+        attempt: Attempt,
+        buf: &mut Vec<u8>,
+    ) -> Result<Vec<u8>, Unanswered> {
+        let run = |compute: &dyn Compute| {
+            let map = self.borrow_map();
+            // Older servers do not say where a round begins, and know no batch for a read that leaves.
+            if !map.allows(Feature::Collections) || !self.may_begin_read(request, attempt) {
+                return Err(Unanswered::NotNow);
+            }
+            let mut allowance = compute.budget().read;
+            if attempt.may_be_large {
+                allowance.memory_len = READ_LEN_MAX;
+            }
+            // The state machine holds a reply until its sync, so a pipeline waits for only one.
+            let is_durable = &|slot| self.is_slot_synced(slot);
+            let copies =
+                &mut PublishedCopies { records: &self.store, now: &clock::now, is_durable, buf };
+            let reader = Reader { copies, permits: &self.permits, ring: map.ring(), allowance };
+            reader.run(request.command().slot, request.key(), compute)
+        };
+        request.with_read(run).unwrap_or(Err(Unanswered::NotNow))
+    }
+
+    /// Returns whether the declared keys can be read now, and without a further claim of memory.
+    fn may_begin_read(&self, request: &impl Routable, attempt: Attempt) -> bool {
+        let now = clock::now();
+        let mut is_ready = true;
+        let mut len = 0;
+        self.visit_keys(request, |slot, key| {
+            is_ready &= self.permits.snapshot(slot, now).is_some() && self.is_slot_synced(slot);
+            len += self.record_len(slot, key);
+        });
+        is_ready && (len < LARGE_REPLY_LEN || attempt.may_be_large)
+    }
+
+    /// Returns the outcome of a try as a read, unless this server may not answer it now. It asks for
+    /// the permits that are missing.
+    pub(super) fn try_as_read(
+        self: &Arc<Self>,
+        request: &impl Routable,
+        attempt: Attempt,
+        buf: &mut Vec<u8>,
+    ) -> Option<Outcome> {
+        let command = request.command();
+        if command.key.is_some() {
+            self.want_permits(std::iter::once(command.slot), &self.map());
+        } else {
+            let keys = request.plan().keys;
+            self.want_permits(keys.iter().map(|key| self.slot_of(token_of(key))), &self.map());
+        }
+        match self.run_as_read(request, attempt, buf) {
+            Ok(reply) => {
+                Some(Outcome::Replied(Reply::Updated { reply: reply.into(), has_written: false }))
+            }
+            Err(Unanswered::Left(_)) => Some(Outcome::refused(Refusal::NeedsLocks)),
+            Err(Unanswered::NotNow) => None,
+        }
+    }
+}

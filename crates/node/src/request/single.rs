@@ -1,0 +1,82 @@
+//! Executes one request in a batch of its own, without a copy of the request.
+
+use std::fmt;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use cluster::execution::CallKind;
+use cluster::execution::batch::{self, BatchTime, Member};
+use cluster::{Records, router};
+
+use crate::clock;
+use crate::node::Node;
+use crate::request::batch::{Batch, Outcome};
+use crate::request::coordinator::Coordinator;
+use crate::request::routable::{Routable, ScriptSettings};
+
+/// The only request of a batch.
+struct Single<'r, R> {
+    request: &'r mut R,
+    scripts: ScriptSettings,
+}
+
+impl<R> fmt::Debug for Single<'_, R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Single")
+    }
+}
+
+impl<R: Routable> Member for Single<'_, R> {
+    /// The bytes stay with the connection.
+    fn byte_len(&self) -> usize {
+        0
+    }
+
+    fn is_abandoned(&self) -> bool {
+        false
+    }
+
+    fn fix_time(&mut self, time: BatchTime) {
+        self.request.fix_batch_time(time);
+    }
+
+    fn make_long(&mut self) {
+        self.scripts.is_long = true;
+    }
+
+    fn run(&self, records: &mut dyn Records) -> Vec<u8> {
+        self.request.run_in_batch(&self.scripts, records)
+    }
+}
+
+impl Node {
+    /// Executes a request and waits for it. Its outcome is the only one of `outcomes`.
+    pub(super) fn execute_single<R: Routable>(
+        self: &Arc<Self>,
+        request: &mut R,
+        tried: &router::Try,
+        outcomes: &Batch,
+        raise_claim: &mut dyn FnMut(usize) -> bool,
+    ) {
+        let plan = self.complete_plan(request.plan());
+        let kind = CallKind::of(request.command().shape, &plan.keys);
+        let budget = request.batch_budget();
+        let kept_locks = self.requests.lock_keeper.add(clock::now());
+        let prolonged = kept_locks.clone();
+        let scripts = ScriptSettings {
+            seed: fastrand::u64(..),
+            long_limit: self.requests.long_run_max,
+            is_long: false,
+            on_long: Rc::new(move || prolonged.set_long_from(clock::now())),
+        };
+        let single = Box::new(Single { request, scripts });
+        let batch = batch::Batch::of_one(single, kind, plan, tried, budget, &mut &**self);
+        let mut coordinator = Coordinator::<R>::new(self, batch, kept_locks, raise_claim);
+        match coordinator.execute() {
+            router::Outcome::Replied(reply) => {
+                outcomes.add([(0, Outcome::Replied(reply))], coordinator.unsynced)
+            }
+            router::Outcome::Large(len) => outcomes.add([(0, Outcome::Large(len))], None),
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Sends the reports of this server's [`WaitReporter`] to the primaries (R90).
+
+use std::sync::{Arc, PoisonError};
+
+use cluster::execution::{Wait, WaitReporter};
+use cluster::{Feature, SlotId};
+
+use crate::clock;
+use crate::node::Node;
+use crate::request::steps::Steps;
+
+/// The waits of one blocked client. They end when this is dropped.
+struct ReportedWaits {
+    node: Arc<Node>,
+    waits: Vec<Wait>,
+}
+
+impl Drop for ReportedWaits {
+    fn drop(&mut self) {
+        self.node.send_reports(|reporter| reporter.end(&self.waits));
+    }
+}
+
+impl Node {
+    /// Tells the primaries what a client waits for, until the result is dropped.
+    #[doc(hidden)]
+    pub fn report_waits(self: &Arc<Self>, mut waits: Vec<Wait>) -> impl Sized + use<> {
+        self.send_reports(|reporter| reporter.begin(&mut waits));
+        ReportedWaits { node: Arc::clone(self), waits }
+    }
+
+    /// Returns whether a put in this slot need not read the value that it replaces. It must on a
+    /// full disk (R65), and while clients are blocked on keys of the slot.
+    #[doc(hidden)]
+    #[inline]
+    pub fn allows_blind_puts(&self, slot: SlotId) -> bool {
+        !self.knows_of_full_disk() && self.permits.allows_blind_puts(slot)
+    }
+
+    pub(crate) fn renew_waits(self: &Arc<Self>) {
+        self.send_reports(|reporter| reporter.tick(clock::now()));
+    }
+
+    fn send_reports(self: &Arc<Self>, reports_of: impl FnOnce(&mut WaitReporter) -> Steps) {
+        // The steps are sent under this lock, so the end of a wait does not overtake its beginning.
+        let mut reporter = self.requests.waits.lock().unwrap_or_else(PoisonError::into_inner);
+        let steps = reports_of(&mut reporter);
+        if !steps.is_empty() && self.map().allows(Feature::KnownWaits) {
+            self.send_in_background(steps, &self.map());
+        }
+    }
+}

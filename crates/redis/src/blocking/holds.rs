@@ -1,0 +1,122 @@
+//! Lets blocked clients go before a write that would take away what they wait for (R90).
+//!
+//! A client's *condition* travels to its key's primary, and comes back to each run that writes the
+//! key:
+//!
+//! | condition | is met by | a write must wait if it leaves |
+//! |---|---|---|
+//! | `l`, `z` | a list, a sorted set | fewer elements |
+//! | `s`, an id | a stream with a later entry | no entry |
+//! | `g`, a name | a stream with an entry that this consumer group was not given | no entry |
+
+use budget::Exit;
+
+use crate::blocking::waiters::Wanted;
+use crate::call::{Call, CallContext, Outcome};
+use crate::execution::change::Written;
+use crate::execution::keyspace::Records;
+use crate::execution::overlay::Overlay;
+use crate::execution::read_cache::ReadCache;
+use crate::execution::request::Request;
+use crate::types::collection::{Database, Head, Kind};
+use crate::types::stream::entries::Stream;
+use crate::types::stream::id::Id;
+
+const LIST: u8 = b'l';
+const SORTED_SET: u8 = b'z';
+const STREAM: u8 = b's';
+const GROUP: u8 = b'g';
+
+/// A key on which a client is blocked.
+#[derive(Clone, Debug)]
+pub struct AwaitedKey {
+    /// The key's [name](names).
+    pub name: Vec<u8>,
+    /// What the key must have.
+    pub condition: Vec<u8>,
+}
+
+impl Call<'_> {
+    /// Returns what the client of a blocking command waits for.
+    pub(super) fn waits(&self) -> Vec<AwaitedKey> {
+        let wanted = self.wanted();
+        // The ids of streams are the last arguments, one for each key.
+        let first_id = self.args.len() - self.awaited_keys().count();
+        let condition_at = |index| match &wanted {
+            Wanted::List => vec![LIST],
+            Wanted::SortedSet => vec![SORTED_SET],
+            Wanted::Group(name) => [&[GROUP], &**name].concat(),
+            Wanted::Stream => {
+                let id = Id::parse(self.arg(first_id + index)).unwrap_or(Id::MIN);
+                [&[STREAM], &id.to_bytes()[..]].concat()
+            }
+        };
+        let keys = self.awaited_keys().enumerate();
+        keys.map(|(index, key)| AwaitedKey {
+            name: self.cx.name(key).into_owned(),
+            condition: condition_at(index),
+        })
+        .collect()
+    }
+}
+
+/// Ends a request's run if blocked clients must go before this change. Returns whether it has.
+pub(crate) fn leaves_for_waiters(
+    request: &Request<'_>,
+    name: &[u8],
+    written: &Written,
+    now_ms: u64,
+    records: &mut dyn Records,
+) -> Outcome<bool> {
+    let Some((database, key)) = names::key_in(name) else { return Ok(false) };
+    let conditions = records.awaited(name);
+    // Two blocked clients must not wait for each other.
+    if conditions.is_empty()
+        || request.may_block()
+        || mutant!("a write that passes a blocked client")
+    {
+        return Ok(false);
+    }
+    let cx = CallContext { database, now_ms, ..request.call.cx };
+    let mut old = None;
+    records
+        .read(name, &mut |current| old = cx.alive(current).and_then(|it| Head::parse(it.value)))?;
+    let Some(old) = old else { return Ok(false) };
+    let new = written.as_ref().and_then(|(value, _)| Head::parse(value));
+    let new_count = new.filter(|new| new.kind == old.kind).map_or(0, |new| new.element_count());
+    if new_count >= old.element_count() {
+        return Ok(false);
+    }
+    for condition in &conditions {
+        let is_met = match (old.kind, &**condition) {
+            (Kind::List, [LIST]) | (Kind::SortedSet, [SORTED_SET]) => true,
+            (Kind::Stream, _) => new_count == 0 && has_unread_entry(key, condition, cx, records)?,
+            _ => false,
+        };
+        if is_met {
+            return Ok(records.exit(Exit::Held));
+        }
+    }
+    Ok(false)
+}
+
+/// Returns whether the stored stream has an entry for a client with this condition.
+fn has_unread_entry(
+    key: &[u8],
+    condition: &[u8],
+    cx: CallContext,
+    records: &mut dyn Records,
+) -> Outcome<bool> {
+    let mut has_entry = false;
+    Database::with(cx, &mut Overlay::new(ReadCache::new(records), 0), |database| {
+        let stream = Stream::open(database, key)?;
+        let last_read = match condition {
+            [STREAM, id @ ..] => Some(Id::ending(id)),
+            [GROUP, name @ ..] => stream.group(name).map(|group| group.last_id),
+            _ => None,
+        };
+        has_entry = last_read.is_some_and(|id| !stream.after(id, 1).is_empty());
+        Ok(())
+    })?;
+    Ok(has_entry)
+}

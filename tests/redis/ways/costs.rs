@@ -1,0 +1,94 @@
+//! Counts the starts, syncs, bytes and operations that requests cost.
+
+use harness::{Server, eventually};
+
+use super::{client_at, eval, in_each_layout, metric, sum_of};
+
+/// Returns how often reading commands have missed a key at these servers.
+fn miss_count(servers: &[Server]) -> u64 {
+    let count_at = |turn| {
+        let info = client_at(servers, turn).words("INFO stats");
+        let count = info.lines().find_map(|line| line.strip_prefix("keyspace_misses:"));
+        count.unwrap().parse::<u64>().unwrap()
+    };
+    (0..servers.len()).map(count_at).sum()
+}
+
+#[test]
+fn a_slow_script_starts_twice_at_most_and_once_at_later_calls_r87() {
+    // Each start misses one key.
+    let slow = "redis.call('get', 'absent')
+        local begun = os.clock() while os.clock() < begun + 0.15 do end
+        return redis.call('del', 'absent')";
+    in_each_layout(&[], |servers| {
+        for (turn, keys) in [&["absent"][..], &["absent", "b"], &["c"], &[]].iter().enumerate() {
+            let client = &mut client_at(servers, turn);
+            let start_counts = [(); 2].map(|()| {
+                let before = miss_count(servers);
+                assert_eq!(eval(client, &format!("{slow} -- {turn}"), keys), ":0");
+                miss_count(servers) - before
+            });
+            assert!(matches!(start_counts, [1 | 2, 1]), "{keys:?}: {start_counts:?}");
+        }
+    });
+}
+
+#[test]
+fn a_pipeline_of_writes_and_messages_shares_its_syncs_and_keeps_their_order_r56() {
+    in_each_layout(&[], |servers| {
+        let [mut writer, mut subscriber, mut reader] = [0, 1, 2].map(|it| client_at(servers, it));
+        subscriber.last_of("SUBSCRIBE c");
+        let before = metric(&servers[0], "syncs");
+        let pairs = (0..300).flat_map(|key| [format!("SET {key} v"), format!("PUBLISH c {key}")]);
+        writer.send_together(&pairs.collect::<Vec<_>>());
+        for key in 0..300 {
+            assert_eq!(subscriber.gist(), format!("message c {key}"));
+            assert_eq!(reader.last_of(&format!("GET {key}")), "v");
+        }
+        (0..300).for_each(|_| assert_eq!([writer.gist(), writer.gist()], ["+OK", ":1"]));
+        let sync_count = metric(&servers[0], "syncs") - before;
+        assert!(sync_count < 60, "{sync_count} syncs");
+    });
+}
+
+#[test]
+fn a_pipeline_of_appends_writes_its_key_once_for_each_commit_r68() {
+    let check = |servers: &[Server]| {
+        for turn in 0..servers.len() {
+            let before = sum_of(servers, "disk_bytes");
+            let mut client = client_at(servers, turn);
+            client.send_together(&vec![format!("APPEND log{turn} {}", "x".repeat(100)); 1000]);
+            (1..=1000).for_each(|count| assert_eq!(client.gist(), format!(":{}", 100 * count)));
+            let len = (sum_of(servers, "disk_bytes") - before) / servers.len().min(3) as u64;
+            assert!(len < 1_500_000, "{len} bytes in each copy");
+        }
+    };
+    in_each_layout(&[], check);
+    check(&[Server::start(&["--sync", "never"])]);
+}
+
+#[test]
+fn reads_of_a_quiet_slot_need_no_state_machine_and_stay_at_a_member_r87() {
+    let elements: String = (0..600).map(|number| format!(" {number} {number}")).collect();
+    let reads = [
+        ("HSET", "HGET k 7", "7"),
+        ("RPUSH", "LRANGE k 2 4", "1 1 2"),
+        ("ZADD", "ZRANGE k 5 6", "5 6"),
+        ("SADD", "MULTI,SCARD k,SISMEMBER k 5,EXEC", ":600 :1"),
+        ("HSET", "EVAL_RO return(redis.call(unpack(ARGV))) 1 k HLEN k", ":600"),
+    ];
+    in_each_layout(&[], |servers| {
+        let outsider_count = servers.len().saturating_sub(3) as u64;
+        for (write, read, expected) in reads {
+            client_at(servers, 0).last_of(&format!("DEL k,{write} k{elements}"));
+            eventually(read, || {
+                let counts = || ["operations", "requests_forwarded"].map(|it| sum_of(servers, it));
+                let [operation_count, forwarded_count] = counts();
+                for turn in 0..servers.len() {
+                    assert_eq!(client_at(servers, turn).last_of(read), expected);
+                }
+                counts() == [operation_count, forwarded_count + outsider_count]
+            });
+        }
+    });
+}
