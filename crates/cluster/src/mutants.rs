@@ -323,6 +323,7 @@ pub const REPAIR_MUTANTS: &[(&str, &str)] = &[
     ("an unverified copy removes the last other member", "R81"),
     ("copies compared at two commit points", "R81"),
     ("a record ended on an unverified word", "R81"),
+    ("a compared copy keeps its lower floor", "R81"),
 ];
 
 /// Every defect of group commit that can be planted, with the rule that it breaks.

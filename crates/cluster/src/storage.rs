@@ -199,6 +199,7 @@ pub trait Storage {
         false
     }
     /// Notes that all slots have been compared with other copies, so no such record is missing.
+    /// Durable later, and after all earlier repairs and floors.
     fn note_compared(&mut self) {}
     /// Returns about `count_max` published records above an lsn, in lsn order and without their
     /// request ids. Values are left empty, so this only reads memory. Records of one lsn stay together.

@@ -207,8 +207,9 @@ fn remove_set_aside(engine: &Engine) -> Result<()> {
     {
         return Ok(());
     }
-    // What the comparison has brought must be durable first.
+    // What the comparison has brought must be durable first: records, and tombstone floors.
     engine.sync()?;
+    engine.health.poison_on_failure(engine.lock_manifest().commit(&[]))?;
     let names = engine.disk.list().context("list", || engine.disk.path().to_owned())?;
     for name in names.iter().filter(|name| name.ends_with(SET_ASIDE_SUFFIX)) {
         let path = engine.disk.path().join(name);

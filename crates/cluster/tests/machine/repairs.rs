@@ -225,3 +225,20 @@ fn a_value_that_only_an_unverified_copy_lacks_stays_r81() {
         has_a(&host)
     });
 }
+
+#[test]
+fn a_compared_primary_takes_the_tombstone_floor_of_the_other_member_r81() {
+    assert_holds_unless_planted("a compared copy keeps its lower floor", || {
+        let mut host = unverified(held(1, B, &[ME], None));
+        host.change(vec![], vec![(slot(0), Slot { term: Epoch(2), ..held(2, ME, &[B], None) })]);
+        let link = host.greet(B);
+        let state = State { commit: Epoch(1).lsn(2), is_last: true, ..State::default() };
+        host.tell(host.out(B), 2, SlotMessage::State(state));
+        host.echo(link);
+        host.wait(Duration::from_millis(100));
+        // `B` has dropped its tombstones, so nobody can tell a returning server of those deletes.
+        host.tell(link, 2, empty_listing(Epoch(2).lsn(0), false));
+        assert_eq!(host.machine.unverified_primary_count(), 0);
+        host.storage.tombstone_floor(slot(0)) == Epoch(2).lsn(0)
+    });
+}

@@ -39,3 +39,9 @@ fn every_planted_defect_of_repairs_is_found() {
         assert!(seed.is_some_and(|seed| !fails(&seed)), "{name:?}: seed {seed:?}");
     }
 }
+
+#[test]
+fn a_primary_that_loses_a_tombstone_and_its_floor_in_one_crash_makes_whole_copies_r81() {
+    let violation = run::run(&Plan::with_rot(3_790_702_751_873_914_563)).violation;
+    assert!(violation.is_none(), "{violation:?}");
+}

@@ -84,6 +84,8 @@ struct Comparison {
     passed: BTreeSet<ServerId>,
     /// Whether the round is the second, because the first has found no verified copy.
     takes_unverified: bool,
+    /// The highest tombstone floor of all listings. They name no tombstone below it.
+    floor: Lsn,
 }
 
 /// What a comparison does after a listing.
@@ -344,12 +346,24 @@ impl Server {
 
         comparison.wants_names = false;
         comparison.above = own.upto;
+        comparison.floor = comparison.floor.max(listing.floor.min(listing.commit));
         if own.upto < *comparison.end.get_or_insert(listing.commit) {
             return Next::Ask;
         }
         comparison.passed.extend(comparison.source);
         let has_rest = self.other_members(slot).any(|id| !comparison.passed.contains(&id));
-        if listing.is_unverified && has_rest { Next::Ask } else { Next::End { is_equal: true } }
+        if listing.is_unverified && has_rest {
+            return Next::Ask;
+        }
+        // The copy may still lack tombstones below that floor, so it must continue no older copy
+        // (R5). An earlier rise would keep the remaining members from naming their tombstones.
+        if is_unverified
+            && comparison.floor > cx.storage.tombstone_floor(slot)
+            && !mutant!("a compared copy keeps its lower floor")
+        {
+            cx.storage.raise_tombstone_floors(&[(slot, comparison.floor)]);
+        }
+        Next::End { is_equal: true }
     }
 
     /// Ends a comparison, with its result if it has one.
