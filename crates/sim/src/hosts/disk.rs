@@ -12,9 +12,10 @@
 //! The last record of a client's request is never merged away. A crash brings back each key's first tombstone that has gone.
 //!
 //! Records may be damaged, as `damage` says (R4). A value past its end is a tombstone from the next
-//! merge on that comes a while later.
+//! merge on that `expiry` allows.
 
 mod damage;
+mod expiry;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -27,6 +28,7 @@ use fastrand::Rng;
 
 use super::reserve::Reserve;
 use damage::Damage;
+pub use expiry::Renewals;
 
 /// What a key takes in memory besides its bytes, as in the engine.
 const KEY_HEAD_LEN: u64 = 33;
@@ -199,17 +201,11 @@ pub struct SimStorage {
     failed: bool,
     /// Whether a start has missed records, and the copies were not compared since.
     has_unnamed_damage: bool,
-    /// How long merges keep a value after its end.
-    pub ended_grace_ms: u64,
+    /// The writes under way in the whole cluster, for the next merge.
+    pub renewals: Renewals,
     now_ms: u64,
     step: Step,
 }
-
-/// How long after its end a value becomes a tombstone at the earliest, in milliseconds.
-const ENDED_GRACE_MS: u64 = 500;
-
-/// The same in the engine. R76 counts on it where renewals are committed after their deadlines.
-pub const ENGINE_ENDED_GRACE_MS: u64 = 60_000;
 
 /// Slots that the bits of `touched` can name.
 const SLOT_COUNT_MAX: u16 = 64;
@@ -230,7 +226,7 @@ impl SimStorage {
             reserve: None,
             failed: false,
             has_unnamed_damage: false,
-            ended_grace_ms: ENDED_GRACE_MS,
+            renewals: Renewals::default(),
             now_ms: 0,
             step: Step::default(),
         }
@@ -395,9 +391,9 @@ impl Disk for SimStorage {
     /// Drops tombstones below the floor, some of them.
     fn merge(&mut self) {
         self.undos.clear();
+        self.remove_expired_values();
         let rng = &mut self.rng;
         for s in self.slots.iter_mut().flatten() {
-            s.bury_ended(self.now_ms, self.ended_grace_ms);
             s.repair_tombstones();
             s.drop_tombstones(rng, self.synced);
         }
@@ -464,17 +460,6 @@ impl Slot {
         if !is_needed && !self.pending.contains(name) {
             self.held.remove(name);
             self.damage.remove(name);
-        }
-    }
-
-    /// Makes tombstones of values that have ended.
-    fn bury_ended(&mut self, now_ms: u64, grace_ms: u64) {
-        for (key, lsn) in &self.newest {
-            let Some(held) = self.held.get_mut(&(*lsn, key.clone())) else { continue };
-            let end_ms = held.record.expires_at_ms;
-            if end_ms.is_some_and(|end_ms| end_ms + grace_ms <= now_ms) {
-                (held.record.value, held.record.expires_at_ms) = (None, None);
-            }
         }
     }
 

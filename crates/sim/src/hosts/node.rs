@@ -8,7 +8,7 @@ use cluster::{
 };
 use fastrand::Rng;
 
-use crate::hosts::disk::{Crash, Disk, SimStorage};
+use crate::hosts::disk::{Crash, Disk, Renewals, SimStorage};
 use crate::hosts::engine::EngineStorage;
 use crate::hosts::gossip::Talk;
 use crate::hosts::heartbeats::Beats;
@@ -311,9 +311,10 @@ impl World {
         self.give_tick(node);
         if self.is_alive(node, boot) {
             if self.servers[node].rng.u8(0..16) == 0 {
+                let renewals = Renewals::of(self.servers.iter().filter_map(|it| it.disk.model()));
                 let disk = &mut self.servers[node].disk;
-                if let Some(model) = disk.model_mut().filter(|_| self.plan.has_close_deadlines) {
-                    model.ended_grace_ms = super::disk::ENGINE_ENDED_GRACE_MS;
+                if let Some(model) = disk.model_mut() {
+                    model.renewals = renewals;
                 }
                 disk.merge();
                 self.scrub(node);

@@ -1,6 +1,9 @@
 //! No value is seen to expire and then renewed, unless a defect is planted (R76).
 
-use cluster::{EXPIRY_MUTANTS, Planted};
+use cluster::txn::FIRST_VOTE;
+use cluster::{EXPIRY_MUTANTS, Lsn, Planted, Record, SlotId, Storage as _};
+use fastrand::Rng;
+use sim::hosts::disk::{Disk as _, Renewals, SimStorage};
 use sim::plan::Plan;
 use sim::run;
 
@@ -44,5 +47,35 @@ fn every_planted_defect_of_expiry_is_found() {
         let seed = (first..first + SEED_COUNT).find(fails);
         drop(planted);
         assert!(seed.is_some_and(|seed| !fails(&seed)), "{name:?}: seed {seed:?}");
+    }
+}
+
+#[test]
+fn the_model_keeps_an_expired_value_for_a_minute_while_another_server_may_renew_it_r76() {
+    let slot = SlotId::new(0).unwrap();
+    let storage_with = |lsn, key: &[u8], expires_at_ms, is_published| {
+        let mut storage = SimStorage::new(1, Rng::with_seed(1));
+        storage.create(&[slot]);
+        let value = Some([1].into());
+        let record = Record { value, expires_at_ms, ..Record::tombstone(lsn, key.into()) };
+        storage.append(slot, &record).unwrap();
+        if is_published {
+            storage.publish(slot, lsn, key);
+        }
+        storage
+    };
+    for (written, is_published, kept_for_ms) in [
+        (&b"other"[..], false, 500),
+        (b"lease", false, 60_000),
+        (&FIRST_VOTE, false, 60_000),
+        (&FIRST_VOTE, true, 60_000),
+    ] {
+        let mut replica = storage_with(Lsn(1), b"lease", Some(1), true);
+        replica.renewals = Renewals::of([&storage_with(Lsn(2), written, None, is_published)]);
+        for (now_ms, is_kept) in [(kept_for_ms, true), (kept_for_ms + 1, false)] {
+            replica.set_clock(now_ms);
+            replica.merge();
+            assert_eq!(replica.expires_at_ms(slot, b"lease").is_some(), is_kept, "{written:?}");
+        }
     }
 }
