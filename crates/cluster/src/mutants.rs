@@ -402,6 +402,7 @@ pub const MEMORY_MUTANTS: &[(&str, &str)] = &[
     ("a full server regains nothing", "R79"),
     ("no memory kept for copies", "R79"),
     ("tombstones keep their age on a full server", "R79"),
+    ("no filler behind the last deletes", "R79"),
 ];
 
 /// A defect that is active in this thread until this value is dropped.

@@ -1,5 +1,6 @@
 //! Clusters on the shipped engine are filled to their limit of memory (R78, R79).
 
+use std::collections::BTreeMap;
 use std::panic::catch_unwind;
 use std::sync::Arc;
 
@@ -142,6 +143,25 @@ fn fill_drain_and_empty() {
     assert_eq!(site.world.ecs.map.version(), version, "nobody is removed");
 }
 
+fn end_each_slot_with_a_delete() {
+    let mut site = Site::new(USUAL_WASTE);
+    let slot_count = site.world.plan.slots;
+    let numbers = 0..site.fill(put);
+    let by_slot: BTreeMap<_, _> = numbers.map(|it| (slot_of(&key(it), slot_count), it)).collect();
+    // With these keys the servers stay full after the deletes.
+    site.fill(drain);
+    for number in by_slot.values() {
+        assert!(!site.is_refused(*number, || Ask::Delete { request: None }));
+    }
+    site.live_for(20 * SECOND);
+    for (slot, number) in by_slot {
+        // Below the floor a tombstone waits only for a merge, which a few are not worth.
+        let disk = &site.world.servers[0].disk;
+        let lsn = disk.newest(slot, &key(number)).map(|entry| entry.lsn);
+        assert!(lsn < Some(disk.tombstone_floor(slot)), "the floor stays at {lsn:?}");
+    }
+}
+
 fn regain_copies() {
     let mut site = Site::new(USUAL_WASTE);
     site.fill(put);
@@ -201,12 +221,18 @@ fn a_full_server_gets_no_new_slots_until_it_has_room_r79() {
 }
 
 #[test]
+fn the_tombstone_floors_of_a_full_cluster_pass_each_slot_s_last_delete_r79() {
+    end_each_slot_with_a_delete();
+}
+
+#[test]
 fn every_planted_defect_of_the_memory_limit_is_found() {
     for (name, _) in MEMORY_MUTANTS {
         let scenario: fn() = match *name {
             "the size of the process ignored" => || _ = Site::new(90).fill(put),
             "a full server is given new slots" => join_while_full,
             "a full server regains nothing" | "no memory kept for copies" => regain_copies,
+            "no filler behind the last deletes" => end_each_slot_with_a_delete,
             _ => fill_drain_and_empty,
         };
         let _planted = Planted::new(name);

@@ -104,7 +104,7 @@ impl Server {
     /// Appends a record that changes nothing, so that the floor can pass the slot's last write. That
     /// may have deleted many keys, and a full server takes no further put.
     fn append_filler(&mut self, slot: SlotId, cx: &mut Context<'_>) {
-        if self.may_write(slot).is_err() {
+        if self.may_write(slot).is_err() || mutant!("no filler behind the last deletes") {
             return;
         }
         let proposal = Proposal::request_only(RequestId::blank_entry(FILLER_CLIENT));
