@@ -3,7 +3,7 @@
 //! A defect is planted in one thread, so an engine under such a test has no threads of its own.
 
 /// Every defect that can be planted.
-pub const MUTANTS: [&str; 50] = [
+pub const MUTANTS: [&str; 53] = [
     "a damaged twin wins at opening",
     "a file removed before its repair",
     "a file with unnamed damage removed",
@@ -44,6 +44,9 @@ pub const MUTANTS: [&str; 50] = [
     "request noted before it is published",
     "request of an overwritten record lost",
     "scan ends at damage",
+    "scrub ignores damaged data",
+    "scrub skips hint files",
+    "scrub skips the manifest",
     "sync tried again",
     "tombstone dropped above the commit point",
     "tombstone dropped above the floor",

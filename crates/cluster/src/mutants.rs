@@ -326,6 +326,10 @@ pub const REPAIR_MUTANTS: &[(&str, &str)] = &[
     ("a compared copy keeps its lower floor", "R81"),
 ];
 
+/// Every defect of the scrub's schedule that can be planted. The unit tests of `node` find them.
+const SCRUB_MUTANTS: &[(&str, &str)] =
+    &[("a scrub timed from the last start", "R82"), ("a scrub forgets what it has read", "R82")];
+
 /// Every defect of group commit that can be planted, with the rule that it breaks.
 #[doc(hidden)]
 pub const GROUP_COMMIT_MUTANTS: &[(&str, &str)] = &[
@@ -424,6 +428,7 @@ impl Planted {
             COLLECTION_MUTANTS,
             GOSSIP_MUTANTS,
             REPAIR_MUTANTS,
+            SCRUB_MUTANTS,
             GROUP_MUTANTS,
             LOST_FOLDER_MUTANTS,
             GROUP_COMMIT_MUTANTS,

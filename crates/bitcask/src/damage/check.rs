@@ -79,7 +79,7 @@ pub(crate) fn scrub(engine: &Engine, file: &DataFile, pace: Pace<'_>) -> Result<
     let uncached = engine.disk.open_uncached(&file.id.data_name());
     let view = file.through(uncached.context("open", || file.path())?).tolerant();
     let ranges = damaged_ranges(engine, &view, pace)?;
-    if !ranges.is_empty() {
+    if !ranges.is_empty() && !mutant!("scrub ignores damaged data") {
         // The page cache may still have the good bytes. Then a merge copies those.
         file.note_damage();
         file.note_suspect();
@@ -90,6 +90,7 @@ pub(crate) fn scrub(engine: &Engine, file: &DataFile, pace: Pace<'_>) -> Result<
     let is_current = engine.files.with(file.id, |_| ()).is_some();
     if is_current
         && file.has_hint()
+        && !mutant!("scrub skips hint files")
         && let Some(footer) = view.footer_at(view.data_end())?
         && !hint_file::is_whole(&engine.disk, engine.id, &view, &footer)
     {
@@ -104,6 +105,7 @@ pub(crate) fn scrub_manifest(engine: &Engine) -> Result<()> {
     let mut manifest = engine.lock_manifest();
     match manifest::load_uncached(&engine.disk) {
         Ok(_) => return Ok(()),
+        Err(_) if mutant!("scrub skips the manifest") => return Ok(()),
         Err(error) if error.is_passing() => return Err(error),
         Err(_) => {}
     }

@@ -7,7 +7,7 @@ use bitcask::{MUTANTS, Planted};
 use crate::{clearings, copies, defects as check, ended, repairs, requests};
 
 /// Which test guards against which defect.
-const GUARDS: [(&str, fn()); 50] = [
+const GUARDS: [(&str, fn()); 53] = [
     (
         "a damaged twin wins at opening",
         repairs::a_repair_outlasts_a_restart_before_the_damaged_file_is_gone,
@@ -119,6 +119,12 @@ const GUARDS: [(&str, fn()); 50] = [
         "scan ends at damage",
         check::a_damaged_length_costs_one_record_and_no_merge_deletes_the_others,
     ),
+    (
+        "scrub ignores damaged data",
+        repairs::any_flipped_bit_is_found_by_a_scrub_and_its_file_goes_after_the_repair_r82,
+    ),
+    ("scrub skips hint files", repairs::a_scrub_writes_a_damaged_hint_file_and_manifest_again),
+    ("scrub skips the manifest", repairs::a_scrub_writes_a_damaged_hint_file_and_manifest_again),
     ("sync tried again", check::after_a_failed_sync_nothing_is_taken_and_nothing_is_called_durable),
     (
         "tombstone dropped above the commit point",

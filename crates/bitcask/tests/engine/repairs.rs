@@ -68,7 +68,7 @@ fn assert_whole(store: &Store, what: &str) {
 }
 
 #[test]
-fn any_flipped_bit_is_found_by_a_scrub_and_its_file_goes_after_the_repair_r82() {
+pub(crate) fn any_flipped_bit_is_found_by_a_scrub_and_its_file_goes_after_the_repair_r82() {
     let (whole, name) = written(true);
     let filler = "x".repeat(600);
     let good =
@@ -225,7 +225,7 @@ fn a_record_in_the_cache_is_repaired_from_there() {
 }
 
 #[test]
-fn a_scrub_writes_a_damaged_hint_file_and_manifest_again() {
+pub(crate) fn a_scrub_writes_a_damaged_hint_file_and_manifest_again() {
     let (world, name) = written(true);
     let store = tended(&world);
     scrub(&store);

@@ -58,6 +58,7 @@ impl Schedule {
     pub(super) fn is_due(&self, now_s: u64, uptime: Duration, interval: Duration) -> bool {
         match self.began_at_s {
             _ if self.is_running() => false,
+            _ if mutant!("a scrub timed from the last start") => uptime >= interval,
             // A clock that was far ahead must not put the next pass off for years.
             Some(began_at_s) => now_s.abs_diff(began_at_s) >= interval.as_secs(),
             None => uptime >= interval.min(FIRST_PASS_AFTER),
@@ -77,7 +78,9 @@ impl Schedule {
 
     /// Notes that the running pass has read all files up to this one.
     pub(super) fn note_read(&mut self, id: u32) {
-        if let Some(unread) = &mut self.unread {
+        if let Some(unread) = &mut self.unread
+            && !mutant!("a scrub forgets what it has read")
+        {
             unread.first = id.saturating_add(1);
         }
     }
@@ -119,5 +122,23 @@ mod tests {
         assert_eq!([4, 5, 9, 10].map(|id| loaded.is_unread(id)), [false, true, true, false]);
         std::fs::write(dir.path().join(FILE_NAME), "nonsense\n").unwrap();
         assert_eq!(Schedule::load(dir.path()), Schedule::default());
+    }
+
+    #[test]
+    fn every_planted_defect_of_the_schedule_is_found() {
+        let guards: [(&str, fn()); 2] = [
+            (
+                "a scrub timed from the last start",
+                a_pass_is_due_once_in_its_interval_however_often_the_server_starts_r82,
+            ),
+            (
+                "a scrub forgets what it has read",
+                a_stored_pass_goes_on_with_its_next_file_and_a_damaged_note_begins_anew,
+            ),
+        ];
+        for (name, guard) in guards {
+            let _planted = cluster::Planted::new(name);
+            assert!(std::panic::catch_unwind(guard).is_err(), "{name}");
+        }
     }
 }
