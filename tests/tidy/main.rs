@@ -7,7 +7,7 @@
 //! | names, ports and sleeps in tests | `habits.rs` |
 //! | which package may use which | `floors.rs` |
 //! | what folders own and may call, and their length | `folders.rs` |
-//! | names of planted defects | `mutants.rs` |
+//! | names of planted defects; builds that have them | `mutants.rs` |
 //! | links and paths in documents | `links.rs` |
 //! | whether what servers log is explained | `logs.rs` |
 //! | checks that would pass without running; stale lock files | `checks.rs` |
@@ -89,7 +89,9 @@ fn each_rule_of_the_design_is_named_by_a_test() {
 
 #[test]
 fn each_planted_defect_is_listed_once() {
-    let lists = read("crates/bitcask/src/mutants.rs") + &read("crates/cluster/src/mutants.rs");
+    let lists = ["crates/bitcask/src", "crates/cluster/src", "tests/operations/moving"]
+        .map(|folder| read(&format!("{folder}/mutants.rs")))
+        .concat();
     assert_none(SOURCES.iter().flat_map(|source| mutants::unlisted(source, &lists)));
 }
 

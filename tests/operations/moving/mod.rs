@@ -3,6 +3,7 @@
 
 mod following;
 mod interruptions;
+mod mutants;
 mod old_versions;
 mod omissions;
 mod relay;
@@ -52,9 +53,12 @@ impl Running {
         self.says(text);
     }
 
-    /// Waits until it has exited with 1, and returns its output.
+    /// Waits until it has exited with 1 without following a Redis, and returns its output.
     fn failure(mut self) -> String {
-        let status = eventually_some("the program ends", || self.group.ended());
+        let status = eventually_some("the program ends", || {
+            assert!(!self.output().contains("caught up"), "{}", self.output());
+            self.group.ended()
+        });
         assert_eq!(status.code(), Some(1), "{}", self.output());
         self.output()
     }
@@ -141,6 +145,7 @@ impl Redis {
 
 fn kvclient(target: SocketAddr, words: &str) -> Command {
     let mut command = Command::new(binary("kvclient"));
+    command.envs(mutants::PLANTED.get().map(|name| ("RINGCASK_MUTANT", name)));
     command.args(["-s", &target.to_string(), "--timeout", &DEADLINE.as_secs().to_string()]);
     command.args(words.split(' '));
     command

@@ -10,7 +10,7 @@ fn info(redis: &mut Redis, name: &str) -> String {
 }
 
 #[test]
-fn a_failover_never_picks_the_follower_and_wait_counts_it_r86() {
+pub(super) fn a_failover_never_picks_the_follower_and_wait_counts_it_r86() {
     for program in versions() {
         // No ping moves the offset, which is 0 until the first write.
         let mut redis = Redis::of(&program, "--repl-ping-replica-period 3600", folder());
@@ -24,7 +24,11 @@ fn a_failover_never_picks_the_follower_and_wait_counts_it_r86() {
             }
             redis.write("FAILOVER TIMEOUT 1000");
             eventually("the failover is given up", || {
-                assert_eq!(info(&mut redis, "role:"), "master", "{program:?}");
+                assert_eq!(
+                    info(&mut redis, "role:"),
+                    "master",
+                    "{program:?}: the follower is picked"
+                );
                 info(&mut redis, "master_failover_state:") == "no-failover"
             });
         }
@@ -48,7 +52,7 @@ fn a_move_goes_on_after_a_failover_to_a_real_replica_r86() {
 }
 
 #[test]
-fn only_start_over_deletes_what_was_written_after_a_failed_first_copy_r86() {
+pub(super) fn only_start_over_deletes_what_was_written_after_a_failed_first_copy_r86() {
     let Some(mut redis) = Redis::start("--databases 17") else { return };
     let server = standalone();
     let target = server.address();
@@ -67,7 +71,7 @@ fn only_start_over_deletes_what_was_written_after_a_failed_first_copy_r86() {
 }
 
 #[test]
-fn an_import_stores_nothing_in_a_move_that_can_continue_r86() {
+pub(super) fn an_import_stores_nothing_in_a_move_that_can_continue_r86() {
     let Some(mut redis) = Redis::start("") else { return };
     let server = standalone();
     let target = server.address();
@@ -80,7 +84,7 @@ fn an_import_stores_nothing_in_a_move_that_can_continue_r86() {
 }
 
 #[test]
-fn the_advice_for_a_redis_that_has_lost_its_data_keeps_the_copy_r86() {
+pub(super) fn the_advice_for_a_redis_that_has_lost_its_data_keeps_the_copy_r86() {
     let Some(mut redis) = Redis::start("") else { return };
     let server = standalone();
     let target = server.address();

@@ -18,6 +18,7 @@ use crate::{progress, show};
 use super::batches::Unit;
 use super::checkpoint::{self, Checkpoint, Phase, Position};
 use super::link::{Link, READ_LEN};
+use super::mutants::is_planted;
 use super::stream::Stream;
 use super::target::Target;
 use super::translate::Translator;
@@ -25,7 +26,8 @@ use super::{FollowArgs, START_OVER, Stop, say};
 
 /// Makes the copy, and returns the changes that follow it.
 pub(super) fn run(redis: &Redis, target: &mut Target, args: &FollowArgs) -> Result<Stream, Stop> {
-    let may_delete = args.start_over && target.checkpoint.is_some();
+    let starts_over = args.start_over || is_planted("a first copy deletes without a flag");
+    let may_delete = starts_over && target.checkpoint.is_some();
     if !may_delete {
         check_empty(redis, target)?;
     }

@@ -21,6 +21,7 @@ use crate::data::redis_connection::{Info, is_transient};
 use crate::progress;
 
 use super::START_OVER;
+use super::mutants::is_planted;
 use super::spool::Spool;
 
 /// How long a Redis may be silent. It pings every 10 s, and gives its replicas the same minute.
@@ -152,7 +153,8 @@ impl Link {
     /// is at the very end of the stream, which this one then never is. `WAIT` adds a request to the
     /// stream, and is content with an offset inside that.
     pub(super) fn acknowledge(&mut self, applied_offset: u64) -> io::Result<()> {
-        let offset = applied_offset.saturating_sub(1);
+        let withheld_len = if is_planted("the whole stream acknowledged") { 0 } else { 1 };
+        let offset = applied_offset.saturating_sub(withheld_len);
         send(self.reader.get_mut(), &[&["REPLCONF", "ACK", &offset.to_string()]])
     }
 }
@@ -197,7 +199,9 @@ fn handshake(
         // A new replica counts as being at offset 0, so `FAILOVER` would pick it while the stream
         // is empty. No command ends at offset 1.
         reply = match info.number("master_repl_offset") {
-            Some(0) => ask(&[&psync, &["REPLCONF", "ACK", "1"]])?,
+            Some(0) if !is_planted("a follower at offset 0") => {
+                ask(&[&psync, &["REPLCONF", "ACK", "1"]])?
+            }
             _ => ask(&[&psync])?,
         };
     }
@@ -213,7 +217,9 @@ fn backlog_gone(info: &Info, id: &str) -> io::Error {
     const KEEP: &str = "--finish --without-source keeps Ringcask's keys and ends the move";
     let is_same = ["master_replid", "master_replid2"].iter().any(|it| info.field(it) == Some(id));
     let cause = if is_same { "" } else { ": it may have restarted, or be another Redis" };
-    let advice = if info.key_counts().next().is_none() {
+    let advice = if info.key_counts().next().is_none()
+        && !is_planted("advice to delete the last copy")
+    {
         format!("The Redis has no keys, so Ringcask may have the only copy. {KEEP}")
     } else {
         format!("{KEEP}. If the Redis has all data, raise its repl-backlog-size; then {START_OVER}")

@@ -22,6 +22,7 @@ mod finish;
 mod first_copy;
 mod follower;
 mod link;
+mod mutants;
 mod retries;
 mod spool;
 mod stream;

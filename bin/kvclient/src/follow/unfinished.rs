@@ -14,6 +14,7 @@ use crate::show;
 
 use super::checkpoint::{Checkpoint, KEY, Phase};
 use super::deadlines::shift_back;
+use super::mutants::is_planted;
 use super::translate::number;
 
 /// The unfinished moves of a store or a backup.
@@ -68,6 +69,9 @@ impl Unfinished {
 
     /// Returns why a database takes no import: its follower would continue on changed keys.
     pub(crate) fn refusal(&self, database: u8) -> Option<String> {
+        if is_planted("an import into a move") {
+            return None;
+        }
         let owner = self.owner_of(database).filter(|owner| owner.phase != Phase::Copying)?;
         Some(format!(
             "database {database} belongs to a move from a Redis; --finish it first. If that Redis is lost, {} ends the move and keeps its keys",

@@ -1,0 +1,55 @@
+//! Plants each defect of moves in `kvclient`, and demands that the test that guards against it fails.
+
+use super::safety;
+use harness::{eventually_some, has_command, skip};
+use std::cell::Cell;
+use std::panic::catch_unwind;
+
+thread_local! {
+    /// The defect of each `kvclient` that this thread starts.
+    pub(super) static PLANTED: Cell<Option<&'static str>> = const { Cell::new(None) };
+}
+
+/// Each defect, its test, and a part of that test's complaint.
+const GUARDS: [(&str, fn(), &str); 5] = [
+    (
+        "a follower at offset 0",
+        safety::a_failover_never_picks_the_follower_and_wait_counts_it_r86,
+        "the follower is picked",
+    ),
+    (
+        "the whole stream acknowledged",
+        safety::a_failover_never_picks_the_follower_and_wait_counts_it_r86,
+        "the follower is picked",
+    ),
+    (
+        "a first copy deletes without a flag",
+        safety::only_start_over_deletes_what_was_written_after_a_failed_first_copy_r86,
+        "deleting the earlier copy",
+    ),
+    (
+        "advice to delete the last copy",
+        safety::the_advice_for_a_redis_that_has_lost_its_data_keeps_the_copy_r86,
+        "--start-over",
+    ),
+    (
+        "an import into a move",
+        safety::an_import_stores_nothing_in_a_move_that_can_continue_r86,
+        "stored 1 record",
+    ),
+];
+
+#[test]
+fn every_planted_defect_of_moves_is_found_r86() {
+    if !cfg!(debug_assertions) || !has_command("redis-server") {
+        return skip("this needs redis-server, and release builds have no planted defects");
+    }
+    for (name, guard, expected) in GUARDS {
+        PLANTED.set(Some(name));
+        // On a busy machine a failover may time out before the follower has acknowledged.
+        let panic = eventually_some(name, || catch_unwind(guard).err());
+        let complaint = panic.downcast_ref::<String>().unwrap();
+        assert!(complaint.contains(expected), "{name}: {complaint}");
+    }
+    PLANTED.set(None);
+}
