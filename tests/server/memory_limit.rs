@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use harness::resp::Resp;
 use harness::tool::kvclient;
-use harness::{Cluster, Launch, Server, Setup, eventually, figure, folder, skip};
+use harness::{Cluster, Launch, Server, Setup, eventually, eventually_some, figure, folder, skip};
 
 const MIB: usize = 1 << 20;
 
@@ -164,6 +164,30 @@ fn three_servers_under_an_rlimit_refuse_long_keys_and_stay_members_r78() {
         await_key_memory(server, 8 * MIB);
     }
     await_writes(&cluster.servers[2]);
+}
+
+#[test]
+fn elastic_scaling_relieves_servers_whose_memory_is_full_r79() {
+    // Stored bytes alone neither add nor drain a server.
+    let elastic = [
+        "--elastic=on",
+        "--scale-up-bytes=1000000000000",
+        "--scale-down-bytes=1",
+        "--cool-down-s=1",
+    ];
+    let setup = Setup::steady(3).with_ecs(&elastic);
+    let mut cluster = setup.with_servers(&["--max-memory=80MiB", "--sync=never"]).start();
+    let key_count = fill(&cluster.servers[0], Load::LongKeys);
+    eventually("a server is wanted", || cluster.ecs.log().contains("start one more server"));
+
+    cluster.start_server(Launch::new(&["--standby"]));
+    cluster.wait_until_settled();
+    assert!(cluster.ecs.log().contains("elastic: add"));
+    eventually("no server is full", || !cluster.servers.iter().any(is_full));
+    let mut client = Resp::connect(cluster.servers[3].address());
+    let counted = eventually_some("all slots are served", || client.number("DBSIZE"));
+    assert_eq!(usize::try_from(counted), Ok(key_count));
+    await_writes(&cluster.servers[0]);
 }
 
 #[test]

@@ -42,7 +42,7 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
         })?;
         let is_page_open =
             host.upgrade()?.page_seen_at().is_some_and(|at| at.elapsed() < COUNT_FOR);
-        // While a disk is full, the state machine needs the present free space of all servers.
+        // While a disk is full or a drain is near, the state machine needs all servers' free space.
         let is_report_due = needs_space && reported_at.elapsed() >= ASK_EVERY_MIN;
         let every = ASK_EVERY_MIN.max(ASK_STEP * u32::try_from(runs.len()).unwrap_or(u32::MAX));
         let (mut before, mut fresh) = (std::mem::take(&mut answers), BTreeMap::new());

@@ -243,6 +243,8 @@ pub const ELASTIC_MUTANTS: &[(&str, &str)] = &[
     ("decides while copies are made", "one thing at a time"),
     ("decides by loads that are not known", "an unknown load is not an empty one"),
     ("a full disk weighs nothing", "who takes no more puts is the fullest"),
+    ("waits for moves to a full server", "R79"),
+    ("drains onto servers without room", "R79"),
     ("copies not counted", "each slot is stored several times"),
     ("drains below the copies", "each slot has its copies"),
     ("chases a slot that alone is too much", "moves are worth their bytes"),

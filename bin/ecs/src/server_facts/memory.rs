@@ -39,6 +39,8 @@ pub(crate) fn room(servers: &BTreeMap<ServerId, ServerFacts>) -> BTreeMap<Server
     let memories = servers.values().filter_map(|facts| facts.memory);
     let keys_len: u128 = memories.clone().map(|it| u128::from(it.keys_len)).sum();
     let records_len: u128 = memories.map(|it| u128::from(it.records_len)).sum();
+    // An emptied cluster has tombstones but no live records, and would seem to have no room.
+    let records_len = records_len.max(keys_len);
     let in_memory = |memory: ServerMemory| {
         let free_len = u128::from(memory.keys_len_max.saturating_sub(memory.keys_len));
         let len = free_len.saturating_mul(records_len).checked_div(keys_len)?;
@@ -75,6 +77,13 @@ mod tests {
         let servers = [with_keys(100), with_keys(70), with_keys(0), facts("disk_free_bytes=950")];
         let found = room(&(1..).map(ServerId).zip(servers).collect());
         assert_eq!(found.into_values().collect::<Vec<_>>(), [0, 300, 900, 950]);
+    }
+
+    #[test]
+    fn a_server_with_nothing_but_tombstones_has_room() {
+        let emptied =
+            facts("disk_free_bytes=900 live_bytes=0 key_memory_bytes=10 key_memory_max_bytes=100");
+        assert_eq!(room(&[(ServerId(1), emptied)].into())[&ServerId(1)], 90);
     }
 
     #[test]

@@ -71,6 +71,8 @@ pub(super) struct Scaling {
     pub(super) is_lacking: bool,
     /// Whether one more server is needed now.
     pub(super) is_growing: bool,
+    /// The free bytes that servers have reported. `None` unless the byte limits ask for a drain.
+    pub(super) room: Option<BTreeMap<ServerId, u64>>,
 }
 
 /// A reply that is sent after all decisions of the step are made.
@@ -211,6 +213,9 @@ impl Coordinator {
             }
             Event::Room(room) => {
                 self.handle_full_disks(now, &room, actions);
+                if let Some(known) = &mut self.scaling.room {
+                    known.extend(room);
+                }
                 None
             }
             Event::Recover(ticket, surviving, number) => {

@@ -67,6 +67,9 @@ impl Coordinator {
 
     /// Returns how many slots wait for nothing but full servers to take their copies.
     pub(super) fn held_up_count(&self) -> usize {
+        if mutant!("waits for moves to a full server") {
+            return 0;
+        }
         let is_held_up = |(id, slot): &(SlotId, &Slot)| {
             let mut lacking =
                 self.map.ideal(*id).iter().filter(|it| !slot.is_member(**it)).peekable();
@@ -80,7 +83,9 @@ impl Coordinator {
     /// Returns whether the host should report the servers' free space with [`Event::Room`](super::Event::Room).
     #[must_use]
     pub fn wants_room(&self, now: Time) -> bool {
-        self.fit_again(now).next().is_some() || !self.full_for_long(now).is_empty()
+        self.scaling.room.is_some()
+            || self.fit_again(now).next().is_some()
+            || !self.full_for_long(now).is_empty()
     }
 
     /// Takes full servers off the ring, or puts one back, if all copies fit into the free bytes of the servers' disks (`room`).

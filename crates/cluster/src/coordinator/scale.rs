@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
-use super::elastic::{self, Mode, NoStep, RingFacts, RingServer, Step, StepTimer};
+use super::elastic::{self, Limits, Mode, NoStep, RingFacts, RingServer, Step, StepTimer};
 use super::event::{Action, Entry};
 use crate::map::listed::Standing;
 use crate::rules::scaling;
@@ -62,7 +62,12 @@ impl Coordinator {
         if mode == Mode::Off || !self.is_time_to_check(now) {
             return;
         }
-        let judged = self.next_ring_step(now);
+        let wanted = self.step_by_limits(now);
+        self.scaling.room = match wanted {
+            Ok(Step::Drain { .. }) => Some(self.scaling.room.take().unwrap_or_default()),
+            _ => None,
+        };
+        let judged = wanted.and_then(|step| self.fit_to_room(now, step));
         let start = scaling::first_cools_down_from(self.started_at.unwrap_or(now));
         let step_timer =
             self.scaling.step_timer.get_or_insert_with(|| StepTimer::new(start, cool_down));
@@ -139,8 +144,30 @@ impl Coordinator {
         draft.finish(&format!("elastic: {step}"))
     }
 
-    fn next_ring_step(&self, now: Time) -> Result<Step, NoStep> {
+    /// Returns the step that the byte limits and full servers ask for.
+    fn step_by_limits(&self, now: Time) -> Result<Step, NoStep> {
         elastic::next_step(self.settings.elastic.limits, &self.known(now))
+    }
+
+    /// Replaces a drain that would fill a server with the next best step. The byte limits know nothing
+    /// of memory, so they would drain the server that has just relieved a full one (R79).
+    fn fit_to_room(&self, now: Time, step: Step) -> Result<Step, NoStep> {
+        let (Step::Drain { .. }, Some(reported)) = (step, &self.scaling.room) else {
+            return Ok(step);
+        };
+        if reported.is_empty() || mutant!("drains onto servers without room") {
+            return Ok(step);
+        }
+        // A server that has never told its free space is judged by the byte limits alone.
+        let mut room: BTreeMap<_, _> =
+            self.map.servers().keys().map(|id| (*id, u64::MAX)).collect();
+        room.extend(reported);
+        let known = self.known(now);
+        if self.shortage(&known.ring_after(&step), &room).is_none() {
+            return Ok(step);
+        }
+        let without_drains = self.settings.elastic.limits.map(|it| Limits { down_bytes: 0, ..it });
+        elastic::next_step(without_drains, &known)
     }
 
     fn known(&self, now: Time) -> RingFacts<'_> {
@@ -192,7 +219,7 @@ impl Coordinator {
         if elastic.mode == Mode::Off {
             return None;
         }
-        let step = match self.next_ring_step(now) {
+        let step = match self.step_by_limits(now).and_then(|step| self.fit_to_room(now, step)) {
             Ok(step) => step,
             Err(rest) => {
                 let (mode, step, why) = (elastic.mode, "none".to_owned(), rest.to_string());

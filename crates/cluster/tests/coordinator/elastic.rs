@@ -10,7 +10,7 @@ use cluster::{ELASTIC_MUTANTS, Planted, ServerId, Time};
 use hashring::{Ring, placement};
 
 use crate::play::{id, ms, slot};
-use crate::{days, scaling, spawning};
+use crate::{days, relief, scaling, spawning};
 
 /// Slots of the ring.
 const SLOT_COUNT: u16 = 256;
@@ -303,7 +303,7 @@ fn a_step_is_due_when_it_was_right_for_long_enough_and_the_ring_has_rested() {
 /// Every rule has a table or a history here that fails without it.
 #[test]
 fn every_planted_defect_of_growing_and_shrinking_is_found() {
-    let tests: [fn(); 14] = [
+    let tests: [fn(); 16] = [
         what_servers_store_says_whether_one_joins_or_goes,
         nothing_is_judged_while_something_is_not_known_or_not_done,
         a_full_disk_counts_as_full_however_little_is_stored,
@@ -316,6 +316,8 @@ fn every_planted_defect_of_growing_and_shrinking_is_found() {
         spawning::one_is_started_after_the_other_while_servers_are_wanted_and_no_more_than_may_be,
         spawning::what_is_drained_and_not_wanted_for_long_enough_is_ended_and_its_number_used_again,
         spawning::after_each_failure_the_next_start_waits_twice_as_long_until_one_is_on_the_ring,
+        relief::a_standby_relieves_full_servers_and_stays_until_they_have_room_for_its_copies_r79,
+        relief::a_standby_joins_although_slots_wait_for_a_full_server_r79,
         // The slow ones come last.
         scaling::a_cluster_grows_and_shrinks_by_itself_one_server_in_each_cool_down,
         || days::assert_calm(60),

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use cluster::Standing;
-use cluster::coordinator::Event;
+use cluster::coordinator::elastic::{Elastic, Limits, Mode};
+use cluster::coordinator::{Event, Settings};
 
-use crate::play::{Play, id};
+use crate::play::{Play, id, small};
 
 /// What each of the 16 slots stores.
 const LOAD: u64 = 1000;
@@ -74,4 +75,48 @@ fn no_copy_is_given_up_for_a_full_disk_and_nobody_moves_to_another_full_one_r8()
     play.full = vec![id(1), id(2)];
     pass(&mut play, LONG, &room);
     assert_eq!(on_ring(&play), [3, 4, 5]);
+}
+
+/// Returns an elastic cluster of three, with server 9 on standby. It is far below its byte limits.
+fn elastic() -> Play {
+    let elastic = Elastic {
+        mode: Mode::On,
+        limits: Limits::new(1000 * LOAD, 500 * LOAD),
+        cool_down: Duration::from_secs(4),
+        ..Elastic::default()
+    };
+    let mut play = Play::with_settings(Settings { elastic, ..small() }, &[1, 2, 3]);
+    play.start_as(id(9), true, true);
+    play
+}
+
+/// Lets three cool-downs pass, in which slots move and each server has `free_len` bytes of room.
+fn pass_cool_downs(play: &mut Play, free_len: u64) {
+    for _ in 0..12 {
+        pass(play, Duration::from_secs(1), &[1, 2, 3, 9].map(|name| (name, free_len)));
+        play.settle();
+    }
+}
+
+#[test]
+pub fn a_standby_relieves_full_servers_and_stays_until_they_have_room_for_its_copies_r79() {
+    let mut play = elastic();
+    play.full = vec![id(1), id(2), id(3)];
+    pass_cool_downs(&mut play, 0);
+    assert_eq!(on_ring(&play), [1, 2, 3, 9]);
+    play.full.clear();
+    pass_cool_downs(&mut play, 4 * LOAD);
+    assert_eq!(on_ring(&play), [1, 2, 3, 9], "three servers would be full again");
+    pass_cool_downs(&mut play, 32 * LOAD);
+    assert_eq!(on_ring(&play).len(), 3);
+}
+
+#[test]
+pub fn a_standby_joins_although_slots_wait_for_a_full_server_r79() {
+    let mut play = elastic();
+    play.full = vec![id(4)];
+    play.start(id(4));
+    play.wait(Duration::from_secs(1));
+    pass_cool_downs(&mut play, 0);
+    assert_eq!(on_ring(&play), [1, 2, 3, 4, 9]);
 }
