@@ -7,6 +7,7 @@ mod ecs_group;
 pub(crate) mod elastic;
 mod empty_machines;
 mod failing_copies;
+mod failover_lists;
 mod forming;
 mod gossip;
 mod growing;
