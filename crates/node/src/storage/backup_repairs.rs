@@ -9,11 +9,16 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bitcask::{Error, Op, Record, RecordName, SlotId, Store, Write};
+use cluster::Storage as _;
 
 use crate::node::Node;
 
-/// How long a backup waits for one repair, or for damaged files to go.
-const WAIT_MAX: Duration = Duration::from_secs(10);
+/// How long a backup waits for one repair, or for damaged files to go. A file is read and merged for
+/// that, perhaps behind another merge. The client waits ten minutes for a step.
+const WAIT_MAX: Duration = Duration::from_secs(120);
+
+/// How long a backup waits for damaged files if no member seems to have what they lack.
+const LOST_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The pause between two looks at that.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -29,8 +34,19 @@ impl Node {
         }
         let began_at = Instant::now();
         while self.store.damage_counts().unhinted_file_count > 0 && began_at.elapsed() < WAIT_MAX {
+            if began_at.elapsed() >= LOST_WAIT_MAX && self.has_lost_records() {
+                return;
+            }
             thread::sleep(LOOK_EVERY);
         }
+    }
+
+    /// Returns whether the store has damage for which no repair is under way.
+    fn has_lost_records(&self) -> bool {
+        self.inspect_stored(|machine, storage| {
+            let is_lost = |slot| !machine.awaits_repair(slot, storage);
+            storage.has_unnamed_damage() || storage.damaged_slots().into_iter().any(is_lost)
+        })
     }
 
     /// Repairs the records that reads of a backup's `copy` have failed on. Returns whether there were
