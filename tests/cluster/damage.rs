@@ -9,6 +9,7 @@ use std::thread;
 use bitcask::{Lsn, SlotId, Write};
 use harness::cluster::{SLOT_COUNT, Setup};
 use harness::resp::Resp;
+use harness::tool::kvclient_succeeds;
 use harness::{Cluster, Server, copies, eventually, figure, folder, kvclient, records};
 use hashring::{Ring, Token};
 
@@ -211,9 +212,9 @@ fn a_pulled_backup_takes_what_it_cannot_read_from_other_members_r80() {
 
     let folder = folder();
     let file = folder.path().join("all.backup").display().to_string();
-    kvclient(&cluster.servers[0], &["backup", "--to", &file]).succeeded();
+    kvclient_succeeds(&cluster.servers[0], &["backup", "--to", &file]);
     let restored = Server::start(&[]);
-    kvclient(&restored, &["restore", "--cluster", &file]).succeeded();
+    kvclient_succeeds(&restored, &["restore", "--cluster", &file]);
     for key in &keys {
         assert_eq!(get(&restored, key), value_of(key));
     }

@@ -1,12 +1,13 @@
 //! TLS on every port, with clients that are not ours; certificates that change; and the steps of `docs/guide/secure.md`.
 
 use crate::redis::replies::redis_address;
-use client::{Client, Outcome};
+use client::{Client, Config, Outcome};
 use harness::binaries::top;
 use harness::cluster::free_port;
 use harness::http::{get, site_of};
 use harness::resp::Resp;
 use harness::secrets::{Secrets, until_logged};
+use harness::wait::DEADLINE;
 use harness::{Cluster, Crowd, Launch, Setup, eventually, has_command, run, run_fed, skip};
 use std::fs;
 use std::time::Duration;
@@ -84,10 +85,16 @@ fn an_encrypted_cluster_outlives_a_crash_a_join_and_the_loss_of_its_ecs() {
     let mut cluster = locked(&secrets, Setup::of(3)).start();
     // These fill the sockets in both directions.
     let large: Vec<_> = (0..3).map(|n| ([b'a' + n], vec![b'a' + n; 5 << 20])).collect();
-    assert!(cluster.client(PATIENCE).mput(&large).iter().all(Outcome::is_done));
+    // A busy machine needs more than the usual time of an attempt for a login and such a value.
+    let config = Config { timeout: DEADLINE, attempt_timeout: PATIENCE, ..secrets.config() };
+    assert!(
+        Client::new(cluster.addresses(), config.clone()).mput(&large).iter().all(Outcome::is_done)
+    );
     let mut crowd = Crowd::new(PATIENCE);
     crowd.run(&mut cluster, |cluster, progress| {
         progress.wait_for(50);
+        // The load may have cost a slot its replicas, and then nobody could take it over.
+        cluster.wait_until_level();
         // Its kernel still accepts connections, whose handshakes then hang.
         cluster.servers[0].pause();
         progress.wait_for(50);
@@ -98,7 +105,7 @@ fn an_encrypted_cluster_outlives_a_crash_a_join_and_the_loss_of_its_ecs() {
     });
     crowd.assert_all_done();
     crowd.judge(&cluster);
-    let found = cluster.client(PATIENCE).mget(&[b"a", b"b", b"c"]).into_iter();
+    let found = Client::new(cluster.addresses(), config).mget(&[b"a", b"b", b"c"]).into_iter();
     assert!(
         found.map(|value| value.unwrap().unwrap()).eq(large.into_iter().map(|(_, value)| value))
     );

@@ -8,6 +8,7 @@ use cluster::Level;
 use cluster::coordinator::Status;
 use harness::binaries::top;
 use harness::resp::Resp;
+use harness::tool::kvclient_succeeds;
 use harness::wait::DEADLINE;
 use harness::{Cluster, Launch, Server, eventually, eventually_some, kvclient};
 use std::fs;
@@ -105,12 +106,12 @@ fn a_released_backup_and_a_released_export_bring_back_all_types() {
         let cluster = Cluster::steady(2);
         super::wait_for_format_level(&cluster);
         let restore = ["restore", "--cluster", backup.path().to_str().unwrap()];
-        kvclient(&cluster.servers[0], &restore).succeeded();
+        kvclient_succeeds(&cluster.servers[0], &restore);
         // A restore and an import send the time that is left, which counts from its arrival.
         assert_all_types(&release, "stopped/cluster", &cluster.servers[1], DEADLINE);
 
         let server = Server::start(&[]);
-        kvclient(&server, &["import", release.join("export.jsonl").to_str().unwrap()]).succeeded();
+        kvclient_succeeds(&server, &["import", release.join("export.jsonl").to_str().unwrap()]);
         assert_all_types(&release, "stopped/cluster", &server, DEADLINE);
     }
 }

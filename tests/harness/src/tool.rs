@@ -5,7 +5,7 @@
 use super::Server;
 use super::binaries::binary;
 use super::keeper::{self, Item};
-use super::wait::eventually_some;
+use super::wait::{DEADLINE, eventually_some};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::fs::File;
 use std::io::{Read as _, Seek as _, Write as _};
@@ -130,4 +130,9 @@ impl Drop for Group {
 pub fn kvclient(server: &Server, words: &[&str]) -> Ended {
     let mut command = Command::new(binary("kvclient"));
     run(command.args(["-s", &server.address().to_string()]).args(words))
+}
+
+/// Runs a `kvclient` that must succeed. Its operations may take as long as any wait of a test.
+pub fn kvclient_succeeds(server: &Server, words: &[&str]) -> Ended {
+    kvclient(server, &[&["--timeout", &DEADLINE.as_secs().to_string()], words].concat()).succeeded()
 }
