@@ -76,9 +76,14 @@ fn is_full(server: &Server) -> bool {
 
 /// Returns the most memory that the process has had.
 fn peak_len(server: &Server) -> usize {
+    status_len(server, "VmHWM:")
+}
+
+/// Returns a size that the kernel tells of the process.
+fn status_len(server: &Server, name: &str) -> usize {
     let status = fs::read_to_string(format!("/proc/{}/status", server.pid().as_raw_nonzero()));
     let status = status.unwrap();
-    let kib = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1).unwrap();
+    let kib = status.split_whitespace().skip_while(|word| *word != name).nth(1).unwrap();
     kib.parse::<usize>().unwrap() * 1024
 }
 
@@ -145,9 +150,16 @@ fn three_servers_under_an_rlimit_refuse_long_keys_and_stay_members_r78() {
     let mut cluster = setup.start();
     cluster.wait_until_settled();
     let version = cluster.status().version;
-    let key_count = fill(&cluster.servers[0], Load::LongKeys);
+    let mut key_count = fill(&cluster.servers[0], Load::LongKeys);
     assert!(key_count > 10_000, "{key_count}");
+    // Under an rlimit each connection that ends makes room for keys, so this one keeps adding some.
+    let mut writer = Resp::connect(cluster.servers[0].address());
+    let mut number = key_count;
     eventually("the status names the cause", || {
+        number += 1;
+        if writer.words(&Load::LongKeys.request(number)) == "+OK\r\n" {
+            key_count += Load::LongKeys.key_count();
+        }
         let status = cluster.status();
         let has_hint = |text| status.hints.iter().any(|hint| hint.contains(text));
         status.servers.iter().any(|server| server.is_memory_full)
@@ -159,6 +171,10 @@ fn three_servers_under_an_rlimit_refuse_long_keys_and_stay_members_r78() {
     restart_each(&mut cluster);
     let mut client = Resp::connect(cluster.servers[1].address());
     assert_eq!(client.number("DBSIZE"), i64::try_from(key_count).ok());
+    // A restarted server has fewer threads, and so is not full. Connections take that room again.
+    let connect = |server| eventually_some("a place is free", || try_connect(server));
+    let _idle: Vec<_> = cluster.servers.iter().map(|server| [server; 12].map(connect)).collect();
+    eventually("a server is full again", || cluster.servers.iter().any(is_full));
     assert_eq!(client.words("FLUSHALL"), "+OK\r\n");
     for server in &cluster.servers {
         await_key_memory(server, 8 * MIB);
@@ -188,6 +204,61 @@ fn elastic_scaling_relieves_servers_whose_memory_is_full_r79() {
     let counted = eventually_some("all slots are served", || client.number("DBSIZE"));
     assert_eq!(usize::try_from(counted), Ok(key_count));
     await_writes(&cluster.servers[0]);
+}
+
+/// Returns a new connection, or `None` if the server refuses it.
+fn try_connect(server: &Server) -> Option<Resp> {
+    let mut client = Resp::connect(server.address());
+    // A refusal that comes before the request may reset the connection, or be in the line protocol.
+    client.try_send_bytes(b"*1\r\n$4\r\nPING\r\n").ok()?;
+    let reply = client.next_frame(|bytes| bytes.ends_with(b"\n").then_some(bytes.len())).ok()??;
+    if reply == b"+PONG\r\n" {
+        return Some(client);
+    }
+    let refusals = ["-ERR max number of clients reached", "error too many connections"];
+    assert!(refusals.iter().any(|it| reply.starts_with(it.as_bytes())), "{}", reply.escape_ascii());
+    None
+}
+
+/// Returns a server that has all the connections that its memory allows, and those connections.
+fn server_full_of_connections() -> (Server, Vec<Resp>) {
+    // An rlimit counts each connection's whole stack, so a few dozen reach it.
+    let server = Launch::new(&[]).wrapped_by(&["prlimit", "--data=167772160"]).start();
+    let mut clients = Vec::new();
+    eventually("connections have taken the memory", || {
+        clients.extend(std::iter::from_fn(|| try_connect(&server)));
+        status_len(&server, "VmData:") > 140 * MIB
+    });
+    (server, clients)
+}
+
+#[test]
+fn connections_near_the_limit_are_refused_and_take_no_memory_from_the_open_ones_r78() {
+    let (server, mut clients) = server_full_of_connections();
+    // The server waits a moment for the first request of each of these.
+    let mut silent: Vec<_> = (0..100).map(|_| server.connect()).collect();
+    for client in &mut clients {
+        assert!(client.ask(&["ECHO", &"v".repeat(10_000)]).starts_with(b"$10000"));
+    }
+    let refusal = silent[50].line();
+    assert!(refusal.starts_with("error too many connections"), "{refusal}");
+    assert!(!server.log().contains("cannot start a thread"), "the rlimit was reached");
+}
+
+#[test]
+fn connections_that_end_near_the_limit_make_room_for_new_ones_r78() {
+    let (server, mut clients) = server_full_of_connections();
+    let count = clients.len();
+    clients.truncate(count - 12);
+    eventually("their stacks are freed", || {
+        // glibc frees a thread's stack when a later thread ends.
+        drop(try_connect(&server));
+        status_len(&server, "VmData:") < 130 * MIB
+    });
+    eventually("most places are taken again", || {
+        clients.extend(try_connect(&server));
+        clients.len() >= count - 4
+    });
 }
 
 #[test]

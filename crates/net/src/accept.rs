@@ -163,18 +163,21 @@ fn admit<S: Service>(
         input_budget: Some(Arc::clone(&shared.input_budget)),
         reply_budget: Arc::clone(&shared.reply_budget),
     };
+    let has_memory = !registered.is_reserved || shared.has_memory_for_probation();
     let service_of_thread = Arc::clone(service);
     let work =
         move |thread_kind| run(&connection, service_of_thread, Some(registered), thread_kind);
-    let started = threads::start("connection", shared.config.stack_len, Box::new(work));
-    match started {
-        Ok(()) => shared.note_thread_started(),
-        Err((error, work)) => {
-            shared.note_thread_refused(remote, &error);
-            if !serve_on_reserved_thread(shared, work) {
-                refuse_at_once(&socket, shared, &**service, Refusal::NoThread);
-            }
-        }
+    let mut work: Work = Box::new(work);
+    if has_memory {
+        let Err((error, returned)) = threads::start("connection", shared.config.stack_len, work)
+        else {
+            return shared.note_thread_started();
+        };
+        shared.note_thread_refused(remote, &error);
+        work = returned;
+    }
+    if !serve_on_reserved_thread(shared, work) {
+        refuse_at_once(&socket, shared, &**service, Refusal::NoThread);
     }
 }
 

@@ -26,6 +26,10 @@ const TLS_WARNING_EVERY: Duration = Duration::from_secs(10);
 /// holds a descriptor, so no further one loses its place until one of them has ended.
 const ENDING_COUNT_MAX: usize = 64;
 
+/// Connections on probation that get threads of their own while memory limits the connections. So
+/// the links of other servers rarely use up reserved threads.
+const PROBATION_THREAD_COUNT_MAX: usize = 2;
+
 /// What the accept loop, the connections and the server share.
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -93,6 +97,14 @@ impl Shared {
     /// Returns how many connections the settings and the free memory allow.
     pub(crate) fn connection_count_max(&self) -> usize {
         self.counters.connection_cap.apply(self.config.connection_count_max)
+    }
+
+    /// Returns whether there is memory for the thread of the newest connection on probation.
+    pub(crate) fn has_memory_for_probation(&self) -> bool {
+        let connected = self.lock();
+        let thread_count = connected.sockets.len() + connected.ending_count;
+        let paid_count = self.counters.connection_cap.apply(usize::MAX).max(connected.open_count());
+        thread_count.saturating_sub(paid_count) <= PROBATION_THREAD_COUNT_MAX
     }
 
     /// Registers `socket`; `None` if no place is free.

@@ -17,6 +17,10 @@ use super::sizes::Sizes;
 const VARIABLES: [(&str, &str); 2] =
     [("MALLOC_ARENA_MAX", "2"), ("MALLOC_MMAP_THRESHOLD_", "131072")];
 
+/// By default glibc keeps 40 MiB of the stacks of ended threads. An rlimit counts them, so
+/// connections that end would make no room for new ones.
+const NO_STACK_CACHE: (&str, &str) = ("GLIBC_TUNABLES", "glibc.pthread.stack_cache_size=0");
+
 /// Marks the second start. glibc removes its own variables from a privileged program's environment.
 const MARK: &str = "RINGCASK_ALLOCATOR_IS_SET_UP";
 
@@ -29,6 +33,9 @@ const AMPLE_LEN: u64 = 4 << 30;
 /// The program could not be started. This process can go on without the settings.
 pub(crate) fn tune_allocator(sizes: &Sizes, argv: &[OsString]) -> io::Result<()> {
     let mut missing = VARIABLES.to_vec();
+    if sizes.limit.counts_mappings() {
+        missing.push(NO_STACK_CACHE);
+    }
     missing.retain(|(name, _)| env::var_os(name).is_none());
     // Only the first arena unmaps what it frees.
     if sizes.limit.counts_mappings() {

@@ -30,6 +30,10 @@ const MARGIN_PART: u64 = 2;
 /// Each kind of buffer gets this part of what a request may have.
 const BUFFER_PART: u64 = 2;
 
+/// Until the next reading, new connections get this part of what they may take. Their size is only
+/// an estimate, and other threads start meanwhile, above all after the first reading.
+const CONNECTIONS_PART: u64 = 2;
+
 /// The log warns from so many hundredths of a full server on. It does so again after they have
 /// fallen below the second number.
 const WARNING_PERCENT: u64 = 80;
@@ -165,7 +169,8 @@ impl Watcher {
         self.store.set_memory_pressure(allowance.pressure);
         redis::memory_limits::limit_requests(to_usize(allowance.request_len_max));
         let buffer_len = to_usize(allowance.request_len_max / BUFFER_PART);
-        let new_count = to_usize(allowance.connections_len_max / self.limit.connection_len());
+        let fitting_count = allowance.connections_len_max / self.limit.connection_len();
+        let new_count = to_usize(fitting_count.div_ceil(CONNECTIONS_PART));
         for listener in &self.listeners {
             listener.limit_memory(buffer_len, new_count / self.listeners.len());
         }
