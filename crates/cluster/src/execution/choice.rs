@@ -61,13 +61,13 @@ pub fn choose(profile: Profile, map: &Map, settings: Settings, budget: &Budget) 
         Some(Exit::Size | Exit::Time | Exit::Listing | Exit::LongScript) => true,
     };
     // An older primary would give a script that lists keys an error, and not send it back.
-    let has_old_primary = profile.has_script
+    let may_meet_old_primary = profile.has_script
         && map.allows(Feature::Transactions)
         && !map.allows(Feature::ScriptsThatAsk)
-        && is_foreign();
+        && !settings.is_standalone;
     let is_coordinated = profile.is_spanning
         || would_leave_primary
-        || has_old_primary
+        || may_meet_old_primary
         || budget.first_way == Way::Batch;
     let fits_read =
         profile.expected_exit < Some(Exit::Subscribers) && budget.first_way == Way::Read;

@@ -186,6 +186,14 @@ impl Run<'_> {
                 entry
             }
         };
+        self.note(slot, key, entry)
+    }
+
+    /// Keeps a key's state for the validation. These notes need memory like the reply.
+    fn note(&mut self, slot: SlotId, key: &[u8], entry: Entry) -> Result<(), Unanswered> {
+        if size_of_val(&self.seen[..]) > self.reader.allowance.memory_len {
+            return Err(Unanswered::NotNow);
+        }
         self.seen.push(Seen { slot, key: key.into(), entry });
         Ok(())
     }
@@ -236,7 +244,7 @@ impl Records for Run<'_> {
     fn newest(&mut self, slot: SlotId, key: &[u8], _: u64) -> Result<Option<Entry>, Refusal> {
         self.in_slot(slot, |run| {
             let entry = run.reader.copies.version(slot, key)?;
-            run.seen.push(Seen { slot, key: key.into(), entry });
+            run.note(slot, key, entry)?;
             Ok(Some(entry))
         })
     }

@@ -28,7 +28,7 @@ fn the_way_follows_from_the_request_its_last_call_and_the_map_r87() {
     for (profile, level, way) in [
         (foreign, Level::OWN, Way::ShortWrite),
         (foreign, Level::EVENTS, Way::Batch),
-        (own, Level::EVENTS, Way::ShortWrite),
+        (own, Level::EVENTS, Way::Batch),
         (Profile { is_spanning: true, ..own }, Level::OWN, Way::Batch),
         (Profile { is_spanning: true, ..read }, Level::OWN, Way::Read),
         (after(Exit::UndeclaredKey, own), Level::OWN, Way::ShortWrite),
