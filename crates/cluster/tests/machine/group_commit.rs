@@ -329,3 +329,20 @@ fn a_pipeline_may_be_repeated_only_if_no_member_has_written_r67() {
         may_repeat(false) && !may_repeat(true)
     });
 }
+
+#[test]
+fn a_pipeline_must_not_be_repeated_once_a_group_has_executed_a_write_of_it_r31() {
+    assert_caught(&["TRYAGAIN after a group has written"], || {
+        let mut it = Offering::new("MULTI a, MULTI b", Level::OWN);
+        it.step(Event::Tick);
+        let replies = vec![Reply::Updated { reply: Vec::new().into(), has_written: true }];
+        it.step(Event::Grouped(Grouped { replies, rest: Rest::Again }));
+        loop {
+            let refused = Grouped { replies: Vec::new(), rest: Rest::Refused(Refusal::Stopped) };
+            if let Some(Action::Reply { may_repeat, .. }) = it.step(Event::Grouped(refused)) {
+                return !may_repeat;
+            }
+            it.step(Event::Tick);
+        }
+    });
+}

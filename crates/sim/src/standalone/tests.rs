@@ -50,7 +50,8 @@ fn no_update_takes_effect_that_has_read_a_write_which_found_no_room_r8() {
         let (store, _) =
             Store::open_on(Arc::new(world.folder("/store")), bitcask::Config::default()).unwrap();
         let mut storage = NodeStorage::of_member(store, 1);
-        let value = Some(&[0; 8192][..]);
+        storage.create(&[SlotId::FIRST]);
+        let value = Some(&[0; 900_000][..]);
         let write = Write { key: b"k", value, expires_at_ms: None, condition: None, request: None };
         for (number, capacity) in [(1, None), (2, Some(0))] {
             storage.commit(SlotId::FIRST, Epoch(1).lsn(number), &write, None).unwrap();

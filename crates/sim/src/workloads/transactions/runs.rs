@@ -96,7 +96,8 @@ impl World {
     pub(super) fn begin_run(&mut self, number: usize, node: usize, now_ms: u64, is_long: bool) {
         let coordinator = self.coordinators.get_mut(&number).unwrap();
         let map = self.servers[node].machine.as_ref().unwrap().shared_map();
-        let run = coordinator.batch.begin_run(now_ms * 1000);
+        // A coroutine takes only a small closure.
+        let run = Box::new(coordinator.batch.begin_run(now_ms * 1000));
         // In some groups each member seems to take long.
         let member_time = if number.is_multiple_of(8) { 100 * MS } else { 0 };
         let time = Cell::new(0);
