@@ -1,4 +1,4 @@
-//! A cluster of bac2199 is upgraded while a queue runs, whose scripts use undeclared keys and a list
+//! A released cluster is upgraded while a queue runs, whose scripts use undeclared keys and a list
 //! with pages, as BullMQ's do.
 
 use std::net::SocketAddr;
@@ -111,10 +111,17 @@ fn assert_released_limits(cluster: &Cluster) {
     }
 }
 
+/// Upgrades the server with this index, or else the ECS.
+fn upgrade_process(cluster: &mut Cluster, index: Option<usize>) {
+    let process = index.map_or(&mut cluster.ecs, |index| &mut cluster.servers[index]);
+    assert_eq!(process.terminate().code(), Some(0));
+    process.upgrade();
+    cluster.wait_until_level();
+}
+
 #[test]
 #[ignore = "heavy: builds the released version"]
 fn a_released_cluster_is_upgraded_while_its_queues_run() {
-    // `None` is the ECS.
     for order in [[None, Some(0), Some(1), Some(2)], [Some(0), Some(1), Some(2), None]] {
         let Some(mut cluster) = released_cluster(RELEASED[2]) else { return };
         let workers = &Workers::default();
@@ -125,11 +132,7 @@ fn a_released_cluster_is_upgraded_while_its_queues_run() {
             for upgraded in order {
                 workers.wait_for_progress();
                 assert_released_limits(&cluster);
-                let process =
-                    upgraded.map_or(&mut cluster.ecs, |index| &mut cluster.servers[index]);
-                assert_eq!(process.terminate().code(), Some(0));
-                process.upgrade();
-                cluster.wait_until_level();
+                upgrade_process(&mut cluster, upgraded);
                 workers.locate(&cluster);
             }
             wait_for_format_level(&cluster);
@@ -143,4 +146,24 @@ fn a_released_cluster_is_upgraded_while_its_queues_run() {
         });
         workers.assert_each_job_was_added_once(&cluster.servers[2]);
     }
+}
+
+#[test]
+#[ignore = "heavy: builds the released version"]
+fn a_released_cluster_reaches_level_6_while_its_queues_run_r48() {
+    let Some(mut cluster) = released_cluster(RELEASED[3]) else { return };
+    let workers = &Workers::default();
+    workers.locate(&cluster);
+    thread::scope(|scope| {
+        (0..3).for_each(|index| drop(scope.spawn(move || workers.work(index))));
+        let _end = End(&workers.is_over);
+        for upgraded in [None, Some(0), Some(1), Some(2)] {
+            workers.wait_for_progress();
+            upgrade_process(&mut cluster, upgraded);
+            workers.locate(&cluster);
+        }
+        wait_for_format_level(&cluster);
+        workers.wait_for_progress();
+    });
+    workers.assert_each_job_was_added_once(&cluster.servers[2]);
 }
