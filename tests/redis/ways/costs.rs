@@ -4,29 +4,37 @@ use harness::{Server, eventually};
 
 use super::{client_at, eval, in_each_layout, metric, sum_of};
 
-/// Returns how often reading commands have missed a key at these servers.
-fn miss_count(servers: &[Server]) -> u64 {
+/// Returns how often reading commands have looked up a key at these servers.
+fn lookup_count(servers: &[Server]) -> u64 {
     let count_at = |turn| {
         let info = client_at(servers, turn).words("INFO stats");
-        let count = info.lines().find_map(|line| line.strip_prefix("keyspace_misses:"));
-        count.unwrap().parse::<u64>().unwrap()
+        let count_of = |name: &str| {
+            let count = info.lines().find_map(|line| line.strip_prefix(name));
+            count.unwrap().parse::<u64>().unwrap()
+        };
+        count_of("keyspace_hits:") + count_of("keyspace_misses:")
     };
     (0..servers.len()).map(count_at).sum()
 }
 
 #[test]
 fn a_slow_script_starts_twice_at_most_and_once_at_later_calls_r87() {
-    // Each start misses one key.
-    let slow = "redis.call('get', 'absent')
+    // Each start looks up one key.
+    let slow = "redis.call('get', 'a')
         local begun = os.clock() while os.clock() < begun + 0.15 do end
-        return redis.call('del', 'absent')";
+        return redis.call('persist', 'a')";
     in_each_layout(&[], |servers| {
-        for (turn, keys) in [&["absent"][..], &["absent", "b"], &["c"], &[]].iter().enumerate() {
+        // Each guess must be right (R60). In a cluster that holds for an absent key. A standalone
+        // server compares its version too, which changes when the slot's tombstone floor rises.
+        if servers.len() == 1 {
+            client_at(servers, 0).words("SET a 1");
+        }
+        for (turn, keys) in [&["a"][..], &["a", "b"], &["c"], &[]].iter().enumerate() {
             let client = &mut client_at(servers, turn);
             let start_counts = [(); 2].map(|()| {
-                let before = miss_count(servers);
+                let before = lookup_count(servers);
                 assert_eq!(eval(client, &format!("{slow} -- {turn}"), keys), ":0");
-                miss_count(servers) - before
+                lookup_count(servers) - before
             });
             assert!(matches!(start_counts, [1 | 2, 1]), "{keys:?}: {start_counts:?}");
         }
