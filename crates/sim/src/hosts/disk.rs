@@ -372,8 +372,10 @@ impl Disk for SimStorage {
     }
 
     fn newest_of(&self, slot: SlotId, key: &[u8]) -> Option<Lsn> {
-        let held = &self.get(slot)?.held;
-        held.keys().rev().find(|(_, k)| **k == *key).map(|(lsn, _)| *lsn)
+        let s = self.get(slot)?;
+        let held = s.held.keys().rev().find(|(_, k)| **k == *key).map(|(lsn, _)| *lsn);
+        // As in `holds`, a hidden record counts until the copy is compared. It serves nothing before (R81).
+        held.max(s.damage.newest_hidden(key))
     }
 
     fn records(&self, slot: SlotId, above: Lsn, upto: Lsn) -> Vec<&Record> {

@@ -45,3 +45,10 @@ fn a_primary_that_loses_a_tombstone_and_its_floor_in_one_crash_makes_whole_copie
     let violation = run::run(&Plan::with_rot(3_790_702_751_873_914_563)).violation;
     assert!(violation.is_none(), "{violation:?}");
 }
+
+#[test]
+fn an_uncommitted_record_that_damage_uncovers_is_never_served_r81() {
+    let report = run::run(&Plan::with_rot(3_032_430_555_886_762_013));
+    assert!(report.violation.is_none(), "{:?}", report.violation);
+    assert_eq!(report.excused, 0);
+}

@@ -53,6 +53,11 @@ impl Damage {
         })
     }
 
+    /// Returns the lsn of a key's newest hidden record.
+    pub(super) fn newest_hidden(&self, key: &[u8]) -> Option<Lsn> {
+        self.hidden.values().filter(|hidden| *hidden.key == *key).map(|hidden| hidden.lsn).max()
+    }
+
     /// Forgets what the server has met, because its process has ended.
     pub(super) fn restart(&mut self) {
         self.known.get_mut().clear();
