@@ -56,7 +56,7 @@ pub struct Args {
     #[arg(long)]
     pub ordered_pipelines: bool,
 
-    /// Most processor time of a Lua script, in milliseconds. Beyond 100 ms it holds up only the writes to its own keys
+    /// Most processor time of a Lua script, in milliseconds. Beyond 10 ms it holds up only the writes to its own keys
     #[arg(long, value_name = "MS", default_value_t = 15_000, value_parser = clap::value_parser!(u64).range(100..=60_000))]
     pub max_script_ms: u64,
 
