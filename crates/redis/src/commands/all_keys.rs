@@ -144,7 +144,7 @@ fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         if seen_count >= count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
     if let Some(kind) = kind {
-        keep_type(&mut found, kind, (call, &mut cx.inquiry()))?;
+        keep_type(&mut found, kind, call, &mut cx.inquiry())?;
     }
     out.array(2);
     out.bulk(next.to_string());
@@ -156,7 +156,8 @@ fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
 pub(crate) fn keep_type(
     keys: &mut Vec<Vec<u8>>,
     kind: &[u8],
-    (call, cx): (&Call<'_>, &mut Inquiry<'_>),
+    call: &Call<'_>,
+    cx: &mut Inquiry<'_>,
 ) -> Outcome<()> {
     let command = table::find(b"type").ok_or(Failure::SYNTAX)?;
     let questions = keys.iter().map(|key| Request::of(Call::of(command, [&**key], call.cx)));

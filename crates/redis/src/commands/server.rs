@@ -120,7 +120,8 @@ fn stats_fields(cx: &Inquiry<'_>) -> Vec<(&'static str, String)> {
 
 /// Returns a section with the fields that Redis clients and monitors read.
 fn fields(section: &str, call: &Call<'_>, cx: &Inquiry<'_>) -> Vec<(&'static str, String)> {
-    let (facts, shared) = (cx.server.facts(), cx.shared());
+    let facts = cx.server.facts();
+    let shared = cx.shared();
     let uptime = facts.uptime_s;
     let run_id = format!("{:040x}", facts.id ^ u128::from(facts.run_id));
     let text = |text: &str| text.to_owned();

@@ -143,7 +143,7 @@ impl Listing {
         let is_wanted = |key: &&Vec<u8>| self.filter.matches(key) && cx.may_read(key);
         let mut keys = seen.iter().map(|placed| &placed.key).filter(is_wanted).cloned().collect();
         if let Some(kind) = &self.filter.kind {
-            keep_type(&mut keys, kind, (call, cx))?;
+            keep_type(&mut keys, kind, call, cx)?;
         }
         Ok(keys)
     }
