@@ -1,0 +1,98 @@
+"""Writes one run's results into the manual and the README.
+
+In those files, whatever stands between `<!-- bench: NAME -->` and `<!-- /bench -->` is replaced. The
+prose around it is written by hand, and does not depend on the figures.
+"""
+
+import re
+from pathlib import Path
+
+from charts import Chart
+from report import number, ratio
+from results import OURS, Results
+from settings import TOP, BenchError, Settings
+from tables import TABLES
+
+RESULTS = TOP / "docs/reference/performance.json"
+PAGES = (TOP / "docs/reference/performance.md", TOP / "README.md")
+PICTURES = TOP / "docs/pictures"
+BLOCK = re.compile(r"(<!-- bench: (\w+) -->\n).*?(<!-- /bench -->)", re.DOTALL)
+
+
+def row_names() -> list[str]:
+    return [name for table in TABLES.values() for name in table.row_names()]
+
+
+def warning(results: Results) -> str:
+    """Returns a paragraph if the run's figures must not be trusted."""
+    reasons = []
+    if results.settings.divisor > 1 or results.settings.rounds < Settings().rounds:
+        reasons.append("was a trial with fewer keys or rounds than the method says")
+    if results.settings.sync_delay_ms is not None:
+        reasons.append(f"added {results.settings.sync_delay_ms:g} ms to the syncs of all rates")
+    if results.was_disturbed():
+        reasons.append("shared the machine with other programs")
+    return f"\n\n**These figures are rough:** the run {', and '.join(reasons)}." if reasons else ""
+
+
+def origin(results: Results) -> str:
+    versions = results.versions
+    return (
+        f"* **Programs:** Ringcask {versions[OURS]} at commit `{results.commit}`, Redis {versions['redis']} and Valkey {versions['valkey']},"
+        f" on {results.date}.\n"
+        f"* **Machine:** {results.machine}. Clients and all servers share it.\n"
+        f"* **Rounds:** {results.settings.rounds}, with turns of about {results.settings.seconds:g} s for a rate.{warning(results)}"
+    )
+
+
+def headlines(results: Results) -> str:
+    def times(name: str, side: str) -> str:
+        return ratio(results.rows[name].ratio(side))
+
+    rows = results.rows
+    memory = rows["data-memory"]
+    return (
+        f"* **One server** that syncs every write executes {times('resp-sync-1', 'redis')} times the `SET`s of a Redis that does,"
+        f" and {times('w1-job', 'redis')} times the jobs of a scripted queue.\n"
+        f"* **Three servers** execute {times('resp3-set-1', 'valkey')} times the `SET`s of a Valkey that also waits for three disks,"
+        f" and {times('resp3-job', 'valkey')} times the jobs. Six servers that share one queue execute {times('w6-job-2ms', 'valkey')} times.\n"
+        f"* **Failover:** writes wait {rows['failover-kill'].median() / 1000:.1f} s after `kill -9` of a server.\n"
+        f"* **Memory:** {results.settings.data_keys:,} values of 1 KB take {number(memory.median())} MB, not counting the page cache."
+        f" Redis needs {number(memory.median('redis'))} MB.{warning(results)}"
+    )
+
+
+def charts(results: Results) -> dict[str, Chart]:
+    def labels(names: tuple[str, ...]) -> list[str]:
+        return [results.rows[name].title.replace("`", "") for name in names]
+
+    def ratios(names: tuple[str, ...], side: str, suffix: str = "") -> list[float]:
+        return [results.rows[name + suffix].ratio(side) for name in names]
+
+    one = TABLES["standalone"].names
+    three = TABLES["cluster"].names
+    disks = {"this machine's disk": ratios(three, "valkey"), "syncs 2 ms slower": ratios(three, "valkey", "-2ms")}
+    return {
+        "rates-standalone": Chart("One server: operations a second ÷ those of Redis", "Redis", labels(one), {"": ratios(one, "redis")}),
+        "rates-cluster": Chart("Three servers: operations a second ÷ those of Valkey with WAITAOF", "Valkey", labels(three), disks),
+    }
+
+
+def generate(results: Results) -> dict[Path, str]:
+    """Returns what each file must contain."""
+    lacking = [name for name in row_names() if name not in results.rows or results.rows[name].errors]
+    if lacking:
+        raise BenchError(f"the page needs these rows, which are missing or have failed: {' '.join(lacking)}")
+    blocks = {name: table.markdown(results) for name, table in TABLES.items()}
+    blocks |= {"origin": origin(results), "headlines": headlines(results)}
+    blocks["keys"] = f"A standalone server has {results.settings.data_keys:,} values of 1,000 bytes."
+    files = {path: BLOCK.sub(lambda found: f"{found[1]}\n{blocks[found[2]]}\n\n{found[3]}", path.read_text()) for path in PAGES}
+    return files | {PICTURES / f"{name}.svg": chart.svg() for name, chart in charts(results).items()}
+
+
+def publish(results: Results) -> None:
+    if results.commit == "unknown":
+        raise BenchError("the page names the commit that was measured, so results of --binaries need --commit")
+    for path, content in generate(results).items():
+        path.write_text(content)
+    results.save(RESULTS)

@@ -1,0 +1,71 @@
+"""The results of a run as data, and their JSON file."""
+
+import json
+import re
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from statistics import median
+from typing import Self
+
+from settings import Settings
+
+# What one side did in one round. `value` is the figure that the row is about.
+Figures = dict[str, float]
+
+OURS = "ringcask"
+# The sides of older releases are named by this and their folder.
+BEFORE = "before "
+# With more busy processors than this, rates say more about other programs than about the stores.
+OTHER_LOAD_MAX = 0.3
+
+
+@dataclass
+class RowResult:
+    title: str
+    unit: str
+    # The rounds of each side, in the same order for all.
+    sides: dict[str, list[Figures]] = field(default_factory=dict)
+    errors: dict[str, str] = field(default_factory=dict)
+    seconds: float = 0
+
+    def values(self, side: str = OURS, figure: str = "value") -> list[float]:
+        return [figures[figure] for figures in self.sides[side]]
+
+    def median(self, side: str = OURS, figure: str = "value") -> float:
+        return median(self.values(side, figure))
+
+    def ratios(self, side: str, figure: str = "value") -> list[float]:
+        """Returns ours divided by the side's for each round, because a disturbance affects both."""
+        pairs = zip(self.values(OURS, figure), self.values(side, figure), strict=True)
+        return [ours / theirs if theirs else float("inf") for ours, theirs in pairs]
+
+    def ratio(self, side: str, figure: str = "value") -> float:
+        return median(self.ratios(side, figure))
+
+
+@dataclass
+class Results:
+    commit: str
+    date: str
+    machine: str
+    # The processors that other programs kept busy just before the run.
+    other_load: float
+    versions: dict[str, str]
+    settings: Settings
+    rows: dict[str, RowResult] = field(default_factory=dict)
+
+    def was_disturbed(self) -> bool:
+        return self.other_load > OTHER_LOAD_MAX
+
+    def save(self, path: Path) -> None:
+        text = json.dumps(asdict(self), indent=1, ensure_ascii=False)
+        # A round gets one line.
+        text = re.sub(r'\{\s+("value":[^{}]*?)\s+\}', lambda found: "{" + " ".join(found[1].split()) + "}", text)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text + "\n")
+
+    @classmethod
+    def load(cls, path: Path) -> Self:
+        data = json.loads(path.read_text())
+        rows = {name: RowResult(**row) for name, row in data["rows"].items()}
+        return cls(**data | {"settings": Settings(**data["settings"]), "rows": rows})

@@ -1,0 +1,223 @@
+"""Where does an operation's time go? Instructions, syncs and processor time repeat better than rates."""
+
+import random
+import re
+import time
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from statistics import median
+from typing import NamedTuple
+
+import callgrind
+import workloads
+from load import Load, new_prefix
+from resp import expect
+from results import Figures
+from row import Row, Turn
+from settings import BenchError, Settings
+from stores import CLUSTER, REDIS, RINGCASK, VALKEY, Store
+from workloads import FLAG, NEXT, OK, POSITIVE, PREFIX, RANDOM, VALUE, Workload, key, step
+
+ELEMENT_COUNT = 20_000
+OPERATION_COUNT = 3000
+WARM_UP_COUNT = 50
+WARM_UP_TRY_COUNT = 5
+# The same keys in every run.
+FIXED_PREFIX = "instruction:"
+IDLE_SECONDS = 4
+# Some timers fire once a second, so a run may hold one more of their bursts than its length suggests.
+BURST_PERIOD_SECONDS = 1
+# Servers finish a transaction after its reply.
+SETTLE_SECONDS = 0.05
+SYNC_SAMPLE_COUNT = 15
+BITMAP_LEN = 1_200_000
+
+FILLS = (
+    workloads.FILL_STRINGS,
+    workloads.FILL_HASH,
+    step(POSITIVE, "LPUSH", PREFIX + "list", VALUE),
+    step(FLAG, "ZADD", PREFIX + "zset", RANDOM, NEXT),
+    step(OK, "SET", key("counter", NEXT), 1),
+    # The first read of a slot gets a permit, which later reads use.
+    step(workloads.bulk(100), "GET", key("string", NEXT), is_write=False),
+)
+
+
+class Idle(NamedTuple):
+    profile: callgrind.Profile
+    seconds: float
+
+
+def dump(turn: Turn, name: str) -> callgrind.Profile:
+    file_name = re.sub(r"[ /]+", "-", f"{name}.{turn.side}.callgrind")
+    return callgrind.dump(turn.store, turn.profiles / file_name if turn.profiles else None)
+
+
+def fill_and_count_idle(turn: Turn) -> Idle:
+    """Fills the store while callgrind is off, and then counts while no client is there."""
+    for fill in FILLS:
+        with Load(turn.store, Workload((), fill=fill, key_count=turn.settings.scaled(ELEMENT_COUNT)), prefix=FIXED_PREFIX):
+            pass
+    callgrind.tell(turn.store, "instrumentation", "on")
+    time.sleep(1)
+    callgrind.tell(turn.store, "zero")
+    begun_at = time.monotonic()
+    time.sleep(turn.settings.scaled(IDLE_SECONDS))
+    profile = dump(turn, "count-instr-idle")
+    return Idle(profile, time.monotonic() - begun_at)
+
+
+def idle_instructions(turn: Turn) -> Figures:
+    idle = turn.store.once("idle", partial(fill_and_count_idle, turn))
+    return {"value": idle.profile.total() / idle.seconds}
+
+
+def warm_up(store: Store, workload: Workload) -> None:
+    """Valgrind translates code at its first use, which can take a script past its time limit."""
+    for _ in range(WARM_UP_TRY_COUNT):
+        with suppress(BenchError), Load(store, workload, prefix=FIXED_PREFIX) as load:
+            load.run(count=WARM_UP_COUNT)
+            return
+
+
+def instructions(workload: Workload, turn: Turn) -> Figures:
+    idle = turn.store.once("idle", partial(fill_and_count_idle, turn))
+    count = turn.settings.scaled(OPERATION_COUNT)
+    workload = replace(workload, fill=None, key_count=turn.settings.scaled(ELEMENT_COUNT))
+    warm_up(turn.store, workload)
+    with Load(turn.store, workload, prefix=FIXED_PREFIX) as load:
+        begun_at = time.monotonic()
+        callgrind.tell(turn.store, "zero")
+        load.run(count=count)
+        profile = dump(turn, turn.row_name)
+        seconds = time.monotonic() - begun_at + BURST_PERIOD_SECONDS
+    idle_count = callgrind.idle_part(profile, idle.profile, seconds / idle.seconds)
+    return {"value": (profile.total() - idle_count) / count, "idle_subtracted": idle_count / count}
+
+
+def median_latency(turn: Turn, workload: Workload, pause_seconds: float) -> float:
+    latencies = []
+    with Load(turn.store, workload) as load:
+        # The first operation creates the keys.
+        load.run(count=1)
+        for _ in range(max(3, turn.settings.scaled(SYNC_SAMPLE_COUNT))):
+            if pause_seconds:
+                time.sleep(pause_seconds)
+            latencies += load.run(count=1).latencies
+    return median(latencies)
+
+
+def syncs_in_a_row(workload: Workload, delay_ms: int, has_pauses: bool, turn: Turn) -> Figures:
+    """Divides an operation's latency by that of a SET, which waits for one sync."""
+    turn.store.delay_syncs(delay_ms)
+    one_sync = turn.store.once(f"SET with {delay_ms} ms", partial(median_latency, turn, workloads.SET, 0))
+    # In a pause, the syncs that follow the reply end.
+    latency = median_latency(turn, workload, (3 * delay_ms + 10) / 1000 if has_pauses else 0)
+    return {"value": latency / one_sync, "ms": latency * 1000, "set_ms": one_sync * 1000}
+
+
+def processor_time(workload: Workload, count: int, turn: Turn) -> Figures:
+    with Load(turn.store, workload) as load:
+        load.run(count=1)
+        time.sleep(SETTLE_SECONDS)
+        before = turn.store.cpu_seconds()
+        load.run(count=count)
+        time.sleep(SETTLE_SECONDS)
+        return {"value": (turn.store.cpu_seconds() - before) / count * 1e6}
+
+
+def setbit_time(turn: Turn) -> Figures:
+    name = new_prefix() + "bits"
+    with turn.store.client() as client:
+        # A Bloom filter has no long ranges of zeros.
+        expect(client.call("SET", name, "U" * BITMAP_LEN), "OK")
+        # The first edit may change how the string is stored.
+        client.call("SETBIT", name, 0, 1)
+        time.sleep(SETTLE_SECONDS)
+        count = turn.settings.scaled(200)
+        before = turn.store.cpu_seconds()
+        for _ in range(count):
+            # Each byte's first bit is 0, so this is a change.
+            client.call("SETBIT", name, 8 * random.randrange(BITMAP_LEN), 1)
+        time.sleep(SETTLE_SECONDS)
+        return {"value": (turn.store.cpu_seconds() - before) / count * 1e6}
+
+
+def info_time(turn: Turn) -> Figures:
+    latencies = []
+    with Load(turn.store, workloads.GET), turn.store.client() as client:
+        for _ in range(turn.settings.scaled(200)):
+            begun_at = time.perf_counter()
+            client.call("INFO")
+            latencies.append(time.perf_counter() - begun_at)
+    return {"value": median(latencies) * 1e6}
+
+
+def instruction_rows() -> list[Row]:
+    ours = replace(RINGCASK, under_callgrind=True)
+    peers = {"redis": replace(REDIS, under_callgrind=True)}
+    operations = [
+        ("get", "`GET`", workloads.GET),
+        ("set", "`SET`", workloads.SET),
+        ("hget", "`HGET`", workloads.HGET),
+        ("hset", "`HSET`", workloads.HSET),
+        ("lpush", "`LPUSH`", workloads.LPUSH),
+        ("zadd", "`ZADD`", workloads.ZADD),
+        ("script", "script", workloads.SCRIPT),
+        ("enqueue", "enqueue", workloads.ENQUEUE),
+        ("job", "job", workloads.JOBS),
+    ]
+    measures = [(name, title, partial(instructions, workload)) for name, title, workload in operations]
+    measures.append(("idle", "an idle second", partial(idle_instructions)))
+    return [Row(f"count-instr-{name}", title, "instructions", measure, ours, peers, has_one_round=True) for name, title, measure in measures]
+
+
+def sync_rows() -> list[Row]:
+    operations = [
+        ("mset2-pause", "`MSET` of 2 keys, after a pause", workloads.mset(2), True),
+        ("mset2", "`MSET` of 2 keys, back to back", workloads.mset(2), False),
+        ("mset5-pause", "`MSET` of 5 keys, after a pause", workloads.mset(5), True),
+        ("enqueue", "enqueue", workloads.ENQUEUE, False),
+        ("job", "job", workloads.JOBS, False),
+    ]
+    return [
+        Row(
+            f"count-syncs-{name}-{delay_ms}ms",
+            title,
+            "times a SET",
+            partial(syncs_in_a_row, workload, delay_ms, has_pauses),
+            CLUSTER,
+            {"valkey": VALKEY},
+            has_one_round=True,
+        )
+        for delay_ms in (20, 2)
+        for name, title, workload, has_pauses in operations
+    ]
+
+
+def processor_rows(settings: Settings) -> list[Row]:
+    cluster = replace(CLUSTER, sync="never")
+    standalone = replace(RINGCASK, sync="never")
+    peers = {"redis": replace(REDIS, sync="never")}
+    delete_count = settings.scaled(10)
+    operations = [
+        ("set-get", "`SET`, then `GET`", workloads.SET_AND_GET, settings.scaled(1000)),
+        ("mset50", "`MSET` of 50 keys", workloads.mset(50), settings.scaled(100)),
+        ("del1000", "`DEL` of 1,000 keys", workloads.delete(1000, delete_count + 1), delete_count),
+        ("script", "a script that sets 4 keys and publishes", workloads.PUBLISHING_SCRIPT, settings.scaled(400)),
+        ("pipeline", "a pipeline of `SET` and 3 `SADD`s", workloads.TAGGED_SET, settings.scaled(400)),
+    ]
+    unit = "µs of processor"
+    rows = [Row(f"count-cpu-{name}", title, unit, partial(processor_time, load, count), cluster, peers) for name, title, load, count in operations]
+    return [
+        *rows,
+        Row("count-cpu-setbit", "`SETBIT` in 1.2 MB", unit, setbit_time, cluster, peers),
+        Row("count-info", "`INFO`, three servers", "µs", info_time, cluster, peers),
+        Row("count-cpu-setbit-standalone", "`SETBIT` in 1.2 MB, standalone", unit, setbit_time, standalone, peers),
+        Row("count-info-standalone", "`INFO`, standalone", "µs", info_time, standalone, peers),
+    ]
+
+
+def rows(settings: Settings) -> list[Row]:
+    return instruction_rows() + sync_rows() + processor_rows(settings)

@@ -1,0 +1,60 @@
+"""Measures rows. All sides of a row run at the same time, and take their turns in random order."""
+
+import random
+import subprocess
+import time
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from results import BEFORE, OURS, RowResult
+from row import Row, Turn
+from settings import BenchError, Settings
+from stores import Spec, Store
+
+# A store's merges and write-backs slow down whoever is next.
+PAUSE_SECONDS = 0.15
+FAILURES = (BenchError, OSError, subprocess.SubprocessError)
+
+
+@dataclass
+class Runner:
+    settings: Settings
+    programs: Path
+    # The programs of older releases, by name.
+    older: dict[str, Path]
+    scratch: Path
+    profiles: Path | None
+    running: dict[Spec, Store] = field(default_factory=dict)
+
+    def measure(self, row: Row) -> RowResult:
+        """A side that fails is left out from then on, and the result has its error."""
+        begun_at = time.monotonic()
+        older = {BEFORE + name: replace(row.ours, programs=folder) for name, folder in self.older.items()}
+        specs = {OURS: row.ours, **older, **row.peers}
+        self.stop_all_but(set(specs.values()))
+        result = RowResult(row.title, row.unit, {side: [] for side in specs})
+        for _ in range(1 if row.has_one_round else self.settings.rounds):
+            for side in random.sample(list(result.sides), len(result.sides)):
+                try:
+                    store = self.store(specs[side])
+                    time.sleep(PAUSE_SECONDS)
+                    figures = row.measure(Turn(row.name, side, store, self.settings, self.programs, self.profiles))
+                    result.sides[side].append({name: float(f"{value:.6g}") for name, value in figures.items()})
+                except FAILURES as error:
+                    result.errors[side] = str(error)
+                    del result.sides[side]
+                    self.stop_all_but(set(self.running) - {specs[side]})
+        result.seconds = round(time.monotonic() - begun_at, 1)
+        return result
+
+    def store(self, spec: Spec) -> Store:
+        if spec not in self.running:
+            # It is noted first, so that a store that starts only in part is stopped too.
+            self.running[spec] = Store(spec, self.programs, self.scratch)
+            self.running[spec].start()
+        return self.running[spec]
+
+    def stop_all_but(self, kept: set[Spec]) -> None:
+        for spec in set(self.running) - kept:
+            self.running[spec].stop()
+            del self.running[spec]

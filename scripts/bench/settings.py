@@ -1,0 +1,28 @@
+"""The settings of a run, and the error that ends a measurement."""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+TOP = Path(__file__).resolve().parents[2]
+
+
+class BenchError(Exception):
+    """A program is missing or has failed, or a reply is wrong."""
+
+
+@dataclass(frozen=True)
+class Settings:
+    """How long and how much is measured. The results keep a copy."""
+
+    rounds: int = 3
+    # The length of one side's turn in a round.
+    seconds: float = 0.7
+    # Divides the numbers of keys, elements and operations.
+    divisor: int = 1
+    # Values of 1,000 bytes in the rows `data-*`.
+    data_keys: int = 1_000_000
+    # Replaces the delay of syncs in the rows of rates.
+    sync_delay_ms: float | None = None
+
+    def scaled(self, count: int) -> int:
+        return max(1, count // self.divisor)

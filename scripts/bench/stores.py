@@ -1,0 +1,188 @@
+"""The stores that are measured: Ringcask, Redis and Valkey, standalone or replicated.
+
+Every server listens on a free port of 127.0.0.1, and keeps its files in the run's temporary folder.
+"""
+
+import random
+import re
+import shutil
+import struct
+import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import cache, partial
+from pathlib import Path
+from typing import Literal, TypeVar, cast
+
+from processes import Arguments, Server, free_port, output_of
+from resp import Client, try_call
+from settings import TOP
+
+T = TypeVar("T")
+
+REDIS_PERSISTENCE = {
+    "always": ("--appendonly", "yes", "--appendfsync", "always"),
+    "interval=1000": ("--appendonly", "yes", "--appendfsync", "everysec"),
+    "never": ("--appendonly", "no"),
+}
+
+
+@dataclass(frozen=True)
+class Spec:
+    """Describes a store. Consecutive rows with equal specs share one running store."""
+
+    kind: Literal["ringcask", "redis", "valkey"]
+    server_count: int = 1
+    sync: Literal["always", "interval=1000", "never"] = "always"
+    flags: tuple[str, ...] = ()
+    has_tls: bool = False
+    under_callgrind: bool = False
+    # Rows that must not share a store with others give it a name.
+    purpose: str = ""
+    # The folder with Ringcask's programs, if they are not those of the run.
+    programs: Path | None = None
+
+
+RINGCASK = Spec("ringcask")
+REDIS = Spec("redis")
+CLUSTER = Spec("ringcask", 3)
+VALKEY = Spec("valkey", 3)
+
+
+@cache
+def peer_program(kind: str) -> str:
+    if kind == "valkey":
+        return output_of(TOP / "tests/clients/peers.sh", "valkey9").strip()
+    return "redis-server"
+
+
+@cache
+def syncs_library(scratch: Path) -> Path:
+    library = scratch / "syncs.so"
+    output_of("cc", "-O2", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("syncs.c"))
+    return library
+
+
+def listening_port(server: Server) -> int:
+    """Waits until one of Ringcask's programs listens."""
+    find = re.compile(r"^listening 127\.0\.0\.1:(\d+)\n", re.MULTILINE).findall
+    server.wait_until(lambda: find(server.output()))
+    return int(find(server.output())[0])
+
+
+class Store:
+    """The processes of one store. `ports` are those that clients use: of Valkey, only the primary's."""
+
+    def __init__(self, spec: Spec, programs: Path, scratch: Path) -> None:
+        self.spec = spec
+        self.programs = spec.programs or programs
+        self.scratch = scratch
+        self.folder = Path(tempfile.mkdtemp(prefix=spec.kind, dir=scratch))
+        self.waits_for_disks = spec.kind == "valkey"
+        self.servers: list[Server] = []
+        self.ports: list[int] = []
+        self.ecs: Server | None = None
+        self.ecs_address = ""
+        # Chooses keys. With a fixed seed, all sides and all runs get the same requests.
+        self.random = random.Random(0)
+        self.remembered: dict[str, object] = {}
+
+    def start(self) -> None:
+        (self.folder / "delay").write_bytes(bytes(8))
+        if self.spec.kind == "ringcask":
+            self.start_ringcask()
+        else:
+            self.start_peer()
+
+    def stop(self) -> None:
+        for server in [*self.servers, self.ecs]:
+            if server:
+                server.stop()
+        shutil.rmtree(self.folder, ignore_errors=True)
+
+    def start_ringcask(self) -> None:
+        flags: list[object] = ["--sync", self.spec.sync, *self.spec.flags]
+        if self.spec.has_tls:
+            output_of(self.programs / "kvclient", "local", "certs", "--dir", self.folder)
+            flags += ["--tls-cert", self.folder / "certs/server.pem", "--tls-key", self.folder / "certs/server.key"]
+        if self.spec.server_count > 1:
+            self.ecs = Server([self.programs / "ecs", "--port", 0, "--dir", self.folder / "ecs"], self.folder / "ecs.log", {})
+            self.ecs_address = f"127.0.0.1:{listening_port(self.ecs)}"
+            flags += ["--bootstrap", self.ecs_address, "--stay"]
+        for index in range(self.spec.server_count):
+            server = self.launch([self.programs / "kvserver", "--dir", self.folder / str(index), "--log-level", "warn", *flags, "--port", 0])
+            self.ports.append(listening_port(server))
+            # A restarted server must have its old address.
+            server.command[-1] = str(self.ports[-1])
+        if ecs := self.ecs:
+            ecs.wait_until(lambda: ecs.output().count(" registered") >= self.spec.server_count)
+            self.wait_until_settled()
+
+    def wait_until_settled(self) -> None:
+        output_of(self.programs / "kvclient", "cluster", "--ecs", self.ecs_address, "health", "--settled", "--wait", 120)
+
+    def start_peer(self) -> None:
+        # A rewrite of the log would slow the peer down. A long script must not make it refuse others.
+        flags: list[object] = ["--bind", "127.0.0.1", "--save", "", "--auto-aof-rewrite-percentage", 0, "--busy-reply-threshold", 600_000]
+        flags += ["--repl-diskless-sync-delay", 0, *REDIS_PERSISTENCE[self.spec.sync], *self.spec.flags]
+        for index in range(self.spec.server_count):
+            port = free_port()
+            (self.folder / str(index)).mkdir()
+            server = self.launch([peer_program(self.spec.kind), "--port", port, "--dir", self.folder / str(index), *flags])
+            server.wait_until(partial(try_call, port, "PING"))
+            if index == 0:
+                self.ports.append(port)
+                flags += ["--replicaof", "127.0.0.1", port]
+        if self.waits_for_disks:
+            with self.client() as client:
+                self.servers[0].wait_until(lambda: str(client.call("INFO", "replication")).count("state=online") == 2)
+                client.write("SET", "probe", 1)
+                client.write("DEL", "probe")
+
+    def launch(self, command: Arguments) -> Server:
+        variables = {}
+        if self.spec.under_callgrind:
+            files = [f"--callgrind-out-file={self.folder}/callgrind", f"--vgdb-prefix={self.folder}/vgdb"]
+            command = ["valgrind", "--tool=callgrind", "--quiet", "--instr-atstart=no", "--compress-strings=no", *files, *command]
+        else:
+            variables = {"LD_PRELOAD": str(syncs_library(self.scratch)), "SYNCS_DIR": str(self.folder)}
+        self.servers.append(Server(command, self.folder / f"{self.spec.kind}{len(self.servers)}.log", variables))
+        return self.servers[-1]
+
+    def client(self) -> Client:
+        return Client(self.ports[0], waits_for_disks=self.waits_for_disks)
+
+    def once(self, name: str, work: Callable[[], T]) -> T:
+        """Does the work at the first call with this name. Every call returns its result."""
+        if name not in self.remembered:
+            self.remembered[name] = work()
+        return cast(T, self.remembered[name])
+
+    def delay_syncs(self, delay_ms: float) -> None:
+        # The servers have mapped the file, so it must not be truncated.
+        with (self.folder / "delay").open("r+b") as file:
+            file.write(struct.pack("Q", round(delay_ms * 1000)))
+
+    def sync_counts(self) -> list[tuple[int, int]]:
+        """Returns for each server its syncs so far, and the bytes that they covered."""
+        return [struct.unpack("QQ", (self.folder / str(server.pid)).read_bytes()) for server in self.servers]
+
+    def cpu_seconds(self) -> float:
+        """Returns the processor time of all servers, without the ECS."""
+        return sum(server.cpu_seconds() for server in self.servers)
+
+
+@contextmanager
+def temporary(model: Store) -> Iterator[Store]:
+    """Runs a new, empty store like `model`."""
+    store = Store(model.spec, model.programs, model.scratch)
+    try:
+        store.start()
+        yield store
+    finally:
+        store.stop()
+
+
+def addresses(ports: list[int]) -> str:
+    return ",".join(f"127.0.0.1:{port}" for port in ports)

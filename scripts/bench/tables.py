@@ -1,0 +1,103 @@
+"""The tables of the manual's page: which rows each has, and which columns."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from report import number, ratio
+from results import OURS, Results, RowResult
+
+
+@dataclass(frozen=True)
+class Column:
+    heading: str
+    cell: Callable[[RowResult], str]
+    # The column shows the row whose name has this added.
+    suffix: str = ""
+
+
+@dataclass(frozen=True)
+class Table:
+    heading: str
+    names: tuple[str, ...]
+    columns: tuple[Column, ...]
+
+    def row_names(self) -> list[str]:
+        return list(dict.fromkeys(name + column.suffix for column in self.columns for name in self.names))
+
+    def markdown(self, results: Results) -> str:
+        lines = [[self.heading, *(column.heading for column in self.columns)]]
+        for name in self.names:
+            title = results.rows[name + self.columns[0].suffix].title
+            lines.append([title, *(column.cell(results.rows[name + column.suffix]) for column in self.columns)])
+        head, *body = [f"| {' | '.join(cells)} |" for cells in lines]
+        return "\n".join([head, "|---|" + "--:|" * len(self.columns), *body])
+
+
+def median_of(heading: str, side: str = OURS, figure: str = "value", suffix: str = "") -> Column:
+    return Column(heading, lambda row: number(row.median(side, figure)), suffix)
+
+
+def ratio_to(heading: str, side: str, suffix: str = "") -> Column:
+    return Column(heading, lambda row: ratio(row.ratio(side)), suffix)
+
+
+def names(prefix: str, endings: str) -> tuple[str, ...]:
+    return tuple(prefix + ending for ending in endings.split())
+
+
+BESIDE_REDIS = (median_of("Ringcask"), median_of("Redis", "redis"), ratio_to("÷ Redis", "redis"))
+BESIDE_VALKEY = (median_of("Ringcask"), median_of("Valkey", "valkey"), ratio_to("÷ Valkey", "valkey"))
+
+TABLES = {
+    "standalone": Table(
+        "operations a second",
+        (
+            *names("resp-", "get-1 get-16 hget-1 sync-1 sync-16"),
+            *names("w1-", "lpush zadd script enqueue job"),
+            *names("line-", "get-16 set-100k"),
+        ),
+        BESIDE_REDIS,
+    ),
+    "cluster": Table(
+        "operations a second",
+        names("resp3-", "set-1 set-16 mset lpush script enqueue job"),
+        (
+            median_of("Ringcask"),
+            ratio_to("÷ Valkey", "valkey"),
+            median_of("with syncs 2 ms slower", suffix="-2ms"),
+            ratio_to("÷ Valkey", "valkey", "-2ms"),
+        ),
+    ),
+    "queues": Table("jobs a second", ("w3-job-2ms", "w3-300-job-2ms", "w6-job-2ms", "w3-sidekiq-2ms", "w3-bullmq-2ms"), BESIDE_VALKEY),
+    "failover": Table(
+        "outage, ms", names("failover-", "term kill stop"), (median_of("median"), Column("longest", lambda row: number(max(row.values()))))
+    ),
+    "data": Table("", names("data-", "memory restart get set"), BESIDE_REDIS),
+    "features": Table(
+        "operations a second",
+        names("cost-", "tls-get-1 tls-set-16 events-set-16 scrub-get scrub-set"),
+        (ratio_to("with ÷ without", "without"),),
+    ),
+    "large": Table(
+        "ms",
+        names("large-", "ltrim rename zunionstore zremrange script"),
+        (
+            median_of("Ringcask"),
+            median_of("its bystander", figure="bystander_ms"),
+            median_of("Valkey", "valkey"),
+            median_of("its bystander", "valkey", "bystander_ms"),
+        ),
+    ),
+    "moving": Table("", names("move-", "import backup restore"), (median_of("keys a second"),)),
+    "instructions": Table("instructions", names("count-instr-", "get set hget hset lpush zadd script enqueue job idle"), BESIDE_REDIS),
+    "syncs": Table(
+        "latency ÷ that of a `SET`",
+        names("count-syncs-", "mset2-pause mset2 mset5-pause enqueue job"),
+        (
+            median_of("syncs 20 ms slower", suffix="-20ms"),
+            median_of("2 ms slower", suffix="-2ms"),
+            median_of("Valkey, 20 ms", "valkey", suffix="-20ms"),
+        ),
+    ),
+    "processor": Table("µs", (*names("count-cpu-", "set-get mset50 del1000 script pipeline setbit"), "count-info"), BESIDE_REDIS),
+}

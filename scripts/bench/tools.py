@@ -1,0 +1,88 @@
+"""Clients that are programs of their own: kvbench, redis-benchmark, Sidekiq and BullMQ."""
+
+import json
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from processes import Arguments, client, output_of
+from results import Figures
+from row import Turn
+from settings import BenchError
+from stores import Store, addresses
+
+# The libraries do not tell refusals from unknown outcomes, and report both as failed.
+ERRORS = ("refused", "unknown", "failed", "wrong")
+
+
+@dataclass
+class Usage:
+    """What the servers used: processor time of all, and syncs and synced bytes of the busiest."""
+
+    cpu_us: float = 0
+    syncs: float = 0
+    bytes: float = 0
+
+    def per_operation(self, count: int) -> Figures:
+        return {name: total / count for name, total in vars(self).items()}
+
+
+@contextmanager
+def metered(store: Store) -> Iterator[Usage]:
+    """The usage is filled in when the block ends."""
+    usage = Usage()
+    cpu_before = store.cpu_seconds()
+    counts_before = store.sync_counts()
+    yield usage
+    usage.cpu_us = (store.cpu_seconds() - cpu_before) * 1e6
+    pairs = list(zip(counts_before, store.sync_counts(), strict=True))
+    usage.syncs = max(new[0] - old[0] for old, new in pairs)
+    usage.bytes = max(new[1] - old[1] for old, new in pairs)
+
+
+def stepwise(store: Store, command: Arguments, variables: Mapping[str, str] | None = None) -> Figures:
+    """Runs `kvbench queues --stepwise`, or a program that behaves alike, and returns its rate.
+
+    The program prints `ready`, waits for a line, works, prints a JSON object, and waits again. The
+    servers' counters are read in the two waits, so connecting is not counted.
+    """
+    with client(command, variables) as program:
+        assert program.stdin and program.stdout
+        if program.stdout.readline() != "ready\n":
+            raise BenchError(f"{command[0]} did not start")
+        with metered(store) as usage:
+            print(file=program.stdin, flush=True)
+            report = json.loads(program.stdout.readline() or "{}")
+    if not report.get("operations") or any(report.get(kind) for kind in ERRORS):
+        raise BenchError(f"{command[0]} reported {report}")
+    latencies = {name: report[name] for name in ("p50_us", "p99_us") if name in report}
+    return {"value": report["operations"] / report["seconds"], **latencies, **usage.per_operation(report["operations"])}
+
+
+def kvbench_queues(turn: Turn, ports: list[int], *flags: object) -> Figures:
+    command = [turn.programs / "kvbench", "queues", *flags, "--stepwise", "-s", addresses(ports), "--duration", turn.settings.seconds]
+    return stepwise(turn.store, command)
+
+
+def kvbench(turn: Turn, *flags: object) -> str:
+    """Runs kvbench in the store's own protocol."""
+    protocol = "ringcask" if turn.store.spec.kind == "ringcask" else "redis"
+    return output_of(turn.programs / "kvbench", "--proto", protocol, "-s", addresses(turn.store.ports), *flags)
+
+
+def kvbench_rate(turn: Turn, *flags: object) -> Figures:
+    seconds = turn.settings.seconds
+    (run,) = json.loads(kvbench(turn, *flags, "--json", "--duration", seconds, "--warmup", seconds / 5))["targets"][0]["runs"]
+    if any(run.get(kind) for kind in (*ERRORS, "not_found")):
+        raise BenchError(f"kvbench reported {run}")
+    return {"value": run["ops_per_second"], "p99_us": run["latency_us"]["p99"]}
+
+
+def redis_benchmark(store: Store, count: int, *words: object) -> Figures:
+    """Sends `count` requests on 50 connections, to 100,000 keys with values of 100 bytes."""
+    tls = ["--tls", "--cacert", store.folder / "certs/ca.pem"] if store.spec.has_tls else []
+    with metered(store) as usage:
+        output = output_of("redis-benchmark", "--csv", "-h", "127.0.0.1", "-p", store.ports[0], *tls, "-r", 100_000, "-d", 100, "-n", count, *words)
+    # The columns are the test, the rate, and the mean, least, p50, p95, p99 and highest latency in ms.
+    cells = output.splitlines()[-1].strip('"').split('","')
+    return {"value": float(cells[1]), "p99_us": float(cells[6]) * 1000, **usage.per_operation(count)}
