@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from html import escape
 
 WIDTH = 680
-LABEL_WIDTH = 250
-PLOT_WIDTH = 400
+LABEL_WIDTH = 275
+PLOT_WIDTH = 375
 BAR_HEIGHT = 14
 GROUP_GAP = 10
 TICK_COUNT_MAX = 8

@@ -35,3 +35,5 @@ class Row:
     peers: Mapping[str, Spec]
     # For rows that repeat by themselves, or take long.
     has_one_round: bool = False
+    # Older releases lack what the row measures, so --before does not apply.
+    is_new: bool = False

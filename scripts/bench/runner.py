@@ -29,7 +29,7 @@ class Runner:
     def measure(self, row: Row) -> RowResult:
         """A side that fails is left out from then on, and the result has its error."""
         begun_at = time.monotonic()
-        older = {BEFORE + name: replace(row.ours, programs=folder) for name, folder in self.older.items()}
+        older = {BEFORE + name: replace(row.ours, programs=folder) for name, folder in self.older.items() if not row.is_new}
         specs = {OURS: row.ours, **older, **row.peers}
         self.stop_all_but(set(specs.values()))
         result = RowResult(row.title, row.unit, {side: [] for side in specs})

@@ -67,7 +67,8 @@ def kvbench_queues(turn: Turn, ports: list[int], *flags: object) -> Figures:
 def kvbench(turn: Turn, *flags: object) -> str:
     """Runs kvbench in the store's own protocol."""
     protocol = "ringcask" if turn.store.spec.kind == "ringcask" else "redis"
-    return output_of(turn.programs / "kvbench", "--proto", protocol, "-s", addresses(turn.store.ports), *flags)
+    tls = ["--tls-ca", turn.store.folder / "certs/ca.pem"] if turn.store.spec.has_tls else []
+    return output_of(turn.programs / "kvbench", "--proto", protocol, "-s", addresses(turn.store.ports), *tls, *flags)
 
 
 def kvbench_rate(turn: Turn, *flags: object) -> Figures:
@@ -80,9 +81,8 @@ def kvbench_rate(turn: Turn, *flags: object) -> Figures:
 
 def redis_benchmark(store: Store, count: int, *words: object) -> Figures:
     """Sends `count` requests on 50 connections, to 100,000 keys with values of 100 bytes."""
-    tls = ["--tls", "--cacert", store.folder / "certs/ca.pem"] if store.spec.has_tls else []
     with metered(store) as usage:
-        output = output_of("redis-benchmark", "--csv", "-h", "127.0.0.1", "-p", store.ports[0], *tls, "-r", 100_000, "-d", 100, "-n", count, *words)
+        output = output_of("redis-benchmark", "--csv", "-h", "127.0.0.1", "-p", store.ports[0], "-r", 100_000, "-d", 100, "-n", count, *words)
     # The columns are the test, the rate, and the mean, least, p50, p95, p99 and highest latency in ms.
     cells = output.splitlines()[-1].strip('"').split('","')
     return {"value": float(cells[1]), "p99_us": float(cells[6]) * 1000, **usage.per_operation(count)}

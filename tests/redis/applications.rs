@@ -36,7 +36,7 @@ const KILLS: [&str; 7] = [
     "sidekiq/other",
 ];
 const BACKLOGS: [&str; 4] = ["bullmq/backlog", "celery/backlog", "rq/backlog", "sidekiq/backlog"];
-/// Jobs of a backlog. `scripts/bench-backlogs.sh` runs the same phases with 100,000.
+/// Jobs of a backlog. `tests/clients/backlogs/run.sh` runs the same phases with any number.
 const BACKLOG_JOB_COUNT: usize = 3000;
 /// Applications that a run draws.
 const DRAWN_COUNT: usize = 3;

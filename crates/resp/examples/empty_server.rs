@@ -1,7 +1,7 @@
 //! A server with a thread for each connection that does no work: it answers each request with the same value, without parsing it.
 //!
-//! `scripts/bench.sh --row 'empty-*'` measures it beside Redis. That shows how much of the difference between Ringcask and Redis
-//! comes from the threads and the client. The script compiles it with `rustc`, so it uses no package.
+//! Measure it beside Redis with `redis-benchmark`. That shows how much of the difference between Ringcask and Redis
+//! comes from the threads and the client.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};

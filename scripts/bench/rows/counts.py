@@ -30,7 +30,8 @@ IDLE_SECONDS = 4
 BURST_PERIOD_SECONDS = 1
 # Servers finish a transaction after its reply.
 SETTLE_SECONDS = 0.05
-SYNC_SAMPLE_COUNT = 15
+# By the delay in ms. Noise is a greater part of a short sync.
+SYNC_SAMPLE_COUNTS = {20: 11, 2: 41}
 BITMAP_LEN = 1_200_000
 
 FILLS = (
@@ -96,12 +97,12 @@ def instructions(workload: Workload, turn: Turn) -> Figures:
     return {"value": (profile.total() - idle_count) / count, "idle_subtracted": idle_count / count}
 
 
-def median_latency(turn: Turn, workload: Workload, pause_seconds: float) -> float:
+def median_latency(turn: Turn, workload: Workload, count: int, pause_seconds: float) -> float:
     latencies = []
     with Load(turn.store, workload) as load:
         # The first operation creates the keys.
         load.run(count=1)
-        for _ in range(max(3, turn.settings.scaled(SYNC_SAMPLE_COUNT))):
+        for _ in range(count):
             if pause_seconds:
                 time.sleep(pause_seconds)
             latencies += load.run(count=1).latencies
@@ -111,9 +112,10 @@ def median_latency(turn: Turn, workload: Workload, pause_seconds: float) -> floa
 def syncs_in_a_row(workload: Workload, delay_ms: int, has_pauses: bool, turn: Turn) -> Figures:
     """Divides an operation's latency by that of a SET, which waits for one sync."""
     turn.store.delay_syncs(delay_ms)
-    one_sync = turn.store.once(f"SET with {delay_ms} ms", partial(median_latency, turn, workloads.SET, 0))
+    count = max(3, turn.settings.scaled(SYNC_SAMPLE_COUNTS[delay_ms]))
+    one_sync = median_latency(turn, workloads.SET, count, 0)
     # In a pause, the syncs that follow the reply end.
-    latency = median_latency(turn, workload, (3 * delay_ms + 10) / 1000 if has_pauses else 0)
+    latency = median_latency(turn, workload, count, (3 * delay_ms + 10) / 1000 if has_pauses else 0)
     return {"value": latency / one_sync, "ms": latency * 1000, "set_ms": one_sync * 1000}
 
 
@@ -191,7 +193,7 @@ def sync_rows() -> list[Row]:
             {"valkey": VALKEY},
             has_one_round=True,
         )
-        for delay_ms in (20, 2)
+        for delay_ms in SYNC_SAMPLE_COUNTS
         for name, title, workload, has_pauses in operations
     ]
 

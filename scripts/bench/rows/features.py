@@ -11,11 +11,12 @@ from functools import partial
 from resp import Client, expect
 from results import Figures
 from row import PER_SECOND, Row, Turn
-from rows.standalone import GET, SET, line_rate, resp_rate
+from rows.standalone import SET, line_rate, resp_rate
 from settings import Settings
 from stores import RINGCASK
 
 NOTIFYING = "notifications"
+KEY_COUNT = 100_000
 SCRUB_KEY_COUNT = 200_000
 
 
@@ -56,9 +57,11 @@ def rows(_: Settings) -> list[Row]:
     scrubbing = replace(RINGCASK, flags=("--scrub-interval-s", "1"))
     never_scrubbing = {"without": replace(RINGCASK, flags=("--scrub-interval-s", "0"))}
     return [
-        Row("cost-tls-get-1", "TLS: `GET`", PER_SECOND, partial(resp_rate, GET, 1), tls, plain),
-        Row("cost-tls-set-16", "TLS: `SET`, depth 16", PER_SECOND, partial(resp_rate, SET, 16), tls, plain),
+        Row("cost-tls-get-1", "TLS: get", PER_SECOND, partial(line_rate, "get", 1, KEY_COUNT, 100), tls, plain),
+        Row("cost-tls-set-16", "TLS: put, depth 16", PER_SECOND, partial(line_rate, "set", 16, KEY_COUNT, 100), tls, plain),
         Row("cost-events-set-16", "notifications: `SET`, depth 16", PER_SECOND, notified_rate, replace(RINGCASK, purpose=NOTIFYING), plain),
-        Row("cost-scrub-get", "the scrub: get of 1 KB, depth 16", PER_SECOND, partial(scrubbed_rate, "get", 16), scrubbing, never_scrubbing),
-        Row("cost-scrub-set", "the scrub: put of 1 KB", PER_SECOND, partial(scrubbed_rate, "set", 1), scrubbing, never_scrubbing),
+        *(
+            Row(f"cost-scrub-{mix}", title, PER_SECOND, partial(scrubbed_rate, mix, depth), scrubbing, never_scrubbing, is_new=True)
+            for mix, depth, title in [("get", 16, "the scrub: get of 1 KB, depth 16"), ("set", 1, "the scrub: put of 1 KB")]
+        ),
     ]

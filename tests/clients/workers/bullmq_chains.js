@@ -1,4 +1,4 @@
-// BullMQ with as many chains of jobs as its worker runs at a time: a job adds the next until the time is over. See measure.py.
+// BullMQ with as many chains of jobs as its worker runs at a time: a job adds the next until the time is over. See scripts/bench/tools.py.
 const readline = require('node:readline');
 const { Queue, Worker } = require('bullmq');
 

@@ -1,4 +1,4 @@
-# Sidekiq with a chain of jobs for each of its threads: a job enqueues the next until the time is over. See measure.py.
+# Sidekiq with a chain of jobs for each of its threads: a job enqueues the next until the time is over. See scripts/bench/tools.py.
 require "json"
 require "sidekiq"
 

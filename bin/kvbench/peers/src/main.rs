@@ -5,7 +5,7 @@
 //! {"address":…,"connections":50,"latency_us":{"p50":…,"p99":…},"ops_per_second":…,"sets":…,"version":"3.4.23"}
 //! ```
 //!
-//! `scripts/bench-etcd.sh` starts the servers, runs this and kvbench in turn, and makes a table of what both print.
+//! To compare, start etcd and a Ringcask cluster, and run this and `kvbench --mix set --pin` in turn.
 //! It is a package of its own, so that a gRPC client is built only by who wants the comparison.
 //!
 //! How the numbers are kept honest:

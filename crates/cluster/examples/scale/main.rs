@@ -1,4 +1,4 @@
-//! The tables of `docs/reference/performance.md`: gossip, coordinator and ring at up to 1,000 servers, in virtual time.
+//! The tables of `docs/reference/simulated-clusters.md`: gossip, coordinator and ring at up to 1,000 servers, in virtual time.
 //!
 //! ```text
 //! cargo run --release -p cluster --example scale -- spread          a map change on all servers

@@ -1,0 +1,68 @@
+"""Tests of the benchmark that need no servers: python3 -B -m unittest discover -s scripts/bench"""
+
+import unittest
+from dataclasses import replace
+
+import callgrind
+import page
+import relay
+from resp import encode
+from results import OURS, Results, RowResult
+from rows import all_rows
+from settings import BenchError, Settings
+from tables import TABLES
+
+
+class PageTest(unittest.TestCase):
+    def test_the_page_the_charts_and_the_readme_show_the_committed_results(self) -> None:
+        for path, content in page.generate(Results.load(page.RESULTS)).items():
+            self.assertEqual(path.read_text(), content, f"{path} is stale: run scripts/bench/run page --results {page.RESULTS}")
+
+    def test_each_table_stands_on_the_page_once(self) -> None:
+        blocks = [found[2] for found in page.BLOCK.finditer(page.PAGES[0].read_text())]
+        self.assertCountEqual(blocks, [*TABLES, "origin", "keys"])
+
+    def test_each_row_has_a_name_of_its_own_and_stands_in_one_table_at_most(self) -> None:
+        names = [row.name for row in all_rows(Settings())]
+        self.assertCountEqual(names, set(names))
+        self.assertCountEqual(page.row_names(), set(page.row_names()) & set(names))
+
+    def test_results_with_a_failed_row_are_refused(self) -> None:
+        results = Results.load(page.RESULTS)
+        results.rows["w1-job"].errors["redis"] = "wrong reply"
+        with self.assertRaisesRegex(BenchError, "w1-job"):
+            page.generate(results)
+
+    def test_a_trial_or_a_busy_machine_is_pointed_out(self) -> None:
+        sound = replace(Results.load(page.RESULTS), settings=Settings(), other_load=0)
+        self.assertEqual(page.warning(sound), "")
+        self.assertIn("trial", page.warning(replace(sound, settings=Settings(divisor=2))))
+        self.assertIn("other programs", page.warning(replace(sound, other_load=1)))
+
+
+class MeasuringTest(unittest.TestCase):
+    def test_a_ratio_is_the_median_of_the_rounds_ratios(self) -> None:
+        sides = {OURS: [1.0, 20.0, 30.0], "redis": [2.0, 40.0, 10.0]}
+        row = RowResult("", "", {side: [{"value": value} for value in values] for side, values in sides.items()})
+        self.assertEqual(row.ratio("redis"), 0.5)
+
+    def test_a_call_does_not_count_for_its_caller(self) -> None:
+        profile = callgrind.parse("fn=main\n3 10\ncfn=tick\ncalls=1 7\n* 500\n+1 5\n\nfn=tick\n7 500\ntotals: 515\n")
+        self.assertEqual(profile, {"main": 15, "tick": 500})
+
+    def test_idle_work_is_subtracted_only_as_far_as_it_was_done(self) -> None:
+        idle = callgrind.Profile(tick=100, memcpy=1)
+        self.assertEqual(callgrind.idle_part(callgrind.Profile(tick=150, memcpy=900, get=5000), idle, 3), 153)
+
+    def test_the_relay_takes_only_whole_requests(self) -> None:
+        request = encode([("exec", "a\r\nb")])
+        self.assertEqual(relay.first_request(request + b"*1", 0), (b"EXEC", len(request)))
+        for length in range(len(request)):
+            self.assertIsNone(relay.first_request(request[:length], 0))
+
+    def test_the_relay_holds_an_open_transaction_back(self) -> None:
+        before = encode([("PING",)])
+        opened = before + encode([("MULTI",), ("INCR", "a")])
+        self.assertEqual(relay.complete_len(opened), len(before))
+        closed = opened + encode([("EXEC",)])
+        self.assertEqual(relay.complete_len(closed), len(closed))
