@@ -27,7 +27,7 @@ lint_clients() {
     local code=0
     tests/clients/run.sh --lint || code=$?
     [ "$code" -eq 3 ] || return "$code"
-    skip "ruff and ESLint cannot be installed, because a registry cannot be reached"
+    skip "ruff, mypy and ESLint cannot be installed, because a registry cannot be reached"
 }
 
 step cargo fmt --all --check
@@ -51,8 +51,9 @@ else
 fi
 if command -v python3 >/dev/null && command -v npm >/dev/null; then
     step lint_clients
+    step python3 -B -m unittest discover --quiet --start-directory scripts/bench
 else
-    skip "ruff and ESLint need python3 and npm"
+    skip "ruff, mypy, ESLint and the benchmark's tests need python3 and npm"
 fi
 if command -v cargo-deny >/dev/null; then
     step cargo deny --log-level error check licenses sources

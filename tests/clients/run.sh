@@ -4,7 +4,7 @@
 #   run.sh PROGRAM… -- HOST:PORT [HOST:PORT …]
 #   run.sh --list       prints the programs. Each works on a standalone server and on a cluster, or needs a cluster
 #   run.sh --install    installs the clients, and the applications of applications/, and runs nothing
-#   run.sh --lint       checks the Python and JavaScript of all these folders with ruff and ESLint
+#   run.sh --lint       checks the Python and JavaScript of all these folders with ruff and ESLint, and scripts/bench with ruff and mypy
 #
 # Prints `ok NAME` or `FAILED NAME` for each program, with its output if it failed. A program named *_cluster gets every
 # address, any other one the first. Clients are installed once, into $CLIENTS_DIR (default: target/clients).
@@ -80,6 +80,11 @@ lint() {
     cd "$here"
     "$clients/requirements/bin/ruff" check --no-cache --quiet
     "$clients/requirements/bin/ruff" check --no-cache --quiet --config ruff.toml ../../docs/examples
+    (
+        cd ../../scripts/bench
+        "$clients/requirements/bin/ruff" check --no-cache --quiet . run
+        "$clients/requirements/bin/mypy" --strict --no-error-summary --cache-dir "$clients/mypy" . run
+    )
     NODE_PATH="$clients/node/node_modules" "$clients/node/node_modules/.bin/eslint" --max-warnings 0
     # ESLint takes no file from outside the current folder.
     cd ../../docs/examples
