@@ -326,6 +326,7 @@ pub const REPAIR_MUTANTS: &[(&str, &str)] = &[
     ("copies compared at two commit points", "R81"),
     ("a record ended on an unverified word", "R81"),
     ("a compared copy keeps its lower floor", "R81"),
+    ("old tombstones kept to itself", "R81"),
 ];
 
 /// Every defect of the scrub's schedule that can be planted. The unit tests of `node` find them.

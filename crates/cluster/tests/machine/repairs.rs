@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use cluster::{
-    Action, Change, Epoch, Event, Link, Listing, Lsn, Message, Planted, Record, RecordName,
-    RepairMessage, ServerId, Slot, SlotMessage, State, Storage as _,
+    Action, Change, Epoch, Event, Link, ListRequest, Listing, Lsn, Message, Planted, Record,
+    RecordName, RepairMessage, ServerId, Slot, SlotMessage, State, Storage as _,
 };
 use sim::hosts::disk::{Crash, Disk as _};
 
@@ -240,5 +240,22 @@ fn a_compared_primary_takes_the_tombstone_floor_of_the_other_member_r81() {
         host.tell(link, 2, empty_listing(Epoch(2).lsn(0), false));
         assert_eq!(host.machine.unverified_primary_count(), 0);
         host.storage.tombstone_floor(slot(0)) == Epoch(2).lsn(0)
+    });
+}
+
+#[test]
+fn an_unverified_copy_shows_another_its_tombstones_below_the_floor_r81() {
+    assert_holds_unless_planted("old tombstones kept to itself", || {
+        let mut host = unverified(held(1, B, &[ME], None));
+        let link = host.greet(B);
+        let tombstone = Record::tombstone(Epoch(1).lsn(3), (*b"a").into());
+        host.tell(link, 1, SlotMessage::Prepare { commit: None, record: tombstone.clone() });
+        host.tell(link, 1, commit(Epoch(1).lsn(4)));
+        let floor = Epoch(1).lsn(4);
+        let request = ListRequest { above: Lsn(0), floor, wants_names: false, is_unverified: true };
+        host.tell(link, 1, RepairMessage::List(request).into());
+        sent_repairs(&host).iter().any(|(_, message)| {
+            matches!(message, RepairMessage::Listing(it) if it.records.contains(&tombstone))
+        })
     });
 }

@@ -61,13 +61,19 @@ impl Part {
     /// Leaves out the records that a whole copy may lack. An expired value becomes a tombstone, as it
     /// does in a merge.
     pub(super) fn counted(mut self, floor: Lsn, now_ms: u64) -> Self {
-        self.records.retain_mut(|record| {
+        self.take_old_tombstones(floor, now_ms);
+        self
+    }
+
+    /// Removes and returns the records that [`counted`](Self::counted) leaves out.
+    fn take_old_tombstones(&mut self, floor: Lsn, now_ms: u64) -> Vec<Record> {
+        let is_old = |record: &mut Record| {
             if record.expires_at_ms.take_if(|ms| *ms <= now_ms).is_some() {
                 record.value = None;
             }
-            record.value.is_some() || record.lsn >= floor || *record.key == *CLEARING
-        });
-        self
+            record.value.is_none() && record.lsn < floor && *record.key != *CLEARING
+        };
+        self.records.extract_if(.., is_old).collect()
     }
 
     /// Returns the sum of the hashes of the records' names, which does not depend on their order.
@@ -106,11 +112,16 @@ impl Server {
         let ListRequest { above, wants_names: has_names, .. } = request;
         let floor = request.floor.max(cx.storage.tombstone_floor(slot));
         let now_ms = cx.storage.now_ms();
-        let part = Part::read(cx.storage, slot, above, commit, self.config.compared_count_max)
-            .counted(floor, now_ms);
+        let mut part = Part::read(cx.storage, slot, above, commit, self.config.compared_count_max);
+        let old_tombstones = part.take_old_tombstones(floor, now_ms);
         let digest = part.digest();
         let upto = part.upto;
         let mut records = if has_names { part.records } else { Vec::new() };
+        // That an unverified copy lacks a value proves no delete. So it shows each tombstone that it
+        // still has: the asker may have lost that one, and have the value before it.
+        if is_unverified && request.is_unverified && !mutant!("old tombstones kept to itself") {
+            records.extend(old_tombstones);
+        }
         if request.is_unverified && above == Lsn(0) {
             records.extend(whole_slot_records(cx.storage, slot));
         }
