@@ -24,8 +24,8 @@ fn a_slow_script_starts_twice_at_most_and_once_at_later_calls_r87() {
         local begun = os.clock() while os.clock() < begun + 0.15 do end
         return redis.call('persist', 'a')";
     in_each_layout(&[], |servers| {
-        // Each guess must be right (R60). In a cluster that holds for an absent key. A standalone
-        // server compares its version too, which changes when the slot's tombstone floor rises.
+        // A standalone server compares the version of an absent key too (R60), which changes when
+        // the slot's tombstone floor rises.
         if servers.len() == 1 {
             client_at(servers, 0).words("SET a 1");
         }

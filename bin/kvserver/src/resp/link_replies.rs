@@ -1,18 +1,18 @@
 //! A reply on a link between servers. One that is no error is for the client.
 //!
-//! | meaning | with refusal codes | if either server lacks them |
-//! |---|---|---|
-//! | an error for the client | `-!ERROR <text>` | `-<text>`; a leading `!` is doubled |
-//! | refused for good | `-!REFUSED <code>` | a sentence of `compat/legacy_refusals.rs` |
-//! | executed earlier, result unknown | `-!GONE` | such a sentence |
-//! | try again | `-!AGAIN` | the same |
-//! | run it as a transaction | `-!LOCKS` | the same |
-//! | claim memory first | `-!LARGE <bytes>` | the same |
-//! | outcome unknown | `-!LOST` | the same |
+//! | meaning | form |
+//! |---|---|
+//! | an error for the client | `-!ERROR <text>` |
+//! | refused for good | `-!REFUSED <code>` |
+//! | executed earlier, result unknown | `-!GONE` |
+//! | try again | `-!AGAIN` |
+//! | run it as a transaction | `-!LOCKS` |
+//! | claim memory first | `-!LARGE <bytes>` |
+//! | outcome unknown | `-!LOST` |
 //!
-//! With codes every error begins with a word of this table, so no text of a script can pass for
-//! another row. An error without such a word comes from an older server, so the reader need not
-//! know its peer's version.
+//! Every error begins with a word of this table, so no text of a script can pass for another row. An
+//! error without such a word comes from an older server (`compat/uncoded_replies.rs`), so the reader
+//! need not know its peer's version.
 
 use std::str::FromStr;
 
@@ -23,8 +23,8 @@ use node::Outcome;
 use redis::RESULT_GONE;
 use resp::push_decimal;
 
-use super::compat::legacy_refusals;
-use super::replies::{error, refusal_text};
+use super::compat::uncoded_replies;
+use super::replies::error;
 
 const AGAIN: &[u8] = b"-!AGAIN\r\n";
 const GONE: &[u8] = b"-!GONE\r\n";
@@ -35,10 +35,7 @@ const LARGE: &[u8] = b"-!LARGE ";
 const REFUSED: &[u8] = b"-!REFUSED ";
 
 /// How all of these begin.
-const MARK: &[u8] = b"-!";
-
-/// How an error for the client begins instead of [`MARK`], on a link without codes.
-const ESCAPED_MARK: &[u8] = b"-!!";
+pub(super) const MARK: &[u8] = b"-!";
 
 /// What a primary tells the server that has forwarded a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,43 +81,25 @@ impl<'r> LinkReply<'r> {
     /// Appends its beginning for a server with these capabilities, and returns the rest. That may be
     /// a large value, which the caller can send without a copy.
     pub(super) fn write_head(self, reader: ForwardingCapabilities, out: &mut Vec<u8>) -> &'r [u8] {
+        if !reader.has_refusal_codes
+            && let Some(rest) = uncoded_replies::write_head(self, out)
+        {
+            return rest;
+        }
         match self {
-            Self::ForClient(reply) => return mark_if_error(reply, reader, out),
-            Self::Refused(refusal) if reader.has_refusal_codes => {
-                write_with_number(REFUSED, code_of(refusal).into(), out)
+            Self::ForClient(reply) => {
+                let Some(text) = reply.strip_prefix(b"-") else { return reply };
+                out.extend_from_slice(ERROR);
+                return text;
             }
-            Self::Refused(refusal) => match legacy_refusals::sentence_of(refusal) {
-                Some(sentence) => out.extend_from_slice(sentence),
-                // The other server gives it to its client like any error.
-                None => out.extend(error(refusal_text(refusal))),
-            },
-            Self::ResultGone if reader.has_refusal_codes => out.extend_from_slice(GONE),
-            Self::ResultGone => out.extend_from_slice(legacy_refusals::RESULT_GONE),
+            Self::Refused(refusal) => write_with_number(REFUSED, code_of(refusal).into(), out),
+            Self::ResultGone => out.extend_from_slice(GONE),
             Self::Again => out.extend_from_slice(AGAIN),
             Self::NeedsLocks => out.extend_from_slice(LOCKS),
             Self::Large(len) => write_with_number(LARGE, len as u64, out),
             Self::Lost => out.extend_from_slice(LOST),
         }
         b""
-    }
-}
-
-/// Appends what sets an error for the client apart from the other replies, and returns the rest.
-fn mark_if_error<'r>(
-    reply: &'r [u8],
-    reader: ForwardingCapabilities,
-    out: &mut Vec<u8>,
-) -> &'r [u8] {
-    if reader.has_refusal_codes
-        && let Some(text) = reply.strip_prefix(b"-")
-    {
-        out.extend_from_slice(ERROR);
-        text
-    } else if let Some(text) = reply.strip_prefix(MARK) {
-        out.extend_from_slice(ESCAPED_MARK);
-        text
-    } else {
-        reply
     }
 }
 
@@ -162,27 +141,24 @@ fn read_error(mut reply: Vec<u8>, access: Access) -> Reply {
         reply.drain(1..ERROR.len());
         return for_client(reply, access);
     }
-    if reply.starts_with(ESCAPED_MARK) {
-        reply.remove(1);
-        return for_client(reply, access);
+    if uncoded_replies::is_uncoded(&reply) {
+        return uncoded_replies::read_error(reply, access);
     }
     let coded = number_after(REFUSED, &reply).and_then(|code| Refusal::from_bytes(&[code]));
-    if let Some(refusal) = coded.or_else(|| legacy_refusals::recognize(&reply)) {
+    if let Some(refusal) = coded {
         return Reply::Refused(refusal);
     }
     match &reply[..] {
         AGAIN => Reply::Refused(Refusal::Stopped),
         LOCKS => Reply::Refused(Refusal::NeedsLocks),
-        GONE | legacy_refusals::RESULT_GONE => for_client(error(RESULT_GONE), access),
-        LOST => Reply::Unknown,
-        // A word or code of a later version. An unknown outcome promises the client nothing, and the
-        // request id makes another try safe (R24).
-        other if other.starts_with(MARK) => Reply::Unknown,
-        _ => for_client(reply, access),
+        GONE => for_client(error(RESULT_GONE), access),
+        // `LOST`, or a word or code of a later version. An unknown outcome promises the client
+        // nothing, and the request id makes another try safe (R24).
+        _ => Reply::Unknown,
     }
 }
 
-fn for_client(reply: Vec<u8>, access: Access) -> Reply {
+pub(super) fn for_client(reply: Vec<u8>, access: Access) -> Reply {
     // Another server does not say whether it has written, so every write counts as having done so.
     Reply::Updated { reply: reply.into(), has_written: access == Access::Write }
 }

@@ -16,6 +16,10 @@ const RENEW_EVERY: Duration = Duration::from_secs(1);
 /// How long a primary keeps a report, so one renewal may be lost.
 const LIFETIME: Duration = Duration::from_secs(3);
 
+/// How long a wait stays reported when its last client has left. A worker usually waits again
+/// sooner, and then its job costs no report. A write is held for so long at most in vain.
+const LINGER: Duration = Duration::from_millis(5);
+
 /// Most different waits that a server reports, since it repeats them all at once.
 const REPORTED_COUNT_MAX: usize = 16_384;
 
@@ -38,62 +42,81 @@ pub struct Wait {
 pub struct WaitReporter {
     /// The random number of this process.
     run: u64,
-    client_counts: BTreeMap<Wait, usize>,
+    /// The waits that are reported.
+    clients: BTreeMap<Wait, Clients>,
+    /// Whether some of them may have no client.
+    has_ended_waits: bool,
     renewed_at: Time,
+}
+
+/// The clients of one wait.
+#[derive(Debug)]
+struct Clients {
+    count: usize,
+    /// When the last one has left.
+    left_at: Time,
 }
 
 impl WaitReporter {
     /// Returns the reporter of the process with this random number.
     #[must_use]
     pub fn new(run: u64) -> Self {
-        Self { run, client_counts: BTreeMap::new(), renewed_at: Time(0) }
+        Self { run, clients: BTreeMap::new(), has_ended_waits: false, renewed_at: Time(0) }
     }
 
     /// Notes that a client begins these waits. Those that it has no space for are taken out.
     pub fn begin(&mut self, waits: &mut Vec<Wait>) -> Vec<(SlotId, Step)> {
         let mut steps = Vec::new();
         waits.retain(|wait| {
-            if let Some(count) = self.client_counts.get_mut(wait) {
-                *count += 1;
+            if let Some(clients) = self.clients.get_mut(wait) {
+                clients.count += 1;
                 return true;
             }
-            if self.client_counts.len() >= REPORTED_COUNT_MAX {
+            if self.clients.len() >= REPORTED_COUNT_MAX {
                 return false;
             }
-            self.client_counts.insert(wait.clone(), 1);
-            steps.push((wait.slot, Step::Wait(self.report(wait))));
+            self.clients.insert(wait.clone(), Clients { count: 1, left_at: Time(0) });
+            steps.push((wait.slot, Step::Wait(wait.report(self.run))));
             true
         });
         steps
     }
 
-    /// Notes that a client ends the waits that it has begun.
-    pub fn end(&mut self, waits: &[Wait]) -> Vec<(SlotId, Step)> {
-        let mut steps = Vec::new();
+    /// Notes that a client ends the waits that it has begun. A later tick reports that.
+    pub fn end(&mut self, now: Time, waits: &[Wait]) {
         for wait in waits {
-            let Some(count) = self.client_counts.get_mut(wait) else {
-                unreachable!("it has begun")
-            };
-            *count -= 1;
-            if *count == 0 {
-                self.client_counts.remove(wait);
-                steps.push((wait.slot, Step::EndWait(self.report(wait))));
-            }
+            let Some(clients) = self.clients.get_mut(wait) else { unreachable!("it has begun") };
+            clients.count -= 1;
+            clients.left_at = now;
+            self.has_ended_waits |= clients.count == 0;
+        }
+    }
+
+    /// Returns the ends of waits and the renewals that are due.
+    pub fn tick(&mut self, now: Time) -> Vec<(SlotId, Step)> {
+        let mut steps = Vec::new();
+        if std::mem::take(&mut self.has_ended_waits) {
+            self.clients.retain(|wait, clients| {
+                let is_over = clients.count == 0 && now.since(clients.left_at) >= LINGER;
+                if is_over {
+                    steps.push((wait.slot, Step::EndWait(wait.report(self.run))));
+                }
+                self.has_ended_waits |= clients.count == 0 && !is_over;
+                !is_over
+            });
+        }
+        if now.since(self.renewed_at) >= RENEW_EVERY {
+            self.renewed_at = now;
+            let renewal = |wait: &Wait| (wait.slot, Step::Wait(wait.report(self.run)));
+            steps.extend(self.clients.keys().map(renewal));
         }
         steps
     }
+}
 
-    /// Returns the renewals that are due.
-    pub fn tick(&mut self, now: Time) -> Vec<(SlotId, Step)> {
-        if now.since(self.renewed_at) < RENEW_EVERY {
-            return Vec::new();
-        }
-        self.renewed_at = now;
-        self.client_counts.keys().map(|wait| (wait.slot, Step::Wait(self.report(wait)))).collect()
-    }
-
-    fn report(&self, wait: &Wait) -> WaitReport {
-        WaitReport { run: self.run, key: wait.key.clone(), condition: wait.condition.clone() }
+impl Wait {
+    fn report(&self, run: u64) -> WaitReport {
+        WaitReport { run, key: self.key.clone(), condition: self.condition.clone() }
     }
 }
 

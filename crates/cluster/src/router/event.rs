@@ -107,6 +107,9 @@ pub struct Try {
     /// Whether the command has waited long enough for blocked clients to go first (R90).
     #[doc(hidden)]
     pub ignores_waits: bool,
+    /// Whether the command is a blocked client's, and has a short time limit (R57).
+    #[doc(hidden)]
+    pub is_brief: bool,
 }
 
 /// The outcome of a try.

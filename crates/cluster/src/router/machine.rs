@@ -29,10 +29,6 @@ const OCCUPIED_MAX: Duration = Duration::from_secs(60);
 /// How long a write lets blocked clients go first (R90). A client whose hint is lost polls by then.
 const HOLD_MAX: Duration = Duration::from_secs(1);
 
-/// The time limit of a blocked client's try. With a check of the map and a second try, the wait
-/// still ends within a second of its time-out (R57).
-const BRIEF_RETRY_MAX: Duration = Duration::from_millis(400);
-
 /// How often the map is checked while tries are under way. A machine that has lost its power does
 /// not even close its connections.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -94,6 +90,10 @@ enum Phase {
 impl Router {
     /// How long commands are tried again: longer than a failover takes, shorter than clients wait.
     pub const RETRY_MAX: Duration = Duration::from_secs(4);
+
+    /// The time limit of a blocked client's try. With a check of the map and a second try, the wait
+    /// still ends within a second of its time-out (R57).
+    pub(crate) const BRIEF_RETRY_MAX: Duration = Duration::from_millis(400);
 
     /// The pause after a round that has brought nothing.
     pub const RETRY_PAUSE: Duration = Duration::from_millis(10);
@@ -158,7 +158,7 @@ impl Router {
             routed.is_lost || routed.is_write() && matches!(routed.state, State::Trying(_))
         };
         if self.is_brief && !self.commands.iter().any(may_be_executed) {
-            BRIEF_RETRY_MAX
+            Self::BRIEF_RETRY_MAX
         } else {
             Self::RETRY_MAX
         }
@@ -235,7 +235,7 @@ impl Router {
         let is_occupied =
             series.iter().any(|routed| routed.state == State::Open(Refusal::Occupied));
         if !is_occupied
-            || self.time_limit() == BRIEF_RETRY_MAX
+            || self.time_limit() == Self::BRIEF_RETRY_MAX
             || mutant!("a client refused for a long transaction")
         {
             return Self::RETRY_PAUSE;
@@ -489,6 +489,7 @@ impl Router {
                 claimed_len: routed.claimed_len.unwrap_or(0),
                 ignores_waits: self.occupied_since.is_some_and(|at| now.since(at) >= HOLD_MAX)
                     && !mutant!("a hold without a limit"),
+                is_brief: self.is_brief,
             }));
         }
         sent_count

@@ -45,6 +45,8 @@ impl Transaction {
         };
         let mut transaction = Self::with_budget(plan, budget);
         transaction.is_group = true;
+        // A blocked client may join. The others are tried again within their own time limits.
+        transaction.shorten_time_limit();
         transaction
     }
 

@@ -48,6 +48,8 @@ pub struct Transaction {
     pub(super) is_group: bool,
     /// Whether its request has waited long enough for blocked clients (R90).
     ignores_waits: bool,
+    /// Whether it gives up soon if a server does not answer before the votes (R57).
+    is_brief: bool,
     pub(super) failed_slots: Vec<SlotId>,
     /// The age of the first attempt.
     first_age: u64,
@@ -177,6 +179,7 @@ impl Transaction {
             attempt_count: 0,
             is_group: false,
             ignores_waits: false,
+            is_brief: false,
             failed_slots: Vec::new(),
             first_age: 0,
             is_long: false,
@@ -216,6 +219,12 @@ impl Transaction {
     /// Lets the request take what blocked clients wait for.
     pub(crate) fn ignore_waits(&mut self) {
         self.ignores_waits = true;
+    }
+
+    /// Gives its reads and locks the short time limit of a blocked client's try.
+    #[doc(hidden)]
+    pub fn shorten_time_limit(&mut self) {
+        self.is_brief = true;
     }
 
     /// Returns the latest time that earlier writers of its keys have shown (R89).
@@ -441,9 +450,9 @@ impl Transaction {
             .open
             .iter()
             .any(|(slot, sent)| map.slot(*slot).primary_id() != Some(sent.to));
-        if is_replaced
-            || Router::has_timed_out(cx.now, self.round.sent_at, well_at, Router::RETRY_MAX)
-        {
+        let is_brief = self.is_brief && self.phase == Phase::Reading;
+        let limit = if is_brief { Router::BRIEF_RETRY_MAX } else { Router::RETRY_MAX };
+        if is_replaced || Router::has_timed_out(cx.now, self.round.sent_at, well_at, limit) {
             self.failed_slots = self.round.open.keys().copied().collect();
             return self.fail(Reply::Unknown, cx);
         }

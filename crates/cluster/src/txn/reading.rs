@@ -9,7 +9,7 @@ use super::keys::{Key, Keys, Origin, Use};
 use super::limits::Setting;
 use super::machine::{Context, Interruption, Phase, Transaction};
 use super::round::{Piece, Sent};
-use super::run::{Results, Runner};
+use super::run::{FETCHED_COUNT_MAX, Results, Runner};
 use super::steps::{Found, LOCK_LIFETIME, Lock, Read, Step};
 use crate::event::Refusal;
 use crate::router::Outcome;
@@ -36,8 +36,11 @@ impl Transaction {
     }
 
     pub(super) fn runner(&self, keys: Keys) -> Runner {
+        // A run without a locked key only shows which keys it needs.
+        let may_fetch = !self.is_group && keys.has_locks && keys.now_ms.is_some();
         Runner {
             keys,
+            fetched_count_max: if may_fetch { FETCHED_COUNT_MAX } else { 0 },
             first_key: self.plan.keys.first().cloned().unwrap_or_default(),
             budget: self.budget,
             setting: self.setting,

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | a key that the attempt has fetched | memory |
 //! | another key | this server's own copy, as a *guess*; after two wrong runs, its primary |
+//! | such a key without a copy here | its primary; in a group or among many, it is guessed to be absent |
 //! | a page | this server's own copy, if that has the head's version; otherwise its primary |
 //!
 //! For a primary the run *waits*: its host steps the coordinator meanwhile. Once a read has failed,
@@ -32,12 +33,21 @@ use crate::update::{Compute, Current, NewState, Purpose, Records};
 const WAIT_READ_COUNT: usize = 16;
 const READ_LEN: usize = 4096;
 
+/// A request that has its batch to itself waits for so many keys of which its server has no copy.
+/// Any more are guessed to be absent, because each wait is a round trip.
+pub(super) const FETCHED_COUNT_MAX: usize = 16;
+
 /// A reply and the changes are each copied once on their way.
 const COPY_COUNT: usize = 2;
 
 /// What a run needs from its server.
 #[doc(hidden)]
 pub trait RunHost {
+    /// Returns whether this server is a member of a slot.
+    fn has_copy(&mut self, _slot: SlotId) -> bool {
+        true
+    }
+
     /// Reads this server's own copy, however old or incomplete that is.
     fn read_unchecked(&mut self, slot: SlotId, read: &Read) -> Option<Answer>;
 
@@ -75,6 +85,8 @@ pub struct Runner {
     pub(super) now_ms: u64,
     pub(super) claimed_len: usize,
     pub(super) may_guess: bool,
+    /// How many more keys are fetched if no copy is here to guess by.
+    pub(super) fetched_count_max: usize,
     pub(crate) has_long_limit: bool,
     pub(super) awaited: BTreeMap<Bytes, Vec<Bytes>>,
 }
@@ -278,11 +290,20 @@ impl Run<'_> {
         if self.runner.keys.has_wrong_guess { Err(Refusal::Stopped) } else { Ok(()) }
     }
 
+    /// Decides whether the next key of a slot is guessed, or locked at once.
+    fn should_guess(&mut self, slot: SlotId) -> bool {
+        if self.runner.fetched_count_max > 0 && !self.host.has_copy(slot) {
+            self.runner.fetched_count_max -= 1;
+            return false;
+        }
+        self.runner.may_guess
+    }
+
     fn find_key(&mut self, slot: SlotId, name: &[u8], used: Use) -> Result<Found, Refusal> {
         let index = self.use_key(slot, name, used)?;
         let key = self.runner.keys.at(index).clone();
         let lacks_value = used == Use::Value && key.found.is_live && key.found.value.is_none();
-        if key.origin == Origin::Unread && self.runner.may_guess {
+        if key.origin == Origin::Unread && self.should_guess(slot) {
             let own = self.read_own(slot, vec![key.name], used, Check::None)?.pop();
             self.runner.keys.set(index, own.unwrap_or_default());
             self.runner.keys.at(index).origin = Origin::Guessed;

@@ -144,15 +144,16 @@ fn a_primary_knows_a_wait_until_its_last_client_leaves_or_its_server_falls_silen
         let mut reporter = WaitReporter::new(1);
         let waits = &mut wait_for("k", "l");
         let mut counts = Vec::new();
-        for steps in [
-            reporter.begin(waits),
-            reporter.begin(waits),
-            reporter.end(waits),
-            reporter.end(waits),
-            reporter.begin(waits),
-        ] {
+        for _ in 0..2 {
+            counts.push(conditions_after(host, reporter.begin(waits)).len());
+        }
+        for _ in 0..2 {
+            reporter.end(host.now, waits);
+            host.wait(ms(10));
+            let steps = reporter.tick(host.now);
             counts.push(conditions_after(host, steps).len());
         }
+        counts.push(conditions_after(host, reporter.begin(waits)).len());
         host.wait(ms(4_200));
         counts.push(conditions_after(host, Vec::new()).len());
         let renewals = reporter.tick(host.now);
@@ -168,4 +169,19 @@ fn waits_are_kept_up_to_their_limits_and_not_one_past_r90() {
     assert_eq!((steps.len(), waits.len()), (16_384, 16_384));
     steps.truncate(257);
     assert_eq!(conditions_after(&mut primary(), steps).len(), 256);
+}
+
+#[test]
+fn a_worker_that_waits_again_at_once_costs_no_report_r90() {
+    let mut reporter = WaitReporter::new(1);
+    let waits = &mut wait_for("k", "l");
+    let at = |time_ms| cluster::Time(0) + ms(time_ms);
+    assert_eq!(reporter.begin(waits).len(), 1);
+    reporter.end(at(100), waits);
+    assert_eq!(reporter.tick(at(104)), []);
+    assert_eq!(reporter.begin(waits), []);
+    assert_eq!(reporter.tick(at(114)), []);
+    reporter.end(at(200), waits);
+    assert_eq!(reporter.tick(at(204)), []);
+    assert!(matches!(reporter.tick(at(205))[..], [(_, Step::EndWait(_))]));
 }

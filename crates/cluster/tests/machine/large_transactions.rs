@@ -5,15 +5,17 @@ use std::sync::Arc;
 
 use bitcask::reserved::PREFIX;
 use cluster::execution::Budget;
-use cluster::txn::{Found, Plan, Step};
+use cluster::router::Outcome;
+use cluster::txn::{Action, Event, Found, Names, Plan, Step, Transaction, View};
 use cluster::{
-    Bytes, Compute, Level, Lsn, NewState, Records, Refusal, Reply, SlotId, Storage as _,
+    Bytes, Compute, Level, Lsn, NewState, Records, Refusal, Reply, SlotId, Storage as _, Time,
 };
 use names::{Cut, PagesId, Subtree};
 use sim::client::slot_of;
 
 use crate::heard::assert_caught;
 use crate::host::put;
+use crate::reads::ms;
 use crate::rounds::{Rounds, key_of, keys_of, refusal_in};
 
 struct Function<F>(F);
@@ -121,6 +123,21 @@ fn a_run_whose_guesses_are_right_is_the_only_one_r60() {
     assert_eq!(refusal_in(&rounds.execute(write_keys(2000))), None);
     // Locks, validation, votes, commit.
     assert_eq!((rounds.run_count, rounds.waves.len()), (1, 4));
+}
+
+#[test]
+fn a_few_keys_without_a_copy_are_locked_when_they_are_met_and_cost_no_second_run_r60() {
+    for (key_count, run_count) in [(16, 1), (17, 2)] {
+        let mut rounds = Rounds::new();
+        rounds.has_copies = false;
+        for key in keys_of(1).take(key_count) {
+            rounds.store(&key, b"present");
+        }
+        rounds.execute(move |records| {
+            keys_of(1).take(key_count).for_each(|key| _ = get(records, &key));
+        });
+        assert_eq!(rounds.run_count, run_count, "{key_count} keys");
+    }
 }
 
 #[test]
@@ -264,4 +281,24 @@ fn a_cut_is_not_staged_because_an_abort_would_leave_it_to_the_sweep_r64() {
         set(records, &key_of(0), &head());
     });
     assert!(refusal_in(&reply).is_none() && rounds.staged().is_empty());
+}
+
+#[test]
+fn a_blocked_client_waits_only_briefly_for_the_locks_of_a_silent_server_r57() {
+    for (is_brief, limit_ms) in [(true, 400), (false, 4000)] {
+        let map = Rounds::new().host.machine.shared_map();
+        let names = Names::new(1);
+        let view = View { map: &map, well_at: Time(0), now_ms: 0, names: &names };
+        let plan = Plan { keys: vec![key_of(0), key_of(1)], is_write: true, ..Plan::default() };
+        let mut transaction = Transaction::new(plan);
+        if is_brief {
+            transaction.shorten_time_limit();
+        }
+        let ended_ms = (0..9000).step_by(100).find(|time_ms| {
+            let mut actions = Vec::new();
+            transaction.step(Time(0) + ms(*time_ms), Event::Tick, view, &mut actions);
+            matches!(actions.last(), Some(Action::End(Outcome::Replied(Reply::Refused(_)))))
+        });
+        assert_eq!(ended_ms, Some(limit_ms));
+    }
 }

@@ -64,6 +64,8 @@ pub struct Rounds {
     pub budget: Budget,
     /// What coordinators guess.
     pub own_copy: BTreeMap<Bytes, Found>,
+    /// Whether their servers are members of the slots.
+    pub has_copies: bool,
     supplies: Vec<Option<Supply>>,
     /// The steps that coordinators have sent together and waited for.
     pub waves: Vec<Vec<Step>>,
@@ -93,6 +95,7 @@ impl Rounds {
             loses_resolutions: false,
             budget: Budget::USUAL,
             own_copy: BTreeMap::new(),
+            has_copies: true,
             supplies: Vec::new(),
             waves: Vec::new(),
             run_count: 0,
@@ -236,6 +239,10 @@ struct Waiting<'a> {
 }
 
 impl RunHost for Waiting<'_> {
+    fn has_copy(&mut self, _: SlotId) -> bool {
+        self.rounds.has_copies
+    }
+
     fn read_unchecked(&mut self, _: SlotId, read: &Read) -> Option<Answer> {
         let found = self.rounds.own_copy.get(&read.keys[0])?;
         Some(Answer::Found(vec![found.clone()], 0))

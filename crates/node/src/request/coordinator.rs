@@ -166,6 +166,10 @@ fn outside_the_run<R: Routable, T>(work: impl FnOnce() -> T) -> T {
 }
 
 impl<R: Routable> RunHost for Coordinator<'_, R> {
+    fn has_copy(&mut self, slot: SlotId) -> bool {
+        self.node.borrow_map().slot(slot).is_member(self.node.id)
+    }
+
     fn read_unchecked(&mut self, slot: SlotId, read: &Read) -> Option<Answer> {
         answer_unchecked(&self.node.store, slot, read)
     }
@@ -199,7 +203,7 @@ impl<R: Routable> RunHost for Coordinator<'_, R> {
     }
 
     fn read_busy_copy(&mut self, slot: SlotId, read: &Read) -> Option<Answer> {
-        if !self.node.borrow_map().slot(slot).is_member(self.node.id) {
+        if !self.has_copy(slot) {
             return None;
         }
         self.node

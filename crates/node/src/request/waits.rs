@@ -1,6 +1,6 @@
 //! Sends the reports of this server's [`WaitReporter`] to the primaries (R90).
 
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, MutexGuard, PoisonError};
 
 use cluster::execution::{Wait, WaitReporter};
 use cluster::{Feature, SlotId};
@@ -17,7 +17,7 @@ struct ReportedWaits {
 
 impl Drop for ReportedWaits {
     fn drop(&mut self) {
-        self.node.send_reports(|reporter| reporter.end(&self.waits));
+        self.node.wait_reporter().end(clock::now(), &self.waits);
     }
 }
 
@@ -37,13 +37,18 @@ impl Node {
         !self.knows_of_full_disk() && self.permits.allows_blind_puts(slot)
     }
 
+    /// Sends the renewals and the ends of waits that are due.
     pub(crate) fn renew_waits(self: &Arc<Self>) {
         self.send_reports(|reporter| reporter.tick(clock::now()));
     }
 
+    fn wait_reporter(&self) -> MutexGuard<'_, WaitReporter> {
+        self.requests.waits.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn send_reports(self: &Arc<Self>, reports_of: impl FnOnce(&mut WaitReporter) -> Steps) {
         // The steps are sent under this lock, so the end of a wait does not overtake its beginning.
-        let mut reporter = self.requests.waits.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reporter = self.wait_reporter();
         let steps = reports_of(&mut reporter);
         if !steps.is_empty() && self.map().allows(Feature::KnownWaits) {
             self.send_in_background(steps, &self.map());

@@ -108,7 +108,9 @@ impl Session {
         if !is_pop || call.awaited_keys().nth(1).is_none() || !server.facts().is_cluster {
             return try_once(self.request_of(call.clone(), None), server);
         }
-        pop_first(awaited(call).collect(), call, ends_at, server, |from, server| {
+        let keys: Vec<_> = awaited(call).collect();
+        let probed = probe(&keys, call, ends_at, server);
+        pop_first(probed, call, ends_at, server, |from, server| {
             try_once(self.request_of(call.for_key(from.key), None), server)
         })
     }
@@ -128,7 +130,8 @@ impl Session {
             return self.pop_and_count(call.clone(), Awaited { index: 0, key: call.key() }, server);
         }
         let keys = awaited(call).filter(|it| due.contains(&it.index)).collect();
-        pop_first(keys, call, ends_at, server, |from, server| {
+        let probed = probe_after_hint(keys, call, ends_at, server);
+        pop_first(probed, call, ends_at, server, |from, server| {
             match self.pop_and_count(call.for_key(from.key), from, server) {
                 // As in Redis, a key that gets another type does not end a wait.
                 Tried::Reply(reply, _) if is_error(&reply, WRONG_TYPE) => Tried::Nothing,
@@ -168,23 +171,19 @@ fn take_count(replies: &mut Vec<u8>) -> Option<usize> {
 
 /// Pops from the first of these keys that has something. One that gets a value later has a hint.
 fn pop_first<'k>(
-    keys: Vec<Awaited<'k>>,
+    Probed { mut present, mut absent }: Probed<'k>,
     call: &Call<'_>,
     ends_at: Option<Instant>,
     server: &mut dyn Server,
     pop: impl Fn(Awaited<'k>, &mut dyn Server) -> Tried,
 ) -> Tried {
-    if let [only] = keys[..] {
-        return pop(only, server);
-    }
-    let Probed { mut present, mut absent } = probe(&keys, call, server);
     // The reads have no order, so a transaction may have come between two of them. The keys before
     // the first one with a value are read again, until none of them has one.
     while let Some(first) = present.first()
         && !mutant!("a pop from a later key without a second look")
     {
         absent.retain(|it| it.index < first.index);
-        let again = probe(&absent, call, server);
+        let again = probe(&absent, call, ends_at, server);
         if again.present.is_empty() {
             break;
         }
@@ -194,7 +193,7 @@ fn pop_first<'k>(
     for from in present {
         match pop(from, server) {
             // Each further key could be refused for as long.
-            Tried::Refused if ends_at.is_some_and(|at| at <= server.now()) => break,
+            Tried::Refused if is_over(ends_at, server) => break,
             Tried::Nothing | Tried::Refused => {}
             tried => return tried,
         }
@@ -209,24 +208,61 @@ struct Probed<'k> {
     absent: Vec<Awaited<'k>>,
 }
 
+fn is_over(ends_at: Option<Instant>, server: &dyn Server) -> bool {
+    ends_at.is_some_and(|at| at <= server.now())
+}
+
 /// Asks which keys have a value. After a lasting error a key counts as present, so its pop shows
 /// that error.
-fn probe<'k>(keys: &[Awaited<'k>], call: &Call<'_>, server: &mut dyn Server) -> Probed<'k> {
+fn probe<'k>(
+    keys: &[Awaited<'k>],
+    call: &Call<'_>,
+    ends_at: Option<Instant>,
+    server: &mut dyn Server,
+) -> Probed<'k> {
     let mut probed = Probed::default();
     for keys in keys.chunks(PROBED_COUNT_MAX) {
         let questions = keys.iter().map(|it| Request::of(Call::of(&EXISTS, [it.key], call.cx)));
+        let mut was_refused = false;
         for (key, reply) in keys.iter().zip(server.execute_briefly(questions.collect())) {
             if reply == b":0\r\n" {
                 probed.absent.push(*key);
             } else if reply.strip_prefix(b"-").is_some_and(is_transient) {
-                // The next requests get their full time.
-                server.wait(&mut || {});
+                was_refused = true;
             } else {
                 probed.present.push(*key);
             }
         }
+        if was_refused {
+            // The next requests get their full time.
+            server.wait(&mut || {});
+            // Each further round could be refused for as long.
+            if is_over(ends_at, server) {
+                break;
+            }
+        }
     }
     probed
+}
+
+/// Does the same for the keys of a woken client, of which the last has probably got a value. If it
+/// has, the others count as absent, because [`pop_first`] reads them again in any case.
+fn probe_after_hint<'k>(
+    mut keys: Vec<Awaited<'k>>,
+    call: &Call<'_>,
+    ends_at: Option<Instant>,
+    server: &mut dyn Server,
+) -> Probed<'k> {
+    let last = keys.split_off(keys.len().saturating_sub(1));
+    if keys.is_empty() {
+        return Probed { present: last, absent: keys };
+    }
+    let present = probe(&last, call, ends_at, server).present;
+    if present.is_empty() {
+        probe(&keys, call, ends_at, server)
+    } else {
+        Probed { present, absent: keys }
+    }
 }
 
 fn try_once(request: Request<'_>, server: &mut dyn Server) -> Tried {

@@ -1,8 +1,9 @@
 //! What a server needs only while its cluster has servers of older releases.
 //!
-//! **Owns** the refusals in their old form, and the old way of counting keys.
+//! **Owns** the replies on links in their old form, and the old way of counting keys.
 //!
-//! **May call** `questions`, to ask the other servers.
+//! **May call** `questions`, to ask the other servers; `link_replies` and `replies`.
 
 pub(super) mod counts_by_server;
-pub(super) mod legacy_refusals;
+mod legacy_refusals;
+pub(super) mod uncoded_replies;

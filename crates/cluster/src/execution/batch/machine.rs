@@ -86,6 +86,9 @@ impl<'r, C> Batch<'r, C> {
         if tried.ignores_waits {
             transaction.ignore_waits();
         }
+        if tried.is_brief {
+            transaction.shorten_time_limit();
+        }
         let requests = Some(Requests::One { request, kind, budget, exit: None });
         Self { transaction, requests, connection_count: 1 }
     }

@@ -125,6 +125,7 @@ impl Host<'_> {
         let held_until = self.time() + SECOND;
         loop {
             let mut state = self.state();
+            state.tick_reporters();
             state.store.ignores_waits = state.now >= held_until;
             let reply = state.store.execute(request);
             if !state.store.is_held {

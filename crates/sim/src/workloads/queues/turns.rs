@@ -17,6 +17,14 @@ pub(super) struct Reported {
 }
 
 impl State {
+    /// Lets all servers send the reports that are due.
+    pub(super) fn tick_reporters(&mut self) {
+        for server in 0..self.reporters.len() {
+            let steps = self.reporters[server].tick(Time(self.now));
+            self.take_reports(steps);
+        }
+    }
+
     fn take_reports(&mut self, steps: Vec<(SlotId, Step)>) {
         for (slot, step) in steps {
             match step {
@@ -46,8 +54,8 @@ impl Reported {
 impl Drop for Reported {
     fn drop(&mut self) {
         let mut state = self.world.state();
-        let steps = state.reporters[self.server].end(&self.waits);
-        state.take_reports(steps);
+        let now = Time(state.now);
+        state.reporters[self.server].end(now, &self.waits);
     }
 }
 

@@ -20,6 +20,7 @@ const LONG_RUN_MAX: Nanos = 200 * MS;
 
 /// What a run asks its host.
 enum Asked {
+    Copy(SlotId),
     Unchecked(SlotId, Read),
     ByPermit(SlotId, Read),
     BusyCopy(SlotId, Read),
@@ -59,6 +60,10 @@ impl fmt::Debug for Running {
 }
 
 impl RunHost for Host<'_> {
+    fn has_copy(&mut self, slot: SlotId) -> bool {
+        self.0.suspend(Asked::Copy(slot)).answer.is_some()
+    }
+
     fn read_unchecked(&mut self, slot: SlotId, read: &Read) -> Option<Answer> {
         self.0.suspend(Asked::Unchecked(slot, read.clone())).answer
     }
@@ -115,6 +120,11 @@ impl World {
         let logged_count = || all.workload.runs.lock().unwrap().len();
         let next_number = logged_count();
         let answer = match running.coroutine.as_mut().unwrap().resume(told) {
+            CoroutineResult::Yield(Asked::Copy(slot)) => {
+                let host = &self.servers[node];
+                let is_member = host.machine.as_ref().unwrap().map().slot(slot).is_member(host.id);
+                is_member.then_some(Answer::Yes)
+            }
             CoroutineResult::Yield(Asked::Unchecked(slot, read)) => {
                 running.guessed.extend(read.keys.iter().cloned());
                 let disk = &mut self.servers[node].disk;
