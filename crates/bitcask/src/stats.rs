@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::engine::Engine;
+use crate::format::codec::to_usize;
 use crate::lsn::Lsn;
 use crate::slot_id::SlotId;
 
@@ -54,7 +55,18 @@ pub struct Stats {
 
 impl Stats {
     pub(crate) fn of(engine: &Engine) -> Self {
+        let totals = engine.keydir.totals();
         let mut stats = Self {
+            slot_count: to_usize(totals.slot_count),
+            key_count: to_usize(totals.key_count),
+            tombstone_count: to_usize(totals.tombstone_count),
+            live_len: totals.live_len,
+            pending_count: to_usize(totals.pending_count),
+            pending_len: totals.pending_len,
+            request_count: to_usize(totals.request_count),
+            request_len: totals.request_len,
+            keydir_len: to_usize(totals.memory_len),
+            cache_len: to_usize(totals.cache_len),
             merge_count: engine.counters.merges.load(Ordering::Relaxed),
             merge_failed_count: engine.counters.merges_failed.load(Ordering::Relaxed),
             merged_len: engine.counters.merged_len.load(Ordering::Relaxed),
@@ -63,19 +75,6 @@ impl Stats {
             is_full: engine.log.is_full(),
             ..Self::default()
         };
-        for slot in SlotId::all() {
-            let slot = engine.keydir.lock(slot);
-            stats.slot_count += usize::from(slot.generation.is_some());
-            stats.key_count += slot.table.key_count();
-            stats.tombstone_count += slot.table.tombstone_count();
-            stats.live_len += slot.table.live_len();
-            stats.pending_count += slot.pending.count();
-            stats.pending_len += slot.pending.record_len();
-            stats.request_count += slot.requests.count();
-            stats.request_len += slot.requests.record_len();
-            stats.keydir_len += slot.memory_len();
-            stats.cache_len += slot.table.cache_len();
-        }
         let now_ms = engine.config.clock.now_ms();
         for file in engine.files.all() {
             let (ended_count, ended_len) = (file.expired_key_count(now_ms), file.expired(now_ms).1);

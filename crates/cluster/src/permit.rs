@@ -22,12 +22,17 @@ use crate::types::{SlotId, Time};
 /// How long a permit is renewed after its last use.
 const USED_FOR: Duration = Duration::from_secs(2);
 
+/// The slots in one word of a set.
+const WORD_LEN: usize = u64::BITS as usize;
+
 /// The permits of all slots of a server.
 #[derive(Debug)]
 pub struct Permits {
     slots: Box<[Permit]>,
     /// Whether clients are blocked on keys of each slot. Each put asks, so this is kept compact.
     are_awaited: Box<[AtomicBool]>,
+    /// A bit for each slot that was read since the state machine last looked.
+    were_read: Box<[AtomicU64]>,
 }
 
 #[derive(Debug, Default)]
@@ -52,6 +57,7 @@ impl Permits {
         Self {
             slots: (0..slot_count).map(|_| Permit::default()).collect(),
             are_awaited: (0..slot_count).map(|_| AtomicBool::new(false)).collect(),
+            were_read: (0..slot_count.div_ceil(WORD_LEN)).map(|_| AtomicU64::new(0)).collect(),
         }
     }
 
@@ -78,6 +84,13 @@ impl Permits {
         let is_confirmed = is_same && now.0 < permit.until.load(Ordering::Relaxed);
         if is_confirmed {
             permit.read_count.fetch_add(1, Ordering::Relaxed);
+            let index = usize::from(snapshot.slot.index());
+            let bit = 1 << (index % WORD_LEN);
+            if let Some(word) = self.were_read.get(index / WORD_LEN)
+                && word.load(Ordering::Relaxed) & bit == 0
+            {
+                word.fetch_or(bit, Ordering::Relaxed);
+            }
         }
         safe_reads::may_return_by_permit(is_confirmed)
     }
@@ -141,42 +154,71 @@ impl Permits {
 /// Which permits are in use. The machine checks some of them at each tick, so that no tick takes long.
 #[derive(Debug, Default)]
 pub(crate) struct UsedPermits {
-    slots: Vec<Use>,
+    /// When each slot was last read, if it is in `in_use`.
+    used_at: Vec<Time>,
+    /// A bit for each slot that was read lately.
+    in_use: Vec<u64>,
     checked_at: Option<Time>,
     /// The slots that were checked last.
     part: Range<usize>,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
-struct Use {
-    read_count: u64,
-    at: Option<Time>,
+/// Returns the words of a set that have these slots, each with a mask of their bits.
+fn words_of(slots: Range<usize>) -> impl Iterator<Item = (usize, u64)> {
+    let words =
+        if slots.is_empty() { 0..0 } else { slots.start / WORD_LEN..slots.end.div_ceil(WORD_LEN) };
+    words.map(move |word| {
+        let first = word * WORD_LEN;
+        let from_start = u64::MAX << slots.start.saturating_sub(first);
+        let before_end = u64::MAX >> (first + WORD_LEN).saturating_sub(slots.end);
+        (word, from_start & before_end)
+    })
+}
+
+/// Returns the indexes of the slots whose bits are set in a word.
+fn indexes_in(word: usize, mut bits: u64) -> impl Iterator<Item = usize> {
+    std::iter::from_fn(move || {
+        let bit = (bits != 0).then(|| bits.trailing_zeros())?;
+        bits &= bits - 1;
+        Some(word * WORD_LEN + bit as usize)
+    })
 }
 
 impl UsedPermits {
     /// Records that a slot was read through the machine.
     pub(crate) fn note(&mut self, slot: SlotId, now: Time) {
-        if let Some(used) = self.slots.get_mut(usize::from(slot.index())) {
-            used.at = Some(now);
+        self.note_at(usize::from(slot.index()), now);
+    }
+
+    fn note_at(&mut self, index: usize, now: Time) {
+        let word = self.in_use.get_mut(index / WORD_LEN);
+        if let Some((used_at, word)) = self.used_at.get_mut(index).zip(word) {
+            *used_at = now;
+            *word |= 1 << (index % WORD_LEN);
         }
     }
 
     /// Checks the next slots, so that all have had their turn within the time `every`.
     pub(crate) fn check_next(&mut self, permits: &Permits, now: Time, every: Duration) {
-        self.slots.resize(permits.slots.len(), Use::default());
-        let count = self.slots.len();
+        let count = permits.slots.len();
+        self.used_at.resize(count, Time(0));
+        self.in_use.resize(permits.were_read.len(), 0);
         let since = self.checked_at.map_or(every, |at| now.since(at)).min(every);
         self.checked_at = Some(now);
         // Rounded up, so that short times count too.
         let len = (count as u128 * since.as_nanos()).div_ceil(every.as_nanos().max(1));
         let begin = if self.part.end >= count { 0 } else { self.part.end };
         self.part = begin..begin.saturating_add(usize::try_from(len).unwrap_or(count)).min(count);
-        for (permit, used) in
-            permits.slots.iter().zip(&mut self.slots).take(self.part.end).skip(begin)
-        {
-            let read_count = permit.read_count.load(Ordering::Relaxed);
-            if std::mem::replace(&mut used.read_count, read_count) != read_count {
-                used.at = Some(now);
+        for (word, mask) in words_of(self.part.clone()) {
+            let Some(were_read) = permits.were_read.get(word) else { break };
+            for index in indexes_in(word, were_read.fetch_and(!mask, Ordering::Relaxed) & mask) {
+                self.note_at(index, now);
+            }
+            let Some(in_use) = self.in_use.get_mut(word) else { break };
+            for index in indexes_in(word, *in_use & mask) {
+                if self.used_at.get(index).is_none_or(|at| now.since(*at) >= USED_FOR) {
+                    *in_use &= !(1 << (index % WORD_LEN));
+                }
             }
         }
     }
@@ -188,9 +230,9 @@ impl UsedPermits {
         now: Time,
         rest: Duration,
     ) -> impl Iterator<Item = SlotId> + 'a {
-        let all = SlotId::all().zip(&self.slots).take(self.part.end).skip(self.part.start);
-        let is_used = move |used: &Use| used.at.is_some_and(|at| now.since(at) < USED_FOR);
-        let used = all.filter(move |(_, used)| is_used(used)).map(|(slot, _)| slot);
+        let in_use = |(word, mask)| indexes_in(word, self.in_use.get(word).unwrap_or(&0) & mask);
+        let used = words_of(self.part.clone()).flat_map(in_use);
+        let used = used.filter_map(|index| SlotId::new(index.try_into().ok()?));
         used.filter(move |slot| permits.until(*slot) < now + rest)
     }
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bitcask::KeyCounts;
 use cluster::{Feature, Map, ServerId};
 use names::DATABASE_COUNT;
-use node::{Node, engine_slot};
+use node::Node;
 use redis::Exchange;
 use rustix::time::{ClockId, clock_gettime};
 
@@ -59,17 +59,22 @@ fn processor_time() -> Duration {
 }
 
 fn has_all_slots(map: &Map, server: ServerId) -> bool {
-    map.slots().all(|(_, slot)| slot.members().any(|member| member == server))
+    map.slots().all(|(_, slot)| slot.is_member(server))
 }
 
 fn primary_counts(node: &Node) -> Vec<KeyCounts> {
-    (0..DATABASE_COUNT).map(|database| node.own_key_counts(database)).collect()
+    for_all_databases(node.own_key_counts_by_database())
+}
+
+fn for_all_databases(mut counts: Vec<KeyCounts>) -> Vec<KeyCounts> {
+    counts.resize(DATABASE_COUNT.into(), KeyCounts::default());
+    counts
 }
 
 /// Returns recent counts of all keys, by database.
 pub(super) fn recent(common: &ServerContext, node: &Node) -> Vec<KeyCounts> {
     if node.cluster().is_none() {
-        return count_all(common, node);
+        return for_all_databases(common.store.all_key_counts());
     }
     common.key_counts.get(Instant::now, || count_all(common, node))
 }
@@ -77,9 +82,7 @@ pub(super) fn recent(common: &ServerContext, node: &Node) -> Vec<KeyCounts> {
 fn count_all(common: &ServerContext, node: &Node) -> Vec<KeyCounts> {
     let map = node.map();
     if has_all_slots(&map, node.identity().0) {
-        let slots = || map.slots().map(|(id, _)| engine_slot(id));
-        let count = |database| common.store.key_counts_in(database, slots());
-        return (0..DATABASE_COUNT).map(count).collect();
+        return for_all_databases(common.store.all_key_counts());
     }
     let mut counts = primary_counts(node);
     common.redis.add_reported_key_counts(&mut counts);

@@ -11,15 +11,13 @@
 //! Each step holds the slot's lock once, so readers never see a record twice or miss it. The files' counts of live bytes are
 //! updated after that. They only serve to choose files for merges, so they may be a little late.
 
-use std::sync::MutexGuard;
-
 use crate::engine::Engine;
 use crate::format::data_file::DataFile;
 use crate::format::file_id::FileId;
 use crate::format::record::REQUEST_RECORD_LEN;
 use crate::format::record_info::{Content, RecordInfo};
 use crate::keydir::entry::Entry;
-use crate::keydir::{Pending, Published, Slot};
+use crate::keydir::{Pending, Published, Slot, SlotGuard};
 use crate::lsn::Lsn;
 use crate::reserved::CLEARING;
 use crate::rules::{pending_records, requests};
@@ -64,7 +62,7 @@ impl Engine {
     /// Publishes a record. Returns its twin, if the table has one.
     fn publish_in(
         &self,
-        mut slot: MutexGuard<'_, Slot>,
+        mut slot: SlotGuard<'_>,
         info: &RecordInfo<'_>,
         file: &DataFile,
     ) -> Option<Entry> {
@@ -152,7 +150,7 @@ impl Engine {
     /// Keeps a record as pending. Returns its twin, if that is pending already.
     fn keep_in(
         &self,
-        mut slot: MutexGuard<'_, Slot>,
+        mut slot: SlotGuard<'_>,
         info: &RecordInfo<'_>,
         file: &DataFile,
     ) -> Option<Entry> {

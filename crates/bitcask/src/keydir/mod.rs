@@ -6,19 +6,21 @@
 //! Each life of a slot has a number, its *generation*. It stands in every record, and the manifest names the current one. So the
 //! records of a dropped slot are dead at once, even if the slot is created again (R6).
 //!
-//! **Owns** each slot's entries, pending records, requests and cache.
+//! **Owns** each slot's entries, pending records, requests and cache, and the totals of all slots.
 //!
 //! **May call** `rules/`, the types of `format/`, and the timers of `background/`. It does no I/O.
 
 mod cache_budget;
+mod changed_slots;
 pub(crate) mod entry;
 mod pending_table;
 mod prefetch;
 mod record_cache;
 mod request_table;
 mod table;
+mod totals;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use foldhash::fast::RandomState;
 use std::hash::BuildHasher;
@@ -30,11 +32,14 @@ use crate::lsn::Lsn;
 use crate::rules::{commit_points, tombstones};
 use crate::slot_id::{Generation, SlotId};
 use cache_budget::CacheBudget;
+use changed_slots::ChangedSlots;
+pub(crate) use changed_slots::SlotGuard;
 pub(crate) use pending_table::{Pending, PendingTable};
 pub use prefetch::Intent;
 pub(crate) use prefetch::PREFETCH_COUNT;
 pub(crate) use request_table::RequestTable;
 pub(crate) use table::{ENTRY_LEN, INDEX_ENTRY_LEN, Published, Table};
+use totals::{KeptKeyCounts, KeptTotals};
 
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
@@ -51,6 +56,8 @@ pub(crate) struct Slot {
     pub(crate) requests: RequestTable,
     /// Below which lsn the last sweep looked for tombstones that nobody needs.
     pub(crate) swept_below: Lsn,
+    /// Whether all readers of totals know that the slot has changed.
+    pub(crate) is_marked: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -124,13 +131,24 @@ pub(crate) struct Keydir {
     slots: Box<[Mutex<Slot>]>,
     hasher: RandomState,
     cache_budget: Arc<CacheBudget>,
+    /// The slots whose shares are outdated: in `totals`, and in `key_counts`.
+    changed: [ChangedSlots; 2],
+    totals: Mutex<KeptTotals>,
+    key_counts: Mutex<KeptKeyCounts>,
 }
 
 impl Keydir {
     /// Returns a keydir without slots, whose caches may hold `cache_len` bytes together.
     pub(crate) fn new(cache_len: usize) -> Self {
         let slots = SlotId::all().map(|_| Mutex::default()).collect();
-        Self { slots, hasher: RandomState::default(), cache_budget: CacheBudget::new(cache_len) }
+        Self {
+            slots,
+            hasher: RandomState::default(),
+            cache_budget: CacheBudget::new(cache_len),
+            changed: Default::default(),
+            totals: Mutex::default(),
+            key_counts: Mutex::default(),
+        }
     }
 
     pub(crate) fn cache_budget(&self) -> &Arc<CacheBudget> {
@@ -144,19 +162,21 @@ impl Keydir {
     }
 
     /// Locks a slot. A panic while it was held leaves it usable: tables are changed in steps that each keep them whole.
-    pub(crate) fn lock(&self, slot: SlotId) -> MutexGuard<'_, Slot> {
-        self.mutex(slot).lock().unwrap_or_else(PoisonError::into_inner)
+    #[inline]
+    pub(crate) fn lock(&self, id: SlotId) -> SlotGuard<'_> {
+        let slot = self.mutex(id).lock().unwrap_or_else(PoisonError::into_inner);
+        SlotGuard { slot, id, changed: &self.changed }
     }
 
     /// Locks a slot that the store has, and returns its generation too.
-    pub(crate) fn lock_living(&self, slot: SlotId) -> Result<(Generation, MutexGuard<'_, Slot>)> {
+    pub(crate) fn lock_living(&self, slot: SlotId) -> Result<(Generation, SlotGuard<'_>)> {
         let locked = self.lock(slot);
         let Some(generation) = locked.generation else { return Err(Error::NoSlot { slot }) };
         Ok((generation, locked))
     }
 
     /// Locks the slot of a generation. Returns `None` if the slot was dropped since then.
-    pub(crate) fn lock_current(&self, generation: Generation) -> Option<MutexGuard<'_, Slot>> {
+    pub(crate) fn lock_current(&self, generation: Generation) -> Option<SlotGuard<'_>> {
         let slot = self.lock(generation.slot());
         (slot.generation == Some(generation)).then_some(slot)
     }

@@ -40,8 +40,14 @@ impl Keydir {
         intent: Intent,
     ) {
         let mut keys = keys.into_iter().fuse().peekable();
-        while keys.peek().is_some() {
-            self.prefetch_together(std::array::from_fn(|_| keys.next()), intent);
+        while let Some(first) = keys.next() {
+            if keys.peek().is_none() {
+                // The cache misses of a single key have nothing to overlap with.
+                return;
+            }
+            let mut first = Some(first);
+            let next = |_| first.take().or_else(|| keys.next());
+            self.prefetch_together(std::array::from_fn(next), intent);
         }
     }
 

@@ -17,6 +17,7 @@
 use std::sync::atomic::Ordering;
 
 use crate::engine::Engine;
+use crate::format::codec::to_usize;
 use crate::lsn::Lsn;
 use crate::slot_id::{Generation, SlotId};
 
@@ -77,13 +78,8 @@ fn pause_ms(engine: &Engine, usual_ms: u64) -> u64 {
 /// Counts the tombstones and expired values that wait for a merge, and the keys that have a value.
 pub(crate) fn counts(engine: &Engine, now_ms: u64) -> (usize, usize) {
     let ended = engine.files.all().iter().map(|file| file.expired(now_ms).0).sum::<usize>();
-    let (mut waiting_count, mut key_count) = (ended, 0);
-    for slot in SlotId::all() {
-        let slot = engine.keydir.lock(slot);
-        waiting_count += slot.table.hiding_count();
-        key_count += slot.table.value_count();
-    }
-    (waiting_count, key_count.saturating_sub(ended))
+    let totals = engine.keydir.totals();
+    (ended + to_usize(totals.hiding_count), to_usize(totals.value_count).saturating_sub(ended))
 }
 
 /// Returns whether the growing file may be sealed before its time again. If so, it counts as sealed.

@@ -5,7 +5,6 @@
 
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 
-use crate::slot_id::SlotId;
 use crate::store::Store;
 
 /// How tight the memory for keys is. Each case includes those before it.
@@ -43,10 +42,10 @@ impl Store {
     /// Returns the bytes of memory that keys, tombstones, pending records and requests need.
     ///
     /// Spare capacity is left out, so the result is about the same on each copy and after a
-    /// restart. This locks each slot once.
+    /// restart.
     #[must_use]
     pub fn keys_len(&self) -> u64 {
-        SlotId::all().map(|slot| self.engine.keydir.lock(slot).keys_len() as u64).sum()
+        self.engine.keydir.totals().keys_len
     }
 
     /// Returns the bytes of memory that the cache holds.

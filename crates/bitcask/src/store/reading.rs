@@ -208,11 +208,32 @@ impl Store {
         sum
     }
 
+    /// Counts the live keys of all slots by database, up to the highest that was used. It looks only
+    /// at the slots in which something has changed or expired since the last count.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn all_key_counts(&self) -> Vec<KeyCounts> {
+        self.engine.keydir.all_key_counts(self.engine.config.clock.now_ms())
+    }
+
+    /// Does the same for some slots.
+    #[doc(hidden)]
+    pub fn key_counts_by_database(&self, slots: impl Iterator<Item = SlotId>) -> Vec<KeyCounts> {
+        self.engine.keydir.key_counts_of(slots, self.engine.config.clock.now_ms())
+    }
+
     /// Returns how many pages and anchors of collections the store has.
     #[doc(hidden)]
     #[must_use]
     pub fn page_count(&self) -> usize {
-        SlotId::all().map(|slot| self.engine.keydir.lock(slot).table.page_count()).sum()
+        to_usize(self.engine.keydir.totals().page_count)
+    }
+
+    /// Returns the slots that have [anchors](crate::reserved::ANCHOR).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn anchored_slots(&self) -> Vec<SlotId> {
+        self.engine.keydir.anchored_slots()
     }
 
     /// Returns whether the slot has any [anchor](crate::reserved::ANCHOR).

@@ -250,7 +250,9 @@ impl Map {
     #[must_use]
     pub fn since(&self, from: Version) -> Delta {
         let servers = self.servers.iter().filter(|(_, server)| server.changed > from);
-        let slots = self.slots().filter(|(_, slot)| slot.changed > from);
+        // Most requests come from a server that has this map already.
+        let slot_count = if from < self.version { usize::MAX } else { 0 };
+        let slots = self.slots().take(slot_count).filter(|(_, slot)| slot.changed > from);
         Delta {
             from: from.min(self.version),
             to: self.version,

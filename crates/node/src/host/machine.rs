@@ -216,6 +216,7 @@ impl Core {
             let written = self.storage.written().0;
             self.effects.unsynced =
                 Some(written).filter(|written| *written > self.durable_position);
+            self.effects.urgency = self.storage.take_urgency();
         }
         std::mem::take(&mut self.effects)
     }

@@ -93,9 +93,15 @@ impl Node {
     /// Counts the keys of a database in the slots whose primary this server is. It waits for
     /// nothing, so it may miss the newest.
     pub fn own_key_counts(&self, database: u8) -> KeyCounts {
+        self.own_key_counts_by_database().get(usize::from(database)).copied().unwrap_or_default()
+    }
+
+    /// Does the same for each database, up to the highest that was used.
+    #[doc(hidden)]
+    pub fn own_key_counts_by_database(&self) -> Vec<KeyCounts> {
         let map = self.map();
         let own = map.slots().filter(|(_, slot)| slot.primary_id() == Some(self.id));
-        self.store.key_counts_in(database, own.map(|(id, _)| engine_slot(id)))
+        self.store.key_counts_by_database(own.map(|(id, _)| engine_slot(id)))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Finds the collections that are gone and the cuts of trims, and has their pages deleted (R54, R64).
 //! It also finds the hashes with expired fields, and has those removed (R73).
 //!
-//! One thread goes round the slots whose primary this server is, and looks at their anchors without
+//! One thread goes round the slots that have anchors and whose primary this server is. It looks without
 //! the state machine's lock. What it sees is only a hint: each [`Sweep`] decides for itself. Whatever
 //! is refused is found again in the next round.
 //!
@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bitcask::Store;
-use cluster::{CutSweep, Epoch, Lsn, Owner, Reply, SlotId, Sweep, Update};
+use cluster::{CutSweep, Epoch, Lsn, Owner, Reply, SlotId, Sweep, Time, Update};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use names::{Cut, FieldExpiry, PagesId};
 
@@ -87,6 +87,8 @@ struct Sweeper<'a> {
     live: BTreeMap<SlotId, BTreeMap<PagesId, Live>>,
     /// The hashes that seem to have expired fields.
     due_hashes: Vec<Vec<u8>>,
+    /// When it last finished looking at all anchors.
+    looked_at: Time,
 }
 
 impl Program for Sweep {
@@ -109,6 +111,7 @@ pub(crate) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
         owed_pause: Duration::ZERO,
         live: BTreeMap::new(),
         due_hashes: Vec::new(),
+        looked_at: clock::now(),
     };
     while sweeper.pause(ROUND_PAUSE).and_then(|()| sweeper.round()).is_some() {}
 }
@@ -147,10 +150,7 @@ impl Sweeper<'_> {
     }
 
     fn round(&mut self) -> Option<()> {
-        for slot in SlotId::all().take(self.node.welcome.slot_count.into()) {
-            let known = self.live.remove(&slot).unwrap_or_default();
-            let Some(epoch) = self.own_epoch(slot) else { continue };
-            let Garbage { suspects, cuts } = self.find_garbage(slot, known)?;
+        for (slot, epoch, Garbage { suspects, cuts }) in self.look_at_anchors()? {
             for id in cuts {
                 self.delete_cut(slot, id)?;
             }
@@ -159,7 +159,36 @@ impl Sweeper<'_> {
             let gone = suspects.into_iter().filter(|id| !kept.contains(id));
             self.delete_pages(slot, epoch, gone.map(|id| (id, Vec::new())).collect())?;
         }
-        self.remove_expired_fields()
+        Some(())
+    }
+
+    /// Looks at the anchors of this primary's slots, and has expired fields removed. Returns the
+    /// garbage.
+    fn look_at_anchors(&mut self) -> Option<Vec<(SlotId, Epoch, Garbage)>> {
+        let mut known = std::mem::take(&mut self.live);
+        let mut all = Vec::new();
+        let anchored = self.node.store.anchored_slots().into_iter();
+        for slot in anchored.filter_map(|slot| SlotId::new(slot.index())) {
+            let Some(epoch) = self.own_epoch(slot) else { continue };
+            let garbage = self.find_garbage(slot, known.remove(&slot).unwrap_or_default())?;
+            if !garbage.suspects.is_empty() || !garbage.cuts.is_empty() {
+                all.push((slot, epoch, garbage));
+            }
+        }
+        self.remove_expired_fields()?;
+        self.looked_at = clock::now();
+        Some(all)
+    }
+
+    /// Pauses between two deletions. These can go on for minutes, so expired fields get their turn
+    /// in between.
+    fn pause_deleting(&mut self, time: Duration) -> Option<()> {
+        self.pause(time)?;
+        if clock::since(self.looked_at) >= ROUND_PAUSE {
+            // The next round finds that garbage again.
+            self.look_at_anchors()?;
+        }
+        Some(())
     }
 
     /// Has the expired fields of this round's hashes removed, a batch of hashes at a time.
@@ -248,7 +277,7 @@ impl Sweeper<'_> {
             let replies = self.submit(slot, &sweep, |sweep| sweep.id)?;
             let count = replies.first().map_or(0, CutSweep::deleted_count);
             self.node.disk.swept_count.fetch_add(count as u64, Ordering::Relaxed);
-            self.pause(sweep_pause(&self.node.store, count))?;
+            self.pause_deleting(sweep_pause(&self.node.store, count))?;
             if count < PAGE_COUNT_MAX {
                 return Some(());
             }
@@ -277,7 +306,7 @@ impl Sweeper<'_> {
                 }
             });
             self.execute(slot, full)?.iter().for_each(|id| _ = gone.remove(id));
-            self.pause(WALK_PAUSE)?;
+            self.pause_deleting(WALK_PAUSE)?;
         }
         drop(walk);
         // Otherwise the walk may have been over an incomplete copy.
@@ -304,7 +333,7 @@ impl Sweeper<'_> {
                 } else {
                     failed.insert(sweep.id);
                 }
-                self.pause(sweep_pause(&self.node.store, sweep.pages.len() + 1))?;
+                self.pause_deleting(sweep_pause(&self.node.store, sweep.pages.len() + 1))?;
             }
         }
         Some(failed)

@@ -6,6 +6,7 @@ use smallvec::SmallVec;
 
 use super::Table;
 use crate::keydir::entry::Entry;
+use crate::keydir::totals::SlotKeyCounts;
 use crate::reserved::Space;
 use crate::stats::KeyCounts;
 
@@ -102,19 +103,43 @@ impl Table {
     /// Counts a database's values that have not expired. It looks at all of them, unless it knows that
     /// none has.
     pub(crate) fn count_live(&mut self, database: u8, now_ms: u64) -> KeyCounts {
+        self.count_live_until(database, now_ms).0
+    }
+
+    /// Does the same for all databases.
+    pub(in crate::keydir) fn count_all_live(&mut self, now_ms: u64) -> SlotKeyCounts {
+        let mut all = SlotKeyCounts { databases: SmallVec::new(), until_ms: u64::MAX };
+        for database in (0..=u8::MAX).take(self.counts.databases.len()) {
+            let (counts, until_ms) = self.count_live_until(database, now_ms);
+            all.databases.push(counts);
+            all.until_ms = all.until_ms.min(until_ms);
+        }
+        all
+    }
+
+    /// Returns a database's live values, and a time before which none of them expires.
+    fn count_live_until(&mut self, database: u8, now_ms: u64) -> (KeyCounts, u64) {
         let known = self.counts.database(database);
-        let (mut expired_count, mut earliest_ms) = (0, u64::MAX);
-        if known.expiring_count > 0 && now_ms >= known.unexpired_until_ms {
-            for (_, until_ms) in self.lives(database) {
-                expired_count += usize::from(until_ms <= now_ms);
-                earliest_ms = earliest_ms.min(until_ms);
+        let mut counts = KeyCounts { live: known.value_count, expiring: known.expiring_count };
+        if known.expiring_count == 0 {
+            return (counts, u64::MAX);
+        }
+        if now_ms < known.unexpired_until_ms {
+            return (counts, known.unexpired_until_ms);
+        }
+        let mut earliest_ms = u64::MAX;
+        let mut next_ms = u64::MAX;
+        for (_, until_ms) in self.lives(database) {
+            earliest_ms = earliest_ms.min(until_ms);
+            if until_ms <= now_ms {
+                counts.live -= 1;
+                counts.expiring -= 1;
+            } else {
+                next_ms = next_ms.min(until_ms);
             }
-            self.counts.database_mut(database).unexpired_until_ms = earliest_ms;
         }
-        KeyCounts {
-            live: known.value_count - expired_count,
-            expiring: known.expiring_count - expired_count,
-        }
+        self.counts.database_mut(database).unexpired_until_ms = earliest_ms;
+        (counts, next_ms)
     }
 
     /// Returns up to `count_max` keys of any database whose values have expired. It looks only at

@@ -19,7 +19,6 @@
 //! | greatest error of reported operations | 1/4, or one a second |
 //! | traffic when nothing changes, in bytes a second | about 170 |
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::types::{SlotId, SlotLoad, Time, millis};
@@ -44,11 +43,13 @@ pub(super) const RATE_PARTS: u64 = 1000;
 
 #[derive(Debug, Default)]
 pub(super) struct Loads {
-    pub(super) reported: BTreeMap<SlotId, SlotLoad>,
+    /// What was last reported of each slot, by its number, while this server is its primary.
+    reported: Vec<Option<SlotLoad>>,
     pub(super) reported_at: Option<Time>,
     /// Where the next search through the slots begins, so that each gets its turn.
     pub(super) from: Option<SlotId>,
-    pub(super) rates: BTreeMap<SlotId, Rate>,
+    /// By the slots' numbers too.
+    pub(super) rates: Vec<Option<Rate>>,
 }
 
 /// How often a slot is used.
@@ -70,7 +71,7 @@ impl Loads {
 
     /// Returns the loads to report now. `all` has the current loads, sorted by slot.
     pub(super) fn next_report(&mut self, all: &[(SlotId, SlotLoad)]) -> Vec<(SlotId, SlotLoad)> {
-        self.reported.retain(|id, _| all.binary_search_by_key(id, |(id, _)| *id).is_ok());
+        self.forget_others(all);
         let first = all.partition_point(|(id, _)| Some(*id) < self.from);
         let mut news = Vec::new();
         let mut changed = Vec::new();
@@ -79,7 +80,9 @@ impl Loads {
         let mut left_over = None;
         let mut next = None;
         for (id, load) in all.iter().copied().cycle().skip(first).take(all.len()) {
-            let Some(reported) = self.reported.get(&id) else {
+            let Some(reported) =
+                self.reported.get(usize::from(id.index())).and_then(Option::as_ref)
+            else {
                 news.push((id, load));
                 continue;
             };
@@ -96,8 +99,23 @@ impl Loads {
         }
         self.from = left_over.or(next);
         news.extend(changed.into_iter().chain(again));
-        self.reported.extend(news.iter().copied());
+        for (id, load) in &news {
+            if let Some(reported) = self.reported.get_mut(usize::from(id.index())) {
+                *reported = Some(*load);
+            }
+        }
         news
+    }
+
+    /// Forgets what was reported of the slots that are not among these.
+    fn forget_others(&mut self, all: &[(SlotId, SlotLoad)]) {
+        let mut next = 0;
+        for index in all.iter().map(|(id, _)| usize::from(id.index())) {
+            let index_end = index.min(self.reported.len());
+            self.reported.get_mut(next..index_end).unwrap_or_default().fill(None);
+            next = index + 1;
+        }
+        self.reported.resize(next, None);
     }
 
     pub(super) fn is_due(&self, now: Time) -> bool {
@@ -108,6 +126,9 @@ impl Loads {
 impl Rate {
     /// Records the operations counted so far, `span` after the last call.
     pub(super) fn note(&mut self, count: u64, span: Duration) {
+        if self.parts == 0 && count == self.count {
+            return;
+        }
         let left = millis(RATE_SPAN.saturating_sub(span));
         let all = millis(RATE_SPAN);
         let more = count.saturating_sub(self.count).saturating_mul(RATE_PARTS);
@@ -146,6 +167,8 @@ mod tests {
             let reported = loads.next_report(&all(7));
             assert!(reported.len() <= CHANGED_COUNT_MAX + AGAIN_COUNT);
         }
-        assert_eq!(loads.reported, all(7).into_iter().collect());
+        assert_eq!(loads.reported, vec![Some(SlotLoad::of_len(7)); all(7).len()]);
+        loads.next_report(&all(7)[5..9]);
+        assert_eq!(loads.reported.iter().flatten().count(), 4, "others are primary of the rest");
     }
 }

@@ -1,0 +1,80 @@
+//! Notes which slots have changed, so that totals need not look at the others.
+//!
+//! Whoever takes a locked slot as mutable marks it. So no change can be missed, and a read marks
+//! nothing unless it fills the cache.
+
+use std::ops::{Deref, DerefMut};
+use std::sync::MutexGuard;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::Slot;
+use crate::slot_id::{SLOT_COUNT, SlotId};
+
+const WORD_LEN: usize = u64::BITS as usize;
+
+/// The slots that have changed since one reader of totals last looked. At first these are all.
+#[derive(Debug)]
+pub(super) struct ChangedSlots([AtomicU64; SLOT_COUNT as usize / WORD_LEN]);
+
+impl Default for ChangedSlots {
+    fn default() -> Self {
+        Self(std::array::from_fn(|_| AtomicU64::new(u64::MAX)))
+    }
+}
+
+impl ChangedSlots {
+    pub(super) fn insert(&self, slot: SlotId) {
+        let index = usize::from(slot.index());
+        if let Some(word) = self.0.get(index / WORD_LEN) {
+            word.fetch_or(1 << (index % WORD_LEN), Ordering::SeqCst);
+        }
+    }
+
+    /// Empties the set, and gives each slot to `visit`. That must lock the slot and clear its
+    /// `is_marked`, so that the next change marks it again.
+    pub(super) fn drain(&self, mut visit: impl FnMut(SlotId)) {
+        for (word, first) in self.0.iter().zip((0_u32..).step_by(WORD_LEN)) {
+            let mut bits = word.swap(0, Ordering::SeqCst);
+            while bits != 0 {
+                let index = u16::try_from(first + bits.trailing_zeros()).ok();
+                index.and_then(SlotId::new).into_iter().for_each(&mut visit);
+                bits &= bits - 1;
+            }
+        }
+    }
+}
+
+/// A locked slot.
+#[derive(Debug)]
+pub(crate) struct SlotGuard<'a> {
+    pub(super) slot: MutexGuard<'a, Slot>,
+    pub(super) id: SlotId,
+    pub(super) changed: &'a [ChangedSlots; 2],
+}
+
+impl SlotGuard<'_> {
+    #[cold]
+    fn mark(&mut self) {
+        self.slot.is_marked = true;
+        self.changed.iter().for_each(|changed| changed.insert(self.id));
+    }
+}
+
+impl Deref for SlotGuard<'_> {
+    type Target = Slot;
+
+    #[inline]
+    fn deref(&self) -> &Slot {
+        &self.slot
+    }
+}
+
+impl DerefMut for SlotGuard<'_> {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut Slot {
+        if !self.slot.is_marked {
+            self.mark();
+        }
+        &mut self.slot
+    }
+}

@@ -1,0 +1,254 @@
+//! Sums over all slots. Each keeps the share of every slot, and replaces those of the slots that
+//! have changed. So a question costs as much as has happened since the last.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use smallvec::SmallVec;
+
+use super::{Keydir, Slot};
+use crate::slot_id::{SLOT_COUNT, SlotId};
+use crate::stats::KeyCounts;
+
+/// What the slots hold. The fields are named as in [`Stats`](crate::Stats) and in `Table`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Totals {
+    pub(crate) slot_count: u64,
+    pub(crate) key_count: u64,
+    pub(crate) value_count: u64,
+    pub(crate) tombstone_count: u64,
+    pub(crate) hiding_count: u64,
+    pub(crate) page_count: u64,
+    anchored_slot_count: u64,
+    pub(crate) live_len: u64,
+    pub(crate) pending_count: u64,
+    pub(crate) pending_len: u64,
+    pub(crate) request_count: u64,
+    pub(crate) request_len: u64,
+    pub(crate) keys_len: u64,
+    pub(crate) memory_len: u64,
+    pub(crate) cache_len: u64,
+}
+
+impl Totals {
+    fn of(slot: &Slot) -> Self {
+        Self {
+            slot_count: slot.generation.is_some().into(),
+            key_count: slot.table.key_count() as u64,
+            value_count: slot.table.value_count() as u64,
+            tombstone_count: slot.table.tombstone_count() as u64,
+            hiding_count: slot.table.hiding_count() as u64,
+            page_count: slot.table.page_count() as u64,
+            anchored_slot_count: slot.table.has_anchors().into(),
+            live_len: slot.table.live_len(),
+            pending_count: slot.pending.count() as u64,
+            pending_len: slot.pending.record_len(),
+            request_count: slot.requests.count() as u64,
+            request_len: slot.requests.record_len(),
+            keys_len: slot.keys_len() as u64,
+            memory_len: slot.memory_len() as u64,
+            cache_len: slot.table.cache_len() as u64,
+        }
+    }
+
+    fn fields(&mut self) -> [&mut u64; size_of::<Self>() / size_of::<u64>()] {
+        [
+            &mut self.slot_count,
+            &mut self.key_count,
+            &mut self.value_count,
+            &mut self.tombstone_count,
+            &mut self.hiding_count,
+            &mut self.page_count,
+            &mut self.anchored_slot_count,
+            &mut self.live_len,
+            &mut self.pending_count,
+            &mut self.pending_len,
+            &mut self.request_count,
+            &mut self.request_len,
+            &mut self.keys_len,
+            &mut self.memory_len,
+            &mut self.cache_len,
+        ]
+    }
+
+    /// Counts a slot's new share in place of its old one.
+    fn exchange(&mut self, mut old: Self, mut new: Self) {
+        for ((sum, old), new) in self.fields().into_iter().zip(old.fields()).zip(new.fields()) {
+            *sum = *sum - *old + *new;
+        }
+    }
+}
+
+/// The totals, and each slot's share. The shares are made at the first question.
+#[derive(Debug, Default)]
+pub(super) struct KeptTotals {
+    sum: Totals,
+    shares: Vec<Totals>,
+}
+
+/// The live keys of each database, and each slot's share.
+#[derive(Debug, Default)]
+pub(super) struct KeptKeyCounts {
+    sums: Vec<KeyCounts>,
+    shares: Vec<SlotKeyCounts>,
+    counted_at_ms: u64,
+    /// No share ends before this time.
+    until_ms: u64,
+}
+
+/// A slot's live keys, by database.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SlotKeyCounts {
+    pub(super) databases: SmallVec<[KeyCounts; 1]>,
+    /// None of them expires before this time.
+    pub(super) until_ms: u64,
+}
+
+impl SlotKeyCounts {
+    fn add_to(&self, sums: &mut Vec<KeyCounts>) {
+        if sums.len() < self.databases.len() {
+            sums.resize(self.databases.len(), KeyCounts::default());
+        }
+        for (sum, counts) in sums.iter_mut().zip(&self.databases) {
+            sum.live += counts.live;
+            sum.expiring += counts.expiring;
+        }
+    }
+
+    fn take_from(&self, sums: &mut [KeyCounts]) {
+        for (sum, counts) in sums.iter_mut().zip(&self.databases) {
+            sum.live -= counts.live;
+            sum.expiring -= counts.expiring;
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Keydir {
+    /// Locks a slot that has changed, so that its next change is noted again.
+    fn lock_changed(&self, slot: SlotId) -> MutexGuard<'_, Slot> {
+        let mut slot = lock(self.mutex(slot));
+        slot.is_marked = false;
+        slot
+    }
+
+    fn present_totals(&self) -> MutexGuard<'_, KeptTotals> {
+        let [changed, _] = &self.changed;
+        let mut kept = lock(&self.totals);
+        let KeptTotals { sum, shares } = &mut *kept;
+        shares.resize(SLOT_COUNT.into(), Totals::default());
+        changed.drain(|slot| {
+            let Some(share) = shares.get_mut(usize::from(slot.index())) else { return };
+            let new = Totals::of(&self.lock_changed(slot));
+            sum.exchange(std::mem::replace(share, new), new);
+        });
+        kept
+    }
+
+    /// Returns what all slots hold. The caller must have no slot locked.
+    pub(crate) fn totals(&self) -> Totals {
+        self.present_totals().sum
+    }
+
+    /// Returns the slots that have anchors.
+    pub(crate) fn anchored_slots(&self) -> Vec<SlotId> {
+        let kept = self.present_totals();
+        let all = SlotId::all().zip(&kept.shares);
+        let anchored = all.filter(|(_, share)| share.anchored_slot_count > 0).map(|(id, _)| id);
+        anchored.take(usize::try_from(kept.sum.anchored_slot_count).unwrap_or(usize::MAX)).collect()
+    }
+
+    fn present_key_counts(&self, now_ms: u64) -> MutexGuard<'_, KeptKeyCounts> {
+        let [_, changed] = &self.changed;
+        let mut kept = lock(&self.key_counts);
+        let KeptKeyCounts { sums, shares, counted_at_ms, until_ms } = &mut *kept;
+        shares.resize(SLOT_COUNT.into(), SlotKeyCounts::default());
+        // Under a clock that has gone back, expired keys are live again.
+        let has_gone_back = now_ms < std::mem::replace(counted_at_ms, now_ms);
+        if has_gone_back || now_ms >= *until_ms {
+            *until_ms = u64::MAX;
+            for (slot, share) in SlotId::all().zip(&*shares) {
+                if has_gone_back || now_ms >= share.until_ms {
+                    changed.insert(slot);
+                } else {
+                    *until_ms = share.until_ms.min(*until_ms);
+                }
+            }
+        }
+        changed.drain(|slot| {
+            let Some(share) = shares.get_mut(usize::from(slot.index())) else { return };
+            share.take_from(sums);
+            *share = self.lock_changed(slot).table.count_all_live(now_ms);
+            share.add_to(sums);
+            *until_ms = share.until_ms.min(*until_ms);
+        });
+        kept
+    }
+
+    /// Counts the keys that have not expired, by database, up to the highest that was used.
+    pub(crate) fn all_key_counts(&self, now_ms: u64) -> Vec<KeyCounts> {
+        self.present_key_counts(now_ms).sums.clone()
+    }
+
+    /// Does the same for some slots.
+    pub(crate) fn key_counts_of(
+        &self,
+        slots: impl Iterator<Item = SlotId>,
+        now_ms: u64,
+    ) -> Vec<KeyCounts> {
+        let kept = self.present_key_counts(now_ms);
+        let mut sums = Vec::new();
+        for share in slots.filter_map(|slot| kept.shares.get(usize::from(slot.index()))) {
+            share.add_to(&mut sums);
+        }
+        sums
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Lsn;
+    use crate::format::file_id::FileId;
+    use crate::keydir::entry::Entry;
+    use crate::reserved::Space;
+
+    #[test]
+    fn totals_follow_every_change_and_every_expiry_and_look_at_no_other_slot() {
+        let keydir = Keydir::new(0);
+        let mut rng = fastrand::Rng::with_seed(1);
+        for lsn in 1..300 {
+            let slot = SlotId::new(rng.u16(..5) * 1000).unwrap();
+            let key = [rng.u8(..9)];
+            let is_tombstone = rng.u8(..4) == 0;
+            let expires_at_ms = (!is_tombstone && rng.bool()).then(|| lsn + rng.u64(..20));
+            let entry = Entry {
+                lsn: Lsn(lsn),
+                file: FileId(1),
+                offset: 0,
+                record_len: 30,
+                is_tombstone,
+                has_expiry: expires_at_ms.is_some(),
+                space: Space::of(&key),
+            };
+            let new = (&entry, expires_at_ms);
+            keydir.lock(slot).table.publish(keydir.hash(&key), &key, new, None, keydir.hasher());
+            // The clock goes back now and then. A slot that never changes must not be waited for.
+            let now_ms = lsn + rng.u64(..3);
+            let idle = (lsn > 1 && now_ms == lsn + 2).then(|| keydir.lock(SlotId::new(1).unwrap()));
+            let counted = keydir.all_key_counts(now_ms).first().copied().unwrap_or_default();
+            let totals = keydir.totals();
+            drop(idle);
+            let mut expected = (0, 0);
+            for index in 0..5 {
+                let slot = keydir.lock(SlotId::new(index * 1000).unwrap());
+                expected.0 +=
+                    slot.table.lives(0).filter(|(_, until_ms)| *until_ms > now_ms).count();
+                expected.1 += slot.table.tombstone_count() as u64;
+            }
+            assert_eq!((counted.live, totals.tombstone_count), expected, "after {lsn}");
+        }
+    }
+}
