@@ -27,6 +27,10 @@ pub(crate) const REPLY_COUNT: u64 = 128;
 /// The longest reply that is kept.
 pub(crate) const REPLY_LEN_MAX: usize = 1 << 20;
 
+/// What follows the prefix in the key of a vote, and in that of a commit.
+pub(super) const VOTE: u8 = b'v';
+pub(super) const COMMIT: u8 = b'c';
+
 /// The key of the first place for votes.
 pub const FIRST_VOTE: [u8; PREFIX.len() + 2] = {
     let mut key = [0; PREFIX.len() + 2];
@@ -74,11 +78,11 @@ fn key(kind: u8, number: u64) -> Vec<u8> {
 }
 
 pub(crate) fn vote_key(place: usize) -> Bytes {
-    key(b'v', place as u64).into()
+    key(VOTE, place as u64).into()
 }
 
 pub(crate) fn commit_key(place: usize) -> Bytes {
-    key(b'c', place as u64).into()
+    key(COMMIT, place as u64).into()
 }
 
 pub(crate) fn reply_key(request: RequestId) -> Bytes {

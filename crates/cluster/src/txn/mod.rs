@@ -30,6 +30,7 @@
 //! | `settlement` | resolves the votes after the client is answered |
 //! | `ledger` | the records of votes, commits and replies |
 //! | `stored_votes` | what open votes mean for a tool that reads a folder |
+//! | `sync_pace` | lets the records of transactions share their syncs |
 //! | `codec` | the bytes of steps and records |
 //!
 //! The primaries' side is in `server/txn/`, and the end in [`Settlement`].
@@ -55,6 +56,7 @@ pub(crate) mod settlement;
 mod staging;
 pub(crate) mod steps;
 mod stored_votes;
+mod sync_pace;
 pub(crate) mod vote_parts;
 
 pub use codec::Wire;
@@ -69,3 +71,5 @@ pub use steps::{
     Read, Step, WaitReport,
 };
 pub use stored_votes::committed_edits;
+#[doc(hidden)]
+pub use sync_pace::{SyncPace, Urgency};

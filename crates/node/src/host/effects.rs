@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bitcask::Error;
-use cluster::txn::Settlement;
+use cluster::txn::{Settlement, Urgency};
 use cluster::{Bytes, Cause, Event, Link, PageTicket, ReadTicket, ServerId, StopReason, Version};
 
 use crate::host::lifecycle::End;
@@ -49,6 +49,8 @@ pub(super) struct Effects {
     pub(super) failure: Option<bitcask::Error>,
     /// The position up to which records need a sync, if any do.
     pub(super) unsynced: Option<u64>,
+    /// How soon those of this step need it, in a cluster.
+    pub(super) urgency: Option<Urgency>,
 }
 
 impl Node {
@@ -92,7 +94,7 @@ impl Node {
             if let Some(upto) = effects.unsynced {
                 // Clients that came meanwhile need not wait for this sync before their writes are appended.
                 self.host.inbox.wake_helper();
-                self.sync(upto, sync_by);
+                self.sync(upto, effects.urgency, sync_by);
             }
             if !effects.reads.is_empty() {
                 next = Some(self.read(&effects.reads));

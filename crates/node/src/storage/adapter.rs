@@ -30,6 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bitcask::{Error, Found, MemoryPressure, Op, Share, Store, Write};
+use cluster::txn::Urgency;
 use cluster::{
     Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused,
     RequestEntry, SlotId, Storage,
@@ -65,6 +66,8 @@ pub struct NodeStorage {
     appended: u64,
     /// Number of records that are committed as soon as they are written.
     committed: u64,
+    /// How soon what was appended needs its sync, until the host takes it (R92).
+    urgency: Option<Urgency>,
     unsynced_replies: Option<Arc<UnsyncedReplies>>,
     pending_pages: PendingPages,
     /// A buffer for reading values.
@@ -282,6 +285,11 @@ impl Stage {
 }
 
 impl NodeStorage {
+    /// Returns how soon the records that were appended since the last call need their sync.
+    pub(crate) fn take_urgency(&mut self) -> Option<Urgency> {
+        self.urgency.take()
+    }
+
     /// Returns the storage of a server in a cluster whose ring has `slot_count` slots.
     #[must_use]
     pub fn of_member(store: Store, slot_count: u16) -> Self {
@@ -302,6 +310,7 @@ impl NodeStorage {
             stage,
             appended: 0,
             committed: 0,
+            urgency: None,
             unsynced_replies,
             pending_pages: PendingPages::default(),
             buf: Vec::new(),
@@ -458,6 +467,7 @@ impl Storage for NodeStorage {
         stage.points_to_persist.push(slot);
         stage.count += 1;
         self.appended += 1;
+        self.urgency = Some(Urgency::Now);
         stage.flush(&self.store);
     }
 
@@ -512,6 +522,7 @@ impl Storage for NodeStorage {
             stage.flush(&self.store);
         }
         drop(stage);
+        self.urgency = self.urgency.max(Some(Urgency::of(records)));
         self.note(slot);
         Ok(Position(self.appended))
     }

@@ -9,6 +9,8 @@
 //! before it. These writes wait in the inbox. A thread that reads another server's lines may sync too. While the
 //! disk is slow, only the helper thread syncs, so that the others go on reading. The ticker never syncs, because leases depend on it.
 //!
+//! On a slow disk a sync of votes or resolutions begins a little later, by the helper thread (R92).
+//!
 //! After a failed sync the storage takes no more writes (R3: the kernel may have dropped the data, and would report success next time).
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -16,6 +18,7 @@ use std::time::Duration;
 
 use bitcask::Error;
 use cluster::SlotId;
+use cluster::txn::{SyncPace, Urgency};
 
 use crate::clock;
 use crate::host::machine::Core;
@@ -54,6 +57,9 @@ struct State {
     wanted: u64,
     /// The position up to which everything is synced.
     done: u64,
+    /// The position up to which the running sync reaches, or the last.
+    begun: u64,
+    pace: SyncPace,
     is_led: bool,
     is_passed: bool,
     /// Whether the helper must pause first, because the disk is full.
@@ -61,6 +67,15 @@ struct State {
     /// Whether the last sync took long.
     was_long: bool,
     has_ended: bool,
+}
+
+impl State {
+    fn note_begun(&mut self, upto: u64) {
+        self.begun = upto;
+        if self.wanted <= upto {
+            self.pace.note_sync_begun();
+        }
+    }
 }
 
 impl Syncer {
@@ -76,15 +91,26 @@ impl Syncer {
 
 impl Node {
     /// Ensures that everything up to `upto` gets synced.
-    pub(crate) fn sync(self: &Arc<Self>, upto: u64, by: SyncBy) {
+    pub(crate) fn sync(self: &Arc<Self>, upto: u64, urgency: Option<Urgency>, by: SyncBy) {
         {
             let mut state = self.disk.syncer.lock();
             state.wanted = state.wanted.max(upto);
+            let mut must_wait = false;
+            if let Some(urgency) = urgency.filter(|_| upto > state.begun) {
+                let now = clock::now();
+                let was_waiting = state.is_passed && !state.pace.wait(now).is_zero();
+                state.pace.note_records(now, urgency);
+                must_wait = !state.pace.wait(now).is_zero();
+                if was_waiting {
+                    // The sync may be due sooner now.
+                    self.disk.syncer.wake_helper();
+                }
+            }
             if state.is_led || state.done >= state.wanted {
                 return;
             }
             state.is_led = true;
-            if by == SyncBy::Helper || state.was_long {
+            if by == SyncBy::Helper || state.was_long || must_wait {
                 state.is_passed = true;
                 return self.disk.syncer.wake_helper();
             }
@@ -96,13 +122,14 @@ impl Node {
     fn lead(self: &Arc<Self>) {
         let upto = self.inspect(Core::next_sync_position);
         if !self.disk.holds_replies() {
+            self.disk.syncer.lock().note_begun(upto);
             self.pause_writes();
         }
         let begun_at = clock::now();
         simulation::delay(Delay::BeforeSync);
         let outcome = self.store.sync();
         simulation::delay(Delay::AfterSync);
-        let was_long = clock::since(begun_at) >= LONG_SYNC;
+        let sync_time = clock::since(begun_at);
         self.resume_writes();
         let is_disk_full = outcome.as_ref().is_err_and(Error::is_passing);
         match outcome {
@@ -124,7 +151,8 @@ impl Node {
             // This also holds after a failure: the state machine gets the error, and nothing waits for another sync.
             state.done = state.done.max(upto);
         }
-        state.was_long = was_long;
+        state.was_long = sync_time >= LONG_SYNC;
+        state.pace.note_sync_time(sync_time);
         state.is_led = state.wanted > state.done;
         (state.is_passed, state.is_late) = (state.is_led, is_disk_full);
         let is_passed = state.is_passed;
@@ -138,6 +166,12 @@ impl Node {
     pub(crate) fn run_sync_helper(self: &Arc<Self>) {
         let mut state = self.disk.syncer.lock();
         loop {
+            let wait = state.pace.wait(clock::now());
+            if state.is_passed && !wait.is_zero() {
+                let woken = self.disk.syncer.passed.wait_timeout(state, wait);
+                state = woken.unwrap_or_else(PoisonError::into_inner).0;
+                continue;
+            }
             // If the disk is full, the last sync may be left out.
             if state.is_passed && !(state.has_ended && state.is_late) {
                 state.is_passed = false;
