@@ -15,6 +15,7 @@ mod cut;
 mod field_expiry;
 
 use std::borrow::Cow;
+use std::ops::Deref;
 
 use bitcask::reserved::{ANCHOR, DATABASE, PAGE, PREFIX, is_reserved};
 use hashring::{SlotId, Token};
@@ -88,6 +89,26 @@ fn tag_of(key: &[u8]) -> Option<&[u8]> {
     rest.get(..rest.iter().position(|byte| *byte == b'}')?).filter(|tag| !tag.is_empty())
 }
 
+/// Most bytes of a page's name.
+const PAGE_NAME_LEN_MAX: usize = PREFIX.len() + 1 + size_of::<u128>() + size_of::<u64>();
+
+/// The name of a page.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct PageName {
+    bytes: [u8; PAGE_NAME_LEN_MAX],
+    len: usize,
+}
+
+impl Deref for PageName {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        self.bytes.split_at(self.len).0
+    }
+}
+
 /// Names the pages of one collection. It is never used for another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PagesId(pub u128);
@@ -122,9 +143,24 @@ impl PagesId {
     /// Returns the name of a page. That of number 0, which no page has, begins all of them.
     #[must_use]
     pub fn page(self, number: u64) -> Vec<u8> {
-        let digits = number.to_be_bytes();
-        let digits = digits.split_at(number.leading_zeros() as usize / 8).1;
-        [&PREFIX[..], &[PAGE], &self.0.to_be_bytes(), digits].concat()
+        self.page_name(number).to_vec()
+    }
+
+    /// Returns that name without an allocation.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn page_name(self, number: u64) -> PageName {
+        let zero_count = number.leading_zeros() / 8;
+        let digits = number.checked_shl(8 * zero_count).unwrap_or(0).to_be_bytes();
+        let mut bytes = [0; PAGE_NAME_LEN_MAX];
+        let mut rest = &mut bytes[..];
+        for part in [&PREFIX[..], &[PAGE], &self.0.to_be_bytes(), &digits] {
+            let (place, later) = rest.split_at_mut(part.len());
+            place.copy_from_slice(part);
+            rest = later;
+        }
+        PageName { bytes, len: PAGE_NAME_LEN_MAX - zero_count as usize }
     }
 
     /// Returns the number in the name of one of its pages.

@@ -5,6 +5,8 @@
 
 use std::sync::LazyLock;
 
+use foldhash::HashMap;
+
 use crate::command::Command;
 use crate::commands::FAMILIES;
 
@@ -14,6 +16,12 @@ static ALL: LazyLock<Vec<&'static Command>> = LazyLock::new(|| {
     all
 });
 
+static POSITIONS: LazyLock<HashMap<&'static [u8], usize>> =
+    LazyLock::new(|| all().iter().map(|command| command.name.as_bytes()).zip(0..).collect());
+
+/// No command has a longer name, with that of its subcommand.
+const NAME_LEN_MAX: usize = 32;
+
 /// Returns all commands, ordered by name.
 pub(crate) fn all() -> &'static [&'static Command] {
     &ALL
@@ -21,9 +29,12 @@ pub(crate) fn all() -> &'static [&'static Command] {
 
 /// Returns the position in [`all`] of the command with this name, in letters of any case.
 pub(crate) fn position(name: &[u8]) -> Option<usize> {
-    let order =
-        |command: &&Command| command.name.bytes().cmp(name.iter().map(u8::to_ascii_lowercase));
-    all().binary_search_by(order).ok()
+    let mut lowercase = [0; NAME_LEN_MAX];
+    let lowercase = lowercase.get_mut(..name.len())?;
+    for (lower, letter) in lowercase.iter_mut().zip(name) {
+        *lower = letter.to_ascii_lowercase();
+    }
+    POSITIONS.get(&*lowercase).copied()
 }
 
 /// Returns the command of this name, in letters of any case. A subcommand stands behind a bar.

@@ -61,6 +61,8 @@ impl<'a> Writer<'a> {
     pub fn bulk(&mut self, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
         self.head(b'$', bytes.len());
+        // Otherwise the line's end may double the buffer that the bytes have just filled.
+        self.out.reserve(bytes.len() + 2);
         self.out.extend_from_slice(bytes);
         self.end();
     }

@@ -28,6 +28,9 @@ use super::stored::Stored;
 /// Length of most replies to writes, such as numbers. A [`cluster::Reply`] has room for so many.
 const SHORT_REPLY_LEN: usize = 16;
 
+/// Length of most replies to reads of one element.
+const READ_REPLY_LEN: usize = 256;
+
 /// How long a reply is kept for a retry: four times as long as a router waits at most (R47).
 const REPLY_KEPT_MS: u64 = 120_000;
 
@@ -338,7 +341,8 @@ impl Compute for Job<'_> {
     }
 
     fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
-        let mut reply = Vec::with_capacity(SHORT_REPLY_LEN);
+        let is_write = self.command.access == Access::Write;
+        let mut reply = Vec::with_capacity(if is_write { SHORT_REPLY_LEN } else { READ_REPLY_LEN });
         let present = || self.take_time(wall_clock::now_us(), || records.shown_us());
         let time = self.fixed_time.unwrap_or_else(present);
         if self.may_run_long()

@@ -5,9 +5,10 @@
 //! * If the last call would not have fitted into a short write, the next is a batch at once (R87).
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::hash::BuildHasher as _;
 
 use budget::Exit;
+use foldhash::quality::FixedState;
 
 use crate::types::Bytes;
 
@@ -41,9 +42,7 @@ impl CallKind {
     /// Returns the kind of a request with this [shape](crate::router::Command::shape).
     #[must_use]
     pub fn of(shape: u64, declared: &[Bytes]) -> Self {
-        let mut hasher = DefaultHasher::new();
-        declared.hash(&mut hasher);
-        Self { shape, keys_hash: hasher.finish() }
+        Self { shape, keys_hash: FixedState::default().hash_one(declared) }
     }
 }
 

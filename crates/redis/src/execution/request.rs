@@ -5,12 +5,13 @@
 
 use std::borrow::Cow;
 use std::cell::Cell;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
 use std::rc::Rc;
 use std::time::Duration;
 
 use access::Login;
 use budget::{Allowance, Exit};
+use foldhash::quality::FixedState;
 use resp::{Arg, Writer, parse_integer};
 
 use crate::blocking::holds;
@@ -43,6 +44,8 @@ pub struct Request<'a> {
     scope: Scope,
     /// The [names] of its keys, if any is not in database 0. Otherwise they are the keys themselves.
     names: Box<[Vec<u8>]>,
+    /// Whether it is a command whose first argument is its only key.
+    has_fixed_key: bool,
     survey: KeptSurvey,
 }
 
@@ -87,8 +90,12 @@ impl<'a> Request<'a> {
         transaction: Option<Box<Transaction<'a>>>,
         scope: Scope,
     ) -> Self {
-        let mut request =
-            Self { call, transaction, scope, names: Box::default(), survey: KeptSurvey::default() };
+        let command = call.command;
+        let has_fixed_key =
+            command.keys == (1, 1, 1) && command.more_keys.is_none() && !command.is(Flag::Sub);
+        let names = Box::default();
+        let survey = KeptSurvey::default();
+        let mut request = Self { call, transaction, scope, names, has_fixed_key, survey };
         let may_have_names = request.call.cx.database > 0 || request.transaction.is_some();
         if may_have_names && request.calls().any(|call| call.cx.database > 0) {
             let named =
@@ -136,6 +143,22 @@ impl<'a> Request<'a> {
 
     /// Returns the [names] of the keys among its arguments. They may repeat.
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        let mut only = self.only_key();
+        let mut several = if only.is_none() { Some(self.all_keys()) } else { None };
+        std::iter::from_fn(move || several.as_mut().map_or_else(|| only.take(), Iterator::next))
+    }
+
+    /// Returns the name of its key, if it is a command that always has exactly one. Most requests
+    /// are, and they are asked for their keys several times.
+    #[inline]
+    fn only_key(&self) -> Option<&[u8]> {
+        if !self.has_fixed_key {
+            return None;
+        }
+        Some(self.names.first().map_or_else(|| self.call.arg(1), Vec::as_slice))
+    }
+
+    fn all_keys(&self) -> impl Iterator<Item = &[u8]> {
         let watched = self.transaction.iter().flat_map(|transaction| &transaction.watched);
         let plain = self.calls().take_while(|_| self.names.is_empty()).flat_map(Call::named_keys);
         watched.map(|(key, _)| key).chain(&self.names).map(Vec::as_slice).chain(plain)
@@ -240,7 +263,7 @@ impl<'a> Request<'a> {
         if self.is_simple() && self.names.is_empty() {
             self.call.key()
         } else {
-            self.keys().next().unwrap_or_default()
+            self.only_key().or_else(|| self.all_keys().next()).unwrap_or_default()
         }
     }
 
@@ -257,7 +280,11 @@ impl<'a> Request<'a> {
     #[must_use]
     #[inline]
     pub fn has_one_key(&self) -> bool {
-        self.is_simple() || self.keys().all(|key| key == self.key())
+        if self.is_simple() || self.has_fixed_key {
+            return true;
+        }
+        let mut keys = self.all_keys();
+        keys.next().is_none_or(|first| keys.all(|key| key == first))
     }
 
     /// Returns whether it may change keys.
@@ -311,10 +338,10 @@ impl<'a> Request<'a> {
     #[inline]
     pub fn shape(&self) -> u64 {
         let row = |call: &Call<'_>| std::ptr::from_ref::<Command>(call.command).addr() as u64;
-        if self.is_simple() {
+        if self.is_simple() || self.has_fixed_key {
             return row(&self.call);
         }
-        let mut hasher = DefaultHasher::new();
+        let mut hasher = FixedState::default().build_hasher();
         for call in self.calls() {
             (row(call), call.script.as_ref().map(|script| &script.sha)).hash(&mut hasher);
         }
@@ -358,6 +385,9 @@ impl<'a> Request<'a> {
     /// Returns how many successive microseconds a run may show: one for each script and `TIME`.
     #[must_use]
     pub fn shown_time_count(&self) -> usize {
+        if self.transaction.is_none() {
+            return self.call.is_script().into();
+        }
         let script_count = self.calls().filter(|call| call.is_script()).count();
         script_count + self.steps().filter(|step| matches!(step, Step::Time)).count()
     }
@@ -383,6 +413,7 @@ impl<'a> Request<'a> {
             transaction,
             scope,
             names,
+            has_fixed_key: self.has_fixed_key,
             survey: self.survey.clone(),
         }
     }

@@ -21,6 +21,9 @@ use crate::memory_limits::request_len_max;
 /// Most memory of a script, in bytes: a few of the largest values.
 const MEMORY_LEN_MAX: usize = 256 << 20;
 
+/// The limit of memory that `mlua` takes for none.
+const NO_LIMIT: usize = 0;
+
 /// Most instructions between two looks at the clock, as a power of two.
 const INSTRUCTIONS_LOG_MAX: u32 = 10;
 
@@ -75,8 +78,30 @@ fn hook_every(lua: &Lua, count: u32) -> mlua::Result<()> {
 pub(super) fn after_collection(lua: &Lua) -> mlua::Result<()> {
     match check(lua) {
         Ok(()) => hook_every(lua, instruction_count(lua)),
-        Err(_) => lua.set_memory_limit(1).map(drop),
+        Err(_) => {
+            // Nothing may fail in `making_small_values`.
+            if lua.set_memory_limit(1)? == NO_LIMIT {
+                lua.set_memory_limit(NO_LIMIT)?;
+            }
+            Ok(())
+        }
     }
+}
+
+/// Calls `make`, which makes values of about `len` bytes and runs no Lua. If they are small, it has no
+/// limit of memory: under a limit `mlua` protects each call, which costs more than the value.
+pub(super) fn making_small_values<T>(
+    lua: &Lua,
+    len: usize,
+    make: impl FnOnce() -> mlua::Result<T>,
+) -> mlua::Result<T> {
+    if len > WORK_LEN_MAX || lua.used_memory() > memory_len_max() / 2 {
+        return make();
+    }
+    let limit = lua.set_memory_limit(NO_LIMIT)?;
+    let made = make();
+    lua.set_memory_limit(limit)?;
+    made
 }
 
 /// Ends a script whose time is over: from now on every instruction fails, also where it catches

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use mlua::{Lua, LuaString, MultiValue, Table, Value};
+use mlua::{BorrowedBytes, Lua, LuaString, MultiValue, Table, Value};
 use resp::{Arg, Protocol, Reply, Writer, read_reply};
 use sha1::{Digest, Sha1};
 
@@ -15,6 +15,9 @@ use super::values;
 use crate::call::{Call, CallContext, Failure};
 use crate::execution::keyspace::{self, Guarded, Keyspace};
 use crate::flag::{Flag, Group};
+
+/// Bytes of most replies to a script's commands.
+const USUAL_REPLY_LEN: usize = 64;
 
 /// The version of the protocol whose replies a script wants.
 #[derive(Clone, Debug, Default)]
@@ -137,11 +140,12 @@ pub(super) fn call(
     is_raised: bool,
 ) -> mlua::Result<Value> {
     // One long text can be thousands of arguments, and one large value the value of as many keys.
-    let texts = args.all().iter().filter_map(Value::as_string);
-    limits::check_len(lua, texts.map(|text| text.as_bytes().len()).sum())?;
+    let texts: Vec<_> =
+        args.all().iter().map(|it| it.as_string().map(LuaString::as_bytes)).collect();
+    limits::check_len(lua, texts.iter().flatten().map(|text| text.len()).sum())?;
     let check = |_: &[u8]| limits::check_time();
     let mut guarded = Guarded { keyspace, check, admit: &|_| Ok(()) };
-    let reply = execute(script, protocol, args.all(), &mut guarded);
+    let reply = execute(script, protocol, args.all(), &texts, &mut guarded);
     limits::check_len(lua, reply.len())?;
     limits::reserve(lua, &mut guarded, reply.len())?;
     match read_reply(&reply) {
@@ -149,7 +153,9 @@ pub(super) fn call(
         Ok(Some((Reply::Array(items), _))) if reply.starts_with(b"~") => {
             values::set_to_lua(lua, &items)
         }
-        Ok(Some((reply, _))) => values::to_lua(lua, &reply, protocol),
+        Ok(Some((parsed, _))) => {
+            limits::making_small_values(lua, reply.len(), || values::to_lua(lua, &parsed, protocol))
+        }
         Ok(None) => Ok(Value::Nil),
         Err(_) => Err(mlua::Error::runtime("a reply cannot be read")),
     }
@@ -160,12 +166,13 @@ fn execute(
     script: &Script<'_>,
     protocol: Protocol,
     args: &MultiValue,
+    texts: &[Option<BorrowedBytes>],
     keyspace: &mut dyn Keyspace,
 ) -> Vec<u8> {
-    let mut reply = Vec::new();
+    let mut reply = Vec::with_capacity(USUAL_REPLY_LEN);
     let cx =
         CallContext { protocol, database: script.database.get(), is_in_script: true, ..script.cx };
-    let call = call_of(args, cx).map_err(Failure::from);
+    let call = call_of(args, texts, cx).map_err(Failure::from);
     let admitted = call.and_then(|call| keyspace.admit(&call).map(|()| call));
     let refused: &str = match admitted {
         Err(Failure(ref text)) => text,
@@ -202,17 +209,23 @@ fn execute(
     reply
 }
 
-/// Returns a script's arguments as a command.
-fn call_of(args: &MultiValue, cx: CallContext) -> Result<Call<'static>, &'static str> {
-    let mut texts: Vec<Arg<'static>> = Vec::with_capacity(args.len());
-    for arg in args {
-        texts.push(match arg {
-            Value::String(text) => text.as_bytes().to_vec().into(),
+/// Returns a script's arguments as a command. `texts` has the bytes of those that are texts.
+fn call_of<'t>(
+    args: &MultiValue,
+    texts: &'t [Option<BorrowedBytes>],
+    cx: CallContext,
+) -> Result<Call<'t>, &'static str> {
+    let mut words: Vec<Arg<'t>> = Vec::with_capacity(args.len());
+    for (arg, text) in args.iter().zip(texts) {
+        words.push(match (arg, text) {
+            (_, Some(text)) => Arg::from(&**text),
             #[allow(clippy::cast_precision_loss, reason = "it was a float")]
-            Value::Integer(number) => values::format_number(*number as f64).into_bytes().into(),
-            Value::Number(number) => values::format_number(*number).into_bytes().into(),
+            (Value::Integer(number), _) => {
+                values::format_number(*number as f64).into_bytes().into()
+            }
+            (Value::Number(number), _) => values::format_number(*number).into_bytes().into(),
             _ => return Err("ERR Lua redis lib command arguments must be strings or integers"),
         });
     }
-    Call::parse(texts, cx)
+    Call::parse(words, cx)
 }

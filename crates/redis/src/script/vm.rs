@@ -28,6 +28,9 @@ const SOURCES_LEN_MAX: usize = 1 << 20;
 const IDLE_LEN_MAX: usize = 1 << 20;
 const IDLE_LEN_PER_BYTE: usize = 4;
 
+/// About what a text in a table takes besides its bytes.
+const TEXT_HEAD_LEN: usize = 48;
+
 /// The first argument with which `redis.pcall` calls `redis.call`. No script can get this value.
 const PROTECTED: LightUserData = LightUserData(std::ptr::dangling_mut());
 
@@ -201,7 +204,7 @@ impl Vm {
         random::seed_script(None);
         let keyspace = RefCell::new(keyspace);
         let (is_done, value): (bool, Value) = self.lua.scope(|scope| {
-            let call = scope.create_function(|lua, mut args: MultiValue| {
+            let call = |lua: &Lua, mut args: MultiValue| {
                 let is_raised = args.front().and_then(Value::as_light_userdata) != Some(PROTECTED);
                 if !is_raised {
                     args.pop_front();
@@ -209,7 +212,8 @@ impl Vm {
                 let args = Arguments::new(lua, args)?;
                 let keyspace = &mut **keyspace.borrow_mut();
                 redis_library::call(lua, &args, (script, self.protocol.get()), keyspace, is_raised)
-            })?;
+            };
+            let call = limits::making_small_values(&self.lua, 0, || scope.create_function(call))?;
             self.prepare.call::<()>((call, keys, arguments))?;
             self.pcall.call(function)
         })?;
@@ -221,12 +225,18 @@ impl Vm {
     }
 
     fn table_of(&self, texts: &[Arg<'_>]) -> mlua::Result<Table> {
-        let table = self.lua.create_table()?;
-        for (index, text) in texts.iter().enumerate() {
-            limits::check(&self.lua)?;
-            table.raw_set(index + 1, self.lua.create_string(text)?)?;
-        }
-        Ok(table)
+        let len = texts.iter().map(|text| TEXT_HEAD_LEN + text.len()).sum();
+        limits::making_small_values(&self.lua, len, || {
+            let table = self.lua.create_table_with_capacity(texts.len(), 0)?;
+            for (index, text) in texts.iter().enumerate() {
+                // Small ones take no time to speak of.
+                if len > limits::WORK_LEN_MAX {
+                    limits::check(&self.lua)?;
+                }
+                table.raw_set(index + 1, self.lua.create_string(text)?)?;
+            }
+            Ok(table)
+        })
     }
 
     /// Returns the error reply of a script that failed. `written_len` bytes of replies precede it.

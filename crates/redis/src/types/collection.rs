@@ -19,7 +19,7 @@ use crate::pubsub::envelope::Notice;
 use crate::types::deadlines::Deadlines;
 use crate::types::source::{Access, DAMAGED};
 pub(crate) use crate::types::tree::{Head, Kind};
-use crate::types::tree::{Pages, Tree};
+use crate::types::tree::{NodeCache, Pages, Tree};
 
 /// Most bytes of a leaf, and so of a collection without pages. A change writes the whole leaf.
 pub(crate) const LEAF_LEN_MAX: usize = 1024;
@@ -299,7 +299,10 @@ impl<'k> Database<'k> {
         let keyspace = &mut **self.access.keyspace.borrow_mut();
         let id = old_id.unwrap_or_else(|| keyspace.new_pages_id(name));
         for (number, node) in changes {
-            keyspace.put(&id.page(number), node.map(|node| (node.to_bytes(), None)))?;
+            if let Some(node) = &node {
+                NodeCache::keep(id, number, node);
+            }
+            keyspace.put(&id.page_name(number), node.map(|node| (node.to_bytes(), None)))?;
         }
         put_cuts(keyspace, id, &cut_off)?;
         if !needs_anchor {

@@ -1,13 +1,14 @@
 //! What the trees of a command get from its keyspace: pages and memory.
 
 use std::cell::{Cell, RefCell};
+use std::sync::Arc;
 
 use names::PagesId;
 
 use crate::call::{Failure, Outcome};
 use crate::execution::change::Change;
 use crate::execution::keyspace::{CHANGES_LEN_MAX, Keyspace, Use};
-use crate::types::tree::{Node, RESULT_LEN_MAX, Source};
+use crate::types::tree::{Node, NodeCache, RESULT_LEN_MAX, Source};
 
 pub(super) const DAMAGED: &str =
     "ERR a page of this key is missing or damaged; the key can only be deleted";
@@ -83,10 +84,11 @@ impl<'k> Access<'k> {
 }
 
 impl Source for Stored<'_, '_> {
-    fn read(&self, number: u64) -> Option<Node> {
+    fn read(&self, number: u64) -> Option<Arc<Node>> {
+        let id = self.id?;
         let mut node = None;
-        let read = self.access.keyspace.borrow_mut().look_at(&self.id?.page(number), &mut |page| {
-            node = page.and_then(|page| Node::parse(page.value));
+        let read = self.access.keyspace.borrow_mut().look_at(&id.page_name(number), &mut |page| {
+            node = page.and_then(|page| NodeCache::parse(id, number, page.value));
             Change::Same
         });
         self.access.note(read);

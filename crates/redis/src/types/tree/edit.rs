@@ -6,11 +6,11 @@
 //! and comes back when it fits again.
 
 use std::ops::Range;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use names::Subtree;
 
-use super::node::{Child, Node, encode};
+use super::node::{Child, Node};
 use super::{Place, Tree, part_of};
 
 /// The end of the tree at which an entry is added.
@@ -69,145 +69,152 @@ impl Tree<'_> {
     ) {
         let ends = [(self.len(), End::Back), (0, End::Front)];
         let end = ends.into_iter().find(|it| it.0 == rank && !is_replacing).map(|it| it.1);
-        let mut root = std::mem::take(&mut self.root);
-        self.insert_below(&mut root, place, &Insertion { key, value, is_replacing, end });
+        self.pages.has_changed.set(true);
+        let new = Insertion { key, value, is_replacing, end };
+        let Some(mut root) = self.insert_below(&self.root, place, &new) else { return };
         while !self.fits_the_head(&root) {
-            root = Node { level: root.level + 1, bytes: self.store((&[], None), root, end) };
+            let mut above = Node::with_capacity(root.level + 1, 0, 0);
+            self.store(&mut above, &[], root, None, end);
+            root = above;
         }
-        self.set_root(root);
+        self.root = root;
     }
 
-    fn insert_below(&self, node: &mut Node, place: Place<'_>, new: &Insertion<'_>) -> Option<()> {
-        let (span, bytes) = if node.level == 0 {
-            let end = node.bytes.len();
-            let next = place.entry_in(node).map_or(end..end, |(_, entry)| entry.span);
-            let span = next.start..if new.is_replacing { next.end } else { next.start };
-            (span, encode(new.key, new.value))
-        } else {
-            let (start, entry) = place.child_in(node)?;
-            let Child { page, count } = entry.child();
-            let (mut child, stored) = self.pages.take(entry.child(), node.level)?;
-            if self.insert_below(Rc::make_mut(&mut child), place.after(start), new).is_none() {
-                stored.is_none().then(|| self.pages.put(page, child));
+    /// Returns a node with the new entry below it, unless the node itself stays as it is.
+    fn insert_below(&self, node: &Node, place: Place<'_>, new: &Insertion<'_>) -> Option<Node> {
+        let index = place.index_in(node);
+        let entry = node.entry(index);
+        if node.level == 0 {
+            let is_replacing = new.is_replacing && index < node.entry_count();
+            if is_replacing && entry.value == new.value {
                 return None;
             }
-            let bytes = if child.is_overfull(self.pages.len_max(&child)) {
-                let old = Some((entry.child(), stored.as_deref()));
-                self.store((entry.key, old), Rc::unwrap_or_clone(child), new.end)
-            } else {
-                (stored.as_ref() != Some(&child)).then(|| self.pages.put(page, child));
-                Child { page, count: count + usize::from(!new.is_replacing) }.encode(entry.key)
-            };
-            (entry.span, bytes)
-        };
-        node.replace(span, &bytes);
-        Some(())
+            let replaced = index..index + usize::from(is_replacing);
+            let len = new.key.len() + new.value.len();
+            return Some(node.spliced(replaced, len, |leaf| leaf.push(new.key, new.value)));
+        }
+        let child = entry.child();
+        let old = self.pages.load(child, node.level)?;
+        let changed = self.insert_below(&old, place.after(node.count_before(index)), new)?;
+        if changed.is_overfull(self.pages.len_max(&changed)) {
+            return Some(node.spliced(index..index + 1, 0, |parent| {
+                self.store(parent, entry.key, changed, Some((child, &old)), new.end);
+            }));
+        }
+        let stored = self.pages.store(Some(child.page), changed);
+        if stored.count == child.count {
+            return None;
+        }
+        Some(node.spliced(index..index + 1, 0, |parent| parent.push_child(entry.key, stored)))
     }
 
     fn fits_the_head(&self, root: &Node) -> bool {
         match root.level {
-            0 => root.bytes.len() <= self.pages.leaf_len_max,
+            0 => root.len() <= self.pages.leaf_len_max,
             _ => !root.is_overfull(self.pages.len_max(root)),
         }
     }
 
-    /// Stores a node in as many pages as it needs, and returns their entries for its parent. It has this
-    /// key there, and takes the place of an old node. A part that equals the stored one is not written again.
+    /// Stores a node in as many pages as it needs, and appends them to its parent, the first with
+    /// this key. It takes the place of an old child. A part that equals that is not written again.
     fn store(
         &self,
-        (key, old): (&[u8], Option<(Child, Option<&Node>)>),
+        parent: &mut Node,
+        key: &[u8],
         node: Node,
+        old: Option<(Child, &Node)>,
         end: Option<End>,
-    ) -> Vec<u8> {
+    ) {
         let mut parts = Vec::new();
-        self.split((key.to_vec(), node), end, &mut parts);
-        let same = parts.iter().position(|(_, part)| old.and_then(|old| old.1) == Some(part));
+        self.split(key.to_vec(), node, end, &mut parts);
+        let same = parts.iter().position(|(_, part)| old.is_some_and(|(_, old)| old == part));
         let mut page = old.filter(|_| same.is_none()).map(|(child, _)| child.page);
-        let entries = parts.into_iter().enumerate().map(|(index, (key, part))| match old {
-            Some((child, _)) if same == Some(index) => child.encode(&key),
-            _ => self.pages.store(page.take(), part).encode(&key),
-        });
-        entries.collect::<Vec<_>>().concat()
+        for (index, (key, part)) in parts.into_iter().enumerate() {
+            let child = match old {
+                Some((child, _)) if same == Some(index) => child,
+                _ => self.pages.store(page.take(), part),
+            };
+            parent.push_child(&key, child);
+        }
     }
 
-    fn split(
-        &self,
-        (key, mut node): (Vec<u8>, Node),
-        end: Option<End>,
-        parts: &mut Vec<(Vec<u8>, Node)>,
-    ) {
+    fn split(&self, key: Vec<u8>, node: Node, end: Option<End>, parts: &mut Vec<(Vec<u8>, Node)>) {
         if !node.is_overfull(self.pages.len_max(&node)) {
             return parts.push((key, node));
         }
-        let later = node.split(end.map(|end| if end == End::Front { 1 } else { usize::MAX }));
-        self.split((key, node), None, parts);
-        self.split(later, None, parts);
+        let index = end.map(|end| if end == End::Front { 1 } else { usize::MAX });
+        let (first, later_key, later) = node.split(index);
+        drop(node);
+        self.split(key, first, None, parts);
+        self.split(later_key, later, None, parts);
     }
 
     /// Removes the entries at some positions. It reads no leaf that goes as a whole.
     pub(crate) fn remove_range(&mut self, range: Range<usize>) {
         let Some(range) = part_of(&range, &(0..self.len())) else { return };
-        let mut root = std::mem::take(&mut self.root);
         let mut dropped = Dropped::default();
-        self.remove_below(&mut root, &range, &mut dropped);
+        let mut root = self.remove_below(&self.root, &range, &mut dropped);
         self.free(dropped);
         while let Some((page, only)) = self.only_child(&root) {
             self.pages.free(page);
-            root = Rc::unwrap_or_clone(only);
+            root = Arc::unwrap_or_clone(only);
         }
-        self.set_root(if root.bytes.is_empty() { Node::default() } else { root });
-    }
-
-    fn set_root(&mut self, root: Node) {
-        self.root = root;
+        self.root = if root.entry_count() == 0 { Node::default() } else { root };
         self.pages.has_changed.set(true);
     }
 
     /// Returns the root's child, if that is the only one and can take its place.
-    fn only_child(&self, root: &Node) -> Option<(u64, Rc<Node>)> {
-        let first = root.entries().next().filter(|_| root.level > 0)?;
-        let child = Some(first.child()).filter(|_| first.span.end == root.bytes.len())?;
+    fn only_child(&self, root: &Node) -> Option<(u64, Arc<Node>)> {
+        if root.level == 0 || root.entry_count() != 1 {
+            return None;
+        }
+        let child = root.entry(0).child();
         let node = self.pages.load(child, root.level)?;
         self.fits_the_head(&node).then_some((child.page, node))
     }
 
-    fn remove_below(&self, node: &mut Node, range: &Range<usize>, dropped: &mut Dropped) {
-        let (mut kept, mut shrunk) = (Vec::with_capacity(node.bytes.len()), Vec::new());
+    /// Returns a node without the elements at some positions.
+    fn remove_below(&self, node: &Node, range: &Range<usize>, dropped: &mut Dropped) -> Node {
+        let indexes = node.indexes_of(range);
+        if node.level == 0 {
+            return node.spliced(indexes, 0, |_| ());
+        }
         if node.level > 1 && range.len() > 1 {
-            let touched = node.counted().filter(|(all, _)| part_of(range, all).is_some());
-            self.pages.read_ahead(touched.map(|(_, entry)| entry.child()));
+            self.pages.read_ahead(node.children_from(indexes.start).take(indexes.len()));
         }
-        for (all, entry) in node.counted() {
-            let part = part_of(range, &all);
-            if part.as_ref().is_some_and(|part| part.len() == all.len()) {
-                if let Some(level) = node.level.checked_sub(1) {
-                    dropped.subtrees.push(Subtree { level, page: entry.child().page });
-                    self.count_below(entry.child(), node.level, dropped);
+        let mut shrunk_pages = Vec::new();
+        let mut rest = node.spliced(indexes.clone(), 0, |rest| {
+            for index in indexes {
+                let entry = node.entry(index);
+                let child = entry.child();
+                let part = part_of(range, &node.positions(index)).unwrap_or_default();
+                if part.len() == child.count {
+                    dropped.subtrees.push(Subtree { level: node.level - 1, page: child.page });
+                    self.count_below(child, node.level, dropped);
+                    continue;
                 }
-                continue;
+                let Some(old) = self.pages.load(child, node.level) else {
+                    rest.push_child(entry.key, child);
+                    continue;
+                };
+                let changed = self.remove_below(&old, &part, dropped);
+                let quarter = self.pages.len_max(&changed) / 4;
+                if changed.len() < quarter && old.len() >= quarter {
+                    shrunk_pages.push(child.page);
+                }
+                rest.push_child(entry.key, self.pages.store(Some(child.page), changed));
             }
-            let load = |part| Some((part, self.pages.load(entry.child(), node.level)?));
-            let Some((part, old)) = part.and_then(load) else {
-                kept.extend_from_slice(node.bytes.get(entry.span).unwrap_or_default());
+        });
+        for page in shrunk_pages {
+            let Some(index) = rest.children_from(0).position(|child| child.page == page) else {
                 continue;
             };
-            let (mut child, page) = (Node::clone(&old), entry.child().page);
-            self.remove_below(&mut child, &part, dropped);
-            let quarter = self.pages.len_max(&child) / 4;
-            shrunk.extend(
-                (child.bytes.len() < quarter && old.bytes.len() >= quarter).then_some(page),
-            );
-            kept.append(&mut self.pages.store(Some(page), child).encode(entry.key));
-        }
-        node.bytes = kept;
-        for page in shrunk {
-            let Some(index) = node.entries().position(|it| it.child().page == page) else {
-                continue;
-            };
-            if self.join(node, index).is_none() && index > 0 {
-                self.join(node, index - 1);
+            let with_previous = || self.join(&rest, index.checked_sub(1)?);
+            if let Some(joined) = self.join(&rest, index).or_else(with_previous) {
+                rest = joined;
             }
         }
+        rest
     }
 
     /// Counts a child of a node on `level`, and all pages below it.
@@ -216,9 +223,9 @@ impl Tree<'_> {
             && let Some(node) = self.pages.load_once(child, level)
         {
             if node.level > 1 {
-                self.pages.read_ahead(node.children());
+                self.pages.read_ahead(node.children_from(0));
             }
-            node.children().for_each(|below| self.count_below(below, node.level, dropped));
+            node.children_from(0).for_each(|below| self.count_below(below, node.level, dropped));
         }
         dropped.page_count += 1;
         if dropped.page_count < self.pages.cut_count_min {
@@ -236,19 +243,20 @@ impl Tree<'_> {
         }
     }
 
-    /// Joins child number `index` and the next one, if they fit into one page.
-    fn join(&self, node: &mut Node, index: usize) -> Option<()> {
-        let (first, next) = node.entries().zip(node.entries().skip(1)).nth(index)?;
-        let [joined, later] = [&first, &next].map(|it| self.pages.load(it.child(), node.level));
-        let (mut joined, later) = (Rc::unwrap_or_clone(joined?), later?);
-        joined.join(next.key, &later);
+    /// Joins child number `index` and the next one, if they fit into one page. Returns their parent.
+    fn join(&self, node: &Node, index: usize) -> Option<Node> {
+        if index + 1 >= node.entry_count() {
+            return None;
+        }
+        let first = node.entry(index);
+        let next = node.entry(index + 1);
+        let later = self.pages.load(next.child(), node.level)?;
+        let joined = self.pages.load(first.child(), node.level)?.joined(next.key, &later);
         if joined.is_overfull(self.pages.len_max(&joined)) {
             return None;
         }
         self.pages.free(next.child().page);
-        let bytes = self.pages.store(Some(first.child().page), joined).encode(first.key);
-        let span = first.span.start..next.span.end;
-        node.replace(span, &bytes);
-        Some(())
+        let child = self.pages.store(Some(first.child().page), joined);
+        Some(node.spliced(index..index + 2, 0, |parent| parent.push_child(first.key, child)))
     }
 }

@@ -31,6 +31,9 @@ const KINDS: [(Kind, &str, [&str; 2]); 5] = [
     (Kind::Stream, "stream", ["stream"; 2]),
 ];
 
+/// About the most bytes of a head besides its meta bytes and roots.
+const FIXED_LEN_MAX: usize = 48;
+
 /// A head.
 #[derive(Debug)]
 pub(crate) struct Head {
@@ -74,10 +77,17 @@ impl Head {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let id = self.id.map_or(0, |id| id.0).to_be_bytes();
         let number = if self.expiry.is_some() { EXPIRING_HASH } else { self.kind as u8 };
-        let mut out = [&PREFIX[..], &[number], &id].concat();
+        let roots_len: usize = self.roots.iter().map(Node::stored_len).sum();
+        let mut out = Vec::with_capacity(FIXED_LEN_MAX + self.meta.len() + roots_len);
+        out.extend_from_slice(&PREFIX);
+        out.push(number);
+        out.extend_from_slice(&id);
         [self.last_page, self.page_count].into_iter().for_each(|it| put_number(it, &mut out));
         put_bytes(&self.meta, &mut out);
-        self.roots.iter().for_each(|root| put_bytes(&root.to_bytes(), &mut out));
+        for root in &self.roots {
+            put_number(root.stored_len() as u64, &mut out);
+            root.write(&mut out);
+        }
         if let Some(expiry) = self.expiry {
             out.append(&mut expiry.to_bytes());
         }

@@ -9,6 +9,7 @@
 //! | `scan` | reads ranges |
 //! | `edit` | inserts and removes, and splits and joins nodes |
 //! | `node` | the bytes of a node |
+//! | `node_cache` | keeps inner nodes ready for a search |
 //! | `head` | the bytes of a collection's head, which has the roots |
 //! | `pages` | loads pages, and collects their changes |
 //!
@@ -23,6 +24,7 @@
 mod edit;
 mod head;
 mod node;
+mod node_cache;
 mod pages;
 mod scan;
 #[cfg(test)]
@@ -31,10 +33,11 @@ mod tests;
 use std::cell::Cell;
 use std::ops::Range;
 use std::rc::Rc;
+use std::sync::Arc;
 
 pub(crate) use head::{Head, Kind};
-use node::Entry;
 pub(crate) use node::{Node, put_bytes, put_number, take_bytes, take_number};
+pub(crate) use node_cache::NodeCache;
 pub(crate) use pages::{Pages, Source};
 pub(crate) use scan::RESULT_LEN_MAX;
 
@@ -65,27 +68,15 @@ pub(crate) struct Tree<'s> {
 }
 
 impl Place<'_> {
-    /// Returns the child of an inner node to which it belongs, and how many elements are before that.
-    fn child_in<'n>(self, node: &'n Node) -> Option<(usize, Entry<'n>)> {
-        let mut entries = node.entries();
-        let (mut start, mut found) = (0_usize, entries.next()?);
-        for entry in entries {
-            let end = start.saturating_add(found.child().count);
-            match self {
-                Self::Key(key) if is_before(key, entry.key) => break,
-                Self::Index(index) if index < end => break,
-                _ => (start, found) = (end, entry),
-            }
+    /// Returns the index of the child to which it belongs, or of a leaf's first entry that is not
+    /// before it.
+    fn index_in(self, node: &Node) -> usize {
+        match (self, node.level) {
+            (Self::Key(key), 0) => node.place_of(key),
+            (Self::Key(key), _) => node.child_of(key),
+            (Self::Index(index), 0) => index.min(node.entry_count()),
+            (Self::Index(index), _) => node.child_at(index),
         }
-        Some((start, found))
-    }
-
-    /// Returns the first entry of a leaf that is not before it, with its position.
-    fn entry_in<'n>(self, leaf: &'n Node) -> Option<(usize, Entry<'n>)> {
-        leaf.entries().enumerate().find(|(position, entry)| match self {
-            Self::Key(key) => !is_before(entry.key, key),
-            Self::Index(index) => *position == index,
-        })
     }
 
     /// Returns it within a child that has `start` elements before it.
@@ -106,30 +97,26 @@ impl<'s> Tree<'s> {
 
     /// Returns the number of entries with lower keys, and the key's value if it has one.
     pub(crate) fn find(&self, key: &[u8]) -> (usize, Option<Vec<u8>>) {
-        let (mut rank, mut loaded) = (0, None::<Rc<Node>>);
+        let mut rank = 0;
+        let mut loaded = None::<Arc<Node>>;
         loop {
             let node = loaded.as_deref().unwrap_or(&self.root);
+            let index = Place::Key(key).index_in(node);
+            let entry = node.entry(index);
+            rank += node.count_before(index);
             if node.level == 0 {
-                let Some((position, entry)) = Place::Key(key).entry_in(node) else {
-                    return (rank + node.count(), None);
-                };
-                return (rank + position, (entry.key == key).then(|| entry.value.to_vec()));
+                let is_found = index < node.entry_count() && entry.key == key;
+                return (rank, is_found.then(|| entry.value.to_vec()));
             }
-            let below = Place::Key(key).child_in(node).and_then(|(start, entry)| {
-                rank += start;
-                if mutant!("a rank counted from the leaves") {
-                    self.each(0..rank, Order::Ascending, |_, _| ());
-                }
-                let child = entry.child();
-                if self.is_reading_ahead.get() && self.pages.loaded(child.page).is_none() {
-                    self.pages.read_ahead(node.children().skip_while(|it| it.page != child.page));
-                }
-                self.pages.load(child, node.level)
-            });
-            if below.is_none() {
-                return (rank, None);
+            if mutant!("a rank counted from the leaves") {
+                self.each(0..rank, Order::Ascending, |_, _| ());
             }
-            loaded = below;
+            let child = entry.child();
+            if self.is_reading_ahead.get() && self.pages.loaded(child.page).is_none() {
+                self.pages.read_ahead(node.children_from(index));
+            }
+            let Some(below) = self.pages.load(child, node.level) else { return (rank, None) };
+            loaded = Some(below);
         }
     }
 
@@ -137,11 +124,6 @@ impl<'s> Tree<'s> {
     pub(crate) fn expect_ascending(&self, count: usize) {
         self.is_reading_ahead.set(count > DENSE_SHARE && count > self.len() / DENSE_SHARE);
     }
-}
-
-/// Compares keys. Most differ within a few bytes, which is too soon for `memcmp` to pay.
-fn is_before(a: &[u8], b: &[u8]) -> bool {
-    a.iter().zip(b).find(|(a, b)| a != b).map_or(a.len() < b.len(), |(a, b)| a < b)
 }
 
 /// Returns which of the positions `all` are in `range`, counted from the first of them.

@@ -8,6 +8,9 @@
 //! inner node has one entry for each child, whose value is the child's page and its number of elements.
 //! The key is above all keys of the child before, and not above any of its own. That of a first child
 //! means nothing. The sweep reads inner nodes too (`names/cut.rs`).
+//!
+//! In memory a node also has the offsets of its entries and the sums of its children's counts, so a
+//! search is binary. A node is built once, from the left. An edit makes a new one.
 
 use std::ops::Range;
 
@@ -19,26 +22,28 @@ const CHILD_COUNT_MIN: usize = 4;
 const CHILD_LEN: usize = 20;
 const STRETCH_MAX: usize = 4;
 
+/// The bytes of an entry, for a guess of how many a node has.
+const USUAL_ENTRY_LEN: usize = 8;
+
+/// Most entries for which room is made on such a guess.
+const GUESSED_COUNT_MAX: usize = 128;
+
 /// A leaf or an inner node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Node {
     pub(super) level: u8,
-    pub(super) bytes: Vec<u8>,
+    bytes: Vec<u8>,
+    /// The offset at which each entry ends. A record is far shorter than 4 GiB.
+    ends: Vec<u32>,
+    /// The number of elements up to and with each child. A leaf has none of these.
+    sums: Vec<usize>,
 }
 
 /// An entry of a node.
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Entry<'n> {
-    /// Where it stands in the node's bytes.
-    pub(super) span: Range<usize>,
     pub(super) key: &'n [u8],
     pub(super) value: &'n [u8],
-}
-
-/// The entries of a node with `len` bytes.
-pub(super) struct Entries<'n> {
-    rest: &'n [u8],
-    len: usize,
 }
 
 /// What an inner node knows of a child.
@@ -49,6 +54,7 @@ pub(super) struct Child {
 }
 
 /// Appends a number.
+#[inline]
 pub(crate) fn put_number(mut number: u64, out: &mut Vec<u8>) {
     while number >= 0x80 {
         out.push(number.to_le_bytes()[0] | 0x80);
@@ -98,25 +104,25 @@ fn take_len(bytes: &mut &[u8]) -> Option<usize> {
     take_number(bytes)?.try_into().ok()
 }
 
-/// Returns the bytes of an entry.
-pub(super) fn encode(key: &[u8], value: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(key.len() + value.len() + 4);
-    [key, value].iter().for_each(|part| put_number(part.len() as u64, &mut out));
-    [key, value].iter().for_each(|part| out.extend_from_slice(part));
-    out
+/// Takes an entry from the front of `bytes`.
+#[inline(always)]
+fn take_entry<'b>(bytes: &mut &'b [u8]) -> Option<Entry<'b>> {
+    let key_len = take_len(bytes)?;
+    let value_len = take_len(bytes)?;
+    let key = bytes.split_off(..key_len)?;
+    let value = bytes.split_off(..value_len)?;
+    Some(Entry { key, value })
 }
 
-impl Child {
-    /// Returns the bytes of its entry.
-    pub(super) fn encode(self, key: &[u8]) -> Vec<u8> {
-        let numbers = [self.page, self.count as u64];
-        let value_len: u32 = numbers.iter().map(|it| (it | 1).ilog2() / 7 + 1).sum();
-        let mut out = Vec::with_capacity(key.len() + value_len as usize + 4);
-        [key.len() as u64, value_len.into()].into_iter().for_each(|it| put_number(it, &mut out));
-        out.extend_from_slice(key);
-        numbers.into_iter().for_each(|it| put_number(it, &mut out));
-        out
-    }
+#[allow(clippy::cast_possible_truncation, reason = "a node has a few records' bytes at most")]
+fn to_end(offset: usize) -> u32 {
+    offset as u32
+}
+
+/// Compares keys. Most differ within a few bytes, which is too soon for `memcmp` to pay.
+#[inline(always)]
+fn is_before(a: &[u8], b: &[u8]) -> bool {
+    a.iter().zip(b).find(|(a, b)| a != b).map_or(a.len() < b.len(), |(a, b)| a < b)
 }
 
 impl Entry<'_> {
@@ -129,96 +135,243 @@ impl Entry<'_> {
     }
 }
 
-impl<'n> Iterator for Entries<'n> {
-    type Item = Entry<'n>;
-
-    /// A search spends most of its time here, and the compiler would leave it a call.
-    #[inline(always)]
-    fn next(&mut self) -> Option<Entry<'n>> {
-        let (start, rest) = (self.len - self.rest.len(), &mut self.rest);
-        let (key_len, value_len) = (take_len(rest)?, take_len(rest)?);
-        let (key, value) = (rest.split_off(..key_len)?, rest.split_off(..value_len)?);
-        Some(Entry { span: start..self.len - rest.len(), key, value })
-    }
-}
-
 impl Node {
+    /// Returns a node without entries, with room for `count` that have `len` bytes in all.
+    pub(super) fn with_capacity(level: u8, count: usize, len: usize) -> Self {
+        Self {
+            level,
+            bytes: Vec::with_capacity(len),
+            ends: Vec::with_capacity(count),
+            sums: Vec::with_capacity(if level > 0 { count } else { 0 }),
+        }
+    }
+
     /// Returns the node of these bytes, if they are whole entries.
     pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
-        let (level, bytes) = bytes.split_first()?;
-        let node = Self { level: *level, bytes: bytes.to_vec() };
-        let end = node.entries().last().map_or(0, |last| last.span.end);
-        (end == bytes.len() && (end > 0 || node.level == 0)).then_some(node)
+        let (&level, bytes) = bytes.split_first()?;
+        if bytes.is_empty() {
+            return (level == 0).then(Self::default);
+        }
+        let count = bytes.len().div_ceil(USUAL_ENTRY_LEN).min(GUESSED_COUNT_MAX);
+        let mut node = Self::with_capacity(level, count, bytes.len());
+        node.bytes.extend_from_slice(bytes);
+        let mut rest = bytes;
+        let mut sum = 0_usize;
+        while !rest.is_empty() {
+            let entry = take_entry(&mut rest)?;
+            node.ends.push(to_end(bytes.len() - rest.len()));
+            if level > 0 {
+                sum = sum.saturating_add(entry.child().count);
+                node.sums.push(sum);
+            }
+        }
+        Some(node)
     }
 
-    /// Returns its bytes.
+    /// Returns whether it is stored as these bytes.
+    pub(crate) fn is_stored_as(&self, bytes: &[u8]) -> bool {
+        bytes.split_first() == Some((&self.level, &self.bytes))
+    }
+
+    /// Returns the bytes as which it is stored.
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        [&[self.level][..], &self.bytes].concat()
+        let mut out = Vec::with_capacity(self.stored_len());
+        self.write(&mut out);
+        out
     }
 
-    pub(super) fn entries(&self) -> Entries<'_> {
-        Entries { rest: &self.bytes, len: self.bytes.len() }
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
+        out.push(self.level);
+        out.extend_from_slice(&self.bytes);
     }
 
-    /// Returns its children, of which a leaf has none.
-    pub(super) fn children(&self) -> impl Iterator<Item = Child> {
-        self.entries().take_while(|_| self.level > 0).map(|entry| entry.child())
+    pub(super) fn stored_len(&self) -> usize {
+        1 + self.bytes.len()
     }
 
-    /// Returns its entries, each with the positions of its elements among those below this node.
-    pub(super) fn counted(&self) -> impl Iterator<Item = (Range<usize>, Entry<'_>)> {
-        self.entries().scan(0_usize, |end, entry| {
-            let start = *end;
-            *end = start.saturating_add(if self.level == 0 { 1 } else { entry.child().count });
-            Some((start..*end, entry))
-        })
+    /// Returns the bytes of its entries.
+    pub(super) fn len(&self) -> usize {
+        self.bytes.len()
+    }
+
+    pub(super) fn entry_count(&self) -> usize {
+        self.ends.len()
     }
 
     /// Returns the number of elements below it.
     pub(super) fn count(&self) -> usize {
-        match self.level {
-            0 => self.entries().count(),
-            _ => self.entries().fold(0, |sum, entry| sum.saturating_add(entry.child().count)),
+        self.count_before(self.entry_count())
+    }
+
+    /// Returns the number of elements below the entries before one.
+    #[inline]
+    pub(super) fn count_before(&self, index: usize) -> usize {
+        if self.level == 0 {
+            return index;
+        }
+        self.sums.get(index.wrapping_sub(1)).copied().unwrap_or(0)
+    }
+
+    /// Returns the positions of an entry's elements among those below this node.
+    pub(super) fn positions(&self, index: usize) -> Range<usize> {
+        self.count_before(index)..self.count_before(index + 1)
+    }
+
+    #[inline(always)]
+    fn offset_of(&self, index: usize) -> usize {
+        self.ends.get(index.wrapping_sub(1)).map_or(0, |end| *end as usize)
+    }
+
+    #[inline(always)]
+    fn entry_at(&self, offset: usize) -> Entry<'_> {
+        self.bytes.get(offset..).and_then(|mut rest| take_entry(&mut rest)).unwrap_or_default()
+    }
+
+    /// Returns an entry, or an empty one behind the last.
+    #[inline]
+    pub(super) fn entry(&self, index: usize) -> Entry<'_> {
+        self.entry_at(self.offset_of(index))
+    }
+
+    /// Returns its children from one on. A leaf has none.
+    pub(super) fn children_from(&self, index: usize) -> impl Iterator<Item = Child> {
+        (index..self.sums.len()).map(|index| self.entry(index).child())
+    }
+
+    /// Returns the index of a leaf's first entry whose key is not before this one.
+    pub(super) fn place_of(&self, key: &[u8]) -> usize {
+        if self.ends.is_empty() || !is_before(self.entry_at(0).key, key) {
+            return 0;
+        }
+        1 + self.count_later_keys(|other| is_before(other, key))
+    }
+
+    /// Returns the index of the child to which a key belongs.
+    pub(super) fn child_of(&self, key: &[u8]) -> usize {
+        self.count_later_keys(|other| !is_before(key, other))
+    }
+
+    /// Counts the entries behind the first whose keys meet a condition. Those come first.
+    #[inline(always)]
+    fn count_later_keys(&self, is_met: impl Fn(&[u8]) -> bool) -> usize {
+        let starts = self.ends.split_last().map_or(&[][..], |(_, starts)| starts);
+        starts.partition_point(|start| is_met(self.entry_at(*start as usize).key))
+    }
+
+    /// Returns the index of the child that has the element at a position, or of the last.
+    pub(super) fn child_at(&self, position: usize) -> usize {
+        self.sums.partition_point(|sum| *sum <= position).min(self.sums.len().saturating_sub(1))
+    }
+
+    /// Returns the indexes of the entries that have elements at these positions.
+    pub(super) fn indexes_of(&self, positions: &Range<usize>) -> Range<usize> {
+        let end = positions.end.min(self.count());
+        if positions.start >= end {
+            0..0
+        } else if self.level == 0 {
+            positions.start..end
+        } else {
+            self.child_at(positions.start)..self.child_at(end - 1) + 1
         }
     }
 
-    pub(super) fn replace(&mut self, span: Range<usize>, bytes: &[u8]) {
-        self.bytes.splice(span, bytes.iter().copied());
+    /// Appends an entry to a leaf.
+    pub(super) fn push(&mut self, key: &[u8], value: &[u8]) {
+        put_number(key.len() as u64, &mut self.bytes);
+        put_number(value.len() as u64, &mut self.bytes);
+        self.bytes.extend_from_slice(key);
+        self.bytes.extend_from_slice(value);
+        self.ends.push(to_end(self.bytes.len()));
+    }
+
+    /// Appends a child to an inner node.
+    pub(super) fn push_child(&mut self, key: &[u8], child: Child) {
+        let numbers = [child.page, child.count as u64];
+        let value_len: u32 = numbers.iter().map(|it| (it | 1).ilog2() / 7 + 1).sum();
+        put_number(key.len() as u64, &mut self.bytes);
+        put_number(value_len.into(), &mut self.bytes);
+        self.bytes.extend_from_slice(key);
+        for number in numbers {
+            put_number(number, &mut self.bytes);
+        }
+        self.sums.push(self.count().saturating_add(child.count));
+        self.ends.push(to_end(self.bytes.len()));
+    }
+
+    /// Appends some entries of another node of its level.
+    pub(super) fn extend_from(&mut self, other: &Self, indexes: Range<usize>) {
+        let Some(ends) = other.ends.get(indexes.clone()).filter(|ends| !ends.is_empty()) else {
+            return;
+        };
+        let offsets = other.offset_of(indexes.start)..other.offset_of(indexes.end);
+        let added_count = self.count().wrapping_sub(other.count_before(indexes.start));
+        let added_len = to_end(self.bytes.len()).wrapping_sub(to_end(offsets.start));
+        self.bytes.extend_from_slice(other.bytes.get(offsets).unwrap_or_default());
+        self.ends.extend(ends.iter().map(|end| end.wrapping_add(added_len)));
+        let sums = other.sums.get(indexes).unwrap_or_default();
+        self.sums.extend(sums.iter().map(|sum| sum.wrapping_add(added_count)));
+    }
+
+    /// Returns a copy that has what `fill` appends in place of some entries. `added_len` is about
+    /// how many bytes that adds.
+    pub(super) fn spliced(
+        &self,
+        indexes: Range<usize>,
+        added_len: usize,
+        fill: impl FnOnce(&mut Self),
+    ) -> Self {
+        let len = self.len() + added_len + CHILD_LEN;
+        let mut node = Self::with_capacity(self.level, self.entry_count() + 1, len);
+        node.extend_from(self, 0..indexes.start);
+        fill(&mut node);
+        node.extend_from(self, indexes.end..self.entry_count());
+        node
+    }
+
+    fn part(&self, indexes: Range<usize>) -> Self {
+        let len = self.offset_of(indexes.end) - self.offset_of(indexes.start);
+        let mut node = Self::with_capacity(self.level, indexes.len(), len);
+        node.extend_from(self, indexes);
+        node
     }
 
     /// Returns whether it has more than `len_max` bytes, and can be split.
     pub(super) fn is_overfull(&self, len_max: usize) -> bool {
         let count_min = match self.level {
             0 => 1,
-            _ if self.bytes.len() > STRETCH_MAX * len_max => CHILD_COUNT_MIN,
+            _ if self.len() > STRETCH_MAX * len_max => CHILD_COUNT_MIN,
             _ => CHILD_COUNT_MIN.max(len_max / CHILD_LEN),
         };
-        self.bytes.len() > len_max && self.entries().nth(count_min).is_some()
+        self.len() > len_max && self.entry_count() > count_min
     }
 
-    /// Moves its later entries into another node: from number `index` on, or about half of the bytes.
-    /// Returns that node, and the key that separates it.
-    pub(super) fn split(&mut self, index: Option<usize>) -> (Vec<u8>, Self) {
-        let entries: Vec<_> = self.entries().collect();
-        let half = entries.partition_point(|it| it.span.start + it.span.end < self.bytes.len());
-        let index = index.unwrap_or(if self.level == 0 { half } else { entries.len() / 2 });
-        let index = index.clamp(1, entries.len() - 1);
-        let Some([before, first]) = entries.get(index - 1..=index) else {
-            unreachable!("an overfull node has two entries")
+    /// Returns its entries as two nodes, with the key that separates them. The second begins at
+    /// number `index`, or has about half of the bytes.
+    pub(super) fn split(&self, index: Option<usize>) -> (Self, Vec<u8>, Self) {
+        let count = self.entry_count();
+        assert!(count > 1, "an overfull node has two entries");
+        let is_in_first_half =
+            |index: &usize| self.offset_of(*index) + self.offset_of(index + 1) < self.len();
+        let half = || match self.level {
+            0 => (0..count).take_while(is_in_first_half).count(),
+            _ => count / 2,
         };
-        let common_len = before.key.iter().zip(first.key).take_while(|(a, b)| a == b).count();
-        let shortest = first.key.get(..=common_len).filter(|_| self.level == 0);
-        let (key, offset) = (shortest.unwrap_or(first.key).to_vec(), first.span.start);
-        (key, Self { level: self.level, bytes: self.bytes.split_off(offset) })
+        let index = index.unwrap_or_else(half).clamp(1, count - 1);
+        let before = self.entry(index - 1).key;
+        let first = self.entry(index).key;
+        let common_len = before.iter().zip(first).take_while(|(a, b)| a == b).count();
+        let shortest = first.get(..=common_len).filter(|_| self.level == 0);
+        (self.part(0..index), shortest.unwrap_or(first).to_vec(), self.part(index..count))
     }
 
-    /// Appends the entries of the next node, which `key` has separated from it.
-    pub(super) fn join(&mut self, key: &[u8], next: &Self) {
-        let mut offset = 0;
-        if let Some(first) = next.entries().next().filter(|_| self.level > 0) {
-            self.bytes.append(&mut encode(key, first.value));
-            offset = first.span.end;
-        }
-        self.bytes.extend_from_slice(next.bytes.split_at(offset).1);
+    /// Returns a node with its entries and those of the next, which `key` has separated from it.
+    pub(super) fn joined(&self, key: &[u8], next: &Self) -> Self {
+        let end = self.entry_count();
+        self.spliced(end..end, key.len() + next.len(), |node| {
+            if self.level > 0 {
+                node.push_child(key, next.entry(0).child());
+            }
+            node.extend_from(next, usize::from(self.level > 0)..next.entry_count());
+        })
     }
 }

@@ -1,7 +1,7 @@
 //! The pages of one collection, while a command uses them: those that it has read, and its changes.
 
 use std::cell::{Cell, RefCell};
-use std::rc::Rc;
+use std::sync::Arc;
 
 use foldhash::HashMap;
 use names::Subtree;
@@ -11,7 +11,7 @@ use super::node::{Child, Node};
 /// Where stored pages and memory come from.
 pub(crate) trait Source {
     /// Returns a stored page, if it can be read.
-    fn read(&self, number: u64) -> Option<Node>;
+    fn read(&self, number: u64) -> Option<Arc<Node>>;
 
     /// Says that these pages will probably be read next, in this order.
     fn read_ahead(&self, numbers: &[u64]);
@@ -31,6 +31,9 @@ pub(crate) trait Source {
 
 /// Most bytes of unchanged pages that stay in memory, besides the last one.
 const KEPT_LEN_MAX: usize = 4 << 20;
+
+/// The pages that a command for one element uses at most, in a collection of a usual size.
+const USUAL_PAGE_COUNT: usize = 14;
 
 /// What a page in memory takes besides its entries.
 const PAGE_HEAD_LEN: usize = 64;
@@ -57,17 +60,24 @@ pub(crate) struct Pages<'s> {
     pub(crate) cut_count_min: usize,
     pub(crate) cut_off: RefCell<Vec<Subtree>>,
     /// Unchanged pages that may be needed again, and their bytes.
-    kept: RefCell<HashMap<u64, Rc<Node>>>,
+    kept: RefCell<HashMap<u64, Arc<Node>>>,
     kept_len: Cell<usize>,
     /// `None` deletes a page.
-    changes: RefCell<HashMap<u64, Option<Rc<Node>>>>,
+    changes: RefCell<HashMap<u64, Option<Arc<Node>>>>,
     changes_len: Cell<usize>,
     /// Other bytes that the command needs for this collection.
     held_len: Cell<usize>,
 }
 
-fn memory_len(node: Option<&Rc<Node>>) -> usize {
-    PAGE_HEAD_LEN + node.map_or(0, |node| node.bytes.len())
+/// Gives a table its first memory: enough for the paths of a usual command, so it need not grow.
+fn make_room<T>(table: &mut HashMap<u64, T>) {
+    if table.capacity() == 0 {
+        table.reserve(USUAL_PAGE_COUNT);
+    }
+}
+
+fn memory_len(node: Option<&Arc<Node>>) -> usize {
+    PAGE_HEAD_LEN + node.map_or(0, |node| node.len())
 }
 
 impl<'s> Pages<'s> {
@@ -96,28 +106,27 @@ impl<'s> Pages<'s> {
     }
 
     pub(super) fn len_max(&self, node: &Node) -> usize {
-        let is_short =
-            || self.has_short_leaves && node.entries().nth(SHORT_LEAF_COUNT_MIN).is_some();
+        let is_short = self.has_short_leaves && node.entry_count() > SHORT_LEAF_COUNT_MIN;
         match node.level {
-            0 if is_short() => self.leaf_len_max / 2,
+            0 if is_short => self.leaf_len_max / 2,
             0 => self.leaf_len_max,
             _ => self.leaf_len_max / 4,
         }
     }
 
     /// Returns a page if it is in memory.
-    pub(super) fn loaded(&self, page: u64) -> Option<Rc<Node>> {
+    pub(super) fn loaded(&self, page: u64) -> Option<Arc<Node>> {
         let changed = self.changes.borrow().get(&page).cloned().flatten();
         changed.or_else(|| self.kept.borrow().get(&page).cloned())
     }
 
     /// Returns a child of a node on `level`, and keeps it for a while.
-    pub(super) fn load(&self, child: Child, level: u8) -> Option<Rc<Node>> {
+    pub(super) fn load(&self, child: Child, level: u8) -> Option<Arc<Node>> {
         self.load_then(child, level, |node| self.keep(child.page, node))
     }
 
     /// Returns a child that is needed only once.
-    pub(super) fn load_once(&self, child: Child, level: u8) -> Option<Rc<Node>> {
+    pub(super) fn load_once(&self, child: Child, level: u8) -> Option<Arc<Node>> {
         self.load_then(child, level, |_| ())
     }
 
@@ -125,8 +134,8 @@ impl<'s> Pages<'s> {
         &self,
         child: Child,
         level: u8,
-        on_read: impl FnOnce(&Rc<Node>),
-    ) -> Option<Rc<Node>> {
+        on_read: impl FnOnce(&Arc<Node>),
+    ) -> Option<Arc<Node>> {
         if self.source.has_failed() {
             return None;
         }
@@ -134,8 +143,8 @@ impl<'s> Pages<'s> {
         if let Some(node) = self.loaded(child.page).filter(|node| is_below(node)) {
             return Some(node);
         }
-        let fits = |node: &Node| is_below(node) && node.count() == child.count;
-        let node = self.source.read(child.page).filter(fits).map(Rc::new);
+        let fits = |node: &Arc<Node>| is_below(node) && node.count() == child.count;
+        let node = self.source.read(child.page).filter(fits);
         match &node {
             Some(node) => on_read(node),
             None => self.source.note_damage(),
@@ -143,7 +152,7 @@ impl<'s> Pages<'s> {
         node
     }
 
-    fn keep(&self, page: u64, node: &Rc<Node>) {
+    fn keep(&self, page: u64, node: &Arc<Node>) {
         let mut kept = self.kept.borrow_mut();
         // The lowest levels go first, because their pages are needed again least often.
         if self.kept_len.get() > KEPT_LEN_MAX {
@@ -152,7 +161,8 @@ impl<'s> Pages<'s> {
                 self.kept_len.set(kept.values().map(Some).map(memory_len).sum());
             }
         }
-        kept.insert(page, Rc::clone(node));
+        make_room(&mut kept);
+        kept.insert(page, Arc::clone(node));
         self.grow(&self.kept_len, memory_len(Some(node)));
     }
 
@@ -175,41 +185,30 @@ impl<'s> Pages<'s> {
         self.source.resize(self.changes_len.get(), self.kept_len.get() + self.held_len.get());
     }
 
-    fn change(&self, page: u64, node: Option<Rc<Node>>) {
+    fn change(&self, page: u64, node: Option<Arc<Node>>) {
         let len = memory_len(node.as_ref());
-        if let Some(old) = self.changes.borrow_mut().insert(page, node) {
+        let mut changes = self.changes.borrow_mut();
+        make_room(&mut changes);
+        if let Some(old) = changes.insert(page, node) {
             self.changes_len.set(self.changes_len.get() - memory_len(old.as_ref()));
         }
+        drop(changes);
         self.grow(&self.changes_len, len);
     }
 
-    fn remove_change(&self, page: u64) -> Option<Rc<Node>> {
-        let old = self.changes.borrow_mut().remove(&page)?;
-        self.changes_len.set(self.changes_len.get() - memory_len(old.as_ref()));
-        old
+    fn remove_change(&self, page: u64) {
+        if let Some(old) = self.changes.borrow_mut().remove(&page) {
+            self.changes_len.set(self.changes_len.get() - memory_len(old.as_ref()));
+        }
     }
 
     /// Takes the changes, in the order of their pages. `None` deletes a page.
-    pub(crate) fn take_changes(&self) -> Vec<(u64, Option<Rc<Node>>)> {
+    pub(crate) fn take_changes(&self) -> Vec<(u64, Option<Arc<Node>>)> {
         let mut changes = Vec::from_iter(self.changes.take());
         changes.sort_unstable_by_key(|(page, _)| *page);
         self.changes_len.set(0);
         self.grow(&self.changes_len, 0);
         changes
-    }
-
-    /// Returns a child that is to be changed, and the same as it is stored. If it has changed before, it
-    /// is taken out of the changes instead, so that it needs no copy. The caller must put it back.
-    pub(super) fn take(&self, child: Child, level: u8) -> Option<(Rc<Node>, Option<Rc<Node>>)> {
-        let node = self.load(child, level)?;
-        let changed = self.remove_change(child.page);
-        let stored = changed.is_none().then(|| Rc::clone(&node));
-        Some((node, stored))
-    }
-
-    /// Changes a page.
-    pub(super) fn put(&self, page: u64, node: Rc<Node>) {
-        self.change(page, Some(node));
     }
 
     /// Stores a node, in a new page unless it has one.
@@ -220,7 +219,7 @@ impl<'s> Pages<'s> {
             self.last.get()
         });
         let child = Child { page, count: node.count() };
-        self.put(page, Rc::new(node));
+        self.change(page, Some(Arc::new(node)));
         child
     }
 

@@ -31,6 +31,17 @@ struct Scan<'v> {
     visit: Visit<'v>,
 }
 
+fn take_next(indexes: &mut Range<usize>, order: Order) -> Option<usize> {
+    match order {
+        Order::Ascending => indexes.next(),
+        Order::Descending => indexes.next_back(),
+    }
+}
+
+fn in_order(mut indexes: Range<usize>, order: Order) -> impl Iterator<Item = usize> {
+    std::iter::from_fn(move || take_next(&mut indexes, order))
+}
+
 impl Tree<'_> {
     /// Returns the key and the value at a position.
     pub(crate) fn at(&self, index: usize) -> Option<(Vec<u8>, Vec<u8>)> {
@@ -112,22 +123,19 @@ impl Tree<'_> {
         range: &Range<usize>,
         scan: &mut Scan<'_>,
     ) -> ControlFlow<()> {
-        let entries = node.counted().take_while(|(all, _)| all.start < range.end);
-        let mut parts = entries.filter_map(|(all, entry)| Some((part_of(range, &all)?, entry)));
-        if node.level == 0 && scan.order == Order::Ascending {
-            return parts.try_for_each(|(_, entry)| (scan.visit)(entry.key, entry.value));
+        let mut indexes = node.indexes_of(range);
+        let order = scan.order;
+        if node.level > 0 && indexes.len() > 1 {
+            let all = in_order(indexes.clone(), order);
+            self.pages.read_ahead(all.map(|index| node.entry(index).child()));
         }
-        let mut parts: Vec<_> = parts.collect();
-        if scan.order == Order::Descending {
-            parts.reverse();
-        }
-        if node.level == 0 {
-            return parts.iter().try_for_each(|(_, entry)| (scan.visit)(entry.key, entry.value));
-        }
-        if parts.len() > 1 {
-            self.pages.read_ahead(parts.iter().map(|(_, entry)| entry.child()));
-        }
-        for (part, entry) in parts {
+        while let Some(index) = take_next(&mut indexes, order) {
+            let entry = node.entry(index);
+            if node.level == 0 {
+                (scan.visit)(entry.key, entry.value)?;
+                continue;
+            }
+            let Some(part) = part_of(range, &node.positions(index)) else { continue };
             let child = entry.child();
             let below = if scan.is_keeping || part.len() < child.count {
                 self.pages.load(child, node.level)
@@ -146,8 +154,8 @@ impl Tree<'_> {
     }
 
     fn each_page_below(&self, node: &Node, visit: &mut dyn FnMut(u64, &Node)) {
-        self.pages.read_ahead(node.children());
-        for child in node.children() {
+        self.pages.read_ahead(node.children_from(0));
+        for child in node.children_from(0) {
             let Some(below) = self.pages.load_once(child, node.level) else { return };
             visit(child.page, &below);
             self.each_page_below(&below, visit);

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use fastrand::Rng;
 
@@ -22,9 +23,9 @@ struct Stored {
 }
 
 impl Source for &Stored {
-    fn read(&self, number: u64) -> Option<Node> {
+    fn read(&self, number: u64) -> Option<Arc<Node>> {
         self.read_count.set(self.read_count.get() + 1);
-        Node::parse(self.pages.borrow().get(&number)?)
+        Node::parse(self.pages.borrow().get(&number)?).map(Arc::new)
     }
 
     fn read_ahead(&self, _: &[u64]) {}
