@@ -48,7 +48,7 @@
 //!   periods.
 //! * Before a server declares a suspect dead, it pings it one last time.
 //!
-//! Times and limits are in [`Settings`], and measurements in `docs/reference/performance.md`. Not supported: SWIM's regular exchange of the
+//! Times and limits are in [`Settings`], and measurements in `docs/reference/simulated-clusters.md`. Not supported: SWIM's regular exchange of the
 //! full state (the map replaces it), and encryption (left to the connections).
 //!
 //! **Owns** one server's view of the others, and the rumours and reports that it has yet to send.

@@ -1,4 +1,4 @@
-//! Measurements of many machines, for the tables of `docs/reference/performance.md` and, in small, for tests.
+//! Measurements of many machines, for the tables of `docs/reference/simulated-clusters.md` and, in small, for tests.
 
 use std::time::Duration;
 
