@@ -104,13 +104,12 @@ impl World {
     fn may_hide(&self, node: usize, slot: SlotId, record: &Record) -> bool {
         let may_vanish = |record: &Record| record.value.is_none() || record.expires_at_ms.is_some();
         let id = self.servers[node].id;
-        let others = self.servers.iter().filter(|host| host.id != id);
-        let mut hidden = others.filter_map(|host| host.disk.model()).flat_map(SimStorage::hidden);
-        let is_ambiguous = hidden.any(|other| {
-            may_vanish(record)
-                || may_vanish(other)
-                || (other.lsn, &other.key) == (record.lsn, &record.key)
-        });
+        let others = || self.servers.iter().filter(|host| host.id != id);
+        // A copy stays unverified after its own hidden records are back.
+        let is_another_unverified = others().any(|host| host.disk.has_unnamed_damage());
+        let mut hidden = others().filter_map(|host| host.disk.model()).flat_map(SimStorage::hidden);
+        let is_ambiguous = (may_vanish(record) && is_another_unverified)
+            || hidden.any(|it| may_vanish(it) || (it.lsn, &it.key) == (record.lsn, &record.key));
         let members = self.ecs.map.slot(slot).members().filter(|member| *member != id);
         let mut disks = members.filter_map(|member| self.model_of(member));
         !is_ambiguous && disks.any(|disk| disk.can_supply(slot, record))

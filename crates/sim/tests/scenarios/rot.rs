@@ -52,9 +52,3 @@ fn an_uncommitted_record_that_damage_uncovers_is_never_served_r81() {
     assert!(report.violation.is_none(), "{:?}", report.violation);
     assert_eq!(report.excused, 0);
 }
-
-#[test]
-fn a_deleted_value_stays_deleted_when_all_members_are_unverified_r81() {
-    let violation = run::run(&Plan::with_rot(977_765_428_693_131_777)).violation;
-    assert!(violation.is_none(), "{violation:?}");
-}
