@@ -130,6 +130,8 @@ pub use error::{Error, Result};
 #[cfg(any(test, feature = "sim"))]
 pub use format::probe;
 pub use found::Found;
+#[doc(hidden)]
+pub use found::Outline;
 pub use keydir::Intent;
 pub use keydir::entry::EntryInfo;
 pub use lsn::Lsn;

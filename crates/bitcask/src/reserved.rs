@@ -38,6 +38,18 @@ pub(crate) fn has_expiring_fields(value: &[u8]) -> bool {
     matches!(value.strip_prefix(&PREFIX), Some([EXPIRING_HASH, ..]))
 }
 
+/// The byte after the prefix in the head of a string that lies in pages, which needs `RCMANI7`.
+#[doc(hidden)]
+pub const PAGED_STRING: u8 = 7;
+
+/// Returns whether a value is the head of a string that lies in pages.
+#[doc(hidden)]
+#[must_use]
+#[inline]
+pub fn is_paged_string(value: &[u8]) -> bool {
+    is_reserved(value) && value.get(PREFIX.len()) == Some(&PAGED_STRING)
+}
+
 /// Bytes before the user's key in a key of a further database.
 pub const DATABASE_PREFIX_LEN: usize = PREFIX.len() + 2;
 

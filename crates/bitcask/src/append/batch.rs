@@ -12,7 +12,7 @@ use crate::format::record_info::{Content, RecordInfo};
 use crate::found::Found;
 use crate::keydir::entry::{Entry, EntryInfo};
 use crate::lsn::Lsn;
-use crate::reserved::{Space, has_expiring_fields, is_reserved};
+use crate::reserved::{Space, has_expiring_fields, is_paged_string, is_reserved};
 use crate::slot_id::{Generation, SlotId};
 use crate::write::{Op, Request, Write};
 
@@ -72,6 +72,7 @@ impl Batch {
             Space::Internal => Version::ReservedKeys,
             Space::Database(0) if !is_reserved(value) => Version::Plain,
             Space::Database(_) if has_expiring_fields(value) => Version::ExpiringFields,
+            Space::Database(_) if is_paged_string(value) => Version::PagedStrings,
             Space::Database(_) | Space::Page | Space::Anchor => Version::Collections,
         });
         self.records.push(Placed {

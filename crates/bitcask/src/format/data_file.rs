@@ -421,6 +421,19 @@ impl DataFile {
         Error::Corrupt { path: self.path(), offset, what }
     }
 
+    /// Fills `buf` with the beginning of the record at `offset`. Returns its head if that is whole,
+    /// and the first bytes of its value, which are not checked.
+    pub(crate) fn read_head<'b>(
+        &self,
+        offset: u64,
+        buf: &'b mut [u8],
+    ) -> Option<(Head<'b>, &'b [u8])> {
+        let read_len = self.read(buf, offset).ok()?;
+        let bytes = buf.get(..read_len)?;
+        let head = Head::parse(bytes, self.seed, offset)?;
+        Some((head, bytes.get(head.len()..)?))
+    }
+
     /// Reads the record of `len` bytes at `offset` into the front of `buf` and checks all of it.
     pub(crate) fn read_record<'b>(
         &self,

@@ -51,8 +51,10 @@ const FLAGS_OFFSET: usize = 27;
 const EXPIRY_LEN: usize = 8;
 /// Length of a record that is a request id alone, in bytes.
 pub(crate) const REQUEST_RECORD_LEN: usize = HEADER_LEN + Request::LEN;
+/// The most bytes before a record's key: the fixed header and both extensions.
+pub(crate) const KEY_OFFSET_MAX: usize = HEADER_LEN + EXPIRY_LEN + Request::LEN;
 /// The longest head (fixed header, extensions, key), in bytes: what is read before a length can be trusted.
-pub(crate) const HEAD_LEN_MAX: usize = HEADER_LEN + EXPIRY_LEN + Request::LEN + u16::MAX as usize;
+pub(crate) const HEAD_LEN_MAX: usize = KEY_OFFSET_MAX + u16::MAX as usize;
 /// The longest value a header may claim, in bytes; above [`Config::VALUE_LEN_CEILING`](crate::Config).
 const VALUE_LEN_CEILING: u32 = 1 << 27;
 

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use crate::engine::MOVED_COUNT_MAX;
 use crate::error::{Error, Result};
 use crate::format::codec::{to_u32, to_usize};
-use crate::format::record::Head;
-use crate::found::Found;
+use crate::format::record::{Head, KEY_OFFSET_MAX, Kind};
+use crate::found::{Found, Outline};
 use crate::keydir::Intent;
 use crate::keydir::entry::{Entry, EntryInfo};
 use crate::lsn::Lsn;
+use crate::reserved::{PREFIX, is_reserved};
 use crate::rules::{damage, tombstones};
 use crate::slot_id::SlotId;
 use crate::slot_records::{self, Page, Record, Records};
@@ -62,6 +63,25 @@ impl Store {
         };
         drop(locked);
         Some((!self.has_expired(&read)).then(|| read.found(buf)))
+    }
+
+    /// Returns the length and the expiry of a string in one record, and reads only that record's
+    /// head. So it does not notice a damaged value. Returns `None` if the key has anything else, or
+    /// the head cannot be read: [`get`](Self::get) then tells more.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn outline(&self, slot: SlotId, key: &[u8]) -> Option<Outline> {
+        let entry = self.engine.keydir.find(slot, key).flatten()?;
+        let len = (KEY_OFFSET_MAX + key.len() + PREFIX.len()).min(entry.record_len as usize);
+        let mut buf = vec![0; len];
+        self.engine.files.with(entry.file, |file| {
+            let (head, beginning) = file.read_head(entry.offset.into(), &mut buf)?;
+            let is_expected = head.kind == Kind::Put && head.key == key && head.lsn == entry.lsn;
+            if !is_expected || is_reserved(beginning) {
+                return None;
+            }
+            Some(Outline { value_len: head.value_len as usize, expires_at_ms: head.expires_at_ms })
+        })?
     }
 
     /// Makes reads or writes of these keys faster, if this thread does them next. It changes nothing, reads no file and never waits

@@ -22,6 +22,7 @@
 //! | `RCMANI4` | they may also have [reserved keys](crate::reserved), which earlier programs would take for users' keys |
 //! | `RCMANI5` | they may also have further databases and collections, which earlier programs would hide or take for strings |
 //! | `RCMANI6` | they may also have hashes with expiring fields, which earlier programs cannot read |
+//! | `RCMANI7` | they may also have strings in pages, which earlier programs would take for damaged collections |
 //!
 //! A folder has the lowest [`Version`] that its records need. The manifest is written anew and synced before the
 //! first record that needs a higher one is appended. The version never falls.
@@ -40,6 +41,8 @@ const MAGIC_WITH_RESERVED_KEYS: &[u8; 8] = b"RCMANI4\n";
 const MAGIC_WITH_COLLECTIONS: &[u8; 8] = b"RCMANI5\n";
 /// The magic of version 6.
 const MAGIC_WITH_EXPIRING_FIELDS: &[u8; 8] = b"RCMANI6\n";
+/// The magic of version 7.
+const MAGIC_WITH_PAGED_STRINGS: &[u8; 8] = b"RCMANI7\n";
 /// The magic of version 1.
 const OLD_MAGIC: &[u8; 8] = b"RCMANI1\n";
 const HEADER_LEN: usize = 28;
@@ -103,6 +106,7 @@ pub(crate) fn parse(bytes: &[u8]) -> std::result::Result<Parsed, (usize, &'stati
             MAGIC_WITH_RESERVED_KEYS => Version::ReservedKeys,
             MAGIC_WITH_COLLECTIONS => Version::Collections,
             MAGIC_WITH_EXPIRING_FIELDS => Version::ExpiringFields,
+            MAGIC_WITH_PAGED_STRINGS => Version::PagedStrings,
             _ => return None,
         };
         let store_id = reader.u128()?;
@@ -156,6 +160,7 @@ pub(crate) fn encode(store_id: u128, state: &State) -> (Vec<u8>, u64) {
         Version::ReservedKeys => MAGIC_WITH_RESERVED_KEYS,
         Version::Collections => MAGIC_WITH_COLLECTIONS,
         Version::ExpiringFields => MAGIC_WITH_EXPIRING_FIELDS,
+        Version::PagedStrings => MAGIC_WITH_PAGED_STRINGS,
     };
     let mut bytes = encode_header(magic, store_id).to_vec();
     for edit in state.edits() {

@@ -40,6 +40,8 @@ pub(crate) enum Version {
     Collections = 5,
     /// Hashes whose fields have deadlines.
     ExpiringFields = 6,
+    /// Strings that lie in pages.
+    PagedStrings = 7,
 }
 
 /// What is alive.
