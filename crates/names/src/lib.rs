@@ -9,10 +9,12 @@
 //! | `a`, an id 16 | the *anchor* of these pages: its value is their owner's name, or a cut (R64) | the same |
 //!
 //! A collection's key has its *head* as value. A head begins with the same prefix, which no string may. Its
-//! type (1 byte) and the id of its pages follow. The id is zero if it has no anchor.
+//! type (1 byte) and the id of its pages follow. The id is zero if it has no anchor. A large string that
+//! has been edited has a head too (R91).
 
 mod cut;
 mod field_expiry;
+mod paged_string;
 
 use std::borrow::Cow;
 use std::ops::Deref;
@@ -21,8 +23,12 @@ use bitcask::reserved::{ANCHOR, DATABASE, PAGE, PREFIX, is_reserved};
 use hashring::{SlotId, Token};
 
 #[doc(hidden)]
+pub use bitcask::reserved::is_paged_string;
+#[doc(hidden)]
 pub use cut::{Cut, Subtree};
 pub use field_expiry::{Deadlines, FieldExpiry};
+#[doc(hidden)]
+pub use paged_string::{PagedString, ReadPage, StringLayout};
 
 /// The number of databases.
 pub const DATABASE_COUNT: u8 = 16;
@@ -48,7 +54,7 @@ pub fn key_in(name: &[u8]) -> Option<(u8, &[u8])> {
     }
 }
 
-/// Returns whether a value is the head of a collection.
+/// Returns whether a value is the head of a collection, or of a string in pages.
 #[must_use]
 #[inline]
 pub fn is_head(value: &[u8]) -> bool {

@@ -40,6 +40,8 @@ pub enum Feature {
     RisingTime,
     /// Primaries know what blocked clients wait for (R90).
     KnownWaits,
+    /// A large string that is edited lies in pages (R91).
+    PagedStrings,
 }
 
 impl Level {
@@ -62,7 +64,8 @@ impl Level {
             | Feature::CountsBySlot
             | Feature::ScriptsThatAsk
             | Feature::RisingTime
-            | Feature::KnownWaits => Self::REPAIRS,
+            | Feature::KnownWaits
+            | Feature::PagedStrings => Self::REPAIRS,
         }
     }
 }

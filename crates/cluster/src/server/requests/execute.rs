@@ -76,6 +76,8 @@ impl Server {
         self.replica_alone(slot, request.map(RequestId::from), storage)?;
         let ran = match self.run_update(slot, key, compute, storage) {
             Ok(ran) if ran.locked.is_some() => return None,
+            // A command for one string writes an atomic batch too, if the string has pages (R91).
+            Ok(ran) if request.is_some() && ran.changes.len() > 1 => return None,
             // Only the replicated path refuses the writes behind it by their request ids (R46).
             Err(Refusal::NeedsLocks) if request.is_some() => return None,
             Ok(ran) => ran,
