@@ -53,9 +53,9 @@ fn a_member_that_fails_or_is_long_or_large_leaves_the_others_in_their_order_r67(
     let cluster = Cluster::steady(3);
     let server = &cluster.servers[0];
     let mut client = Resp::connect(server.address());
-    client.words("SETRANGE large 300000 x");
-    client.words("SETRANGE huge 9000000 x");
-    client.words("SETRANGE huger 9000000 x");
+    for (key, len) in [("large", 300_001), ("huge", 9_000_001), ("huger", 9_000_001)] {
+        client.ask(&["SET", key, &"x".repeat(len)]);
+    }
     let many = "for i = 1, 3000 do redis.call('incr','m'..i) end return redis.call('incr','m1')";
     let sha = String::from_utf8(client.ask(&["SCRIPT", "LOAD", many])).unwrap();
     for (odd, beginning) in [

@@ -36,9 +36,13 @@ pub(crate) fn broken_collections(
         copies::settle(&store, slot).map_err(io::Error::other)?;
         for record in store.records(slot, Lsn::default()).map_err(io::Error::other)? {
             let record = record.map_err(io::Error::other)?;
-            let is_head = record.value.is_some_and(|value| names::is_head(&value));
-            let key = names::key_in(&record.key).filter(|_| is_head && is_wanted(&record.key));
+            let Some(head) = record.value.filter(|value| names::is_head(value)) else { continue };
+            let key = names::key_in(&record.key).filter(|_| is_wanted(&record.key));
             let Some((database, key)) = key else { continue };
+            if names::is_paged_string(&head) {
+                broken.extend(paged_string(&store, slot, database, key, &head).err());
+                continue;
+            }
             let mut collection = Collection::new(&store, slot, database, key, None);
             collection.walk.iter_mut().for_each(Walk::include_ranks);
             let failure = std::iter::from_fn(|| collection.next(&store)).find_map(Result::err);
@@ -46,6 +50,22 @@ pub(crate) fn broken_collections(
         }
     }
     Ok(broken)
+}
+
+/// Returns the string in pages that has this head, or why its key cannot be read.
+pub(crate) fn paged_string(
+    store: &Store,
+    slot: SlotId,
+    database: u8,
+    key: &[u8],
+    head: &[u8],
+) -> Result<Vec<u8>, String> {
+    let why = match copies::read_paged_string(store, slot, head) {
+        Ok(Some(value)) => return Ok(value),
+        Ok(None) => "a page of this key is missing or damaged".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    Err(format!("key {} cannot be read whole: {why}", shown_key(database, key)))
 }
 
 /// A collection that is being read.

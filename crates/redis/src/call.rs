@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bitcask::reserved::DATABASE_PREFIX_LEN;
+use names::PagedString;
 use resp::{Arg, Protocol, Writer, parse_integer};
 
 use crate::command::{Command, PutArgs, Run, Wait};
@@ -13,6 +14,7 @@ use crate::execution::run_time::RunTime;
 use crate::flag::Flag;
 use crate::table;
 use crate::types::collection::{CUT_COUNT_MIN, LEAF_LEN_MAX};
+use crate::types::string::CHUNK_LEN;
 
 /// The reply to a repeated request whose first result is gone.
 pub const RESULT_GONE: &str = "ERR the command was carried out, but its result is no longer known";
@@ -100,6 +102,12 @@ pub struct CallContext {
     /// Whether all servers answer questions about their clients and subscribers (R48).
     #[doc(hidden)]
     pub has_peer_questions: bool,
+    /// Whether all servers know strings in pages (R48).
+    #[doc(hidden)]
+    pub has_paged_strings: bool,
+    /// The bytes of a chunk of a string that moves into pages. Tests use less (R91).
+    #[doc(hidden)]
+    pub chunk_len: u16,
     /// A removal of so many whole pages leaves them to the sweep (R64).
     #[doc(hidden)]
     pub cut_count_min: u16,
@@ -136,6 +144,8 @@ impl CallContext {
             has_large_requests: true,
             has_redis_74_commands: true,
             has_peer_questions: true,
+            has_paged_strings: true,
+            chunk_len: CHUNK_LEN,
             cut_count_min: CUT_COUNT_MIN,
             slot_len_max: usize::MAX,
             is_counted_read: false,
@@ -441,17 +451,26 @@ impl<'a> Call<'a> {
         };
         let begin = out.len();
         let mut writer = Writer::new(out, self.cx.protocol);
-        if self.command.is(Flag::ReadOnly) {
-            hits::note(self.cx.alive(current).is_some());
-        }
-        let change = match self.cx.alive(current) {
+        let live = self.cx.alive(current);
+        let change = match live {
             current if self.command.is(Flag::AnyType) => run(self, current, &mut writer),
-            // Wrong arguments are reported first.
-            Some(head) if names::is_head(head.value) => {
-                run(self, None, &mut writer).and(Err(Failure::WRONG_TYPE))
-            }
+            Some(head) if names::is_head(head.value) => match PagedString::parse(head.value) {
+                Some(string) if self.command.is(Flag::NoValue) => {
+                    self.run_on_len(string.layout.len, &mut writer)
+                }
+                Some(_) => Ok(Change::NeedsPages),
+                // Wrong arguments are reported first.
+                None => run(self, None, &mut writer).and(Err(Failure::WRONG_TYPE)),
+            },
             current => run(self, current, &mut writer),
         };
+        if matches!(change, Ok(Change::NeedsPages)) {
+            out.truncate(begin);
+            return Change::NeedsPages;
+        }
+        if self.command.is(Flag::ReadOnly) {
+            hits::note(live.is_some());
+        }
         let change = change.and_then(|change| match change.makes_a_head(current) {
             true if !mutant!("a string that begins like a head") => Err(Failure::RESERVED_VALUE),
             _ => Ok(change),

@@ -15,9 +15,15 @@ use crate::pubsub::subscriptions::Kind;
 use crate::server::Server;
 use crate::survey::View;
 use crate::types::collection::Database;
+use crate::types::string::{Parts, Patch};
 
 /// Executes a command for one key: writes the reply, and returns the key's change.
 pub(crate) type RunOne = fn(&Call<'_>, Option<Current<'_>>, &mut Writer<'_>) -> Outcome<Change>;
+
+/// Executes a command for parts of a string: writes the reply, and returns the bytes that change.
+/// The patches are in ascending order, and do not overlap.
+pub(crate) type OnParts =
+    for<'c> fn(&'c Call<'_>, &dyn Parts, &mut Writer<'_>) -> Outcome<Vec<Patch<'c>>>;
 
 /// A command's function, by what it needs. Each writes the reply.
 #[derive(Clone, Copy, Debug)]
@@ -101,6 +107,8 @@ pub struct Command {
     /// The first key, the last one (-1 is the last argument), and the distance between two.
     pub(crate) keys: (i64, i64, i64),
     pub(crate) run: Run,
+    /// The function that [`on_record`](crate::execution::strings::on_record) runs, and that also runs on pages.
+    pub(crate) on_parts: Option<OnParts>,
     pub(crate) origin: Origin,
     pub(crate) summary: &'static str,
     /// What it needs for its key number so-and-so, if that is not what `readonly` suggests.
@@ -150,6 +158,7 @@ pub(crate) const fn command(
         flag_bits: 0,
         keys,
         run,
+        on_parts: None,
         origin,
         summary,
         key_use: None,
@@ -193,6 +202,10 @@ impl Command {
     /// Says that it needs no permission to read.
     pub(crate) const fn only_writes(self) -> Self {
         self.key_use(|_, _| KeyUse::Write)
+    }
+
+    pub(crate) const fn on_parts(self, run: OnParts) -> Self {
+        Self { on_parts: Some(run), ..self }
     }
 
     pub(crate) const fn grows_to(self, len: fn(&Call<'_>) -> usize) -> Self {

@@ -32,6 +32,8 @@ pub(crate) enum Flag {
     Sub,
     /// It needs to know only whether its keys have values. A function for one key is shown an empty one.
     Blind,
+    /// It needs no more of a string than its length and its expiry.
+    NoValue,
     /// Its first argument is the hash of a script.
     Hashed,
     /// It is executed at once in a transaction.

@@ -13,7 +13,7 @@ use node::copies::{publish_pending, settle};
 use crate::data::entry::{End, Entry, Found, Place};
 use crate::data::piece::{Part, Piece};
 use crate::data::source::Source;
-use crate::stored::{Collection, open};
+use crate::stored::{Collection, open, paged_string};
 
 use super::backup_manifest::{Slots, slot_of};
 
@@ -105,12 +105,16 @@ impl Current {
         Ok(None)
     }
 
-    /// Returns a string. A collection is begun, and other records are not restored.
-    fn found(&mut self, slot: SlotId, record: Record) -> Option<Found> {
-        let value = record.value.filter(|_| self.slots.contains(&slot_of(&record.key)))?;
+    /// Returns a string. A collection is begun, and other records are not restored. `left_out` is
+    /// told why a string's pages cannot be read.
+    fn found(&mut self, slot: SlotId, record: Record, left_out: &mut Vec<String>) -> Option<Found> {
+        let mut value = record.value.filter(|_| self.slots.contains(&slot_of(&record.key)))?;
         let (database, key) = names::key_in(&record.key)?;
         let (key, end) = (key.to_vec(), record.expires_at_ms.map(End));
-        if names::is_head(&value) {
+        if names::is_paged_string(&value) {
+            let whole = paged_string(&self.store, slot, database, &key, &value);
+            value = whole.map_err(|why| left_out.push(why)).ok()?;
+        } else if names::is_head(&value) {
             self.collection = Some(Collection::new(&self.store, slot, database, &key, end));
             return None;
         }
@@ -144,7 +148,7 @@ impl Source for BackupSource {
             current.collection = None;
             match current.records.as_mut().and_then(|(slot, all)| Some((*slot, all.next()?))) {
                 Some((slot, Ok(record))) => {
-                    if let Some(found) = current.found(slot, record) {
+                    if let Some(found) = current.found(slot, record, &mut self.left_out) {
                         self.position = self.position.saturating_add(1);
                         return Ok(found);
                     }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bitcask::{Record, SlotId};
-use node::{HeldCopy, Node, Pass, engine_slot};
+use node::{HeldCopy, Node, Pass, copies, engine_slot};
 use redis::copy_reads::{SlotRecords, execute};
 use redis::{CallContext, FieldExpiry};
 use resp::{Protocol, Reply, Writer, read_reply};
@@ -80,7 +80,8 @@ impl Pull {
                 while out.len() < ANSWER_LEN_GOAL {
                     match pass.next_key() {
                         Ok(Some((slot, record))) => {
-                            write_key(pass, slot, &record, self.cx, &mut out)
+                            let record = with_whole_string(pass, slot, record, node)?;
+                            write_key(pass, slot, &record, self.cx, &mut out);
                         }
                         Ok(None) => break,
                         Err(_) if node.repair_copy(&pass.store) => {}
@@ -130,6 +131,27 @@ impl Pull {
     }
 }
 
+/// Returns a record with its whole value, if that is a string in pages (R91). It keeps its head if
+/// a page is missing.
+fn with_whole_string(
+    pass: &Pass,
+    slot: SlotId,
+    record: Record,
+    node: &Node,
+) -> bitcask::Result<Record> {
+    let Some(head) = record.value.as_deref().filter(|it| names::is_paged_string(it)) else {
+        return Ok(record);
+    };
+    loop {
+        match copies::read_paged_string(&pass.store, slot, head) {
+            Ok(None) => return Ok(record),
+            Ok(value) => return Ok(Record { value, ..record }),
+            Err(_) if node.repair_copy(&pass.store) => {}
+            Err(error) => return Err(error),
+        }
+    }
+}
+
 /// Appends an array of slot, database, key, expiry or -1, whether fields expire, and a string's value
 /// or the reply to `TYPE`.
 fn write_key(pass: &Pass, slot: SlotId, record: &Record, mut cx: CallContext, out: &mut Vec<u8>) {
@@ -145,7 +167,9 @@ fn write_key(pass: &Pass, slot: SlotId, record: &Record, mut cx: CallContext, ou
     writer.bulk(key);
     writer.integer(end_ms.map_or(-1, |ms| ms.try_into().unwrap_or(i64::MAX)));
     writer.integer(field_expiry.is_some().into());
-    if names::is_head(value) {
+    if names::is_paged_string(value) {
+        writer.error("ERR a page of this key is missing");
+    } else if names::is_head(value) {
         cx.database = database;
         let records = &mut SlotRecords::new(&pass.store, slot, cx);
         writer.raw(&execute(records, cx, vec![b"TYPE".into(), key.into()]));

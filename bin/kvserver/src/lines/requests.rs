@@ -196,6 +196,8 @@ fn encode(
     let name = || key.into();
     let echo = echo.unwrap_or_default().into();
     let reply = match machine_reply {
+        // The string has moved into pages while the read waited. The next try finds it there.
+        MachineReply::Value(Some((value, _))) if names::is_paged_string(value) => Reply::Stopped,
         MachineReply::Value(Some((value, _))) if names::is_head(value) => {
             return refuse(kind, key, node::COLLECTION_REASON, dialect, out);
         }

@@ -15,11 +15,13 @@
 //!
 //! If a record cannot be read, the answer ends with an error that names the cursor after it.
 
+use std::sync::Arc;
+
 use access::Login;
 use bitcask::{Lsn, Record, Records, SLOT_COUNT, SlotId, Store};
-use cluster::ListMark;
+use cluster::{ListMark, Refusal, Reply as MachineReply};
 use net::Replies;
-use node::{Node, engine_slot};
+use node::{Node, Pipeline, engine_slot};
 use protocol::{Dialect, Reply};
 
 /// Bytes of entries after which an answer ends, even if more were requested.
@@ -32,7 +34,9 @@ pub(crate) struct Source<'a> {
     pub(crate) epoch: u32,
     pub(crate) dialect: Dialect,
     /// It returns the entries of the slots whose primary it is. Other slots are skipped.
-    pub(crate) node: &'a Node,
+    pub(crate) node: &'a Arc<Node>,
+    /// The connection's number.
+    pub(crate) number: u64,
     /// Keys that this user may not read are left out.
     pub(crate) login: &'a Login,
 }
@@ -74,6 +78,38 @@ impl Source<'_> {
             return Ok(self.store.record(slot, &record.key)?.unwrap_or(record));
         }
         Ok(record)
+    }
+
+    /// Returns a record as its key is now, with a string in pages as one value (R91). The error
+    /// says whether another try may succeed.
+    fn whole(&self, record: Record, replies: &mut Replies) -> Result<Record, End> {
+        let has_pages = record.value.as_deref().is_some_and(names::is_paged_string);
+        if !has_pages || !self.login.may_read(&record.key) {
+            return Ok(record);
+        }
+        let pipeline = &mut Pipeline::new(self.node, self.number);
+        let value = match self.node.get_by_snapshot(&record.key, pipeline, replies) {
+            Some(MachineReply::Value(found)) => found.map(|(value, _)| value.to_vec()),
+            Some(MachineReply::Refused(refusal)) if !refusal.is_transient() => {
+                let why = if refusal == Refusal::Broken { "is damaged" } else { "is too large" };
+                return Err(format!("the value of {} {why}", record.key.escape_ascii()).into());
+            }
+            _ => return Err(End::Stopped),
+        };
+        Ok(Record { value, expires_at_ms: None, ..record })
+    }
+
+    /// Returns the next record of a walk.
+    fn next_of(
+        &self,
+        walk: &mut Records,
+        mark: &ListMark,
+        replies: &mut Replies,
+    ) -> Option<Result<Record, End>> {
+        Some(match walk.next()?.and_then(|record| self.renewed(record, mark)) {
+            Ok(record) => self.whole(record, replies),
+            Err(error) => Err(error.to_string().into()),
+        })
     }
 }
 
@@ -163,7 +199,7 @@ impl Scanner {
         let mut walk = self.begin(source, &mut at)?;
         let (mut given, mut len, mut hidden_len) = (0, 0, 0);
         while given < count && len < ANSWER_LEN_MAX {
-            match walk.next().map(|record| source.renewed(record?, &mark)) {
+            match source.next_of(&mut walk, &mark, replies) {
                 // A cursor must not show a key that its user may not read.
                 Some(Ok(Record { key, value, .. }))
                     if !source.login.may_read(&key)
@@ -182,7 +218,10 @@ impl Scanner {
                     at.key = key;
                 }
                 Some(Ok(Record { key, value: None, .. })) => at.key = key,
-                Some(Err(error)) => {
+                // The entries so far are valid, and the next answer begins behind them.
+                Some(Err(End::Stopped)) if given > 0 => return Ok((Some(at.to_string()), given)),
+                Some(Err(End::Stopped)) => return Err(End::Stopped),
+                Some(Err(End::Error(error))) => {
                     let next = at.to_string();
                     self.paused_walk = Some((at, walk));
                     return Err(format!("{error}; on this connection, go on with {next}").into());

@@ -12,8 +12,8 @@ use bitcask::Found;
 use cluster::Time;
 use hashring::Token;
 use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
-use node::request_counts;
 use node::{BATCH_COUNT_MAX, Batch, KeyRead, MultiKey, Node, Outcome, Pipeline, engine_slot};
+use node::{copies, request_counts};
 use protocol::{Condition, Error, Framer, Range, Reply, Request, With, write_ranges};
 
 use super::backups::Backup;
@@ -317,9 +317,9 @@ impl LineSession {
         if requests.is_empty() && replies.is_idle() && self.read_by_permit(kind, read, replies) {
             return;
         }
-        if self.node.must_ask_primary(read) {
+        if self.node.must_ask_primary(read) || self.node.has_paged_string(read.slot, &key) {
             self.submit(requests, replies);
-            return self.read_at_primary(kind, &key, replies);
+            return self.read_by_snapshot(kind, &key, replies);
         }
         if requests.write_tokens.contains(&token) {
             self.submit(requests, replies);
@@ -335,9 +335,9 @@ impl LineSession {
         }
     }
 
-    /// Answers a read with what the primary says, after all earlier requests. A refusal would not
-    /// do: plain clients ask the same replica again.
-    fn read_at_primary(&mut self, kind: Kind, key: &[u8], replies: &mut Replies) {
+    /// Answers a read that needs the primary or pages, after all earlier requests. A refusal would
+    /// not do: plain clients ask the same replica again.
+    fn read_by_snapshot(&mut self, kind: Kind, key: &[u8], replies: &mut Replies) {
         replies.wait_completed();
         let new = || Box::new(Pipeline::new(&self.node, self.number));
         let pipeline = self.pipeline.get_or_insert_with(new);
@@ -350,8 +350,10 @@ impl LineSession {
     /// Answers a read without the state machine, if the state machine has permitted that.
     fn read_by_permit(&mut self, kind: Kind, read: KeyRead<'_>, replies: &mut Replies) -> bool {
         let (key, dialect) = (read.key, self.common.dialect);
-        let answer = |found: Option<Found<'_>>| {
-            read_replies::answer(kind == Kind::Read, key, found, dialect, replies);
+        let mut has_pages = false;
+        let answer = |found: Option<Found<'_>>| match found {
+            Some(head) if names::is_paged_string(head.value) => has_pages = true,
+            found => read_replies::answer(kind == Kind::Read, key, found, dialect, replies),
         };
         // A large value must wait for memory first.
         let len_max = LARGE_REPLY_LEN - 1;
@@ -359,7 +361,7 @@ impl LineSession {
         if self.record.capacity() > RECORD_LEN_KEPT {
             self.record = Vec::new();
         }
-        is_answered
+        is_answered && !has_pages
     }
 
     /// Limits the values that wait in memory for the outcome of earlier writes, and claims memory for a large value. Returns whether
@@ -448,6 +450,10 @@ impl LineSession {
         let (mut buf, slot) = (Vec::new(), self.node.slot_of(token));
         let slot = engine_slot(slot);
         let found = self.common.store.get(slot, key, &mut buf).ok()??;
+        if names::is_paged_string(found.value) {
+            // An edit may come between two pages, but the value is only a guess anyway.
+            return copies::read_paged_string(&self.common.store, slot, found.value).ok()?;
+        }
         (!names::is_head(found.value)).then(|| found.value.to_vec())
     }
 
@@ -510,6 +516,7 @@ impl LineSession {
                     epoch: self.node.epoch(),
                     dialect: common.dialect,
                     node: &self.node,
+                    number: self.number,
                     login: &self.login,
                 };
                 self.scanner.scan(&source, cursor, count, replies);

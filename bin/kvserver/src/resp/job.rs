@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bitcask::Found;
+use bitcask::{Found, Outline};
 use cluster::execution::batch::{BatchTime, Member};
 use cluster::execution::{Budget, Choice, Exit, Nature, Profile, Way};
 use cluster::feed::{Announcer, Classes};
@@ -17,7 +17,7 @@ use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, ScriptSettings, T
 use redis::memory_limits::request_len_max;
 use redis::{CallContext, Current, Notices, Request, RunTime};
 
-use super::budget::budget;
+use super::budget::{STRING_READ, budget};
 use super::connection::Reach;
 use super::link_replies::read_outcome;
 use super::link_requests::write_request;
@@ -64,6 +64,7 @@ pub(super) fn set_level(cx: &mut CallContext, map: &Map) {
     cx.has_large_requests = map.allows(Feature::LargeRequests);
     cx.has_redis_74_commands = map.allows(Feature::Redis74Commands);
     cx.has_peer_questions = map.allows(Feature::PeerQuestions);
+    cx.has_paged_strings = map.allows(Feature::PagedStrings);
 }
 
 /// Returns what decides the way of a request.
@@ -187,7 +188,7 @@ impl<'a> Job<'a> {
     }
 
     /// Appends the reply to a read, if this server has a permit and the value has at most `len_max`
-    /// bytes. Returns whether it has.
+    /// bytes. Returns whether it has. Of a string in pages it reads what needs no claim of memory.
     pub(super) fn read_by_permit(
         &self,
         node: &Node,
@@ -202,10 +203,31 @@ impl<'a> Job<'a> {
             self.request.read(current, out);
             return true;
         }
-        node.read_by_permit(read, buf, len_max, |found| {
+        if self.request.needs_only_outline()
+            && let Some(Outline { value_len, expires_at_ms }) = node.outline_by_permit(read)
+        {
+            self.request.read_outline(value_len, expires_at_ms, out);
+            return true;
+        }
+        let mut paged_len = None;
+        let is_permitted = node.read_by_permit(read, buf, len_max, |found| {
             let current = |Found { value, expires_at_ms, .. }| Current { value, expires_at_ms };
-            self.request.read(found.map(current), out);
-        })
+            if !self.request.read(found.map(current), out) {
+                paged_len = found.map(|head| self.request.paged_read_len(head.value));
+            }
+        });
+        match paged_len {
+            None => is_permitted,
+            Some(len) => len < LARGE_REPLY_LEN && self.read_pages(node, buf, out),
+        }
+    }
+
+    /// Appends the reply to a read of a string in pages, if this server may answer it now.
+    #[cold]
+    fn read_pages(&self, node: &Node, buf: &mut Vec<u8>, out: &mut Vec<u8>) -> bool {
+        let Ok(reply) = node.run_as_read(self, Attempt::default(), buf) else { return false };
+        out.extend_from_slice(&reply);
+        true
     }
 }
 
@@ -229,6 +251,10 @@ impl Routable for Job<'_> {
                 visit(key);
             }
         }
+    }
+
+    fn paged_read_len(&self, value: &[u8]) -> usize {
+        self.request.paged_read_len(value)
     }
 
     fn task(&self, attempt: Attempt) -> Task<'_> {
@@ -367,7 +393,8 @@ impl Compute for Job<'_> {
     }
 
     fn budget(&self) -> &Budget {
-        budget()
+        let is_string_read = self.command.access != Access::Write && !self.may_run_long();
+        if is_string_read { &STRING_READ } else { budget() }
     }
 
     fn is_script(&self) -> bool {

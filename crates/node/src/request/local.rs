@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use bitcask::Intent;
+use bitcask::{Found, Intent};
 use cluster::router::Access;
 use cluster::{Refusal, Reply, SlotId};
 use names::token_of;
@@ -27,7 +27,7 @@ use crate::request::routable::{Attempt, Routable};
 use crate::storage::adapter::engine_slot;
 
 /// Longest record that the engine's cache keeps.
-const CACHED_LEN_MAX: usize = 4096;
+pub(super) const CACHED_LEN_MAX: usize = 4096;
 
 /// Lists of up to so many requests stay on the stack. It is a usual depth of pipelines.
 const USUAL_COUNT: usize = 16;
@@ -119,11 +119,14 @@ impl Node {
 
     /// Reads an update's short values into the engine's cache, so that the lock is not held while a
     /// file is read. Returns the bytes of all its values.
-    fn fetch_short_values(&self, request: &impl Routable, buf: &mut Vec<u8>) -> usize {
+    pub(super) fn fetch_short_values(&self, request: &impl Routable, buf: &mut Vec<u8>) -> usize {
         let mut len = 0;
         self.visit_keys(request, |slot, key| {
             len += match self.store.get_up_to(engine_slot(slot), key, CACHED_LEN_MAX, buf) {
-                Ok(found) => found.map_or(0, |it| key.len() + it.value.len()),
+                Ok(Some(Found { value, .. })) => {
+                    key.len() + value.len() + request.paged_read_len(value)
+                }
+                Ok(None) => 0,
                 // Damage shows when the value is needed.
                 Err(_) => self.record_len(slot, key),
             };

@@ -8,9 +8,10 @@ use std::collections::BTreeSet;
 use cluster::execution::Budget;
 use cluster::feed::{Announcer, Classes, Event};
 use cluster::router::{self, Access};
-use cluster::txn::Plan;
+use cluster::txn::{Plan, READ_LEN_MAX};
 use cluster::{Compute, Current, Lsn, NewState, Records, Refusal, Reply, SlotId, Update};
 use hashring::Token;
+use names::PagedString;
 use net::Replies;
 use protocol::{Change, Dialect, MultiKeyReply, Snapshot, Transaction};
 
@@ -27,6 +28,12 @@ const REPLY_KEPT_MS: u64 = 120_000;
 
 /// Why the line protocol cannot read a key whose value is a head.
 pub const COLLECTION_REASON: &str = "the key holds a collection, which only Redis clients can read";
+
+/// Why it cannot read a string of which a page is missing.
+const DAMAGED_REASON: &str = "a page of this key is missing or damaged";
+
+/// The reply to [`MultiKey::Get`] for such a string. No version is so short.
+const DAMAGED_REPLY: &[u8] = b"!";
 
 /// A request of the line protocol for several keys.
 #[derive(Debug)]
@@ -108,8 +115,8 @@ impl MultiKey<'_> {
 }
 
 impl Node {
-    /// Executes a get as a snapshot of one key, which asks the primary if it must. Returns `None`
-    /// if the client is gone.
+    /// Executes a get as a snapshot of one key, which asks the primary if it must, and reads a
+    /// string in pages whole. Returns `None` if the client is gone.
     pub fn get_by_snapshot(
         &self,
         key: &[u8],
@@ -118,6 +125,9 @@ impl Node {
     ) -> Option<Reply> {
         let mut job = Job::new(MultiKey::Get(key), self);
         Some(match job.execute(self, pipeline, replies)? {
+            Reply::Updated { reply, .. } if *reply == *DAMAGED_REPLY => {
+                Reply::Refused(Refusal::Broken)
+            }
             Reply::Updated { reply, .. } => {
                 let found = reply.split_first_chunk();
                 Reply::Value(
@@ -204,28 +214,105 @@ fn transact(
     Ok(())
 }
 
-/// Appends the state of each key, or an error if one is a collection.
+/// Gives a key's value to `look`, unless it is a string in pages. That is returned as its version
+/// and its head.
+fn read_unless_paged(
+    records: &mut dyn Records,
+    key: &[u8],
+    mut look: impl FnMut(Option<Current<'_>>),
+) -> Result<Option<(Lsn, Vec<u8>)>, Refusal> {
+    let mut paged = None;
+    records.read(records.slot_of(key), key, &mut |current| match current {
+        Some(head) if names::is_paged_string(head.value) => {
+            paged = Some((head.version, head.value.to_vec()));
+        }
+        current => look(current),
+    })?;
+    Ok(paged)
+}
+
+/// Returns the string of a head, unless it is damaged (R91). The reply has `reply_len` bytes so far.
+fn read_pages(
+    records: &mut dyn Records,
+    head: &[u8],
+    reply_len: usize,
+) -> Result<Option<Vec<u8>>, Refusal> {
+    let Some(string) = PagedString::parse(head) else { return Ok(None) };
+    // The string is copied into the reply.
+    records.reserve(reply_len + 2 * string.layout.len)?;
+    let mut outcome = Ok(());
+    let value = string.read(&mut |id, numbers| {
+        let name = id.page(*numbers.first()?);
+        let mut page = None;
+        records.read_ahead(id, numbers);
+        outcome = records.read(records.slot_of(&name), &name, &mut |current| {
+            page = current.map(|it| it.value.to_vec());
+        });
+        page
+    });
+    outcome.map(|()| value)
+}
+
+/// Returns the reply to [`MultiKey::Get`].
+fn get(key: &[u8], records: &mut dyn Records) -> Result<Vec<u8>, Refusal> {
+    let reply_with = |version: Lsn, value: &[u8]| [&version.0.to_le_bytes(), value].concat();
+    let mut reply = Vec::new();
+    let paged = read_unless_paged(records, key, |current| {
+        reply = current.map(|it| reply_with(it.version, it.value)).unwrap_or_default();
+    })?;
+    let Some((version, head)) = paged else { return Ok(reply) };
+    let value = read_pages(records, &head, 0)?;
+    Ok(value.map_or_else(|| DAMAGED_REPLY.to_vec(), |value| reply_with(version, &value)))
+}
+
+/// Appends the state of each key, or an error if one is a collection or cannot be read.
 fn read(
     snapshot: &Snapshot<'_>,
     records: &mut dyn Records,
     out: &mut Vec<u8>,
 ) -> Result<(), Refusal> {
+    let mut values_len = 0;
     for key in &snapshot.keys {
-        let mut is_head = false;
-        records.read(records.slot_of(key), key, &mut |current: Option<Current<'_>>| {
-            is_head = current.is_some_and(|it| names::is_head(it.value));
-            let found = current.map(|it| (it.version.0, it.value.into()));
-            MultiKeyReply::SnapshotItem { key: (&**key).into(), found }.encode_into(out);
-        })?;
-        if is_head {
+        if let Some(reason) = read_item(key, records, &mut values_len, out)? {
             out.clear();
-            let reason = format!("{}: {COLLECTION_REASON}", key.escape_ascii());
             MultiKeyReply::SnapshotError(reason.into()).encode_into(out);
             return Ok(());
         }
     }
     MultiKeyReply::SnapshotSuccess(snapshot.keys.len() as u64).encode_into(out);
     Ok(())
+}
+
+/// Appends the state of a key, and adds its bytes to `values_len`. Returns why the snapshot must
+/// fail, if it must.
+fn read_item(
+    key: &[u8],
+    records: &mut dyn Records,
+    values_len: &mut usize,
+    out: &mut Vec<u8>,
+) -> Result<Option<String>, Refusal> {
+    let failure = |reason| Some(format!("{}: {reason}", key.escape_ascii()));
+    let mut is_collection = false;
+    let paged = read_unless_paged(records, key, |current| {
+        is_collection = current.is_some_and(|it| names::is_head(it.value));
+        *values_len += current.map_or(0, |it| it.value.len());
+        let found = current.map(|it| (it.version.0, it.value.into()));
+        MultiKeyReply::SnapshotItem { key: key.into(), found }.encode_into(out);
+    })?;
+    let Some((version, head)) = paged else {
+        return Ok(if is_collection { failure(COLLECTION_REASON) } else { None });
+    };
+    // The transaction's own limit counts no pages.
+    *values_len += PagedString::parse(&head).map_or(0, |string| string.layout.len);
+    if *values_len > READ_LEN_MAX {
+        return Ok(reason(Refusal::TooLarge).map(String::from));
+    }
+    let Some(value) = read_pages(records, &head, out.len())? else {
+        return Ok(failure(DAMAGED_REASON));
+    };
+    let found = Some((version.0, value.into()));
+    MultiKeyReply::SnapshotItem { key: key.into(), found }.encode_into(out);
+    Ok(None)
 }
 
 impl<'a> Job<'a> {
@@ -333,11 +420,7 @@ impl Compute for Job<'_> {
             MultiKey::Transaction(it) => {
                 transact(it, self.now_ms, self.event_classes, records, &mut reply)
             }
-            MultiKey::Get(key) => records.read(self.slot, key, &mut |current| {
-                if let Some(Current { value, version, .. }) = current {
-                    reply = [&version.0.to_le_bytes(), value].concat();
-                }
-            }),
+            MultiKey::Get(key) => get(key, records).map(|found| reply = found),
             MultiKey::Snapshot(it) => read(it, records, &mut reply),
         };
         // After an error the request is refused, whatever it replies.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cluster::router::Access;
 use cluster::{Event, Refusal, Reply, SlotId, Time};
+use net::LARGE_REPLY_LEN;
 
 use crate::clock;
 use crate::node::Node;
@@ -43,8 +44,24 @@ impl<R: Routable> WaitingRead<'_, R> {
         if self.needs_run() {
             return node.try_as_read(self.request, self.attempt, &mut Vec::new());
         }
-        let reply = self.request.read(node)?.into();
-        Some(Outcome::Replied(Reply::Updated { reply, has_written: false }))
+        if let Some(reply) = self.request.read(node) {
+            let reply = reply.into();
+            return Some(Outcome::Replied(Reply::Updated { reply, has_written: false }));
+        }
+        if self.attempt.may_be_large && node.has_paged_string(self.slot(), self.request.key()) {
+            return node.try_as_read(self.request, self.attempt, &mut Vec::new());
+        }
+        self.postponed(node)
+    }
+
+    /// Returns the outcome of a read that needs a claim of memory for a string in pages (R91). The
+    /// length of its key's record has not shown that.
+    fn postponed(&self, node: &Node) -> Option<Outcome> {
+        if self.attempt.may_be_large || !node.has_paged_string(self.slot(), self.request.key()) {
+            return None;
+        }
+        let len = node.fetch_short_values(self.request, &mut Vec::new());
+        if len >= LARGE_REPLY_LEN { Some(Outcome::Large(len)) } else { None }
     }
 
     fn as_update(&self) -> Operation<'_> {
@@ -91,7 +108,16 @@ impl Node {
                 ended.push((read.index, outcome));
             } else if read.has_key() && self.map().slot(read.slot()).primary_id() == Some(self.id) {
                 // A slot with an open vote has no permit, and in a busy one that may last (R42).
-                self.submit(reads.iter().skip(position).map(WaitingRead::as_update), batch);
+                let mut updates = Vec::new();
+                for read in reads.iter().skip(position) {
+                    match read.postponed(self) {
+                        Some(outcome) => ended.push((read.index, outcome)),
+                        None => updates.push(read.as_update()),
+                    }
+                }
+                if !updates.is_empty() {
+                    self.submit(updates.iter().copied(), batch);
+                }
                 return;
             } else {
                 ended.push((read.index, Outcome::refused(Refusal::Stopped)));

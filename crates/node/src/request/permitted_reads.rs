@@ -1,10 +1,11 @@
 //! Reads keys without the state machine's lock, in slots for which the state machine has given a permit.
 
-use bitcask::{Found, Intent};
+use bitcask::{Found, Intent, Outline};
 use cluster::{SlotId, Time, has_just_expired};
 
 use crate::clock;
 use crate::node::Node;
+use crate::request::local::CACHED_LEN_MAX;
 use crate::request::optimistic_reads::{Published, may_report_miss, with_permit};
 use crate::storage::adapter::engine_slot;
 
@@ -62,6 +63,32 @@ impl Node {
             let is_live = self.store.contains(engine_slot(read.slot), read.key).ok()?;
             if is_live || self.may_report_miss(read) { Some(is_live) } else { None }
         })
+    }
+
+    /// Returns the length and the expiry of a long string in one record, without reading its value.
+    /// Returns `None` if the key has anything else, or [`read_by_permit`](Self::read_by_permit)
+    /// would not answer.
+    #[doc(hidden)]
+    pub fn outline_by_permit(&self, read: KeyRead<'_>) -> Option<Outline> {
+        if self.record_len(read.slot, read.key) <= CACHED_LEN_MAX {
+            return None;
+        }
+        self.by_permit(read.slot, read.begun_at, || {
+            let outline = self.store.outline(engine_slot(read.slot), read.key)?;
+            let now_ms = Published::now_ms(&self.store);
+            if outline.expires_at_ms.is_none_or(|ms| ms > now_ms) { Some(outline) } else { None }
+        })
+    }
+
+    /// Returns whether this server's copy of a key is a string in pages (R91). That is a hint,
+    /// because the copy may be old.
+    #[doc(hidden)]
+    pub fn has_paged_string(&self, slot: SlotId, key: &[u8]) -> bool {
+        // Such a head has at most a leaf.
+        let len_max = CACHED_LEN_MAX + key.len();
+        let mut buf = Vec::new();
+        let found = self.store.get_up_to(engine_slot(slot), key, len_max, &mut buf);
+        matches!(found, Ok(Some(head)) if names::is_paged_string(head.value))
     }
 
     /// Returns whether this server is a replica whose value of the key has just expired. Only the

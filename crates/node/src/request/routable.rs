@@ -51,6 +51,12 @@ pub trait Routable {
     /// Gives each key whose value it reads to `visit`.
     fn visit_read_keys(&self, visit: &mut dyn FnMut(&[u8]));
 
+    /// Returns about how many bytes it reads from the pages of a string, if its key has this value.
+    #[doc(hidden)]
+    fn paged_read_len(&self, _value: &[u8]) -> usize {
+        0
+    }
+
     /// Returns it as an update.
     fn task(&self, attempt: Attempt) -> Task<'_>;
 

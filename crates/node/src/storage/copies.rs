@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use bitcask::{Config, Lsn, Op, Result, SlotId, Store, Write};
 use cluster::txn::{Edit, committed_edits};
+use names::PagedString;
 
 use super::adapter::engine_slot;
 
@@ -58,4 +59,23 @@ pub fn settle(store: &Store, slot: SlotId) -> Result<BTreeSet<SlotId>> {
         store.publish(store.append(&writes)?);
     }
     Ok(missing.into_inner())
+}
+
+/// Returns the string whose head is in `slot`, unless the head is malformed or a page is missing
+/// (R91). The store must not change meanwhile.
+///
+/// # Errors
+/// A page cannot be read.
+pub fn read_paged_string(store: &Store, slot: SlotId, head: &[u8]) -> Result<Option<Vec<u8>>> {
+    let Some(string) = PagedString::parse(head) else { return Ok(None) };
+    let mut failure = None;
+    let value =
+        string.read(&mut |id, numbers| match store.record(slot, &id.page(*numbers.first()?)) {
+            Ok(page) => page?.value,
+            Err(error) => {
+                failure = Some(error);
+                None
+            }
+        });
+    failure.map_or(Ok(value), Err)
 }

@@ -8,6 +8,7 @@ use crate::command::{Command, KeyUse, command};
 use crate::connection::hits;
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
+use crate::execution::strings::look_at_whole;
 use crate::flag::Flag::{DenyOom, Edits, Fast, NeedsRedis74, ReadOnly, Write};
 use crate::flag::Group;
 use crate::types::hyperloglog::{HyperLogLog, REGISTER_COUNT, estimate};
@@ -38,12 +39,11 @@ impl Stored {
 
     fn read(call: &Call<'_>, keyspace: &mut dyn Keyspace, key: &[u8]) -> Outcome<Self> {
         let mut stored = Self::of(None);
-        keyspace.look_at(&call.cx.name(key), &mut |current| {
+        look_at_whole(&call.cx, keyspace, key, |current| {
             if call.command.is(ReadOnly) {
-                hits::note(call.cx.alive(current).is_some());
+                hits::note(current.is_some());
             }
-            stored = Self::of(call.cx.alive(current));
-            Change::Same
+            stored = Self::of(current);
         })?;
         stored
     }

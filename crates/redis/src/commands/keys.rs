@@ -1,5 +1,6 @@
 //! Commands for one key of any type.
 
+use names::PagedString;
 use resp::{Writer, parse_integer};
 
 use crate::call::{Call, Failure, Outcome, count};
@@ -17,7 +18,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("object|freq", 3, &[ReadOnly], (2, 2, 1), One(freq), Group::Generic.since("4.0.0"), "Returns 0").with(Flag::Blind),
     command("object|idletime", 3, &[ReadOnly], (2, 2, 1), One(idletime), Group::Generic.since("2.2.3"), "Returns 0").with(Flag::Blind),
     command("object|refcount", 3, &[ReadOnly], (2, 2, 1), One(refcount), Group::Generic.since("2.2.3"), "Returns how often Redis would share the value"),
-    command("type", 2, &[ReadOnly, Fast], (1, 1, 1), One(kind), Group::Generic.since("1.0.0"), "Returns the type of a value"),
+    command("type", 2, &[ReadOnly, Fast], (1, 1, 1), One(kind), Group::Generic.since("1.0.0"), "Returns the type of a value").with(Flag::NoValue),
 ];
 
 /// `DEL` of one key.
@@ -97,7 +98,7 @@ fn freq(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Out
     })
 }
 
-/// `MEMORY USAGE`: the bytes of the key and its value, with a full leaf for each page. It needs no `SAMPLES`.
+/// `MEMORY USAGE`: the bytes of the key and its value, with a full leaf for each page of a collection. It needs no `SAMPLES`.
 fn memory_usage(
     call: &Call<'_>,
     current: Option<Current<'_>>,
@@ -112,13 +113,16 @@ fn memory_usage(
         }
         _ => return Err(Failure::SYNTAX),
     }
-    match current {
-        Some(Current { value, .. }) => {
-            let page_count = Head::parse(value).map_or(0, |head| head.page_count);
-            let pages_len = page_count.try_into().unwrap_or(0) * call.cx.leaf_len_max;
-            out.integer(count(call.key().len() + value.len() + pages_len));
-        }
-        None => out.null(),
-    }
+    let Some(Current { value, .. }) = current else {
+        out.null();
+        return Ok(Change::Same);
+    };
+    let len = if let Some(string) = PagedString::parse(value) {
+        string.layout.len
+    } else {
+        let page_count = Head::parse(value).map_or(0, |head| head.page_count);
+        value.len() + page_count.try_into().unwrap_or(0) * call.cx.leaf_len_max
+    };
+    out.integer(count(call.key().len() + len));
     Ok(Change::Same)
 }

@@ -8,8 +8,8 @@ use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Keys;
 use crate::command::{Command, Merge, command};
 use crate::connection::hits;
-use crate::execution::change::Change;
 use crate::execution::keyspace::{Keyspace, REPLY_LEN_MAX, Use, too_long};
+use crate::execution::strings::look_at_whole;
 use crate::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
 use crate::flag::{Flag, Group};
 
@@ -33,13 +33,12 @@ fn mget(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> O
             return Err(too_long());
         }
         keyspace.reserve(Use::Command, out.written_len() - begin)?;
-        keyspace.look_at(&call.cx.name(key), &mut |current| {
-            hits::note(call.cx.alive(current).is_some());
-            match call.cx.alive(current).filter(|current| !is_head(current.value)) {
+        look_at_whole(&call.cx, keyspace, key, |current| {
+            hits::note(current.is_some());
+            match current.filter(|current| !is_head(current.value)) {
                 Some(current) => out.bulk(current.value),
                 None => out.null(),
             }
-            Change::Same
         })
     })
 }

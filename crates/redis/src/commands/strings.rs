@@ -1,5 +1,7 @@
 //! Commands for strings.
 
+use std::ops::Range;
+
 use resp::{Arg, Writer};
 
 use super::expiry::{ExpiryOption, Unit};
@@ -10,24 +12,26 @@ use crate::events::letters::GENERIC;
 use crate::events::log::KeyEvents;
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
+use crate::execution::strings::{look_at_whole, on_record};
 use crate::flag::Flag::{DenyOom, Edits, Fast, ReadOnly, Write};
 use crate::flag::{Flag, Group};
+use crate::types::string::{Parts, Patch};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("append", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(append), Group::String.since("2.0.0"), "Adds bytes to the end of a value").with(Edits),
+    command("append", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(on_record), Group::String.since("2.0.0"), "Adds bytes to the end of a value").on_parts(append).with(Edits),
     command("get", 2, &[ReadOnly, Fast], (1, 1, 1), One(get), Group::String.since("1.0.0"), "Returns the value of a key"),
     command("getdel", 2, &[Write, Fast], (1, 1, 1), One(getdel), Group::String.since("6.2.0"), "Returns the value of a key and deletes it"),
     command("getex", -2, &[Write, Fast], (1, 1, 1), One(getex), Group::String.since("6.2.0"), "Returns the value of a key and changes its time to live").events(getex_events),
-    command("getrange", 4, &[ReadOnly], (1, 1, 1), One(getrange), Group::String.since("2.4.0"), "Returns a part of a value"),
+    command("getrange", 4, &[ReadOnly], (1, 1, 1), One(on_record), Group::String.since("2.4.0"), "Returns a part of a value").on_parts(getrange),
     command("getset", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(getset), Group::String.since("1.0.0"), "Stores a value and returns the old one").events(|it| it.replaced("set")),
     command("psetex", 4, &[Write, DenyOom], (1, 1, 1), One(psetex), Group::String.since("2.6.0"), "Stores a value with a time to live in milliseconds").only_writes().put(|call| timed_put(call, Unit::Milliseconds)).confirms_its_change().with(Flag::AnyType).events(setex_events),
     command("set", -3, &[Write, DenyOom], (1, 1, 1), One(set), Group::String.since("1.0.0"), "Stores a value").key_use(set_key_use).put(set_as_put).repeated(|call| (!has_get(call)).then_some(b"+OK\r\n")).with(Flag::AnyType).events(set_events),
     command("setex", 4, &[Write, DenyOom], (1, 1, 1), One(setex), Group::String.since("2.0.0"), "Stores a value with a time to live in seconds").only_writes().put(|call| timed_put(call, Unit::Seconds)).confirms_its_change().with(Flag::AnyType).events(setex_events),
     command("setnx", 3, &[Write, DenyOom, Fast], (1, 1, 1), One(setnx), Group::String.since("1.0.0"), "Stores a value if the key has none").only_writes().with_all(&[Flag::Blind, Flag::AnyType]).counts_its_change().events(|it| it.replaced("set")),
-    command("setrange", 4, &[Write, DenyOom], (1, 1, 1), One(setrange), Group::String.since("2.2.0"), "Overwrites a part of a value").grows_to(|call| call.at_least(2, 0, "").unwrap_or(0)).with(Edits),
-    command("strlen", 2, &[ReadOnly, Fast], (1, 1, 1), One(strlen), Group::String.since("2.2.0"), "Returns the length of a value"),
-    command("substr", 4, &[ReadOnly], (1, 1, 1), One(getrange), Group::String.since("1.0.0"), "Returns a part of a value"),
+    command("setrange", 4, &[Write, DenyOom], (1, 1, 1), One(on_record), Group::String.since("2.2.0"), "Overwrites a part of a value").on_parts(setrange).grows_to(|call| call.at_least(2, 0, "").unwrap_or(0)).with(Edits),
+    command("strlen", 2, &[ReadOnly, Fast], (1, 1, 1), One(on_record), Group::String.since("2.2.0"), "Returns the length of a value").on_parts(strlen).with(Flag::NoValue),
+    command("substr", 4, &[ReadOnly], (1, 1, 1), One(on_record), Group::String.since("1.0.0"), "Returns a part of a value").on_parts(getrange),
 ];
 
 /// `GET`, for each key of `MGET`.
@@ -44,32 +48,33 @@ fn get(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outc
     Ok(Change::Same)
 }
 
-fn strlen(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
-    out.integer(count(current.map_or(0, |current| current.value.len())));
-    Ok(Change::Same)
+fn strlen<'c>(
+    _: &'c Call<'_>,
+    string: &dyn Parts,
+    out: &mut Writer<'_>,
+) -> Outcome<Vec<Patch<'c>>> {
+    out.integer(count(string.len()));
+    Ok(Vec::new())
 }
 
 /// `GETRANGE` and `SUBSTR`: a part of the value. Negative positions count from its end.
-fn getrange(
-    call: &Call<'_>,
-    current: Option<Current<'_>>,
+fn getrange<'c>(
+    call: &'c Call<'_>,
+    string: &dyn Parts,
     out: &mut Writer<'_>,
-) -> Outcome<Change> {
+) -> Outcome<Vec<Patch<'c>>> {
     let (start, end) = (call.integer(2)?, call.integer(3)?);
-    let value = current.map_or(&[][..], |current| current.value);
-    out.bulk(range(value, start, end));
-    Ok(Change::Same)
+    out.bulk(string.read(range(string.len(), start, end)));
+    Ok(Vec::new())
 }
 
-fn range(value: &[u8], start: i64, end: i64) -> &[u8] {
+fn range(len: usize, start: i64, end: i64) -> Range<usize> {
     if start < 0 && end < 0 && start > end {
-        return &[];
+        return 0..0;
     }
-    let len = count(value.len());
-    let position = |at: i64| if at < 0 { at.saturating_add(len).max(0) } else { at };
-    let (start, end) = (position(start), position(end).saturating_add(1).min(len));
+    let position = |at: i64| if at < 0 { at.saturating_add(count(len)).max(0) } else { at };
     let index = |at: i64| usize::try_from(at).unwrap_or(usize::MAX);
-    value.get(index(start)..index(end)).unwrap_or_default()
+    index(position(start))..index(position(end).saturating_add(1))
 }
 
 /// The options of `SET` and `GETEX`.
@@ -124,7 +129,8 @@ fn set(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> O
     let is_refused = if current.is_some() { options.is_nx } else { options.is_xx };
     match current {
         Some(current) if options.is_get && names::is_head(current.value) => {
-            return Err(Failure::WRONG_TYPE);
+            let is_string = names::is_paged_string(current.value);
+            return if is_string { Ok(Change::NeedsPages) } else { Err(Failure::WRONG_TYPE) };
         }
         Some(current) if options.is_get => out.bulk(current.value),
         None if options.is_get => out.null(),
@@ -222,35 +228,37 @@ fn getex(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) ->
     })
 }
 
-fn append(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
-    let (old, _) = parts(current);
-    let len = old.len().saturating_add(call.arg(2).len());
+fn append<'c>(
+    call: &'c Call<'_>,
+    string: &dyn Parts,
+    out: &mut Writer<'_>,
+) -> Outcome<Vec<Patch<'c>>> {
+    let len = string.len().saturating_add(call.arg(2).len());
     if len > call.cx.value_len_max {
         return Err(TOO_LONG.into());
     }
     out.integer(count(len));
-    Ok(Change::patch(current, old.len(), call.arg(2)))
+    Ok(vec![Patch { offset: string.len(), bytes: call.arg(2).into() }])
 }
 
-fn setrange(
-    call: &Call<'_>,
-    current: Option<Current<'_>>,
+fn setrange<'c>(
+    call: &'c Call<'_>,
+    string: &dyn Parts,
     out: &mut Writer<'_>,
-) -> Outcome<Change> {
+) -> Outcome<Vec<Patch<'c>>> {
     let offset = call.integer(2)?;
     let offset = usize::try_from(offset).or(Err(Failure::from("ERR offset is out of range")))?;
     let piece = call.arg(3);
-    let (old, _) = parts(current);
     if piece.is_empty() {
-        out.integer(count(old.len()));
-        return Ok(Change::Same);
+        out.integer(count(string.len()));
+        return Ok(Vec::new());
     }
     let end = offset.saturating_add(piece.len());
     if end > call.cx.value_len_max {
         return Err(TOO_LONG.into());
     }
-    out.integer(count(old.len().max(end)));
-    Ok(Change::patch(current, offset, piece))
+    out.integer(count(string.len().max(end)));
+    Ok(vec![Patch { offset, bytes: piece.into() }])
 }
 
 /// Returns the value and its expiry; an empty value if there is none.
@@ -266,10 +274,9 @@ pub(super) fn look_at_string<T>(
     mut look: impl FnMut(&[u8]) -> T,
 ) -> Outcome<T> {
     let mut seen = None;
-    keyspace.look_at(&call.cx.name(key), &mut |current| {
-        let (value, _) = parts(call.cx.alive(current));
+    look_at_whole(&call.cx, keyspace, key, |current| {
+        let (value, _) = parts(current);
         seen = (!names::is_head(value)).then(|| look(value));
-        Change::Same
     })?;
     seen.ok_or(Failure::WRONG_TYPE)
 }

@@ -43,6 +43,8 @@ pub(crate) enum Change {
     },
     /// Changes a part of the present value. Only for a key that has one.
     Edit(Edit),
+    /// Nothing was done or replied, because the string lies in pages or must move there (R91).
+    NeedsPages,
 }
 
 /// A change to a part of a value.
@@ -80,6 +82,13 @@ impl Change {
         Self::Edit(Edit { len: current.value.len(), offset: 0, bytes: Vec::new(), expires_at_ms })
     }
 
+    /// Returns the change of a whole string as one of its head. Only the expiry may be edited.
+    pub(crate) fn for_head(self, head: Option<Current<'_>>) -> Self {
+        let (Self::Edit(edit), Some(head)) = (&self, head) else { return self };
+        assert!(edit.bytes.is_empty(), "a command that edits bytes has a function for parts");
+        Self::expiry(head, edit.expires_at_ms)
+    }
+
     /// Returns whether it writes a string that would be taken for the head of a collection (R51).
     pub(crate) fn makes_a_head(&self, current: Option<Current<'_>>) -> bool {
         match self {
@@ -92,7 +101,7 @@ impl Change {
                 let byte = |at| new(at).or(old.get(at));
                 PREFIX.iter().enumerate().all(|(at, reserved)| byte(at) == Some(reserved))
             }
-            Self::Same | Self::Absent | Self::Edit(_) => false,
+            Self::Same | Self::Absent | Self::Edit(_) | Self::NeedsPages => false,
         }
     }
 
@@ -113,6 +122,7 @@ impl Change {
             Self::Absent => Some(None),
             Self::Value { value, expires_at_ms } => Some(Some((value, expires_at_ms))),
             Self::Edit(_) => unreachable!("it was made whole"),
+            Self::NeedsPages => unreachable!("the command runs again"),
         }
     }
 }

@@ -13,6 +13,7 @@ use crate::command::Run;
 use crate::events::KeyEvent;
 use crate::events::log::EventLog;
 use crate::execution::change::{Change, Current, Written};
+use crate::execution::strings::execute_on_pages;
 use crate::flag::Flag;
 use crate::pubsub::envelope::Notice;
 use crate::pubsub::subscriptions::Message;
@@ -197,6 +198,10 @@ pub(crate) trait Keyspace {
     /// Says that these pages will probably be read next, in this order.
     fn read_ahead(&mut self, id: PagesId, numbers: &[u64]);
 
+    /// Says that `len` bytes of a string in pages are about to be read or written. They count like
+    /// pages that are read, zeros too, so it fails if the run must leave its way (R53).
+    fn expect_string(&mut self, len: usize) -> Outcome<()>;
+
     /// Says how much memory a part of the request needs now. It fails if the request is refused as
     /// a whole, for this reason or an earlier one.
     fn reserve(&mut self, part: Use, len: usize) -> Outcome<()>;
@@ -273,6 +278,10 @@ impl<C: Fn(&[u8]) -> Outcome<()>> Keyspace for Guarded<'_, C> {
 
     fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {
         self.keyspace.read_ahead(id, numbers);
+    }
+
+    fn expect_string(&mut self, len: usize) -> Outcome<()> {
+        self.keyspace.expect_string(len)
     }
 
     fn reserve(&mut self, part: Use, len: usize) -> Outcome<()> {
@@ -359,7 +368,15 @@ fn execute_one(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Vec<u8>) 
         return keyspace.put(key, Some((value.to_vec(), expires_at_ms)));
     }
     if !call.command.is(Flag::Blind) {
-        return keyspace.look_at(key, &mut |current| call.change(current, out));
+        let mut needs_pages = false;
+        keyspace.look_at(key, &mut |current| match call.change(current, out) {
+            Change::NeedsPages => {
+                needs_pages = true;
+                Change::Same
+            }
+            change => change,
+        })?;
+        return if needs_pages { execute_on_pages(call, keyspace, out) } else { Ok(()) };
     }
     let current = keyspace.has_value(key, call.cx.now_ms)?.then_some(Current::UNSEEN);
     call.change(current, out).into_written(current).map_or(Ok(()), |it| keyspace.put(key, it))

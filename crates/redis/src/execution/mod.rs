@@ -5,6 +5,7 @@
 //! | `request`, `run_time` | a command, a transaction or a script, and the time of one run |
 //! | `keyspace`, `read_cache` | what it reads |
 //! | `overlay`, `change` | its changes, until they are written |
+//! | `strings` | runs a command on a string, in one record or in pages |
 //! | `page_changes` | drops needless changes of pages, and fits the others into their slots |
 //! | `memory` | the memory that it reserves |
 //! | `drains` | whether a full disk takes it |
@@ -27,6 +28,7 @@ mod page_changes;
 pub(crate) mod read_cache;
 pub(crate) mod request;
 pub(crate) mod run_time;
+pub(crate) mod strings;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod watch;

@@ -43,6 +43,8 @@ pub(crate) struct Overlay<'a> {
     slot_lens: Option<BTreeMap<SlotId, usize>>,
     /// The ids of pages that this request has made.
     pub(super) new_ids: BTreeSet<PagesId>,
+    /// Bytes of strings in pages that the request has read and written.
+    strings_len: usize,
     memory: Memory,
     notices: Vec<Notice>,
     /// The events so far, if notifications are on, and the time by which a key counts as new.
@@ -102,6 +104,7 @@ impl<'a> Overlay<'a> {
             slot_len_max: usize::MAX,
             slot_lens: None,
             new_ids: BTreeSet::new(),
+            strings_len: 0,
             memory: Memory::default(),
             notices: Vec::new(),
             event_log: None,
@@ -306,6 +309,7 @@ impl Keyspace for Overlay<'_> {
             Change::Edit(edit) => return self.edit(key, &edit),
             Change::Value { value, expires_at_ms } => Some((value, expires_at_ms)),
             Change::Absent => None,
+            Change::NeedsPages => unreachable!("the command runs again"),
         };
         self.put(key, written)
     }
@@ -359,6 +363,16 @@ impl Keyspace for Overlay<'_> {
         if !self.new_ids.contains(&id) {
             self.source.records.read_ahead(id, numbers);
         }
+    }
+
+    fn expect_string(&mut self, len: usize) -> Outcome<()> {
+        self.strings_len += len;
+        let records = &mut *self.source.records;
+        if self.strings_len > records.allowance().pages_len && records.exit(Exit::Size) {
+            // This only ends the run, which counts for nothing.
+            return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
+        }
+        Ok(())
     }
 
     fn reserve(&mut self, part: Use, len: usize) -> Outcome<()> {

@@ -12,16 +12,18 @@ use std::time::Duration;
 use access::Login;
 use budget::{Allowance, Exit};
 use foldhash::quality::FixedState;
+use names::PagedString;
 use resp::{Arg, Writer, parse_integer};
 
 use crate::blocking::holds;
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::{Command, Merge, Run};
 use crate::commands::abort_on_error::check_replies;
+use crate::connection::hits;
 use crate::connection::permissions::{
     check_database, check_key, check_restrictions, has_denials_for,
 };
-use crate::execution::change::Current;
+use crate::execution::change::{Change, Current};
 use crate::execution::drains::DrainCheck;
 use crate::execution::keyspace::{CHANGES_LEN_MAX, Guarded, Keyspace as _, Records, Use, execute};
 use crate::execution::overlay::Overlay;
@@ -226,7 +228,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns whether it changes a part of a string, and so writes all of it again.
+    /// Returns whether it changes a part of a string, and so writes a whole record or page again.
     #[doc(hidden)]
     #[must_use]
     #[inline]
@@ -425,9 +427,43 @@ impl<'a> Request<'a> {
         Some((merge, keys.map(|key| Request::of(Call::of(one, [&**key], self.call.cx)))))
     }
 
-    /// Appends the reply to a request that [`is_read`](Self::is_read).
-    pub fn read(&self, current: Option<Current<'_>>, out: &mut Vec<u8>) {
-        self.call.change(current, out);
+    /// Appends the reply to a request that [`is_read`](Self::is_read). Returns `false` instead if it
+    /// needs the pages of a string, and so must be [run](Self::run).
+    pub fn read(&self, current: Option<Current<'_>>, out: &mut Vec<u8>) -> bool {
+        !matches!(self.call.change(current, out), Change::NeedsPages)
+    }
+
+    /// Returns whether it needs no more of a string than its length and its expiry.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn needs_only_outline(&self) -> bool {
+        self.call.command.is(Flag::NoValue)
+    }
+
+    /// Appends the reply to such a request, for a string of `len` bytes.
+    #[doc(hidden)]
+    pub fn read_outline(&self, len: usize, expires_at_ms: Option<u64>, out: &mut Vec<u8>) {
+        let current = self.call.cx.alive(Some(Current { value: &[], expires_at_ms }));
+        if current.is_none() || self.call.command.is(Flag::AnyType) {
+            self.read(current, out);
+            return;
+        }
+        let was_found = true;
+        hits::note(was_found);
+        _ = self.call.run_on_len(len, &mut Writer::new(out, self.call.protocol()));
+    }
+
+    /// Returns about how many bytes a command for one key reads from pages, if its key has this
+    /// value. Other requests find that out while they run.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn paged_read_len(&self, value: &[u8]) -> usize {
+        match PagedString::parse(value) {
+            Some(string) if self.is_simple() => self.call.read_len_of(string.layout.len),
+            _ => 0,
+        }
     }
 
     /// [Runs](Self::run_at) it at the time of its arrival.
@@ -442,7 +478,7 @@ impl<'a> Request<'a> {
         let (begin, CallContext { protocol, .. }) = (out.len(), self.call.cx);
         let ran = match self.call.command.run {
             Run::One(_) if !self.is_blind() && !records.wants_events() => {
-                self.run_simple(time, records, out)
+                self.run_simple(time, records, out, &mut notices)
             }
             _ if self.has_script() => script::with_time(records.allowance().script_time, || {
                 let ran = self.run_steps(time, records, out, &mut notices);
@@ -490,17 +526,24 @@ impl<'a> Request<'a> {
         if self.has_script() { script::try_turn(run) } else { Some(run()) }
     }
 
-    /// Runs a command for one key, which needs no overlay.
+    /// Runs a command for one key, which needs no overlay unless its string has pages.
     fn run_simple(
         &self,
         time: RunTime,
         records: &mut dyn Records,
         out: &mut Vec<u8>,
+        notices: &mut Notices,
     ) -> Outcome<()> {
-        let (key, mut written) = (self.key(), None);
-        records.read(key, &mut |current| {
-            written = self.call.at(time).change(current, out).into_written(current)
+        let key = self.key();
+        let mut written = None;
+        let mut needs_pages = false;
+        records.read(key, &mut |current| match self.call.at(time).change(current, out) {
+            Change::NeedsPages => needs_pages = true,
+            change => written = change.into_written(current),
         })?;
+        if needs_pages {
+            return self.run_steps(time, records, out, notices);
+        }
         if !self.call.may_add() {
             records.mark_as_drain();
         }

@@ -63,6 +63,7 @@ fn call_of<'a>(words: impl IntoIterator<Item = &'a str>) -> Call<'static> {
     let cx = CallContext {
         now_ms: 1,
         find,
+        has_paged_strings: false,
         ..CallContext::new(protocol::Limits { key_len_max, value_len_max })
     };
     let args: Vec<resp::Arg<'_>> =

@@ -35,18 +35,18 @@ const ITEM_LEN: usize = 64;
 
 /// The keys of a command's database.
 pub(crate) struct Database<'k> {
-    cx: CallContext,
-    access: Access<'k>,
+    pub(super) cx: CallContext,
+    pub(super) access: Access<'k>,
 }
 
 /// A collection that is open. It is empty if its key has no value.
 pub(crate) struct Collection<'d> {
-    /// Its elements. It is deleted with the last one, unless it is a stream.
+    /// Its elements. It is deleted with the last one, unless it is a stream or a string.
     pub(crate) main: Tree<'d>,
     /// What else its type needs: the members of a sorted set by name, the groups of a stream, the
     /// deadlines of a hash.
     pub(crate) second: Tree<'d>,
-    /// A few bytes for its type. A stream exists if it has some.
+    /// A few bytes for its type. A stream or a string exists if it has some.
     pub(crate) meta: Vec<u8>,
     pub(crate) kind: Kind,
     pub(super) deadlines: Deadlines,
@@ -99,7 +99,7 @@ impl Collection<'_> {
 
     /// Returns whether its key has a value, or will have one when it is saved.
     pub(crate) fn exists(&self) -> bool {
-        self.len() > 0 || self.kind == Kind::Stream && !self.meta.is_empty()
+        self.len() > 0 || matches!(self.kind, Kind::Stream | Kind::String) && !self.meta.is_empty()
     }
 
     /// Returns whether a blocked client may find something now that it has not found before.
@@ -108,7 +108,7 @@ impl Collection<'_> {
         match self.kind {
             Kind::List | Kind::SortedSet => count == 0,
             Kind::Stream => self.opened.as_ref().is_none_or(|opened| opened.meta != self.meta),
-            Kind::Hash | Kind::Set => false,
+            Kind::Hash | Kind::Set | Kind::String => false,
         }
     }
 }
@@ -140,7 +140,7 @@ impl<'k> Database<'k> {
     }
 
     /// Gives a record's value to `look`, if it has one.
-    fn look(&self, name: &[u8], look: &mut dyn FnMut(Current<'_>)) -> Outcome<()> {
+    pub(super) fn look(&self, name: &[u8], look: &mut dyn FnMut(Current<'_>)) -> Outcome<()> {
         self.access.keyspace.borrow_mut().look_at(name, &mut |current| {
             if self.cx.is_counted_read {
                 hits::note(self.cx.alive(current).is_some());
@@ -148,15 +148,6 @@ impl<'k> Database<'k> {
             self.cx.alive(current).into_iter().for_each(&mut *look);
             Change::Same
         })
-    }
-
-    /// Returns a key's value if that is a string.
-    pub(crate) fn string(&self, key: &[u8]) -> Outcome<Option<Vec<u8>>> {
-        let mut found = None;
-        self.look(&self.cx.name(key), &mut |current| {
-            found = (!is_head(current.value)).then(|| current.value.to_vec());
-        })?;
-        Ok(found)
     }
 
     /// Opens a key's collection.
@@ -206,7 +197,12 @@ impl<'k> Database<'k> {
         found
     }
 
-    fn collection(&self, name: Vec<u8>, head: Head, expires_at_ms: Option<u64>) -> Collection<'_> {
+    pub(super) fn collection(
+        &self,
+        name: Vec<u8>,
+        head: Head,
+        expires_at_ms: Option<u64>,
+    ) -> Collection<'_> {
         let Head { kind, id, last_page, page_count, meta, roots, expiry } = head;
         let expires_at_ms = expiry.map_or(expires_at_ms, |expiry| expiry.key_ms);
         // A new score changes three leaves.

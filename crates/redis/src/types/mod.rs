@@ -7,6 +7,7 @@
 //! | `tree/` | the B-tree in those pages. A list is such a tree and nothing more |
 //! | `members`, `scores` | hashes, sets and sorted sets |
 //! | `deadlines` | the expiry of hash fields |
+//! | `string` | large strings in pages, and access to parts of any string |
 //! | `hyperloglog/` | a string that estimates a number of distinct elements |
 //! | `payload` | converts values for `DUMP` and `RESTORE` |
 //! | `stream/` | streams and their groups |
@@ -24,4 +25,5 @@ pub(crate) mod payload;
 pub(crate) mod scores;
 mod source;
 pub(crate) mod stream;
+pub(crate) mod string;
 pub(crate) mod tree;

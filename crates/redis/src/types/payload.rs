@@ -93,6 +93,7 @@ pub(crate) fn dump(db: &Database<'_>, key: &[u8]) -> Outcome<Option<Vec<u8>>> {
             });
         }
         Kind::Stream => dump_stream(&Stream::open(db, key)?, &mut add),
+        Kind::String => unreachable!("no string is opened as a collection"),
     }
     db.check()?;
     added?;

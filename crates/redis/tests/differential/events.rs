@@ -71,6 +71,7 @@ fn compare(steps: &[Step], classes: Vec<u8>, reference: &mut Reference) -> (Vec<
     subscriber.say(&[b"PSUBSCRIBE", b"__keyspace@*"]);
     let heard = Some(Heard { classes, events: Events::new() });
     let mut local = Local { heard, ..Local::new(64) };
+    local.cx.chunk_len = 2;
     let mut differences = Vec::new();
     let mut event_count = 0;
     for Step { mode, args } in steps {

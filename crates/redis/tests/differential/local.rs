@@ -37,6 +37,8 @@ pub(crate) struct Costs {
     /// Reads of records that had not come with an earlier one, as they do if they are announced.
     pub(crate) wait_count: usize,
     pub(crate) write_count: usize,
+    /// Bytes of the values that were read and written.
+    pub(crate) touched_len: usize,
     announced: Vec<Vec<u8>>,
     fetched: BTreeSet<Vec<u8>>,
 }
@@ -206,6 +208,7 @@ impl Records for Local {
             costs.wait_count += 1;
             costs.fetched.extend(costs.announced.iter().skip_while(|it| *it != key).cloned());
         }
+        self.costs.touched_len += self.records.get(key).map_or(0, |(value, _)| value.len());
         look(self.current(key));
         Ok(())
     }
@@ -244,6 +247,7 @@ impl Records for Local {
 
     fn write(&mut self, key: &[u8], written: Written) {
         self.costs.write_count += 1;
+        self.costs.touched_len += written.as_ref().map_or(0, |(value, _)| value.len());
         match written {
             Some(record) => self.records.insert(key.to_vec(), record),
             None => self.records.remove(key),

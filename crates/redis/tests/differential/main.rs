@@ -10,6 +10,7 @@
 //! | `events` | compares keyspace notifications with those of Redis 7.4 |
 //! | `payloads` | gives wrong payloads to `RESTORE` on that side |
 //! | `sizes` | counts what large requests read, write and reserve on that side |
+//! | `strings` | compares strings in tiny pages with Redis; counts the bytes of edits |
 //! | `field_expiry`, `hyperloglog` | what templates cannot show: passing time, imported values |
 //!
 //! | variable | meaning |
@@ -27,6 +28,7 @@ mod local;
 mod payloads;
 mod remote;
 mod sizes;
+mod strings;
 mod templates;
 
 use std::env;
@@ -75,6 +77,7 @@ fn compare_seeds(seeds: Range<u64>, templates: &Templates, mut reference: Refere
         let mut local = Local::new(*random.choice(&[64, 1024]).unwrap());
         local.cx.cut_count_min = random.choice([2, 8, local.cx.cut_count_min]).unwrap();
         local.cx.slot_len_max = random.choice([1500, 6000, usize::MAX]).unwrap();
+        local.cx.chunk_len = random.choice([1, 5, local.cx.chunk_len]).unwrap();
         let compared = match &mut remote {
             Some(remote) => compare_sequence(&steps, remote, &mut reference.remote),
             None => compare_sequence(&steps, &mut local, &mut reference.remote),

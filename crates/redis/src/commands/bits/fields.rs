@@ -1,14 +1,15 @@
 //! Commands that read and write *fields*: numbers of 1 to 64 bits, anywhere in a value.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use resp::{Writer, parse_integer};
 
 use super::is_set;
 use crate::call::{Call, Failure, Outcome};
-use crate::commands::strings::{TOO_LONG, parts};
-use crate::execution::change::{Change, Current};
+use crate::commands::strings::TOO_LONG;
 use crate::flag::Flag;
+use crate::types::string::{Parts, Patch};
 
 const BAD_OFFSET: &str = "ERR bit offset is not an integer or out of range";
 const BAD_TYPE: &str = "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.";
@@ -61,6 +62,12 @@ impl Field {
         self.bits.start / 8..self.bits.end.div_ceil(8)
     }
 
+    /// Returns the positions of its bits within those bytes.
+    fn own_bits(&self) -> Range<usize> {
+        let start = self.bits.start % 8;
+        start..start + self.bits.len()
+    }
+
     /// Returns what it holds if it is given a number.
     fn fit(&self, number: i128, overflow: Overflow) -> Option<i128> {
         let count = 1 << self.bits.len();
@@ -73,72 +80,96 @@ impl Field {
     }
 }
 
-/// A value, and a copy of those of its bytes that may change.
-struct Draft<'v> {
-    current: Option<Current<'v>>,
-    offset: usize,
-    bytes: Vec<u8>,
+/// A string, and the bytes that have been written over it.
+struct Draft<'s> {
+    string: &'s dyn Parts,
+    written: BTreeMap<usize, u8>,
 }
 
-impl<'v> Draft<'v> {
-    fn new(call: &Call<'_>, current: Option<Current<'v>>, range: Range<usize>) -> Outcome<Self> {
-        if range.end > call.cx.value_len_max {
-            return Err(TOO_LONG.into());
+impl<'s> Draft<'s> {
+    /// Returns the draft of a string that grows to `len_min` bytes if it is shorter.
+    fn new(call: &Call<'_>, string: &'s dyn Parts, len_min: usize) -> Outcome<Self> {
+        check_len(call, len_min)?;
+        let mut written = BTreeMap::new();
+        if len_min > string.len() {
+            written.insert(len_min - 1, 0);
         }
-        let old = parts(current).0.get(range.start..).unwrap_or_default();
-        let mut bytes = old.get(..range.len()).unwrap_or(old).to_vec();
-        bytes.resize(range.len(), 0);
-        Ok(Self { current, offset: range.start, bytes })
+        Ok(Self { string, written })
+    }
+
+    /// Returns the bytes that a field touches.
+    fn bytes_of(&self, field: &Field) -> Vec<u8> {
+        let stored = self.string.read(field.bytes());
+        let byte = |(index, offset)| *self.written.get(&offset).or(stored.get(index)).unwrap_or(&0);
+        field.bytes().enumerate().map(byte).collect()
     }
 
     fn get(&self, field: &Field) -> i128 {
-        let is_set = |bit: usize| match bit.checked_sub(self.offset * 8) {
-            Some(own) if own / 8 < self.bytes.len() => is_set(&self.bytes, own),
-            _ => is_set(parts(self.current).0, bit),
-        };
+        let bytes = self.bytes_of(field);
         let number =
-            field.bits.clone().fold(0, |number, bit| number << 1 | i128::from(is_set(bit)));
+            field.own_bits().fold(0, |number, bit| number << 1 | i128::from(is_set(&bytes, bit)));
         field.fit(number, Overflow::Wrap).unwrap_or(number)
     }
 
     fn set(&mut self, field: &Field, number: i128) {
-        for (shift, bit) in field.bits.clone().rev().enumerate() {
-            if let Some(byte) = self.bytes.get_mut(bit / 8 - self.offset) {
+        let mut bytes = self.bytes_of(field);
+        for (shift, bit) in field.own_bits().rev().enumerate() {
+            if let Some(byte) = bytes.get_mut(bit / 8) {
                 let mask = 0x80 >> (bit % 8);
                 *byte = if number >> shift & 1 == 1 { *byte | mask } else { *byte & !mask };
             }
         }
+        self.written.extend(field.bytes().zip(bytes));
     }
 
-    fn into_change(self) -> Change {
-        let Self { current, offset, bytes } = self;
-        let is_same = parts(current).0.get(offset..).is_some_and(|old| old.starts_with(&bytes));
-        if is_same { Change::Same } else { Change::patch(current, offset, &bytes) }
+    /// Returns the runs of written bytes that differ from the string's.
+    fn into_patches(self) -> Vec<Patch<'static>> {
+        let mut patches: Vec<Patch<'_>> = Vec::new();
+        for (offset, byte) in self.written {
+            match patches.last_mut() {
+                Some(last) if last.end() == offset => last.bytes.to_mut().push(byte),
+                _ => patches.push(Patch { offset, bytes: vec![byte].into() }),
+            }
+        }
+        patches.retain(|patch| self.string.read(patch.offset..patch.end()) != patch.bytes);
+        patches
     }
 }
 
-pub(super) fn getbit(
-    call: &Call<'_>,
-    current: Option<Current<'_>>,
-    out: &mut Writer<'_>,
-) -> Outcome<Change> {
-    out.integer(is_set(parts(current).0, parse_offset(call.arg(2), 1)?).into());
-    Ok(Change::Same)
+fn check_len(call: &Call<'_>, len: usize) -> Outcome<()> {
+    if len > call.cx.value_len_max { Err(TOO_LONG.into()) } else { Ok(()) }
 }
 
-pub(super) fn setbit(
-    call: &Call<'_>,
-    current: Option<Current<'_>>,
+pub(super) fn getbit<'c>(
+    call: &'c Call<'_>,
+    string: &dyn Parts,
     out: &mut Writer<'_>,
-) -> Outcome<Change> {
+) -> Outcome<Vec<Patch<'c>>> {
+    let bit = parse_offset(call.arg(2), 1)?;
+    out.integer(is_set(&string.read(bit / 8..bit / 8 + 1), bit % 8).into());
+    Ok(Vec::new())
+}
+
+pub(super) fn setbit<'c>(
+    call: &'c Call<'_>,
+    string: &dyn Parts,
+    out: &mut Writer<'_>,
+) -> Outcome<Vec<Patch<'c>>> {
     let bit = parse_offset(call.arg(2), 1)?;
     if !matches!(call.arg(3), b"0" | b"1") {
         return Err("ERR bit is not an integer or out of range".into());
     }
-    let field = Field { bits: bit..bit + 1, is_signed: false };
-    let mut draft = Draft::new(call, current, field.bytes())?;
-    draft.set(&field, call.is(3, "1").into());
-    getbit(call, current, out).map(|_| draft.into_change())
+    let offset = bit / 8;
+    check_len(call, offset + 1)?;
+    let stored = string.read(offset..offset + 1).first().copied();
+    let old = stored.unwrap_or(0);
+    let mask = 0x80 >> (bit % 8);
+    let new = if call.is(3, "1") { old | mask } else { old & !mask };
+    out.integer((old & mask != 0).into());
+    if stored == Some(new) {
+        return Ok(Vec::new());
+    }
+    Ok(vec![Patch { offset, bytes: vec![new].into() }])
 }
 
 pub(super) fn setbit_len(call: &Call<'_>) -> usize {
@@ -180,16 +211,16 @@ pub(super) fn bitfield_len(call: &Call<'_>) -> usize {
     parse_steps(call).map_or(0, |steps| written(&steps).end)
 }
 
-pub(super) fn bitfield(
-    call: &Call<'_>,
-    current: Option<Current<'_>>,
+pub(super) fn bitfield<'c>(
+    call: &'c Call<'_>,
+    string: &dyn Parts,
     out: &mut Writer<'_>,
-) -> Outcome<Change> {
+) -> Outcome<Vec<Patch<'c>>> {
     let steps = parse_steps(call)?;
     if call.command.is(Flag::ReadOnly) && !written(&steps).is_empty() {
         return Err("ERR BITFIELD_RO only supports the GET subcommand".into());
     }
-    let mut draft = Draft::new(call, current, written(&steps))?;
+    let mut draft = Draft::new(call, string, written(&steps).end)?;
     out.array(steps.len());
     for (field, operation, overflow) in steps {
         let old = draft.get(&field);
@@ -205,5 +236,5 @@ pub(super) fn bitfield(
             None => out.null(),
         }
     }
-    Ok(draft.into_change())
+    Ok(draft.into_patches())
 }

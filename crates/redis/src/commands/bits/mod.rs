@@ -8,28 +8,29 @@
 
 mod fields;
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use resp::Writer;
 
-use super::strings::parts;
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
-use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
+use crate::execution::strings::on_record;
 use crate::flag::Flag::{DenyOom, Edits, Fast, ReadOnly, Write};
 use crate::flag::Group;
+use crate::types::string::{Parts, Patch};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("bitcount", -2, &[ReadOnly], (1, 1, 1), One(bitcount), Group::Bitmap.since("2.6.0"), "Counts the bits that are set"),
-    command("bitfield", -2, &[Write, DenyOom], (1, 1, 1), One(fields::bitfield), Group::Bitmap.since("3.2.0"), "Reads and changes numbers within a value").grows_to(fields::bitfield_len).events(|it| it.replaced("setbit")).with(Edits),
-    command("bitfield_ro", -2, &[ReadOnly, Fast], (1, 1, 1), One(fields::bitfield), Group::Bitmap.since("6.0.0"), "Reads numbers within a value"),
+    command("bitcount", -2, &[ReadOnly], (1, 1, 1), One(on_record), Group::Bitmap.since("2.6.0"), "Counts the bits that are set").on_parts(bitcount),
+    command("bitfield", -2, &[Write, DenyOom], (1, 1, 1), One(on_record), Group::Bitmap.since("3.2.0"), "Reads and changes numbers within a value").on_parts(fields::bitfield).grows_to(fields::bitfield_len).events(|it| it.replaced("setbit")).with(Edits),
+    command("bitfield_ro", -2, &[ReadOnly, Fast], (1, 1, 1), One(on_record), Group::Bitmap.since("6.0.0"), "Reads numbers within a value").on_parts(fields::bitfield),
     command("bitop", -4, &[Write, DenyOom], (2, -1, 1), Keys(bitop), Group::Bitmap.since("2.6.0"), "Combines values bit by bit, and stores the result").key_use(super::members::algebra::store_use).events(|it| it.replaced("set")),
-    command("bitpos", -3, &[ReadOnly], (1, 1, 1), One(bitpos), Group::Bitmap.since("2.8.7"), "Finds the first bit that is set or clear"),
-    command("getbit", 3, &[ReadOnly, Fast], (1, 1, 1), One(fields::getbit), Group::Bitmap.since("2.2.0"), "Returns a bit"),
-    command("setbit", 4, &[Write, DenyOom], (1, 1, 1), One(fields::setbit), Group::Bitmap.since("2.2.0"), "Sets or clears a bit").grows_to(fields::setbit_len).with(Edits),
+    command("bitpos", -3, &[ReadOnly], (1, 1, 1), One(on_record), Group::Bitmap.since("2.8.7"), "Finds the first bit that is set or clear").on_parts(bitpos),
+    command("getbit", 3, &[ReadOnly, Fast], (1, 1, 1), One(on_record), Group::Bitmap.since("2.2.0"), "Returns a bit").on_parts(fields::getbit),
+    command("setbit", 4, &[Write, DenyOom], (1, 1, 1), One(on_record), Group::Bitmap.since("2.2.0"), "Sets or clears a bit").on_parts(fields::setbit).grows_to(fields::setbit_len).with(Edits),
 ];
 
 /// Returns the number of bits in the unit that an argument names, if it is given.
@@ -42,11 +43,17 @@ fn unit(call: &Call<'_>, index: usize) -> Outcome<usize> {
 }
 
 /// Returns the bits from unit `start` to unit `end`. Negative ones count from the value's end.
-fn bits_in(value: &[u8], (start, end): (i64, i64), unit: usize) -> Range<usize> {
-    let unit_count = value.len() * 8 / unit;
+fn bits_in(len: usize, (start, end): (i64, i64), unit: usize) -> Range<usize> {
+    let unit_count = len * 8 / unit;
     let index = |at: i64| usize::try_from(if at < 0 { at + count(unit_count) } else { at });
     let [start, end] = [start, end].map(|at| index(at).unwrap_or(0));
     start.min(unit_count) * unit..(end + 1).min(unit_count) * unit
+}
+
+/// Returns the bytes that have these bits, and the positions of the bits within them.
+fn read_bits<'s>(string: &'s dyn Parts, bits: &Range<usize>) -> (Cow<'s, [u8]>, Range<usize>) {
+    let start = bits.start % 8;
+    (string.read(bits.start / 8..bits.end.div_ceil(8)), start..start + bits.len())
 }
 
 /// Splits bits into those before the first whole byte, the whole bytes, and the bits after them.
@@ -61,50 +68,62 @@ fn is_set(value: &[u8], bit: usize) -> bool {
     value.get(bit / 8).is_some_and(|byte| byte & 0x80 >> (bit % 8) != 0)
 }
 
-fn bitcount(
-    call: &Call<'_>,
-    current: Option<Current<'_>>,
+fn bitcount<'c>(
+    call: &'c Call<'_>,
+    string: &dyn Parts,
     out: &mut Writer<'_>,
-) -> Outcome<Change> {
-    let (value, _) = parts(current);
+) -> Outcome<Vec<Patch<'c>>> {
     let bits = match call.args.len() {
-        _ if current.is_none() => 0..0,
-        2 => 0..value.len() * 8,
+        _ if !string.exists() => 0..0,
+        2 => 0..string.len() * 8,
         4 | 5 => match (call.integer(2)?, call.integer(3)?) {
             (start @ ..0, end) if start > end => 0..0,
-            ends => bits_in(value, ends, unit(call, 4)?),
+            ends => bits_in(string.len(), ends, unit(call, 4)?),
         },
         _ => return Err(Failure::SYNTAX),
     };
-    let (before, bytes, after) = split(value, bits);
+    let (part, bits) = read_bits(string, &bits);
+    let (before, bytes, after) = split(&part, bits);
     let in_bytes: i64 = bytes.iter().map(|byte| i64::from(byte.count_ones())).sum();
-    out.integer(in_bytes + count(before.chain(after).filter(|bit| is_set(value, *bit)).count()));
-    Ok(Change::Same)
+    out.integer(in_bytes + count(before.chain(after).filter(|bit| is_set(&part, *bit)).count()));
+    Ok(Vec::new())
 }
 
-fn bitpos(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn bitpos<'c>(
+    call: &'c Call<'_>,
+    string: &dyn Parts,
+    out: &mut Writer<'_>,
+) -> Outcome<Vec<Patch<'c>>> {
     let wanted = match call.integer(2)? {
         bit @ (0 | 1) => bit == 1,
         _ => return Err("ERR The bit argument must be 1 or 0.".into()),
     };
-    let Some(Current { value, .. }) = current else {
+    if !string.exists() {
         out.integer(-i64::from(wanted));
-        return Ok(Change::Same);
-    };
+        return Ok(Vec::new());
+    }
     if call.args.len() > 6 {
         return Err(Failure::SYNTAX);
     }
     let given = |index| call.args.get(index).map(|_| call.integer(index)).transpose();
     let (start, unit, end) = (given(3)?, unit(call, 5)?, given(4)?);
-    let bits = bits_in(value, (start.unwrap_or(0), end.unwrap_or(-1)), unit);
-    let (before, bytes, _) = split(value, bits.clone());
-    let skipped = bytes.iter().take_while(|byte| **byte == if wanted { 0 } else { u8::MAX });
-    let rest = before.end + skipped.count() * 8..bits.end;
-    let found = before.chain(rest).find(|bit| is_set(value, *bit) == wanted);
+    let bits = bits_in(string.len(), (start.unwrap_or(0), end.unwrap_or(-1)), unit);
+    let (part, own_bits) = read_bits(string, &bits);
+    let found = find_bit(&part, own_bits, wanted).map(|bit| bits.start / 8 * 8 + bit);
     // Without an end, the value counts as followed by zeros.
     let beyond = Some(bits.end).filter(|_| !wanted && end.is_none() && !bits.is_empty());
     out.integer(found.or(beyond).map_or(-1, count));
-    Ok(Change::Same)
+    Ok(Vec::new())
+}
+
+/// Returns the first of these bits that is as wanted.
+fn find_bit(value: &[u8], bits: Range<usize>, wanted: bool) -> Option<usize> {
+    // A string that could not be read has no bytes.
+    let bits = bits.start..bits.end.min(value.len() * 8);
+    let (before, bytes, _) = split(value, bits.clone());
+    let skipped = bytes.iter().take_while(|byte| **byte == if wanted { 0 } else { u8::MAX });
+    let rest = before.end + skipped.count() * 8..bits.end;
+    before.chain(rest).find(|bit| is_set(value, *bit) == wanted)
 }
 
 fn bitop(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {

@@ -7,7 +7,7 @@
 //! The last three stand behind their lengths. A small collection has no pages, and its id is zero.
 //! A hash with expiring fields has a type of its own and always an id, and adds its [`FieldExpiry`].
 
-use bitcask::reserved::{EXPIRING_HASH, PREFIX};
+use bitcask::reserved::{EXPIRING_HASH, PAGED_STRING, PREFIX};
 use names::{FieldExpiry, PagesId};
 
 use super::node::{Node, put_bytes, put_number, take_bytes, take_number};
@@ -20,15 +20,18 @@ pub(crate) enum Kind {
     Set = 3,
     SortedSet = 4,
     Stream = 5,
+    /// A large string that has been edited (R91).
+    String = PAGED_STRING as isize,
 }
 
 /// Each type with its name, and the encodings of Redis without and with meta bytes.
-const KINDS: [(Kind, &str, [&str; 2]); 5] = [
+const KINDS: [(Kind, &str, [&str; 2]); 6] = [
     (Kind::List, "list", ["quicklist"; 2]),
     (Kind::Hash, "hash", ["listpack", "hashtable"]),
     (Kind::Set, "set", ["intset", "hashtable"]),
     (Kind::SortedSet, "zset", ["listpack", "skiplist"]),
     (Kind::Stream, "stream", ["stream"; 2]),
+    (Kind::String, "string", ["raw"; 2]),
 ];
 
 /// About the most bytes of a head besides its meta bytes and roots.

@@ -1,0 +1,208 @@
+//! Large strings in pages (R91).
+
+use bitcask::reserved::PREFIX;
+use names::{PagedString, PagesId, is_page, is_paged_string};
+use redis::Request;
+
+use super::compare::{Side as _, compare_sequence};
+use super::local::Local;
+use super::remote::Reference;
+use super::templates::Templates;
+
+/// Longest string that stays one record when it is edited.
+const PLAIN_LEN_MAX: usize = 16_000;
+
+impl Local {
+    fn is_paged(&self, key: &str) -> bool {
+        is_paged_string(&self.records[key.as_bytes()].0)
+    }
+
+    fn page_count(&self) -> usize {
+        self.records.keys().filter(|name| is_page(name)).count()
+    }
+
+    fn set_long(&mut self, key: &str, len: usize) {
+        self.say(&[b"SET", key.as_bytes(), &vec![b'a'; len]]);
+    }
+
+    fn raw(&mut self, line: &str) -> String {
+        let args = line.split(' ').map(|word| word.as_bytes().into()).collect();
+        self.reply_to(Request::from_forwarded(args, self.cx).unwrap().0)
+    }
+
+    /// Checks that code without commands reads each string in pages as `GET` does. Returns their number.
+    fn check_paged_strings(&mut self) -> usize {
+        let mut count = 0;
+        for (name, (head, _)) in self.records.clone() {
+            let Some(string) = PagedString::parse(&head) else { continue };
+            let read_page = &mut |id: PagesId, numbers: &[u64]| {
+                Some(self.records.get(&id.page(numbers[0]))?.0.clone())
+            };
+            let value = string.read(read_page).unwrap();
+            let (database, key) = names::key_in(&name).unwrap();
+            self.cx.database = database;
+            assert_eq!(self.say(&[b"GET", key]).text, value);
+            count += 1;
+        }
+        count
+    }
+}
+
+#[test]
+fn strings_in_tiny_pages_get_the_replies_of_redis_r91() {
+    let Some(mut reference) = Reference::start() else { return };
+    let templates = Templates::load();
+    let mut paged_count = 0;
+    for seed in super::seeds(18) {
+        let turn = usize::try_from(seed).unwrap();
+        let steps = templates.sequence(seed, Some(["bits", "strings"][turn % 2]));
+        let mut local = Local::new([16, 64][turn / 6 % 2]);
+        local.cx.chunk_len = [1, 3, 20][turn % 3];
+        let compared = compare_sequence(&steps, &mut local, &mut reference.remote);
+        assert_eq!(compared.and_then(|()| local.check_pages()), Ok(()), "seed {seed}");
+        paged_count += local.check_paged_strings();
+    }
+    assert!(paged_count > 0, "no string has had pages");
+}
+
+#[test]
+fn a_string_moves_into_pages_when_an_edit_leaves_it_long_and_the_level_allows_r91() {
+    for (len, has_level, edit, is_paged) in [
+        (PLAIN_LEN_MAX - 1, true, "APPEND k x", false),
+        (PLAIN_LEN_MAX, true, "APPEND k x", true),
+        (PLAIN_LEN_MAX, true, "SETBIT k 0 1", false),
+        (PLAIN_LEN_MAX + 1, true, "SETBIT k 0 1", true),
+        (1, true, "SETRANGE k 100000 x", true),
+        (1, true, "BITFIELD k SET u8 800000 1", true),
+        (100_000, true, "SETBIT k 0 0", false),
+        (100_000, true, "BITFIELD k GET u8 0", false),
+        (100_000, true, "EXPIRE k 100", false),
+        (100_000, false, "APPEND k x", false),
+    ] {
+        let mut local = Local::new(1024);
+        local.cx.has_paged_strings = has_level;
+        local.set_long("k", len);
+        local.raw("PEXPIREAT k 5000000000000");
+        local.raw(edit);
+        assert_eq!(local.is_paged("k"), is_paged, "{edit} in {len} bytes");
+        assert!(local.records[&b"k"[..]].1.is_some(), "{edit} keeps the expiry");
+    }
+}
+
+#[test]
+fn a_small_command_touches_little_of_a_string_of_any_size_r91() {
+    for len in [20_000, 1_200_000, 16_000_000] {
+        let mut local = Local::new(1024);
+        local.set_long("k", len);
+        local.raw("SETRANGE k 0 b");
+        let middle = len / 8000 * 4000 - 1;
+        let bit = 8 * middle;
+        for command in [
+            format!("SETBIT k {bit} 1"),
+            format!("GETBIT k {bit}"),
+            "APPEND k tail".to_owned(),
+            format!("SETRANGE k {middle} across"),
+            format!("GETRANGE k {middle} {}", middle + 9),
+            format!("BITFIELD k INCRBY u16 {bit} 1 INCRBY u8 0 1 INCRBY u8 #{} 1", len - 1),
+            format!("BITFIELD_RO k GET u16 {bit} GET u8 0"),
+            format!("BITCOUNT k {middle} {}", middle + 9),
+            "STRLEN k".to_owned(),
+            "EXPIRE k 1000".to_owned(),
+            "TTL k".to_owned(),
+            "TYPE k".to_owned(),
+        ] {
+            let word_count = command.split(' ').count();
+            let script = "EVAL return(redis.call(unpack(ARGV))) 1 k";
+            let multi = format!("transaction k * 1 k  {word_count}");
+            for line in
+                [command.clone(), format!("{script} {command}"), format!("{multi} {command}")]
+            {
+                let reply = local.raw(&line);
+                let touched_len = local.costs.touched_len;
+                assert!(
+                    !reply.contains("ERR") && touched_len < 40_000,
+                    "{line}: {touched_len} {reply}"
+                );
+            }
+        }
+        assert_eq!(local.check_pages(), Ok(()));
+        assert_eq!(local.check_paged_strings(), 1);
+    }
+}
+
+#[test]
+fn ranges_of_zeros_take_no_pages_r91() {
+    let mut local = Local::new(1024);
+    local.raw("SETBIT k 128000000 1");
+    assert_eq!((local.raw("STRLEN k"), local.page_count()), (":16000001\r\n".to_owned(), 0));
+    local.say(&[b"SETRANGE", b"k", b"5000", &vec![b'a'; 100_000]]);
+    assert!(local.page_count() > 25);
+    local.say(&[b"SETRANGE", b"k", b"0", &vec![0; 200_000]]);
+    assert_eq!((local.raw("BITCOUNT k"), local.page_count()), (":1\r\n".to_owned(), 0));
+}
+
+#[test]
+fn a_string_in_pages_cannot_be_made_to_begin_like_a_head_r51() {
+    let mut local = Local::new(1024);
+    let (first, rest) = PREFIX.split_at(5);
+    for earlier in [&b"x"[..], &[b'x'; 100_000]] {
+        local.say(&[b"SET", b"k", &[first, earlier].concat()]);
+        for _ in 0..2 {
+            let long = [rest, &[b'y'; PLAIN_LEN_MAX]].concat();
+            let reply = local.say(&[b"SETRANGE", b"k", b"5", &long]);
+            assert!(reply.text.starts_with(b"ERR this value begins with"), "{reply:?}");
+            local.raw("SETRANGE k 200000 z");
+        }
+    }
+}
+
+#[test]
+fn a_string_with_a_missing_page_is_an_error_and_can_be_replaced_r52() {
+    let mut local = Local::new(1024);
+    local.set_long("k", 100_000);
+    local.raw("APPEND k x");
+    let head = local.records[&b"k"[..]].0.clone();
+    local.records.remove(&PagesId::in_head(&head).unwrap().page(1));
+    for command in
+        ["GET k", "MGET k", "GETDEL k", "BITPOS k 0 1 -1 BIT", "SETRANGE k 1 x", "DUMP k"]
+    {
+        assert!(local.raw(command).starts_with("-ERR a page of this key"), "{command}");
+        assert_eq!(local.costs.write_count, 0, "{command}");
+    }
+    assert_eq!(local.raw("SET k v KEEPTTL"), "+OK\r\n");
+}
+
+#[test]
+fn commands_for_whole_strings_reply_the_same_for_pages() {
+    let mut sides = [false, true].map(|has_level| {
+        let mut local = Local { is_clock_stopped: true, ..Local::new(64) };
+        local.cx.has_paged_strings = has_level;
+        local.cx.chunk_len = 1;
+        for line in ["APPEND w1 00012", "APPEND w2 00003", "RPUSH l 1 2", "PFADD h a b c"] {
+            local.raw(line);
+        }
+        local.raw("SETRANGE h 0 H");
+        assert_eq!([local.is_paged("w1"), local.is_paged("h")], [has_level; 2]);
+        local
+    });
+    for line in [
+        "SORT l BY w* GET w*",
+        "DUMP w1",
+        "MEMORY USAGE w1",
+        "PFCOUNT h",
+        "PFMERGE g h",
+        "GET g",
+        "PFADD h d",
+        "GET h",
+        "LPUSH w1 x",
+        "GETEX w1 PX 500",
+        "COPY w1 c",
+        "PTTL c",
+        "INCRBYFLOAT c 0.5",
+        "MOVE w2 1",
+    ] {
+        let args: Vec<_> = line.split(' ').map(str::as_bytes).collect();
+        let [plain, paged] = sides.each_mut().map(|side| format!("{:?}", side.say(&args)));
+        assert_eq!(plain, paged, "{line}");
+    }
+}
