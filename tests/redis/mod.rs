@@ -11,6 +11,7 @@ mod full_disks;
 pub(crate) mod groups;
 mod keyspace;
 pub(crate) mod large_requests;
+mod large_strings;
 mod memory;
 mod newer_commands;
 mod one_redis;

@@ -14,6 +14,7 @@ use harness::{Cluster, Launch, Server, Setup, assert_serves_while, eventually, k
 use super::fields::assert_notifies;
 use super::types::ask;
 use super::{Counting, RELEASED, wait_for_format_level};
+use crate::redis::sweeps::page_count;
 
 /// A process of the cluster, by its index.
 #[derive(Clone, Copy, Debug)]
@@ -104,4 +105,25 @@ fn a_released_cluster_reaches_level_6_while_it_serves_and_can_go_back_until_then
             assert_notifies(&cluster.servers[2]);
         });
     }
+}
+
+#[test]
+#[ignore = "heavy: builds the released version"]
+fn no_string_moves_into_pages_below_level_6_r91() {
+    let Some(old) = released(RELEASED[3]) else {
+        return skip("this clone has no history to build the released version from");
+    };
+    let mut cluster = released_group(&old);
+    let edit = |cluster: &Cluster| {
+        let client = &mut Resp::connect(cluster.servers[0].address());
+        ask(client, &format!("SETRANGE large 0 {}", "x".repeat(100_000)));
+        // The hash with an expiring field has an anchor.
+        page_count(&cluster.servers) > 1
+    };
+    (0..3).for_each(|index| Process::Server(index).restart(&mut cluster, None));
+    wait_until_healthy(&cluster);
+    assert!(!edit(&cluster));
+    (0..3).for_each(|index| Process::Node(index).restart(&mut cluster, None));
+    wait_for_format_level(&cluster);
+    eventually("the string has pages", || edit(&cluster));
 }

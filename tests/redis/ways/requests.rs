@@ -7,7 +7,7 @@ pub(super) const TYPES: [&str; 6] = ["string", "list", "hash", "set", "zset", "s
 pub(super) const SUFFIXES: [&str; 3] = ["", "{t}1", "{t}2"];
 
 /// `$type` is a key of that type, `$n` a digit, `$word` a text, and `$pairs` numbers with texts.
-const COMMANDS: [&str; 48] = [
+const COMMANDS: [&str; 49] = [
     "SET $string $word",
     "SET $string $n NX GET",
     "SET $string $n PXAT $time",
@@ -15,6 +15,8 @@ const COMMANDS: [&str; 48] = [
     "INCRBY $string $n",
     "APPEND $string $word",
     "SETRANGE $string $n $word",
+    // This moves the string into pages (R91).
+    "SETRANGE $string 16000 $word",
     "GETDEL $string",
     "MSET $string $n $string $word",
     "MGET $string $any $string",

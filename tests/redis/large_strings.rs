@@ -1,0 +1,186 @@
+//! A small change to a large string is small, and everything else sees one value (R91).
+
+use std::fs;
+
+use harness::resp::Resp;
+use harness::{Server, Setup, eventually, figure, folder, kvclient};
+
+use super::sweeps::{await_pages, page_count};
+
+const LEN: usize = 1_200_000;
+
+/// What a small command may touch.
+const TOUCHED_LEN_MAX: u64 = 64 << 10;
+
+/// Returns a text in which no chunk equals the next.
+fn text_of(len: usize) -> String {
+    ('a'..='w').cycle().take(len).collect()
+}
+
+/// Stores a string in pages, and returns it.
+fn store_paged(client: &mut Resp, key: &str, len: usize) -> String {
+    client.ask(&["SET", key, &text_of(len - 1)]);
+    assert_eq!(client.words(&format!("APPEND {key} !")), format!(":{len}\r\n"));
+    text_of(len - 1) + "!"
+}
+
+/// Returns the bytes that the servers have read from files.
+fn read_len(servers: &[Server]) -> u64 {
+    let len_of = |server: &Server| {
+        let counts = fs::read_to_string(format!("/proc/{}/io", server.pid())).unwrap();
+        counts.lines().find_map(|it| it.strip_prefix("rchar: ")?.parse::<u64>().ok()).unwrap()
+    };
+    servers.iter().map(len_of).sum()
+}
+
+fn disk_len(server: &Server) -> u64 {
+    figure(&server.ask("info"), "disk_bytes")
+}
+
+#[test]
+fn a_bit_of_a_large_string_costs_a_page_and_the_string_survives_a_restart_r91() {
+    let mut alone = [Server::start(&[])];
+    let mut cluster = Setup::steady(3).start();
+    for servers in [&mut alone[..], &mut cluster.servers] {
+        let mut text = store_paged(&mut Resp::connect(servers[0].address()), "k", LEN);
+        assert!(page_count(servers) > 300);
+        for (turn, server) in servers.iter().enumerate() {
+            let mut client = Resp::connect(server.address());
+            let offset = 500_000 + turn;
+            let disk_lens: Vec<_> = servers.iter().map(disk_len).collect();
+            let read_before = read_len(servers);
+            // That makes a capital of the letter.
+            assert_eq!(client.last_of(&format!("SETBIT k {} 0", 8 * offset + 2)), ":1");
+            assert_eq!(client.last_of(&format!("GETBIT k {}", 8 * offset + 2)), ":0");
+            assert_eq!(
+                client.last_of("MULTI,APPEND k +,GETRANGE k 0 2,EXEC").split(' ').nth(1),
+                Some("abc")
+            );
+            assert!(read_len(servers) - read_before < TOUCHED_LEN_MAX);
+            for (server, before) in servers.iter().zip(disk_lens) {
+                assert!(disk_len(server) - before < TOUCHED_LEN_MAX);
+            }
+            text[offset..=offset].make_ascii_uppercase();
+            text.push('+');
+        }
+        servers.iter_mut().for_each(Server::kill);
+        servers.iter_mut().for_each(Server::start_again);
+        for server in &*servers {
+            eventually("it has the string", || {
+                Resp::connect(server.address()).last_of("GET k") == text
+            });
+        }
+        let mut client = Resp::connect(servers[0].address());
+        eventually("it is replaced", || client.last_of("SET k small") == "+OK");
+        await_pages(servers, 0);
+    }
+}
+
+#[test]
+fn the_length_type_and_expiry_of_a_long_record_are_told_without_reading_it() {
+    // One of the four servers must forward the reads.
+    let alone = [Server::start(&[])];
+    let cluster = Setup::steady(4).start();
+    for servers in [&alone[..], &cluster.servers] {
+        Resp::connect(servers[0].address()).ask(&["SET", "k", &text_of(LEN), "EXAT", "5000000000"]);
+        for server in servers {
+            let mut client = Resp::connect(server.address());
+            for (request, reply) in
+                [("STRLEN k", ":1200000"), ("TYPE k", "+string"), ("EXPIRETIME k", ":5000000000")]
+            {
+                // The first read of a slot may have no permit yet.
+                eventually(request, || {
+                    let before = read_len(servers);
+                    assert_eq!(client.last_of(request), reply);
+                    read_len(servers) - before < TOUCHED_LEN_MAX
+                });
+            }
+        }
+    }
+}
+
+#[test]
+fn a_pipeline_keeps_its_order_around_reads_of_whole_strings_in_pages_r91() {
+    let alone = [Server::start(&[])];
+    let tiny = [Server::start(&["--budget", "tiny"])];
+    let cluster = Setup::steady(4).start();
+    for servers in [&alone[..], &tiny, &cluster.servers] {
+        for (server, len) in servers.iter().flat_map(|it| [(it, 20_000), (it, 2_200_000)]) {
+            let mut client = Resp::connect(server.address());
+            let text = store_paged(&mut client, "k", len);
+            let requests = ["GET k", "APPEND k +", "GET k", "MGET k", "GETDEL k", "STRLEN k"];
+            client.send_together(&requests.map(str::to_owned));
+            let longer = text.clone() + "+";
+            let expected = [&text, &format!(":{}", len + 1), &longer, &longer, &longer, ":0"];
+            for (request, expected) in requests.iter().zip(expected) {
+                let reply = client.gist();
+                assert!(reply == expected, "{request} of {len} bytes: {reply:.80}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_line_protocol_sees_a_string_in_pages_as_one_value_r91() {
+    let alone = [Server::start(&[])];
+    let cluster = Setup::steady(3).start();
+    for (servers, primary) in [(&alone[..], 0), (&cluster.servers, cluster.primary("k"))] {
+        let text = store_paged(&mut Resp::connect(servers[0].address()), "k", LEN);
+        for server in servers {
+            eventually("it serves", || server.ask("get k") == format!("get_success k {text}"));
+        }
+        let mut line = servers[primary].connect();
+        let read = line.ask("read k");
+        let version = read.split(' ').nth(2).unwrap();
+        assert!(read == format!("read_success k {version} {text}"));
+        assert!(line.ask("snapshot k") == format!("snapshot_item k {version} {text}"));
+        assert_eq!(line.line(), "snapshot_success 1");
+        assert!(line.ask("scan - 9") == format!("scan_item k {text}"));
+        assert!(line.line().starts_with("scan_success"));
+        line.send(format!("get k\r\nwith if={version} put k v\r\nget k\r\n"));
+        assert!(line.line() == format!("get_success k {text}"));
+        assert!(line.line().starts_with("put_update k"));
+        assert_eq!(line.line(), "get_success k v");
+    }
+}
+
+#[test]
+fn exports_and_backups_hold_a_string_in_pages_as_one_value_r91() {
+    let cluster = Setup::steady(3).with_servers(&["--sync", "never"]).start();
+    let old = &cluster.servers[0];
+    let new = Server::start(&["--sync", "never"]);
+    let mut client = Resp::connect(old.address());
+    let mut stored = Vec::new();
+    for database in [0, 1] {
+        client.words(&format!("SELECT {database}"));
+        stored.push((database, "k", store_paged(&mut client, "k", 300_000)));
+        client.words("SETRANGE sparse 50000 x");
+        stored.push((database, "sparse", "\0".repeat(50_000) + "x"));
+        client.words("EXPIRE k 5000");
+    }
+    let home = folder();
+    let paths = ["out.jsonl", "file.backup", "copies"].map(|it| home.path().join(it));
+    let [lines, file, copies] = paths.each_ref().map(|path| path.to_str().unwrap());
+    for (save, load) in [
+        (
+            &["export", lines, "--format", "jsonl", "--with-ttl"][..],
+            &["import", lines, "--format", "jsonl"][..],
+        ),
+        (&["backup", "--to", file], &["restore", "--cluster", file]),
+        (&["backup", "--cluster", copies], &["restore", "--cluster", copies]),
+    ] {
+        let mut client = Resp::connect(new.address());
+        client.words("FLUSHALL");
+        kvclient(old, save).succeeded();
+        kvclient(&new, load).succeeded();
+        for (database, key, text) in &stored {
+            assert!(
+                client.last_of(&format!("SELECT {database},GET {key}")) == *text,
+                "{save:?}: {key}"
+            );
+            assert_eq!(client.number(&format!("TTL {key}")) > Some(0), *key == "k", "{save:?}");
+        }
+    }
+    kvclient(old, &["verify", copies]).succeeded();
+    kvclient(&new, &["compare", &format!("redis://{}", old.address())]).succeeded();
+}
