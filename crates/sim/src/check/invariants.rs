@@ -333,7 +333,14 @@ impl World {
         let (truth, disk) = (&self.truth[at(slot)], &self.servers[node].disk);
         let (lsn, upto) = (record.lsn, disk.commit_point(slot));
         let is_newest = || disk.newest_of(slot, &record.key) == Some(lsn);
-        if !truth.is_committed(record) && !record.is_request_only() && is_newest() {
+        // A comparison ends a value with a tombstone of the same lsn, if the key's delete is lost (R81).
+        let stands_for_delete = || {
+            let newest = truth.newest_upto(&record.key, upto).filter(|newest| *newest > lsn);
+            record.value.is_none()
+                && newest.is_some_and(|it| truth.record(it, &record.key).is_over(self.now / MS))
+        };
+        let is_known = truth.is_committed(record) || record.is_request_only();
+        if !is_known && is_newest() && !stands_for_delete() {
             let text = format!(
                 "commit point: s{} slot {} says {upto}, and {} below it was never committed",
                 node + 1,

@@ -52,3 +52,9 @@ fn an_uncommitted_record_that_damage_uncovers_is_never_served_r81() {
     assert!(report.violation.is_none(), "{:?}", report.violation);
     assert_eq!(report.excused, 0);
 }
+
+#[test]
+fn a_comparison_ends_an_uncommitted_value_whose_tombstone_is_lost_r81() {
+    let violation = run::run(&Plan::with_rot(1_436_528_359_884_574_711)).violation;
+    assert!(violation.is_none(), "{violation:?}");
+}
