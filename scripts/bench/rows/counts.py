@@ -26,6 +26,8 @@ WARM_UP_TRY_COUNT = 5
 # The same keys in every run.
 FIXED_PREFIX = "instruction:"
 IDLE_SECONDS = 4
+# Until then a server raises the tombstone floors of the slots that the fill has written to.
+AFTERMATH_SECONDS = 31
 # Some timers fire once a second, so a run may hold one more of their bursts than its length suggests.
 BURST_PERIOD_SECONDS = 1
 # Servers finish a transaction after its reply.
@@ -60,6 +62,8 @@ def fill_and_count_idle(turn: Turn) -> Idle:
     for fill in FILLS:
         with Load(turn.store, Workload((), fill=fill, key_count=turn.settings.scaled(ELEMENT_COUNT)), prefix=FIXED_PREFIX):
             pass
+    if turn.store.spec.kind == "ringcask":
+        time.sleep(turn.settings.scaled(AFTERMATH_SECONDS))
     callgrind.tell(turn.store, "instrumentation", "on")
     time.sleep(1)
     callgrind.tell(turn.store, "zero")
