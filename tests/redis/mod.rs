@@ -23,5 +23,6 @@ mod routing;
 pub(crate) mod scripts;
 mod surveys;
 pub(crate) mod sweeps;
+mod tools;
 pub(crate) mod transactions;
 mod ways;

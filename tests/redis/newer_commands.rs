@@ -89,3 +89,37 @@ fn a_standalone_server_has_the_commands_for_connections_and_keeps_its_limit_of_v
         ask(connection, "CLIENT KILL MAXAGE 1") == ":1"
     });
 }
+
+#[test]
+fn places_and_timed_writes_work_at_every_server_of_a_cluster() {
+    let cluster = Setup::steady(3).with_servers(&FLAGS).start();
+    for (number, server) in cluster.servers.iter().enumerate() {
+        let connection = &mut Resp::connect(server.address());
+        eventually("it has the level", || ask(connection, "GEOPOS none") == "*0");
+        for (line, reply) in [
+            ("FLUSHALL", "+OK"),
+            (&*format!("SELECT {number}"), "+OK"),
+            // The example of Redis's documentation of GEODIST.
+            ("GEOADD sicily 13.361389 38.115556 Palermo 15.087269 37.502669 Catania", ":2"),
+            ("GEODIST sicily Palermo Catania km", "$8 166.2742"),
+            ("GEORADIUS sicily 15 37 100 km STORE near", ":1"),
+            ("GEOSEARCHSTORE all sicily FROMMEMBER Catania BYBOX 400 400 km", ":2"),
+            ("ZRANGE near 0 -1 WITHSCORES", "*2 $7 Catania $16 3479447370796909"),
+            ("MSETEX 3 a 1 b 2 c 3 NX PXAT 4000000000000", ":1"),
+            ("MSETEX 2 c 4 d 4 NX", ":0"),
+            ("SET c 5 IFEQ 3 KEEPTTL", "+OK"),
+            ("SET c 6 IFEQ 3", "$-1"),
+            ("MGET a b c d", "*4 $1 1 $1 2 $1 5 $-1"),
+            ("PEXPIRETIME c", ":4000000000000"),
+            ("HSETEX h PXAT 4000000000001 FIELDS 2 a 1 b 2", ":1"),
+            ("HGETEX h PERSIST FIELDS 1 a", "*1 $1 1"),
+            ("HPEXPIRETIME h FIELDS 2 a b", "*2 :-1 :4000000000001"),
+            ("HGETDEL h FIELDS 2 b c", "*2 $1 2 $-1"),
+            ("EVAL return(redis.call('set',KEYS[1],19.99)) 1 price", "+OK"),
+            ("GET price", "$5 19.99"),
+            ("EVAL return(redis.call('blpop',KEYS[1],KEYS[2],0)) 2 l m", "$-1"),
+        ] {
+            assert_eq!(ask(connection, line), reply, "{line}");
+        }
+    }
+}

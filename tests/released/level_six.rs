@@ -109,21 +109,25 @@ fn a_released_cluster_reaches_level_6_while_it_serves_and_can_go_back_until_then
 
 #[test]
 #[ignore = "heavy: builds the released version"]
-fn no_string_moves_into_pages_below_level_6_r91() {
+fn a_connection_gets_strings_in_pages_and_newer_commands_with_level_6_r91() {
     let Some(old) = released(RELEASED[3]) else {
         return skip("this clone has no history to build the released version from");
     };
     let mut cluster = released_group(&old);
-    let edit = |cluster: &Cluster| {
-        let client = &mut Resp::connect(cluster.servers[0].address());
+    let edit = |cluster: &Cluster, client: &mut Resp| {
         ask(client, &format!("SETRANGE large 0 {}", "x".repeat(100_000)));
         // The hash with an expiring field has an anchor.
         page_count(&cluster.servers) > 1
     };
     (0..3).for_each(|index| Process::Server(index).restart(&mut cluster, None));
     wait_until_healthy(&cluster);
-    assert!(!edit(&cluster));
+    let client = &mut Resp::connect(cluster.servers[0].address());
+    assert!(!edit(&cluster, client));
+    assert!(client.last_of("GEOADD places 1 2 a").contains("needs Ringcask 0.1.13"));
+    assert_eq!(client.last_of("ZINCRBY scores 0.1 a"), "0.10000000000000001");
     (0..3).for_each(|index| Process::Node(index).restart(&mut cluster, None));
     wait_for_format_level(&cluster);
-    eventually("the string has pages", || edit(&cluster));
+    eventually("the string has pages", || edit(&cluster, client));
+    assert_eq!(client.last_of("GEOADD places 1 2 a"), ":1");
+    assert_eq!(client.last_of("ZSCORE scores a"), "0.1");
 }

@@ -9,6 +9,7 @@ use resp::{Arg, Protocol, Writer, parse_integer};
 
 use crate::command::{Command, PutArgs, Run, Wait};
 use crate::connection::hits;
+use crate::digits::Digits;
 use crate::execution::change::{Change, Current};
 use crate::execution::run_time::RunTime;
 use crate::flag::Flag;
@@ -57,10 +58,13 @@ impl Failure {
         Self(Cow::Borrowed("ERR pub/sub needs Ringcask 0.1.6 or later on all servers"));
     const NO_REDIS_74: Self =
         Self(Cow::Borrowed("ERR this command needs Ringcask 0.1.11 or later on all servers"));
+    const NO_NEWER_COMMANDS: Self =
+        Self(Cow::Borrowed("ERR this command needs Ringcask 0.1.13 or later on all servers"));
 
     /// Returns whether the cluster's format level is too low (R48). That refuses a whole request.
     pub(crate) fn is_missing_level(&self) -> bool {
-        [Self::NO_COLLECTIONS, Self::NO_MESSAGES, Self::NO_REDIS_74].contains(self)
+        [Self::NO_COLLECTIONS, Self::NO_MESSAGES, Self::NO_REDIS_74, Self::NO_NEWER_COMMANDS]
+            .contains(self)
     }
 }
 
@@ -105,6 +109,12 @@ pub struct CallContext {
     /// Whether all servers know strings in pages (R48).
     #[doc(hidden)]
     pub has_paged_strings: bool,
+    /// Whether all servers know geo commands, and those of Redis 8 (R48).
+    #[doc(hidden)]
+    pub has_newer_commands: bool,
+    /// Whether all servers write numbers, and take blocking commands in scripts, as Redis 7.4 does.
+    #[doc(hidden)]
+    pub has_redis_74_replies: bool,
     /// The bytes of a chunk of a string that moves into pages. Tests use less (R91).
     #[doc(hidden)]
     pub chunk_len: u16,
@@ -145,6 +155,8 @@ impl CallContext {
             has_redis_74_commands: true,
             has_peer_questions: true,
             has_paged_strings: true,
+            has_newer_commands: true,
+            has_redis_74_replies: true,
             chunk_len: CHUNK_LEN,
             cut_count_min: CUT_COUNT_MIN,
             slot_len_max: usize::MAX,
@@ -187,6 +199,11 @@ impl CallContext {
     /// Returns the version of Redis whose commands all servers have. Clients choose theirs by it.
     pub(crate) fn redis_version(&self) -> &'static str {
         if self.has_redis_74_commands { "7.4.7" } else { "7.0.15" }
+    }
+
+    /// Returns how scores and the numbers of scripts are written.
+    pub(crate) fn digits(&self) -> Digits {
+        if self.has_redis_74_replies { Digits::Shortest } else { Digits::Seventeen }
     }
 
     /// Checks that no server is too old for collections and databases.
@@ -396,12 +413,16 @@ impl<'a> Call<'a> {
 
     fn key_indexes(&self) -> impl Iterator<Item = usize> {
         let more = self.command.more_keys.map_or(0..0, |more_keys| more_keys(self));
-        self.command.key_indexes(self.args.len()).chain(more)
+        let step = if self.command.is(Flag::KeysWithValues) { 2 } else { 1 };
+        self.command.key_indexes(self.args.len()).chain(more.step_by(step))
     }
 
     /// Checks that all servers know its command (R48).
     #[inline]
     pub(crate) fn check_level(&self) -> Outcome<()> {
+        if self.command.is(Flag::Newer) && !self.cx.has_newer_commands {
+            return Err(Failure::NO_NEWER_COMMANDS);
+        }
         if self.command.is(Flag::NeedsRedis74) { self.cx.check_redis_74_commands() } else { Ok(()) }
     }
 

@@ -50,6 +50,12 @@ pub(crate) enum Flag {
     NeedsAdmin,
     /// All servers must know the commands of Redis 7.4.
     NeedsRedis74,
+    /// All servers must know geo commands, and those of Redis 8.
+    Newer,
+    /// Scripts may give it only since Redis 7.2.
+    NoScriptInRedis70,
+    /// Each of the keys that its arguments announce is followed by a value.
+    KeysWithValues,
     /// Only a cluster has it.
     Cluster,
     /// Argument 3 is a payload, each byte of which may be an element.
@@ -126,6 +132,7 @@ pub(crate) enum Group {
     Cluster,
     Connection,
     Generic,
+    Geo,
     Hash,
     HyperLogLog,
     List,
@@ -166,6 +173,7 @@ impl Group {
             Self::Cluster => "cluster",
             Self::Connection => "connection",
             Self::Generic => "generic",
+            Self::Geo => "geo",
             Self::Hash => "hash",
             Self::HyperLogLog => "hyperloglog",
             Self::List => "list",

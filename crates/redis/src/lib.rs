@@ -24,9 +24,10 @@
 //! | `server` | what commands need from the server |
 //! | `pieces` | the commands with which an import or a restore stores a key |
 //! | `memory_limits` | the memory of requests, and what connections hold |
+//! | `digits` | the text of floats |
 //! | `glob` | patterns such as `user:*` |
 //!
-//! The commands are those of Redis 7.4. Where 7.0 replies differently, its reply is given.
+//! The commands are those of Redis 7.4. Some replies are still those of 7.0.
 //! `docs/reference/redis-differences.md` lists the differences.
 
 #[macro_use]
@@ -39,6 +40,7 @@ mod commands;
 mod connection;
 #[doc(hidden)]
 pub mod copy_reads;
+mod digits;
 mod events;
 mod execution;
 mod flag;
@@ -80,6 +82,6 @@ pub use pubsub::envelope::Notices;
 pub use pubsub::exchange::{Exchange, Peers};
 pub use pubsub::subscriptions::Outlet;
 pub use script::{SHORT_RUN_MAX, suspend_scripts};
-pub use server::{Appearance, CURSOR_END, Facts, KeyPage, Member, Server, Shared};
+pub use server::{Appearance, CURSOR_END, Facts, KeyPage, Member, ProcessorTimes, Server, Shared};
 #[doc(hidden)]
 pub use types::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX;

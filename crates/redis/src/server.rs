@@ -128,6 +128,15 @@ pub struct Facts {
     pub request_count: u64,
 }
 
+/// The processor time of all threads of a process.
+#[derive(Clone, Copy, Debug)]
+pub struct ProcessorTimes {
+    /// In the program's own code.
+    pub user: Duration,
+    /// In the kernel.
+    pub system: Duration,
+}
+
 /// The server, as one connection sees it.
 pub trait Server {
     /// Waits until the connection's earlier requests have ended.
@@ -195,6 +204,24 @@ pub trait Server {
     #[doc(hidden)]
     fn memory_len_max(&self) -> u64 {
         0
+    }
+
+    /// Returns the machine's memory in bytes, if the system tells it.
+    #[doc(hidden)]
+    fn system_memory_len(&self) -> Option<u64> {
+        None
+    }
+
+    /// Returns the processor time that it has used, if the system tells it.
+    #[doc(hidden)]
+    fn processor_times(&self) -> Option<ProcessorTimes> {
+        None
+    }
+
+    /// Returns whether its disk has neither failed nor filled up.
+    #[doc(hidden)]
+    fn is_disk_writable(&self) -> bool {
+        true
     }
 
     /// Returns how many other servers its cluster has, running or not.

@@ -63,7 +63,7 @@ mod tests {
             assert_eq!(found.map(|found| found.name), Some(command.name));
         }
         assert!(
-            find(b"geoadd").is_none() && has_subcommands(b"Client") && !has_subcommands(b"get")
+            find(b"swapdb").is_none() && has_subcommands(b"Client") && !has_subcommands(b"get")
         );
     }
 

@@ -13,6 +13,7 @@ const WRITES: &str = "SET a 1 EX 9000, SET a 2 KEEPTTL GET, INCRBYFLOAT a 1.5, S
     EXPIRE far 9000 LT, SET over 1 PXAT 5, HSET h a 1 b 2 c 3, HINCRBYFLOAT h c 0.5, EXPIRE h 9000,
     RPUSH l 4 3 2 1, BLMPOP 0 1 l LEFT, BLMOVE l m LEFT RIGHT 0, SORT l STORE sorted, RENAME b renamed,
     SADD set a b c d, SPOP set 2, ZADD z 0.1 a -inf b 1e22 c, ZINCRBY z 0.2 a, GEOADD geo 1 1 a,
+    GEORADIUS geo 1 1 9 km STORE near,
     XADD s * a 1, XTRIM s MAXLEN ~ 0 LIMIT 1000, XADD s MAXLEN ~ 5 LIMIT 100 * a 2, XADD s * a 3,
     XGROUP CREATE s g 0, XREADGROUP GROUP g ann COUNT 1 STREAMS s >, XAUTOCLAIM s g bob 0 0,
     XREADGROUP GROUP g ann NOACK STREAMS s >, PUBLISH news m, SCRIPT FLUSH, COPY a copy DB 7, MOVE c 8,
@@ -111,7 +112,6 @@ fn a_command_that_fails_stops_the_follower_right_before_its_transaction_r74() {
     drop(redis.follow(target));
     assert_eq!(ask(target, "GET n"), "4");
     for (write, said) in [
-        ("GEOADD geo 1 1 a, GEORADIUS geo 1 1 9 km STORE near", "cannot apply GEORADIUS geo"),
         ("SWAPDB 1 2", "cannot apply SWAPDB"),
         ("SELECT 16, SET a 1", "cannot apply SET a: Ringcask has no database 16"),
     ] {

@@ -7,7 +7,7 @@ pub(super) const TYPES: [&str; 6] = ["string", "list", "hash", "set", "zset", "s
 pub(super) const SUFFIXES: [&str; 3] = ["", "{t}1", "{t}2"];
 
 /// `$type` is a key of that type, `$n` a digit, `$word` a text, and `$pairs` numbers with texts.
-const COMMANDS: [&str; 49] = [
+const COMMANDS: [&str; 52] = [
     "SET $string $word",
     "SET $string $n NX GET",
     "SET $string $n PXAT $time",
@@ -51,6 +51,9 @@ const COMMANDS: [&str; 49] = [
     "ZRANGE $zset 0 -1 WITHSCORES",
     "ZUNION 2 $zset $zset",
     "ZREMRANGEBYRANK $zset 0 $n",
+    "GEOADD $zset $n $n $word",
+    "GEORADIUS_RO $zset $n $n 500 km WITHHASH",
+    "GEOSEARCHSTORE $zset $zset FROMLONLAT $n $n BYBOX 900 900 km",
     "XADD $stream 1-* $pairs",
     "XRANGE $stream - + COUNT 3",
     "XTRIM $stream MAXLEN $n",

@@ -19,5 +19,5 @@ mod watch;
 
 pub(crate) use allocator::tune_allocator;
 pub(crate) use sizes::Sizes;
-pub(crate) use system::THREAD_STACK_LEN;
+pub(crate) use system::{MACHINE_LEN, THREAD_STACK_LEN};
 pub(crate) use watch::{MemoryFigures, MemoryGauge, MemoryWatch};

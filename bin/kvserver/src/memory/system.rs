@@ -9,6 +9,7 @@
 //! An rlimit may be higher than the limit in force. Its size then counts less the difference.
 
 use std::fs;
+use std::sync::LazyLock;
 
 use cluster::memory_limit::Reading;
 use rustix::process::{Resource, getrlimit};
@@ -30,6 +31,10 @@ const KERNEL_PART: u64 = 16;
 /// The limit on a system that tells of none.
 const NO_LIMIT: u64 = 1 << 50;
 
+/// The machine's memory in bytes, if the system tells it.
+pub(crate) static MACHINE_LEN: LazyLock<Option<u64>> =
+    LazyLock::new(|| figure(fs::read_to_string("/proc/meminfo").ok()?.lines(), "MemTotal:"));
+
 /// The limit of the process's memory.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limit {
@@ -43,8 +48,8 @@ pub(super) struct Limit {
 }
 
 /// Returns the bytes in a line such as `VmRSS: 1024 kB`, or its number if it has no unit.
-fn figure(text: &str, name: &str) -> Option<u64> {
-    let mut words = text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace();
+fn figure<'t>(mut lines: impl Iterator<Item = &'t str>, name: &str) -> Option<u64> {
+    let mut words = lines.find_map(|line| line.strip_prefix(name))?.split_whitespace();
     let number: u64 = words.next()?.parse().ok()?;
     Some(if words.next() == Some("kB") { number << 10 } else { number })
 }
@@ -58,9 +63,8 @@ impl Limit {
     pub(super) fn find(given_len: Option<u64>) -> Self {
         let data_len = getrlimit(Resource::Data).current;
         let address_space_len = getrlimit(Resource::As).current;
-        let machine = fs::read_to_string("/proc/meminfo").unwrap_or_default();
         let limits = [
-            (figure(&machine, "MemTotal:"), "the machine's memory"),
+            (*MACHINE_LEN, "the machine's memory"),
             (cgroups::own_limit(), "the cgroup"),
             (data_len, "RLIMIT_DATA"),
             (address_space_len, "RLIMIT_AS"),
@@ -87,7 +91,11 @@ impl Limit {
     }
 
     fn reading_of(&self, status: &str) -> Reading {
-        let figure = |name| figure(status, name).unwrap_or(0);
+        // A search of the whole text for each figure would be a fifth of an idle server's work.
+        let is_needed =
+            |line: &&str| ["Vm", "RssAnon", "Threads"].iter().any(|it| line.starts_with(it));
+        let lines: Vec<&str> = status.lines().filter(is_needed).collect();
+        let figure = |name| figure(lines.iter().copied(), name).unwrap_or(0);
         let data_len = figure("VmData:");
         // Both numbers are too high: some stacks are smaller, and free heap can be untouched too.
         let untouched_len = data_len.saturating_sub(figure("RssAnon:") + figure("VmSwap:"));

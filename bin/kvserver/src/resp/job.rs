@@ -65,6 +65,8 @@ pub(super) fn set_level(cx: &mut CallContext, map: &Map) {
     cx.has_redis_74_commands = map.allows(Feature::Redis74Commands);
     cx.has_peer_questions = map.allows(Feature::PeerQuestions);
     cx.has_paged_strings = map.allows(Feature::PagedStrings);
+    cx.has_newer_commands = map.allows(Feature::NewerCommands);
+    cx.has_redis_74_replies = map.allows(Feature::Redis74Replies);
 }
 
 /// Returns what decides the way of a request.

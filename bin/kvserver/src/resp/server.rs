@@ -172,6 +172,19 @@ impl redis::Server for ServerFor<'_, '_, '_> {
         peak_resident_len().unwrap_or_default()
     }
 
+    fn system_memory_len(&self) -> Option<u64> {
+        *crate::memory::MACHINE_LEN
+    }
+
+    fn processor_times(&self) -> Option<redis::ProcessorTimes> {
+        crate::info::processor_times()
+    }
+
+    fn is_disk_writable(&self) -> bool {
+        let store = &self.reach().common.store;
+        !store.is_full() && store.poison_cause().is_none()
+    }
+
     fn peer_count(&self) -> usize {
         self.reach().node.map().servers().len().saturating_sub(1)
     }

@@ -158,7 +158,7 @@ impl net::Session for RespSession {
     /// Answers all whole requests in `input`.
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
         // The format level never falls, so the map is only asked until it allows all commands.
-        if !self.session.cx.has_redis_74_commands {
+        if !self.session.cx.has_newer_commands {
             if !await_map(&self.connection.reach.node) {
                 // The rest of a pipeline must not run without its `MULTI` or `SELECT`.
                 replies.buffer().extend(error(NO_MAP));

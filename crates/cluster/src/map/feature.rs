@@ -42,6 +42,10 @@ pub enum Feature {
     KnownWaits,
     /// A large string that is edited lies in pages (R91).
     PagedStrings,
+    /// Geo commands, and those that both Redis 8 and Valkey 9 have added.
+    NewerCommands,
+    /// Numbers have their shortest form, and scripts may give blocking commands, as in Redis 7.4.
+    Redis74Replies,
 }
 
 impl Level {
@@ -65,7 +69,9 @@ impl Level {
             | Feature::ScriptsThatAsk
             | Feature::RisingTime
             | Feature::KnownWaits
-            | Feature::PagedStrings => Self::REPAIRS,
+            | Feature::PagedStrings
+            | Feature::NewerCommands
+            | Feature::Redis74Replies => Self::REPAIRS,
         }
     }
 }

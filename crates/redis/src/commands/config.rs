@@ -40,21 +40,35 @@ const FLAGS: [(&str, &str); 16] = [
     ("tls-key-file", "--tls-key"),
 ];
 
-fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+/// Returns the settings of Redis that have a true value here.
+fn settings(call: &Call<'_>, cx: &Context<'_>) -> Vec<(&'static str, String)> {
     let facts = cx.server.facts();
-    let settings = [
+    let is_cluster_mode = cx.session.shared.appearance.is_cluster_mode;
+    let mut settings = vec![
+        ("activedefrag", "no".to_owned()),
         ("appendonly", "yes".to_owned()),
+        ("cluster-enabled", if is_cluster_mode { "yes" } else { "no" }.to_owned()),
         ("databases", names::DATABASE_COUNT.to_string()),
+        ("latency-monitor-threshold", "0".to_owned()),
         ("maxclients", facts.connection_count_max.to_string()),
         ("maxmemory", cx.server.memory_len_max().to_string()),
         ("maxmemory-policy", "noeviction".to_owned()),
         (NOTIFICATIONS, letters::show(|letter| cx.server.has_event_letter(letter))),
         ("port", facts.port.to_string()),
         ("proto-max-bulk-len", call.cx.value_len_max.to_string()),
+        ("replicaof", String::new()),
         ("save", String::new()),
         ("slowlog-log-slower-than", SLOW.as_micros().to_string()),
         ("slowlog-max-len", SLOW_COUNT_MAX.to_string()),
     ];
+    if cx.server.is_syncing_each_write() {
+        settings.push(("appendfsync", "always".to_owned()));
+    }
+    settings
+}
+
+fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let settings = settings(call, cx);
     let mut found = std::collections::BTreeMap::new();
     for pattern in call.args_from(1) {
         let lower = pattern.to_ascii_lowercase();
@@ -78,13 +92,27 @@ fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
 fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (pairs, []) = call.args_from(1).as_chunks() else { return Err(Failure::SYNTAX) };
     let is_other = |name: &[u8]| !name.eq_ignore_ascii_case(NOTIFICATIONS.as_bytes());
-    if let Some([name, _]) = pairs.iter().find(|[name, _]| is_other(name)) {
+    let settings = settings(call, cx);
+    // Programs set what they need when they start, whatever it is already.
+    let is_so_already = |name: &[u8], value: &[u8]| {
+        settings.iter().any(|(known, own)| {
+            name.eq_ignore_ascii_case(known.as_bytes())
+                && value.eq_ignore_ascii_case(own.as_bytes())
+        })
+    };
+    let (others, notifications): (Vec<_>, Vec<_>) = pairs.iter().partition(|[it, _]| is_other(it));
+    if let Some([name, _]) = others.iter().find(|[name, value]| !is_so_already(name, value)) {
         return Err(unchangeable(&name.to_ascii_lowercase().escape_ascii().to_string()));
     }
-    let [[_, value]] = pairs else { return Err(failed(NOTIFICATIONS, "duplicate parameter")) };
-    let letters = letters::parse(value).map_err(|why| failed(NOTIFICATIONS, why))?;
-    call.cx.check_redis_74_commands()?;
-    cx.server.set_event_letters(&letters)?;
+    match notifications[..] {
+        [] => {}
+        [[_, value]] => {
+            let letters = letters::parse(value).map_err(|why| failed(NOTIFICATIONS, why))?;
+            call.cx.check_redis_74_commands()?;
+            cx.server.set_event_letters(&letters)?;
+        }
+        _ => return Err(failed(NOTIFICATIONS, "duplicate parameter")),
+    }
     out.simple("OK");
     Ok(())
 }

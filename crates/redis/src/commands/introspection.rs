@@ -19,11 +19,14 @@ pub(super) static COMMANDS: &[Command] = &[
     command("command|getkeys", -4, &[Loading, Stale], (0, 0, 0), Session(getkeys), Group::Server.since("2.8.13"), "Returns the keys among arguments"),
     command("command|info", -2, &[Loading, Stale], (0, 0, 0), Session(info), Group::Server.since("2.8.13"), "Describes commands"),
     command("command|list", -2, &[Loading, Stale], (0, 0, 0), Session(list), Group::Server.since("7.0.0"), "Returns the names of all commands"),
+    command("acl|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("6.0.0"), "Lists the subcommands"),
     command("client|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Connection.since("5.0.0"), "Lists the subcommands"),
     command("cluster|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Cluster.since("5.0.0"), "Lists the subcommands"),
     command("command|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("5.0.0"), "Lists the subcommands"),
     command("config|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("5.0.0"), "Lists the subcommands"),
+    command("latency|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("2.8.13"), "Lists the subcommands"),
     command("memory|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("4.0.0"), "Lists the subcommands"),
+    command("module|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("5.0.0"), "Lists the subcommands"),
     command("object|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Generic.since("6.2.0"), "Lists the subcommands"),
     command("script|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Scripting.since("5.0.0"), "Lists the subcommands"),
     command("sentinel|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("6.2.0"), "Lists the subcommands"),
@@ -108,8 +111,11 @@ fn write_command(name: &'static str, writer: &mut Writer<'_>) {
     writer.set(flags.len());
     flags.iter().for_each(|flag| writer.simple(flag));
     [first, last, step].into_iter().for_each(|position| writer.integer(position));
-    // Categories of permissions, tips, and other descriptions of keys.
-    writer.set(0);
+    // A command that has only subcommands has no flags, and so is slow.
+    let categories = command.map_or(vec!["slow"], |command| command.categories().collect());
+    writer.set(categories.len());
+    categories.iter().for_each(|category| writer.simple(&format!("@{category}")));
+    // Tips, and other descriptions of keys.
     writer.array(0);
     writer.array(0);
     writer.array(subcommands(name).count());
@@ -169,11 +175,7 @@ fn list(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
 /// Returns whether a command belongs to one of Redis's categories, such as `read` or `string`.
 fn is_in(name: &str, category: &[u8]) -> bool {
     let category = String::from_utf8_lossy(category);
-    let flag = if category == "read" { "readonly" } else { &category };
-    find(name.as_bytes()).or_else(|| subcommands(name).next()).is_some_and(|command| {
-        command.origin.group.name().replace('-', "") == category
-            || command.flag_words().any(|word| word == flag)
-    })
+    find(name.as_bytes()).or_else(|| subcommands(name).next()).is_some_and(|it| it.is_in(&category))
 }
 
 /// Writes what the subcommands of a group do.

@@ -6,6 +6,7 @@
 //! `blocking/`, `events/`, `peers/`, `pubsub/`, `script/` and `survey/` for the commands about them.
 
 pub(crate) mod abort_on_error;
+mod acl;
 pub(crate) mod all_keys;
 mod arguments;
 mod bits;
@@ -17,8 +18,10 @@ mod copies;
 mod dumps;
 mod exec;
 mod expiry;
+mod geo;
 mod hashes;
 mod hyperloglog;
+mod info;
 mod introspection;
 pub(crate) mod keys;
 mod lcs;
@@ -41,6 +44,7 @@ use crate::command::Command;
 
 /// The rows of all families.
 pub(crate) static FAMILIES: &[&[Command]] = &[
+    acl::COMMANDS,
     all_keys::COMMANDS,
     bits::COMMANDS,
     client::COMMANDS,
@@ -50,6 +54,7 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     copies::COMMANDS,
     dumps::COMMANDS,
     expiry::COMMANDS,
+    geo::COMMANDS,
     hashes::COMMANDS,
     hyperloglog::COMMANDS,
     introspection::COMMANDS,
@@ -57,6 +62,7 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     lcs::COMMANDS,
     lists::COMMANDS,
     members::field_expiry::COMMANDS,
+    members::timed_fields::COMMANDS,
     multi_key::COMMANDS,
     numbers::COMMANDS,
     pubsub::COMMANDS,

@@ -1,16 +1,22 @@
 //! Multi-key commands.
 
+use std::ops::Range;
+
 use names::is_head;
 use resp::{Arg, Writer};
 
+use super::strings::{Options, Verb};
 use super::{keys, strings};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Keys;
 use crate::command::{Command, Merge, command};
 use crate::connection::hits;
+use crate::events::letters::GENERIC;
+use crate::events::log::KeyEvents;
+use crate::execution::change::Change;
 use crate::execution::keyspace::{Keyspace, REPLY_LEN_MAX, Use, too_long};
 use crate::execution::strings::look_at_whole;
-use crate::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
+use crate::flag::Flag::{DenyOom, Fast, MovableKeys, ReadOnly, Write};
 use crate::flag::{Flag, Group};
 
 #[rustfmt::skip]
@@ -19,6 +25,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("exists", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(exists), Group::Generic.since("1.0.0"), "Counts the given keys that have a value").with(Flag::Blind).per_key(&keys::EXISTS, Merge::Sum),
     command("mget", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(mget), Group::String.since("1.0.0"), "Returns the values of keys").per_key(&strings::GET, Merge::Array),
     command("mset", -3, &[Write, DenyOom], (1, -1, 2), Keys(mset), Group::String.since("1.0.1"), "Stores several values").only_writes().with(Flag::Blind).confirms_its_change().events(|it| it.replaced("set")),
+    command("msetex", -4, &[Write, DenyOom, MovableKeys], (0, 0, 0), Keys(msetex), Group::String.since("8.4.0"), "Stores several values with one time to live").only_writes().with_all(&[Flag::Newer, Flag::KeysWithValues]).more_keys(|call| counted_pairs(call).unwrap_or(0..0)).counts_its_change().events(msetex_events),
     command("msetnx", -3, &[Write, DenyOom], (1, -1, 2), Keys(msetnx), Group::String.since("1.0.1"), "Stores several values if none of the keys has one").only_writes().with(Flag::Blind).counts_its_change().events(|it| it.replaced("set")),
     command("touch", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(exists), Group::Generic.since("3.2.1"), "Counts the given keys that have a value").with(Flag::Blind).per_key(&keys::TOUCH, Merge::Sum),
     command("unlink", -2, &[Write, Fast], (1, -1, 1), Keys(del), Group::Generic.since("4.0.0"), "Deletes keys").only_writes().with_all(&[Flag::Blind, Flag::Deletes]).per_key(&keys::UNLINK, Merge::Sum),
@@ -57,6 +64,58 @@ fn msetnx(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) ->
     }
     out.integer(i64::from(is_free));
     Ok(())
+}
+
+/// Returns the positions of the keys and values of `MSETEX`.
+fn counted_pairs(call: &Call<'_>) -> Outcome<Range<usize>> {
+    let wrong_count = "ERR invalid numkeys value or out of range";
+    call.small_integer(1).or(Err(wrong_count))?;
+    let end = 2 + 2 * call.at_least(1, 1, wrong_count)?;
+    if end > call.args.len() { Err(Failure::SYNTAX) } else { Ok(2..end) }
+}
+
+/// `MSETEX count key value … [NX | XX] [EX seconds | … | KEEPTTL]`.
+fn msetex(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    let positions = counted_pairs(call)?;
+    let options = Options::parse(call, positions.end, Verb::SetMany)?;
+    let mut expires_at_ms = options.expires_at_ms(call)?;
+    let (pairs, _) = call.args.get(positions).unwrap_or_default().as_chunks();
+    if pairs.iter().any(|[_, value]| is_head(value)) {
+        return Err(Failure::RESERVED_VALUE);
+    }
+    if options.is_nx || options.is_xx {
+        let wanted_count = if options.is_nx { 0 } else { pairs.len() };
+        if count_values(call, keyspace, pairs.iter().map(|[key, _]| key))? != wanted_count {
+            out.integer(0);
+            return Ok(());
+        }
+    }
+    let has_passed = expires_at_ms.is_some_and(|at_ms| at_ms <= call.cx.now_ms);
+    for [key, value] in pairs {
+        let name = call.cx.name(key);
+        if options.is_keepttl {
+            keyspace.look_at(&name, &mut |current| {
+                expires_at_ms = call.cx.alive(current).and_then(|it| it.key_deadline_ms());
+                Change::Same
+            })?;
+        }
+        if !has_passed {
+            keyspace.put(&name, Some((value.to_vec(), expires_at_ms)))?;
+        } else if has_value(call, keyspace, key)? {
+            keyspace.put(&name, None)?;
+        }
+    }
+    out.integer(1);
+    Ok(())
+}
+
+fn msetex_events(events: &mut KeyEvents<'_>) {
+    events.replaced("set");
+    let call = events.call;
+    let options = counted_pairs(call).and_then(|it| Options::parse(call, it.end, Verb::SetMany));
+    if events.key.has_expiry && options.is_ok_and(|options| !options.is_keepttl) {
+        events.add(GENERIC, "expire");
+    }
 }
 
 /// Returns the arguments as pairs of key and value.

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use resp::{Arg, Writer};
+use resp::Writer;
 
 use super::expiry::{ExpiryOption, Unit};
 use crate::call::{Call, Failure, Outcome, count};
@@ -77,29 +77,45 @@ fn range(len: usize, start: i64, end: i64) -> Range<usize> {
     index(position(start))..index(position(end).saturating_add(1))
 }
 
-/// The options of `SET` and `GETEX`.
+/// The commands that share their options.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verb {
+    Set,
+    SetMany,
+    Get,
+}
+
+/// The options of `SET`, `MSETEX` and `GETEX`.
 #[derive(Debug, Default)]
-struct Options<'a> {
+pub(super) struct Options<'a> {
     expiry: Option<(ExpiryOption, &'a [u8])>,
-    is_nx: bool,
-    is_xx: bool,
+    pub(super) is_nx: bool,
+    pub(super) is_xx: bool,
+    /// The value that the key must have: `IFEQ`.
+    expected: Option<&'a [u8]>,
     is_get: bool,
-    is_keepttl: bool,
+    pub(super) is_keepttl: bool,
     is_persist: bool,
 }
 
 impl<'a> Options<'a> {
-    fn parse(args: &'a [Arg<'_>], is_set: bool) -> Outcome<Self> {
+    /// Parses the arguments from `index` on.
+    pub(super) fn parse(call: &'a Call<'_>, index: usize, verb: Verb) -> Outcome<Self> {
+        let is_set = verb != Verb::Get;
+        let has_ifeq = verb == Verb::Set && call.cx.has_newer_commands;
         let mut options = Self::default();
-        let mut args = args.iter();
+        let mut args = call.args_from(index).iter();
         while let Some(arg) = args.next() {
             let is = |name: &str| arg.eq_ignore_ascii_case(name.as_bytes());
             let given = options.expiry.map(|(option, _)| option);
-            if is_set && is("nx") && !options.is_xx {
+            let is_compared = options.expected.is_some();
+            if is_set && is("nx") && !options.is_xx && !is_compared {
                 options.is_nx = true;
-            } else if is_set && is("xx") && !options.is_nx {
+            } else if is_set && is("xx") && !options.is_nx && !is_compared {
                 options.is_xx = true;
-            } else if is_set && is("get") {
+            } else if has_ifeq && is("ifeq") && !options.is_nx && !options.is_xx && !is_compared {
+                options.expected = Some(args.next().ok_or(Failure::SYNTAX)?);
+            } else if verb == Verb::Set && is("get") {
                 options.is_get = true;
             } else if is_set && is("keepttl") && given.is_none() {
                 options.is_keepttl = true;
@@ -117,18 +133,26 @@ impl<'a> Options<'a> {
         Ok(options)
     }
 
-    fn expires_at_ms(&self, call: &Call<'_>) -> Outcome<Option<u64>> {
+    fn reads_value(&self) -> bool {
+        self.is_get || self.expected.is_some()
+    }
+
+    pub(super) fn expires_at_ms(&self, call: &Call<'_>) -> Outcome<Option<u64>> {
         let Some((option, time)) = self.expiry else { return Ok(None) };
         option.expires_at_ms(time, call).map(Some)
     }
 }
 
 fn set(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
-    let options = Options::parse(call.args_from(3), true)?;
+    let options = Options::parse(call, 3, Verb::Set)?;
     let expires_at_ms = options.expires_at_ms(call)?;
-    let is_refused = if current.is_some() { options.is_nx } else { options.is_xx };
+    let is_refused = match options.expected {
+        Some(expected) => current.is_none_or(|current| current.value != expected),
+        None if current.is_some() => options.is_nx,
+        None => options.is_xx,
+    };
     match current {
-        Some(current) if options.is_get && names::is_head(current.value) => {
+        Some(current) if options.reads_value() && names::is_head(current.value) => {
             let is_string = names::is_paged_string(current.value);
             return if is_string { Ok(Change::NeedsPages) } else { Err(Failure::WRONG_TYPE) };
         }
@@ -148,11 +172,12 @@ fn set(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> O
 }
 
 fn has_get(set: &Call<'_>) -> bool {
-    set.args_from(3).iter().any(|arg| arg.eq_ignore_ascii_case(b"get"))
+    Options::parse(set, 3, Verb::Set).is_ok_and(|options| options.is_get)
 }
 
 fn set_key_use(set: &Call<'_>, _: usize) -> KeyUse {
-    if has_get(set) { KeyUse::Both } else { KeyUse::Write }
+    let reads = Options::parse(set, 3, Verb::Set).is_ok_and(|options| options.reads_value());
+    if reads { KeyUse::Both } else { KeyUse::Write }
 }
 
 fn set_as_put(call: &Call<'_>) -> Option<PutArgs> {
@@ -212,7 +237,7 @@ fn getdel(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -
 }
 
 fn getex(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
-    let options = Options::parse(call.args_from(2), false)?;
+    let options = Options::parse(call, 2, Verb::Get)?;
     let Some(current @ Current { value, expires_at_ms: old }) = current else {
         out.null();
         return Ok(Change::Same);
@@ -283,7 +308,7 @@ pub(super) fn look_at_string<T>(
 
 fn set_events(events: &mut KeyEvents<'_>) {
     events.replaced("set");
-    let is_kept = Options::parse(events.call.args_from(3), true).is_ok_and(|it| it.is_keepttl);
+    let is_kept = Options::parse(events.call, 3, Verb::Set).is_ok_and(|it| it.is_keepttl);
     if events.key.has_expiry && !is_kept {
         events.add(GENERIC, "expire");
     }

@@ -81,6 +81,11 @@ impl Queue {
         self.calls.is_some() && !command.is(Flag::Unqueued)
     }
 
+    /// Returns how many commands wait for `EXEC`, if a transaction is open.
+    pub(crate) fn count(&self) -> Option<usize> {
+        self.calls.as_ref().map(Vec::len)
+    }
+
     /// Returns the commands that an `EXEC` would try now.
     pub(crate) fn calls(&self) -> &[Call<'static>] {
         if self.has_error { &[] } else { self.calls.as_deref().unwrap_or_default() }

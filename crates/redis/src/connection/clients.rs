@@ -8,6 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use crate::blocking::last_pop::LastPop;
+use crate::call::count;
+use crate::connection::activity::Activity;
 
 /// The two ends of a connection.
 #[derive(Clone)]
@@ -41,6 +43,7 @@ pub(crate) struct ClientInfo {
     pub(crate) subscription_counts: [usize; 3],
     pub(crate) is_monitor: bool,
     pub(crate) last_pop: LastPop,
+    pub(crate) activity: Arc<Activity>,
 }
 
 impl ClientInfo {
@@ -54,8 +57,10 @@ impl ClientInfo {
             id, endpoints, begun_at, name, user, library, protocol_number, database, ..
         } = self;
         let [sub, psub, ssub] = self.subscription_counts;
+        let queued_count = self.activity.queued_count();
         let flags = match (self.is_subscribed(), is_blocked) {
             _ if self.is_monitor => "O",
+            (false, false) if queued_count.is_some() => "x",
             (false, false) => "N",
             (true, false) => "P",
             (false, true) => "b",
@@ -65,8 +70,11 @@ impl ClientInfo {
         let age = begun_at.elapsed().as_secs();
         out.extend_from_slice(format!("id={id} addr={remote} laddr={local} fd=0 name=").as_bytes());
         out.extend_from_slice(name);
+        let idle = self.activity.idle_time().map_or(age, |time| time.as_secs());
+        let multi = queued_count.map_or(-1, count);
+        let command = self.activity.command_name().unwrap_or("NULL");
         let more = format!(
-            " age={age} idle=0 flags={flags} db={database} sub={sub} psub={psub} ssub={ssub} multi=-1 user={user} resp={protocol_number}"
+            " age={age} idle={idle} flags={flags} db={database} sub={sub} psub={psub} ssub={ssub} multi={multi} cmd={command} user={user} resp={protocol_number}"
         );
         out.extend_from_slice(more.as_bytes());
         for (field, text) in [" lib-name=", " lib-ver="].iter().zip(library) {
@@ -96,6 +104,10 @@ impl Clients {
 
     pub(crate) fn count(&self) -> usize {
         self.lock().len()
+    }
+
+    pub(crate) fn count_of(&self, is_counted: impl Fn(&ClientInfo) -> bool) -> usize {
+        self.lock().values().filter(|info| is_counted(info)).count()
     }
 
     pub(crate) fn get(&self, id: i64) -> Option<ClientInfo> {
@@ -142,6 +154,7 @@ impl Registration {
             subscription_counts: [0; 3],
             is_monitor: false,
             last_pop: LastPop::default(),
+            activity: Arc::default(),
         };
         clients.lock().insert(info.id, info.clone());
         Self { clients: Arc::clone(clients), info }

@@ -3,12 +3,13 @@
 //! | file | what it does |
 //! |---|---|
 //! | `session`, `permissions` | check each command, and answer it or make a request of it |
-//! | `clients`, `monitors`, `stats`, `hits` | what `CLIENT LIST`, `MONITOR`, `SLOWLOG` and `INFO` show |
+//! | `clients`, `activity`, `monitors`, `stats`, `hits` | what `CLIENT LIST`, `MONITOR`, `SLOWLOG` and `INFO` show |
 //!
 //! **Owns** each connection's user, database, protocol and queued transaction.
 //!
 //! **May call** `commands/`, `execution/`, `blocking/`, `pubsub/`, `script/` and `survey/`.
 
+mod activity;
 pub(crate) mod clients;
 pub(crate) mod hits;
 pub(crate) mod monitors;

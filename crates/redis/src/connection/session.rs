@@ -1,6 +1,7 @@
 //! A connection of a Redis client: checks each command, and answers it or makes a request of it.
 
 use std::net::SocketAddr;
+use std::ptr;
 use std::sync::Arc;
 
 use access::Login;
@@ -53,6 +54,8 @@ pub struct Session {
     pub(crate) monitoring: Option<Monitoring>,
     /// The last command without subcommands: the next one is often the same.
     last_command: Option<&'static Command>,
+    /// The command that `CLIENT LIST` shows.
+    listed_command: Option<&'static Command>,
     /// What the present command has left for the server to execute.
     pub(crate) request: Option<Request<'static>>,
     pub(crate) is_closing: bool,
@@ -113,6 +116,7 @@ impl Session {
             subscriptions: None,
             monitoring: None,
             last_command: None,
+            listed_command: None,
             request: None,
             is_closing: false,
             is_http: false,
@@ -204,12 +208,29 @@ impl Session {
         server: &mut dyn Server,
         out: &mut Vec<u8>,
     ) -> Accepted<'a> {
+        self.registration.info.activity.note_arrival(self.cx.now_ms);
+        let accepted = self.take_command(args, server, out);
+        self.registration.info.activity.note_queued_count(self.queue.count());
+        accepted
+    }
+
+    #[inline]
+    fn take_command<'a>(
+        &mut self,
+        args: Vec<Arg<'a>>,
+        server: &mut dyn Server,
+        out: &mut Vec<u8>,
+    ) -> Accepted<'a> {
         self.reply_mode = match self.reply_mode {
             ReplyMode::SkipNext => ReplyMode::SkipThis,
             ReplyMode::SkipThis => ReplyMode::On,
             mode => mode,
         };
         let allowed = self.parse(args).and_then(|call| {
+            if self.listed_command.replace(call.command).is_none_or(|it| !ptr::eq(it, call.command))
+            {
+                self.registration.info.activity.note_command(call.command);
+            }
             self.check(&call)
                 .inspect_err(|_| self.queue.note_refusal(call.command))
                 .map_err(|Failure(text)| (Some(call.command), text.as_bytes().to_vec()))

@@ -20,7 +20,7 @@ pub(super) fn class_of(group: Group) -> u8 {
         Group::List => LIST,
         Group::Set => b's',
         Group::Hash => HASH,
-        Group::SortedSet => b'z',
+        Group::SortedSet | Group::Geo => b'z',
         Group::Stream => b't',
         _ => b'$',
     }

@@ -44,6 +44,12 @@ impl Default for ScriptCache {
     }
 }
 
+/// The number of known scripts, and about their bytes.
+pub(crate) struct CacheSize {
+    pub(crate) count: usize,
+    pub(crate) len: usize,
+}
+
 #[derive(Debug)]
 struct Known {
     loaded: HashMap<String, Arc<KnownScript>>,
@@ -127,6 +133,13 @@ impl ScriptCache {
     pub(crate) fn get(&self, sha: &[u8]) -> Option<Arc<KnownScript>> {
         let sha = String::from_utf8(sha.to_ascii_lowercase()).ok()?;
         self.lock().get(&sha).cloned()
+    }
+
+    /// Returns how much it holds.
+    pub(crate) fn size(&self) -> CacheSize {
+        let known = self.lock();
+        let count = known.loaded.len() + known.evaluated.len();
+        CacheSize { count, len: known.loaded_len + known.evaluated_len }
     }
 
     pub(crate) fn clear(&self) {

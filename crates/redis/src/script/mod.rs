@@ -57,4 +57,3 @@ pub(crate) use pool::{take_turn_for, try_turn};
 pub(crate) use random::{index_below as random_index, seed as seed_random};
 pub(crate) use run::check;
 pub(crate) use source::{Script, sha1_hex};
-pub(crate) use values::format_number;

@@ -174,9 +174,13 @@ fn execute(
         CallContext { protocol, database: script.database.get(), is_in_script: true, ..script.cx };
     let call = call_of(args, texts, cx).map_err(Failure::from);
     let admitted = call.and_then(|call| keyspace.admit(&call).map(|()| call));
+    let is_old = !cx.has_redis_74_replies;
     let refused: &str = match admitted {
         Err(Failure(ref text)) => text,
-        Ok(call) if call.command.is(Flag::NoScript) => {
+        Ok(call)
+            if call.command.is(Flag::NoScript)
+                || is_old && call.command.is(Flag::NoScriptInRedis70) =>
+        {
             "ERR This Redis command is not allowed from script"
         }
         Ok(call)
@@ -186,7 +190,9 @@ fn execute(
             "ERR Write commands are not allowed from read-only scripts."
         }
         Ok(call)
-            if call.command.origin.group == Group::Stream && matches!(call.wait(), Ok(Some(_))) =>
+            if is_old
+                && call.command.origin.group == Group::Stream
+                && matches!(call.wait(), Ok(Some(_))) =>
         {
             let name = call.arg(0).escape_ascii();
             &format!("ERR {name} command is not allowed with BLOCK option from scripts")
@@ -220,10 +226,8 @@ fn call_of<'t>(
         words.push(match (arg, text) {
             (_, Some(text)) => Arg::from(&**text),
             #[allow(clippy::cast_precision_loss, reason = "it was a float")]
-            (Value::Integer(number), _) => {
-                values::format_number(*number as f64).into_bytes().into()
-            }
-            (Value::Number(number), _) => values::format_number(*number).into_bytes().into(),
+            (Value::Integer(number), _) => cx.digits().format(*number as f64).into_bytes().into(),
+            (Value::Number(number), _) => cx.digits().format(*number).into_bytes().into(),
             _ => return Err("ERR Lua redis lib command arguments must be strings or integers"),
         });
     }

@@ -13,6 +13,7 @@ use mlua::{Lua, Table, Value};
 use resp::{Protocol, Reply, Writer};
 
 use super::limits;
+use crate::digits::Digits;
 use crate::execution::keyspace::REPLY_LEN_MAX;
 
 /// How deeply tables may contain each other in a reply.
@@ -71,11 +72,19 @@ pub(super) fn check_reply_len(len: usize) -> mlua::Result<()> {
     Ok(())
 }
 
-/// Appends a Lua value as a reply. `script_protocol` is what the script has chosen for itself.
+/// How a script's result becomes a reply.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Style {
+    /// What the script has chosen for itself.
+    pub(super) script_protocol: Protocol,
+    pub(super) digits: Digits,
+}
+
+/// Appends a Lua value as a reply.
 pub(super) fn write(
     lua: &Lua,
     value: &Value,
-    script_protocol: Protocol,
+    style: Style,
     writer: &mut Writer<'_>,
     depth: usize,
 ) -> mlua::Result<()> {
@@ -88,10 +97,12 @@ pub(super) fn write(
         Value::Integer(number) => writer.integer(*number),
         #[allow(clippy::cast_possible_truncation, reason = "numbers are cut to integers")]
         Value::Number(number) => writer.integer(*number as i64),
-        Value::Boolean(is_true) if script_protocol == Protocol::Resp3 => writer.boolean(*is_true),
+        Value::Boolean(is_true) if style.script_protocol == Protocol::Resp3 => {
+            writer.boolean(*is_true)
+        }
         Value::Boolean(true) => writer.integer(1),
         Value::Table(_) if depth > DEPTH_MAX => writer.error("ERR reached lua stack limit"),
-        Value::Table(table) => return write_table(lua, table, script_protocol, writer, depth),
+        Value::Table(table) => return write_table(lua, table, style, writer, depth),
         _ => writer.null(),
     }
     Ok(())
@@ -100,7 +111,7 @@ pub(super) fn write(
 fn write_table(
     lua: &Lua,
     table: &Table,
-    script_protocol: Protocol,
+    style: Style,
     writer: &mut Writer<'_>,
     depth: usize,
 ) -> mlua::Result<()> {
@@ -120,7 +131,7 @@ fn write_table(
     let double: Value = table.raw_get("double")?;
     if let Some(number) = double.as_number().or(double.as_integer().map(|number| number as f64)) {
         writer.double(&if number.is_finite() {
-            format_number(number)
+            style.digits.format(number)
         } else {
             number.to_string().to_lowercase()
         });
@@ -152,7 +163,7 @@ fn write_table(
         return items.pairs().try_for_each(|pair| {
             let (key, value): (Value, Value) = pair?;
             let mut both = [key].into_iter().chain(is_map.then_some(value));
-            both.try_for_each(|item| write(lua, &item, script_protocol, writer, depth + 1))
+            both.try_for_each(|item| write(lua, &item, style, writer, depth + 1))
         });
     }
     let mut item_count = 0;
@@ -161,37 +172,6 @@ fn write_table(
         item_count += 1;
     }
     writer.array(item_count);
-    (1..=item_count).try_for_each(|index| {
-        write(lua, &table.raw_get(index)?, script_protocol, writer, depth + 1)
-    })
-}
-
-/// Writes a number as C does with `%.17g`.
-pub(crate) fn format_number(number: f64) -> String {
-    format_digits(number, 17)
-}
-
-/// Writes a number with at most `digit_count` digits, as C does with `%.14g`.
-pub(super) fn format_digits(number: f64, digit_count: usize) -> String {
-    let digit_count = i32::try_from(digit_count).unwrap_or(i32::MAX);
-    #[allow(clippy::cast_possible_truncation, reason = "it is checked")]
-    let whole = number as i64;
-    if whole as f64 == number && number.abs() < 10_f64.powi(digit_count) {
-        let sign = if whole == 0 && number.is_sign_negative() { "-" } else { "" };
-        return format!("{sign}{whole}");
-    }
-    let place_count = usize::try_from(digit_count - 1).unwrap_or_default();
-    let scientific = format!("{number:.place_count$e}");
-    let (digits, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
-    let exponent: i32 = exponent.parse().unwrap_or_default();
-    let trimmed = |text: &str| match text.contains('.') {
-        true => text.trim_end_matches('0').trim_end_matches('.').to_owned(),
-        false => text.to_owned(),
-    };
-    if !(-4..digit_count).contains(&exponent) {
-        let sign = if exponent < 0 { '-' } else { '+' };
-        return format!("{}e{sign}{:02}", trimmed(digits), exponent.abs());
-    }
-    let places = usize::try_from(digit_count - 1 - exponent).unwrap_or_default();
-    trimmed(&format!("{number:.places$}"))
+    (1..=item_count)
+        .try_for_each(|index| write(lua, &table.raw_get(index)?, style, writer, depth + 1))
 }

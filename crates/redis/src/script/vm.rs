@@ -221,7 +221,9 @@ impl Vm {
             return Err(self.failure(value, &sha, out.len())?);
         }
         let mut writer = Writer::new(out, script.cx.protocol);
-        Ok(values::write(&self.lua, &value, self.protocol.get(), &mut writer, 0)?)
+        let style =
+            values::Style { script_protocol: self.protocol.get(), digits: script.cx.digits() };
+        Ok(values::write(&self.lua, &value, style, &mut writer, 0)?)
     }
 
     fn table_of(&self, texts: &[Arg<'_>]) -> mlua::Result<Table> {

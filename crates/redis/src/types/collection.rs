@@ -12,6 +12,7 @@ use names::{Cut, FieldExpiry, PagesId, Subtree, is_head, token_of};
 
 use crate::call::{CallContext, Failure, Outcome};
 use crate::connection::hits;
+use crate::digits::Digits;
 use crate::events::log::EventLog;
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
@@ -132,6 +133,11 @@ impl<'k> Database<'k> {
     pub(crate) fn collect(&self, len: usize) -> Outcome<()> {
         self.access.collect(len);
         self.access.check()
+    }
+
+    /// Returns how scores are written.
+    pub(crate) fn digits(&self) -> Digits {
+        self.cx.digits()
     }
 
     /// Returns the error if a page could not be read, or memory was refused.

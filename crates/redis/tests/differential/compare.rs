@@ -7,10 +7,12 @@ use super::remote::Value;
 
 /// Errors that only Ringcask has, each with an argument of the commands that may get it. Redis is not
 /// given such a command.
-const REFUSALS: [(&str, &str); 3] = [
+const REFUSALS: [(&str, &str); 4] = [
     ("", "ERR a key has at least one byte"),
     // These overflow in Redis.
     ("9223372036854775807", "ERR timeout is out of range"),
+    // A field's latest deadline is that of Redis, and Valkey has none.
+    ("9223372036854775807", "ERR invalid expire time in 'h"),
     ("RANK", "ERR value is out of range, value must between -9223372036854775807"),
 ];
 
@@ -143,6 +145,10 @@ impl Sides<'_> {
             == (theirs.kind, theirs.is_null, theirs.items.len());
         let is_same = match mode {
             _ if args[0] == b"HELLO" => ours.kind == theirs.kind,
+            // Valkey has taken the word "Redis" out of this error.
+            _ if theirs.text == b"ERR Wrong number of args calling command from script" => {
+                ours.text == b"ERR Wrong number of args calling Redis command from script"
+            }
             _ if ours.kind == b'-' || !is_alike => ours == theirs,
             _ if args[0] == b"EVAL" => wrapped(&ours) == wrapped(&theirs),
             Mode::Exact | Mode::Intact | Mode::Blocks | Mode::Scans => ours == theirs,

@@ -34,6 +34,15 @@ impl Heard {
     }
 }
 
+impl Local {
+    /// Executes a command, and returns the events of all its keys.
+    pub(crate) fn events_of(&mut self, line: &str) -> Vec<String> {
+        self.heard = Some(Heard { classes: b"g$h".into(), events: Events::new() });
+        self.ask(line);
+        self.heard.take().unwrap().events.into_values().flatten().collect()
+    }
+}
+
 /// Returns the events that Redis has sent since the last call.
 fn take_events(subscriber: &mut Resp) -> Events {
     let mut events = Events::new();

@@ -226,3 +226,38 @@ fn below_format_level_5_a_script_with_a_newer_command_is_refused_whole() {
         assert!(local.records.is_empty());
     }
 }
+
+#[test]
+fn below_format_level_6_a_script_with_a_newer_command_is_refused_whole() {
+    let mut local = stopped(1024);
+    local.cx.has_newer_commands = false;
+    for line in ["GEOADD g 1 2 a", "GEOPOS g a", "HGETDEL h FIELDS 1 a", "MSETEX 1 k v"] {
+        let words = line.replace(' ', "','");
+        let reply = local.eval(&format!("redis.call('HSET','h','a',1) redis.pcall('{words}')"));
+        assert!(reply.starts_with("-ERR this command needs Ringcask 0.1.13"), "{line}: {reply}");
+        assert!(local.records.is_empty());
+    }
+    assert_eq!(local.ask("SET k v IFEQ v"), "-ERR syntax error");
+}
+
+#[test]
+fn commands_that_set_deadlines_announce_what_they_have_done() {
+    let mut local = stopped(1024);
+    local.cx.now_ms = 10;
+    for (line, events) in [
+        ("HSETEX h FIELDS 4 a 1 b 2 c 3 d 4", "hset"),
+        ("HSETEX h PX 9 FIELDS 1 a 2", "hset hexpire"),
+        ("HSETEX h FNX FIELDS 1 a 2", ""),
+        ("HGETEX h FIELDS 1 a", ""),
+        ("HGETEX h PERSIST FIELDS 1 a", "hpersist"),
+        ("HGETEX h PX 9 FIELDS 1 a", "hexpire"),
+        ("HGETEX h PXAT 9 FIELDS 1 a", "hdel"),
+        ("HSETEX h PXAT 9 FIELDS 1 b 1", "hdel"),
+        ("HGETDEL h FIELDS 2 c d", "hdel del"),
+        ("MSETEX 1 k v PX 9", "set expire"),
+        ("MSETEX 1 k v KEEPTTL", "set"),
+        ("MSETEX 1 k v PXAT 9", "del"),
+    ] {
+        assert_eq!(local.events_of(line).join(" "), events, "{line}");
+    }
+}

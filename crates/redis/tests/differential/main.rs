@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `templates`, `templates/*.txt` | draws commands; describes the format |
 //! | `templates/7.4/*.txt` | the commands that are compared with Redis 7.4 instead of 7.0 |
+//! | `templates/valkey9/*.txt` | those that are compared with Valkey 9 |
 //! | `compare` | runs a sequence on two sides; lists the intended differences |
 //! | `remote` | a side behind a socket; starts `redis-server` |
 //! | `local` | the side in this process, on a map; checks its pages |
@@ -37,11 +38,18 @@ use std::ops::Range;
 use compare::{Side as _, compare_sequence};
 use harness::resp::Resp;
 use local::Local;
-use remote::Reference;
+use remote::{Reference, SameDigits};
 use templates::Templates;
 
 const SEED_COUNT: u64 = 48;
-const NEWER_SEED_COUNT: u64 = 9;
+const NEWER_SEED_COUNT: u64 = 12;
+
+/// Whose replies a reference has. Those of Redis 7.0 hold below format level 6.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Replies {
+    OfRedis70,
+    Newer,
+}
 
 fn seeds(default_count: u64) -> Range<u64> {
     let Ok(text) = env::var("DIFFERENTIAL_SEEDS") else { return 0..default_count };
@@ -53,19 +61,32 @@ fn seeds(default_count: u64) -> Range<u64> {
 fn random_commands_get_the_replies_of_redis() {
     // They take turns, because both may use the server at `DIFFERENTIAL_ADDRESS`.
     if let Some(reference) = Reference::start_newer() {
-        compare_seeds(seeds(NEWER_SEED_COUNT), &Templates::load_newer(), reference);
+        compare_seeds(seeds(NEWER_SEED_COUNT), &Templates::load_newer(), reference, Replies::Newer);
+    }
+    if let Some(reference) = Reference::start_valkey() {
+        compare_seeds(
+            seeds(NEWER_SEED_COUNT),
+            &Templates::load_valkey(),
+            reference,
+            Replies::Newer,
+        );
     }
     if let Some(reference) = Reference::start() {
-        compare_seeds(seeds(SEED_COUNT), &Templates::load(), reference);
+        compare_seeds(seeds(SEED_COUNT), &Templates::load(), reference, Replies::OfRedis70);
     }
 }
 
-fn compare_seeds(seeds: Range<u64>, templates: &Templates, mut reference: Reference) {
+fn compare_seeds(
+    seeds: Range<u64>,
+    templates: &Templates,
+    mut reference: Reference,
+    replies: Replies,
+) {
     let family = env::var("DIFFERENTIAL_FAMILY").ok();
     if let Some(name) = &family
         && !templates.has_family(name)
     {
-        let all = [Templates::load(), Templates::load_newer()];
+        let all = [Templates::load(), Templates::load_newer(), Templates::load_valkey()];
         return assert!(all.iter().any(|it| it.has_family(name)), "{name} is no family");
     }
     let address = env::var("DIFFERENTIAL_ADDRESS").ok();
@@ -78,7 +99,13 @@ fn compare_seeds(seeds: Range<u64>, templates: &Templates, mut reference: Refere
         local.cx.cut_count_min = random.choice([2, 8, local.cx.cut_count_min]).unwrap();
         local.cx.slot_len_max = random.choice([1500, 6000, usize::MAX]).unwrap();
         local.cx.chunk_len = random.choice([1, 5, local.cx.chunk_len]).unwrap();
+        local.cx.has_redis_74_replies = replies == Replies::Newer;
         let compared = match &mut remote {
+            Some(remote) if replies == Replies::OfRedis70 => compare_sequence(
+                &steps,
+                &mut SameDigits(remote),
+                &mut SameDigits(&mut reference.remote),
+            ),
             Some(remote) => compare_sequence(&steps, remote, &mut reference.remote),
             None => compare_sequence(&steps, &mut local, &mut reference.remote),
         };
@@ -93,8 +120,8 @@ fn compare_seeds(seeds: Range<u64>, templates: &Templates, mut reference: Refere
 
 #[test]
 fn each_command_that_needs_keys_has_a_template() {
-    let Some(mut reference) = Reference::start_newer() else { return };
-    let templates = [Templates::load(), Templates::load_newer()];
+    let Some(mut reference) = Reference::start_valkey() else { return };
+    let templates = [Templates::load(), Templates::load_newer(), Templates::load_valkey()];
     let has_template = |name: &str| templates.iter().any(|it| it.has(name));
     let all = reference.remote.say(&[b"COMMAND", b"LIST"]).items;
     let names = all.iter().map(|name| String::from_utf8_lossy(&name.text).replace('|', " "));

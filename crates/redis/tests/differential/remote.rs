@@ -73,6 +73,29 @@ impl Side for Resp {
     }
 }
 
+/// A side whose fractions are written anew. A server has the digits of Redis 7.4, so only their
+/// values can be compared with those of Redis 7.0.
+pub(crate) struct SameDigits<'s>(pub(crate) &'s mut Resp);
+
+fn with_same_digits(mut value: Value) -> Value {
+    let text = String::from_utf8_lossy(&value.text);
+    if let (true, Ok(number)) = (text.contains(['.', 'e']) || text.len() > 17, text.parse::<f64>())
+    {
+        value.text = number.to_string().into();
+    }
+    Value { items: value.items.into_iter().map(with_same_digits).collect(), ..value }
+}
+
+impl Side for SameDigits<'_> {
+    fn say(&mut self, args: &[&[u8]]) -> Value {
+        with_same_digits(self.0.say(args))
+    }
+
+    fn say_without_waiting(&mut self, args: &[&[u8]]) -> Value {
+        with_same_digits(self.0.say_without_waiting(args))
+    }
+}
+
 /// A `redis-server`, which ends with it.
 pub(crate) struct Reference {
     pub(crate) remote: Resp,
@@ -89,6 +112,11 @@ impl Reference {
     /// Starts Redis 7.4.
     pub(crate) fn start_newer() -> Option<Self> {
         Self::of(&harness::peer("redis74")?)
+    }
+
+    /// Starts Valkey 9.
+    pub(crate) fn start_valkey() -> Option<Self> {
+        Self::of(&harness::peer("valkey9")?)
     }
 
     fn of(program: &Path) -> Option<Self> {

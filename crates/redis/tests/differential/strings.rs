@@ -58,6 +58,7 @@ fn strings_in_tiny_pages_get_the_replies_of_redis_r91() {
         let steps = templates.sequence(seed, Some(["bits", "strings"][turn % 2]));
         let mut local = Local::new([16, 64][turn / 6 % 2]);
         local.cx.chunk_len = [1, 3, 20][turn % 3];
+        local.cx.has_redis_74_replies = false;
         let compared = compare_sequence(&steps, &mut local, &mut reference.remote);
         assert_eq!(compared.and_then(|()| local.check_pages()), Ok(()), "seed {seed}");
         paged_count += local.check_paged_strings();

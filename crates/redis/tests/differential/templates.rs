@@ -88,6 +88,11 @@ impl Templates {
         Self { families: BTreeMap::new(), ..Self::load() }.with_folder("templates/7.4")
     }
 
+    /// Returns the templates for Valkey 9.
+    pub(crate) fn load_valkey() -> Self {
+        Self { families: BTreeMap::new(), ..Self::load() }.with_folder("templates/valkey9")
+    }
+
     fn with_folder(mut self, name: &str) -> Self {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/differential").join(name);
         let paths = fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());

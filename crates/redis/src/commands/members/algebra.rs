@@ -8,7 +8,7 @@ use std::ops::{ControlFlow, Range};
 
 use resp::{Writer, parse_integer};
 
-use super::Layout;
+use super::{Layout, ValueForm};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::KeyUse;
 use crate::commands::members::score_text;
@@ -250,7 +250,7 @@ pub(crate) fn of_sorted_sets(
     let layout = Layout::of(call, query.has_scores);
     layout.begin(result.len(), out);
     for (member, score) in &result {
-        layout.write(Kind::SortedSet, (member, &scores::encode(*score)), out);
+        layout.write(ValueForm::of(Kind::SortedSet, db), (member, &scores::encode(*score)), out);
     }
     Ok(())
 }

@@ -83,6 +83,11 @@ impl ExpiryOption {
     fn field_deadline_ms(self, call: &Call<'_>) -> Outcome<u64> {
         let time =
             u64::try_from(call.integer(2)?).or(Err("ERR invalid expire time, must be >= 0"))?;
+        self.field_deadline_after(time, call)
+    }
+
+    /// Returns the deadline that a time in its unit stands for.
+    pub(super) fn field_deadline_after(self, time: u64, call: &Call<'_>) -> Outcome<u64> {
         let at_ms = time.saturating_mul(self.unit_ms()).saturating_add(self.since_ms(call));
         if at_ms > Collection::DEADLINE_MS_MAX {
             return Err(call.invalid_expiry());

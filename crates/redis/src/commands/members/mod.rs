@@ -7,6 +7,7 @@
 //! | `scan`, `random` | `HSCAN` and `HRANDFIELD`, and the same for the other types |
 //! | `algebra` | unions, intersections and differences |
 //! | `field_expiry` | `HEXPIRE`, `HTTL` and their like, which only hashes have |
+//! | `timed_fields` | `HSETEX`, `HGETEX` and `HGETDEL` |
 //!
 //! **Owns** no state.
 //!
@@ -19,10 +20,12 @@ pub(super) mod scan;
 pub(super) mod score_text;
 #[cfg(test)]
 mod tests;
+pub(super) mod timed_fields;
 
 use resp::{Protocol, Writer};
 
 use crate::call::{Call, Outcome, count};
+use crate::digits::Digits;
 use crate::types::collection::{Database, Kind};
 use crate::types::scores;
 
@@ -52,24 +55,45 @@ impl Layout {
         out.array(if self == Self::Flat { count * 2 } else { count });
     }
 
-    /// Writes a member of a collection of this type.
-    pub(super) fn write(self, kind: Kind, (member, value): (&[u8], &[u8]), out: &mut Writer<'_>) {
+    /// Writes a member of a collection.
+    pub(super) fn write(
+        self,
+        form: ValueForm,
+        (member, value): (&[u8], &[u8]),
+        out: &mut Writer<'_>,
+    ) {
         if self == Self::Pairs {
             out.array(2);
         }
         out.bulk(member);
         if self != Self::Members {
-            write_value(kind, Some(value), out);
+            write_value(form, Some(value), out);
         }
     }
 }
 
-/// Writes what a collection of this type has for a member. For a set, that is whether it has it.
-fn write_value(kind: Kind, value: Option<&[u8]>, out: &mut Writer<'_>) {
-    match (kind, value) {
+/// How the values of a collection are written.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ValueForm {
+    kind: Kind,
+    digits: Digits,
+}
+
+impl ValueForm {
+    /// Returns the form of a type of collection in a database.
+    pub(super) fn of(kind: Kind, db: &Database<'_>) -> Self {
+        Self { kind, digits: db.digits() }
+    }
+}
+
+/// Writes what a collection has for a member. For a set, that is whether it has it.
+fn write_value(form: ValueForm, value: Option<&[u8]>, out: &mut Writer<'_>) {
+    match (form.kind, value) {
         (Kind::Set, _) => out.integer(value.is_some().into()),
         (_, None) => out.null(),
-        (Kind::SortedSet, Some(score)) => score_text::write(scores::decode(score), out),
+        (Kind::SortedSet, Some(score)) => {
+            score_text::write(scores::decode(score), form.digits, out)
+        }
         (_, Some(value)) => out.bulk(value),
     }
 }
@@ -96,7 +120,7 @@ pub(super) fn get(
     call.args_from(2).iter().try_for_each(|member| {
         let value = collection.value_of(member);
         db.collect(value.as_ref().map_or(0, Vec::len))?;
-        write_value(kind, value.as_deref(), out);
+        write_value(ValueForm::of(kind, db), value.as_deref(), out);
         Ok(())
     })
 }

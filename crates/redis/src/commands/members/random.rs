@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use resp::Writer;
 
-use super::Layout;
+use super::{Layout, ValueForm};
 use crate::call::{Call, Failure, Outcome};
 use crate::commands::arguments::NOT_POSITIVE;
 use crate::execution::keyspace::{REPLY_LEN_MAX, too_long};
@@ -54,6 +54,7 @@ fn write_repeated(
     let (len, mut reply_len, mut items) = (collection.len(), 0, BTreeMap::new());
     let positions: Vec<_> = (0..count).map(|_| random_index(len)).collect();
     let mut live = shuffled(collection);
+    let form = ValueForm::of(collection.kind, db);
     for &index in &positions {
         let item = items.entry(index).or_insert_with(|| {
             // Expired fields leave gaps, so each drawn number then gets a live field of its own.
@@ -62,7 +63,7 @@ fn write_repeated(
             let mut item = Vec::new();
             let mut writer = Writer::new(&mut item, out.protocol());
             collection.each_member(index..index + 1, Order::Ascending, |member, value| {
-                layout.write(collection.kind, (member, value), &mut writer);
+                layout.write(form, (member, value), &mut writer);
             });
             item
         });
@@ -116,7 +117,9 @@ pub(crate) fn members(
         None if drawn.is_empty() => out.null(),
         None => {}
     }
-    drawn.iter().for_each(|(member, value)| layout.write(kind, (member, value), out));
+    drawn
+        .iter()
+        .for_each(|(member, value)| layout.write(ValueForm::of(kind, db), (member, value), out));
     Ok(())
 }
 

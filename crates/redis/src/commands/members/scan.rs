@@ -9,8 +9,8 @@ use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome};
 use crate::commands::all_keys::parse_cursor;
+use crate::digits::Digits;
 use crate::glob;
-use crate::script::format_number;
 use crate::types::collection::{Collection, Database, Kind};
 use crate::types::members::{ALL, ORDER_LEN, number_in, order_of, parts};
 use crate::types::scores;
@@ -28,6 +28,8 @@ pub(crate) fn scan(
     let collection = db.open(call.key(), kind)?;
     let Options { pattern, count, has_values } =
         if collection.exists() { options(call, kind)? } else { Options::default() };
+    // Redis 7.4 still scans a large sorted set with 17 digits.
+    let digits = if collection.is_compact() { call.cx.digits() } else { Digits::Seventeen };
     let mut found = Vec::new();
     let next = walk(&collection, (cursor, count), |member, value| {
         if pattern.is_none_or(|pattern| glob::matches(pattern, member)) {
@@ -36,7 +38,7 @@ pub(crate) fn scan(
             found.push(member.to_vec());
             found.extend(match kind {
                 _ if !has_values => None,
-                Kind::SortedSet => Some(format_number(scores::decode(value)).into_bytes()),
+                Kind::SortedSet => Some(digits.format(scores::decode(value)).into_bytes()),
                 _ => Some(value.to_vec()),
             });
         }

@@ -4,7 +4,7 @@ use resp::Writer;
 
 use crate::call::Outcome;
 use crate::commands::numbers::{NOT_A_FLOAT, parse_float};
-use crate::script::format_number;
+use crate::digits::Digits;
 
 /// Parses a score. A number that is too large or too small for a float is none.
 pub(crate) fn parse(text: &[u8]) -> Outcome<f64> {
@@ -15,6 +15,6 @@ pub(crate) fn parse(text: &[u8]) -> Outcome<f64> {
 }
 
 /// Writes a score.
-pub(crate) fn write(score: f64, out: &mut Writer<'_>) {
-    out.double(&format_number(score));
+pub(crate) fn write(score: f64, digits: Digits, out: &mut Writer<'_>) {
+    out.double(&digits.format(score));
 }

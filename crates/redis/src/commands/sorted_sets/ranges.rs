@@ -7,7 +7,7 @@ use resp::Writer;
 
 use crate::call::{Call, Failure, Outcome, count};
 use crate::commands::arguments::positions;
-use crate::commands::members::{Layout, algebra, score_text};
+use crate::commands::members::{Layout, ValueForm, algebra, score_text};
 use crate::commands::numbers::parse_float;
 use crate::types::collection::{Collection, Database, Kind};
 use crate::types::scores;
@@ -134,12 +134,14 @@ pub(super) fn seen_from(order: Order, all: Range<usize>, part: Range<usize>) -> 
 
 /// Writes the members of some ranks.
 pub(super) fn write_ranks(
+    db: &Database<'_>,
     set: &Collection<'_>,
     (ranks, order): (Range<usize>, Order),
     layout: Layout,
     out: &mut Writer<'_>,
 ) {
-    set.each_member(ranks, order, |member, score| layout.write(set.kind, (member, score), out));
+    let form = ValueForm::of(set.kind, db);
+    set.each_member(ranks, order, |member, score| layout.write(form, (member, score), out));
 }
 
 /// Removes the members of some ranks from a key's sorted set. If that is all, it reads no page.
@@ -213,7 +215,7 @@ pub(super) fn zrange(
     let Selection { set, ranks, order, has_scores } = select(call, db, form, false)?;
     let layout = Layout::of(call, has_scores);
     layout.begin(ranks.len(), out);
-    write_ranks(&set, (ranks, order), layout, out);
+    write_ranks(db, &set, (ranks, order), layout, out);
     Ok(())
 }
 
@@ -284,7 +286,7 @@ pub(super) fn zrank(
         Some(score) if has_score => {
             out.array(2);
             out.integer(position(score));
-            score_text::write(score, out);
+            score_text::write(score, db.digits(), out);
         }
         Some(score) => out.integer(position(score)),
         None if has_score => out.null_array(),

@@ -98,7 +98,7 @@ pub(super) fn zadd(
     }
     match last {
         _ if !options.is_increment => out.integer(count(counted)),
-        Some(score) => score_text::write(score, out),
+        Some(score) => score_text::write(score, db.digits(), out),
         None => out.null(),
     }
     db.save(set)
@@ -134,7 +134,7 @@ fn take(
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let ranks = seen_from(order, 0..set.len(), 0..count);
-    write_ranks(&set, (ranks.clone(), order), layout, out);
+    write_ranks(db, &set, (ranks.clone(), order), layout, out);
     remove_and_save(db, (key, set), ranks)
 }
 

@@ -22,8 +22,8 @@ const CHILD_COUNT_MIN: usize = 4;
 const CHILD_LEN: usize = 20;
 const STRETCH_MAX: usize = 4;
 
-/// The bytes of an entry, for a guess of how many a node has.
-const USUAL_ENTRY_LEN: usize = 8;
+/// The bytes of a list's inner entry, for a guess of how many a node has. Few others are shorter.
+const USUAL_ENTRY_LEN: usize = 4;
 
 /// Most entries for which room is made on such a guess.
 const GUESSED_COUNT_MAX: usize = 128;

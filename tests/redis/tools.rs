@@ -1,0 +1,110 @@
+//! What monitors and other tools ask: `INFO`, `CONFIG`, `CLIENT LIST`, `COMMAND` and their like.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use harness::resp::Resp;
+use harness::{Server, eventually};
+use resp::{Reply, read_reply};
+
+use crate::redis::replies::start_program;
+
+fn info_fields(client: &mut Resp) -> BTreeMap<String, String> {
+    let info = client.words("INFO");
+    let fields = info.lines().filter_map(|line| line.split_once(':'));
+    fields.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+/// Returns the categories of each command and subcommand that has a row of its own.
+fn categories(client: &mut Resp) -> BTreeMap<String, Vec<String>> {
+    fn text(reply: &Reply<'_>) -> String {
+        let (Reply::Bulk(bytes) | Reply::Simple(bytes)) = reply else { panic!("{reply:?}") };
+        String::from_utf8_lossy(bytes).into()
+    }
+    fn add(commands: &Reply<'_>, all: &mut BTreeMap<String, Vec<String>>) {
+        let Reply::Array(commands) = commands else { panic!("{commands:?}") };
+        for command in commands {
+            let Reply::Array(parts) = command else { panic!("{command:?}") };
+            let Reply::Array(categories) = &parts[6] else { panic!("{parts:?}") };
+            all.insert(text(&parts[0]), categories.iter().map(text).collect());
+            add(&parts[9], all);
+        }
+    }
+    let bytes = client.ask(&["COMMAND"]);
+    let mut all = BTreeMap::new();
+    add(&read_reply(&bytes).unwrap().unwrap().0, &mut all);
+    all
+}
+
+#[test]
+fn fields_of_info_and_categories_of_commands_are_those_of_redis() {
+    let Some(program) = harness::peer("redis74") else { return };
+    let (_redis, address, _folder) = start_program(&program, "16");
+    let redis = &mut Resp::connect(address);
+    let server = Server::start(&[]);
+    let client = &mut Resp::connect(server.address());
+
+    let theirs = categories(redis);
+    let mut differing = categories(client);
+    differing.retain(|name, ours| theirs.get(name).is_some_and(|theirs| theirs != ours));
+    let wanted: Vec<_> = differing.keys().map(|name| &theirs[name]).collect();
+    assert!(differing.is_empty(), "{differing:?}, but Redis has {wanted:?}");
+    assert_eq!(client.last_of("ACL CAT"), redis.last_of("ACL CAT"));
+    let geo = |client: &mut Resp| -> BTreeSet<String> {
+        client.last_of("ACL CAT geo").split(' ').map(str::to_owned).collect()
+    };
+    assert_eq!(geo(client), geo(redis));
+
+    let theirs = info_fields(redis);
+    let ours = info_fields(client);
+    let own: Vec<_> = ours.keys().filter(|name| !theirs.contains_key(*name)).collect();
+    assert_eq!(own, ["ringcask_version"]);
+    assert_eq!(ours["total_system_memory"], theirs["total_system_memory"]);
+    for request in ["MODULE LIST", "LATENCY LATEST", "LATENCY RESET", "ACL WHOAMI", "ACL CAT x"] {
+        assert_eq!(client.last_of(request), redis.last_of(request), "{request}");
+    }
+}
+
+#[test]
+fn info_follows_scripts_subscribers_and_processor_time() {
+    let server = Server::start(&[]);
+    let [client, subscriber] = &mut [(); 2].map(|()| Resp::connect(server.address()));
+    subscriber.last_of("SUBSCRIBE news");
+    client.last_of("SCRIPT LOAD return(1)");
+    let fields = info_fields(client);
+    assert_eq!([&fields["number_of_cached_scripts"], &fields["pubsub_clients"]], ["1", "1"]);
+    let stats = client.last_of("MEMORY STATS");
+    assert!(stats.contains(&format!("lua.caches :{} ", fields["used_memory_scripts"])), "{stats}");
+    eventually("work counts as processor time", || {
+        client.ask(&["EVAL", "for i = 1, 1e5 do end", "0"]);
+        info_fields(client)["used_cpu_user"] != fields["used_cpu_user"]
+    });
+}
+
+#[test]
+fn client_list_shows_the_last_command_the_open_transaction_and_the_idle_time() {
+    let server = Server::start(&[]);
+    let [admin, client] = &mut [(); 2].map(|()| Resp::connect(server.address()));
+    let list = format!("CLIENT LIST ID {}", client.number("CLIENT ID").unwrap());
+    for (requests, flags, shown) in [
+        ("PING,CLIENT GETNAME", "N", "multi=-1 cmd=client|getname"),
+        ("MULTI", "x", "multi=0 cmd=multi"),
+        ("GET a,SET a 1", "x", "multi=2 cmd=set"),
+        ("EXEC", "N", "multi=-1 cmd=exec"),
+    ] {
+        client.last_of(requests);
+        let line = admin.last_of(&list);
+        assert!(line.contains(&format!(" flags={flags} ")) && line.contains(shown), "{line}");
+    }
+    eventually("it is idle", || !admin.last_of(&list).contains(" idle=0 "));
+    eventually("it is busy", || client.last_of("CLIENT INFO").contains(" idle=0 "));
+}
+
+#[test]
+fn a_setting_can_be_set_to_the_value_that_it_has() {
+    let server = Server::start(&[]);
+    let client = &mut Resp::connect(server.address());
+    assert_eq!(client.last_of("CONFIG SET maxmemory-policy noeviction appendonly YES"), "+OK");
+    let refused = client.last_of("CONFIG SET notify-keyspace-events Kx appendonly no");
+    assert!(refused.starts_with("-ERR CONFIG SET failed"), "{refused}");
+    assert_eq!(client.last_of("CONFIG GET notify-keyspace-events"), "notify-keyspace-events ");
+}
