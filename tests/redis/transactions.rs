@@ -59,6 +59,10 @@ fn a_script_uses_keys_that_it_does_not_declare_at_every_server_r46() {
         }
         assert_eq!(client.number(&format!("INCRBY job{round} 0")), Some(round));
         assert_eq!(client.number("DBSIZE"), Some(41 + 2 * round));
+        // Each read of a run counts as a miss, also where the run is thrown away.
+        let info = client.words("INFO stats");
+        let miss_count = info.lines().find_map(|line| line.strip_prefix("keyspace_misses:"));
+        assert!(miss_count.unwrap().parse::<u64>().unwrap() < 10_000, "a search ran away: {info}");
     }
 }
 

@@ -37,6 +37,9 @@ const READ_LEN: usize = 4096;
 /// Any more are guessed to be absent, because each wait is a round trip.
 pub(super) const FETCHED_COUNT_MAX: usize = 16;
 
+/// A run that has used so many keys may be looping because of a wrong guess.
+const DOUBTED_COUNT: usize = 4096;
+
 /// A reply and the changes are each copied once on their way.
 const COPY_COUNT: usize = 2;
 
@@ -237,14 +240,27 @@ impl Run<'_> {
     fn use_key(&mut self, slot: SlotId, name: &[u8], used: Use) -> Result<usize, Refusal> {
         let index = self.runner.keys.add(slot, name);
         let key = self.runner.keys.at(index);
-        if key.used == Use::None {
-            self.used_count += 1;
-        }
+        let is_new = key.used == Use::None;
+        self.used_count += usize::from(is_new);
         key.used = key.used.max(used);
         if self.used_count > self.runner.setting.key_count_max() {
             return Err(Refusal::TooManyKeys);
         }
+        if is_new && self.used_count == DOUBTED_COUNT {
+            self.check_blind_guesses()?;
+        }
         Ok(index)
+    }
+
+    /// Fetches the first keys that were taken for absent because this server has no copy. A search
+    /// that has missed one of them would otherwise go on until it passes a limit.
+    #[cold]
+    fn check_blind_guesses(&mut self) -> Result<(), Refusal> {
+        let keys = self.runner.keys.all().iter().enumerate();
+        let blind =
+            keys.filter(|(_, key)| key.origin == Origin::Guessed && !self.host.has_copy(key.slot));
+        let indexes: Vec<usize> = blind.map(|(index, _)| index).take(FETCHED_COUNT_MAX).collect();
+        indexes.into_iter().try_for_each(|index| self.fetch(index, Vec::new()))
     }
 
     /// Reads records of this server's own copy, once memory is claimed for them.
