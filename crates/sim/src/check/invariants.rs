@@ -186,14 +186,19 @@ impl World {
         *self.servers[node].disk.step() = Step { appends, publishes, touched: 0 };
     }
 
+    /// Returns whether a record may be the tombstone with which a comparison ends a value, because a
+    /// newer record was hidden. It has the lsn of that value, committed or not (R81).
+    fn is_made_by_comparison(&self, slot: SlotId, record: &Record) -> bool {
+        let is_replaced = || self.truth[at(slot)].newest(&record.key) > Some(record.lsn);
+        self.plan.has_rot && record.value.is_none() && is_replaced()
+    }
+
     fn check_append(&mut self, node: usize, slot: SlotId, record: &Record) {
-        let lsn = record.lsn;
-        let truth = &mut self.truth[at(slot)];
-        // A comparison ends a value with a tombstone of its lsn, if a newer record was hidden (R81).
-        let is_replaced = record.value.is_none() && truth.newest(&record.key) > Some(lsn);
-        if is_replaced && self.plan.has_rot {
+        if self.is_made_by_comparison(slot, record) {
             return;
         }
+        let lsn = record.lsn;
+        let truth = &mut self.truth[at(slot)];
         let name = truth.name_of(record);
         let known = truth.named.entry(name).or_insert_with(|| record.clone());
         // A record's request may also go about without the record.
@@ -333,14 +338,8 @@ impl World {
         let (truth, disk) = (&self.truth[at(slot)], &self.servers[node].disk);
         let (lsn, upto) = (record.lsn, disk.commit_point(slot));
         let is_newest = || disk.newest_of(slot, &record.key) == Some(lsn);
-        // A comparison ends a value with a tombstone of the same lsn, if the key's delete is lost (R81).
-        let stands_for_delete = || {
-            let newest = truth.newest_upto(&record.key, upto).filter(|newest| *newest > lsn);
-            record.value.is_none()
-                && newest.is_some_and(|it| truth.record(it, &record.key).is_over(self.now / MS))
-        };
-        let is_known = truth.is_committed(record) || record.is_request_only();
-        if !is_known && is_newest() && !stands_for_delete() {
+        let is_known = truth.is_committed(record) || self.is_made_by_comparison(slot, record);
+        if !is_known && !record.is_request_only() && is_newest() {
             let text = format!(
                 "commit point: s{} slot {} says {upto}, and {} below it was never committed",
                 node + 1,
@@ -364,7 +363,9 @@ impl World {
             let truth = &self.truth[at(slot)];
             let disk = &self.servers[node].disk;
             let is_newest = |r: &Record| disk.newest_of(slot, &r.key) == Some(r.lsn);
-            let is_wrong = |r: &Record| !truth.is_committed(r) && is_newest(r);
+            let is_wrong = |r: &Record| {
+                !truth.is_committed(r) && !self.is_made_by_comparison(slot, r) && is_newest(r)
+            };
             let wrong = disk.published(slot).into_iter().find(is_wrong);
             if let Some(record) = wrong {
                 let text = format!(

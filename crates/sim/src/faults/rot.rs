@@ -138,7 +138,11 @@ impl World {
         } else {
             listed.former.clone()
         };
-        let is_unverified = |host: &Host| last == [host.id] && host.disk.has_unnamed_damage();
+        let is_unverified = |host: &Host| {
+            // The damage ends without a comparison where the copy is empty, but the ECS still waits.
+            let is_given_up = listed.primary.is_none() && host.was_unverifiable;
+            last == [host.id] && (host.disk.has_unnamed_damage() || is_given_up)
+        };
         is_lost || self.servers.iter().any(is_unverified)
     }
 }

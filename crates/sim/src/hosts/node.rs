@@ -71,6 +71,8 @@ pub struct Host {
     pub is_standby: bool,
     /// Whether an earlier life lost what it may have acknowledged, and the coordinator was not told yet.
     owes: bool,
+    /// Whether it has started with unnamed damage in a slot that it had no other member for.
+    pub was_unverifiable: bool,
     is_complete: bool,
     /// Drawn by each life.
     pub life: u64,
@@ -135,6 +137,7 @@ impl Host {
             address: String::new(),
             is_standby,
             owes: false,
+            was_unverifiable: false,
             is_complete: true,
             life: 0,
             reads: Reads::default(),
@@ -233,6 +236,7 @@ impl World {
             host.address = format!("10.0.0.{}:{}", node + 1, 7000 + host.boot);
         }
         host.owes |= !can_verify;
+        host.was_unverifiable |= !can_verify;
         host.is_complete = !host.owes;
         host.disk.set_full(host.full > 0);
         host.memory = host.memory.as_ref().map(Memory::restarted);
