@@ -238,7 +238,7 @@ mod tests {
     #[test]
     fn a_manifest_of_each_known_version_is_read_and_one_of_an_unknown_version_refused() {
         let edit = Edit::Begun(FileId(3));
-        let unknown = b"RCMANI7\n";
+        let unknown = b"RCMANI8\n";
         for (magic, is_read) in [
             (OLD_MAGIC, true),
             (MAGIC, true),
@@ -246,6 +246,7 @@ mod tests {
             (MAGIC_WITH_RESERVED_KEYS, true),
             (MAGIC_WITH_COLLECTIONS, true),
             (MAGIC_WITH_EXPIRING_FIELDS, true),
+            (MAGIC_WITH_PAGED_STRINGS, true),
             (unknown, false),
         ] {
             let mut bytes = encode_header(magic, 9).to_vec();
