@@ -2,7 +2,7 @@
 
 use crate::redis::replies::start_redis_with;
 use bitcask::{Config, Lsn, SlotId, Store, Write};
-use harness::resp::Resp;
+use harness::resp::{Resp, scored};
 use harness::secrets::Secrets;
 use harness::{Ended, Server, Setup, figure, folder, has_command, kvclient, run, skip};
 use std::fs;
@@ -89,7 +89,12 @@ fn assert_same(old: SocketAddr, new: SocketAddr) {
     let fields = format!("HMGET hash {}", fields.join(" "));
     for database in ["SELECT 0", "SELECT 15"] {
         for probe in [database, &fields].into_iter().chain(PROBES) {
-            assert_eq!(new.words(probe), old.words(probe), "{database}: {probe}");
+            let [new, old] = [new.words(probe), old.words(probe)];
+            if probe.ends_with("WITHSCORES") {
+                assert_eq!(scored(&new), scored(&old), "{database}: {probe}");
+            } else {
+                assert_eq!(new, old, "{database}: {probe}");
+            }
         }
         let binary = new.ask(&[&b"HMGET"[..], b"\xff\0", b"\xfe", b""]);
         assert_eq!(binary, b"*2\r\n$0\r\n\r\n$3\r\n\r\n\0\r\n");

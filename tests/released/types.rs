@@ -7,7 +7,7 @@ use super::{RELEASED, assert_replies, copy_of};
 use cluster::Level;
 use cluster::coordinator::Status;
 use harness::binaries::top;
-use harness::resp::Resp;
+use harness::resp::{Resp, scored};
 use harness::tool::kvclient_succeeds;
 use harness::wait::DEADLINE;
 use harness::{Cluster, Launch, Server, eventually, eventually_some, kvclient};
@@ -60,8 +60,13 @@ pub(super) fn assert_all_types(release: &Path, kind: &str, server: &Server, drif
     let mut client = Resp::connect(server.address());
     for request in reads.lines() {
         let reply = ask(&mut client, request);
-        let (old, rest) = replies.split_at(reply.len().min(replies.len()));
+        let (old, rest) = replies.split_at(resp::read_reply(replies).unwrap().unwrap().1);
         replies = rest;
+        if request.ends_with("WITHSCORES") {
+            let [new, old] = [&reply[..], old].map(|it| scored(&String::from_utf8_lossy(it)));
+            assert_eq!(new, old, "{kind}: {request}");
+            continue;
+        }
         if let Some((new, old)) = expiry(request, &reply).zip(expiry(request, old)) {
             assert!(new.abs_diff(old) <= drift_max, "{kind}: {request}: {new:?}, not {old:?}");
             continue;

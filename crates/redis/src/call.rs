@@ -196,6 +196,11 @@ impl CallContext {
         if self.has_redis_74_commands { Ok(()) } else { Err(Failure::NO_REDIS_74) }
     }
 
+    /// Checks that no server is too old for geo commands, and those of Redis 8 (R48).
+    pub(crate) fn check_newer_commands(&self) -> Outcome<()> {
+        if self.has_newer_commands { Ok(()) } else { Err(Failure::NO_NEWER_COMMANDS) }
+    }
+
     /// Returns the version of Redis whose commands all servers have. Clients choose theirs by it.
     pub(crate) fn redis_version(&self) -> &'static str {
         if self.has_redis_74_commands { "7.4.7" } else { "7.0.15" }
@@ -420,8 +425,8 @@ impl<'a> Call<'a> {
     /// Checks that all servers know its command (R48).
     #[inline]
     pub(crate) fn check_level(&self) -> Outcome<()> {
-        if self.command.is(Flag::Newer) && !self.cx.has_newer_commands {
-            return Err(Failure::NO_NEWER_COMMANDS);
+        if self.command.is(Flag::Newer) {
+            self.cx.check_newer_commands()?;
         }
         if self.command.is(Flag::NeedsRedis74) { self.cx.check_redis_74_commands() } else { Ok(()) }
     }

@@ -193,3 +193,10 @@ pub fn reply_len(bytes: &[u8]) -> Option<usize> {
         read_reply(bytes).unwrap_or_else(|error| panic!("{error}: {}", bytes.escape_ascii()));
     found.map(|(_, len)| len)
 }
+
+/// Returns the members and scores of a reply, with each score as the float that it stands for.
+/// Redis 7.0 and the released versions write more digits.
+pub fn scored(reply: &str) -> Vec<String> {
+    let texts = reply.lines().filter(|line| !line.starts_with('$'));
+    texts.map(|it| it.parse::<f64>().map_or(it.to_owned(), |score| score.to_string())).collect()
+}

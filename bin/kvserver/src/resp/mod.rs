@@ -23,7 +23,7 @@
 //! **Owns** the connections of Redis clients, the order and wording of their replies, and the form
 //! of forwarded requests.
 //!
-//! **May call** the crates `redis` and `node`, and no other folder.
+//! **May call** the crates `redis` and `node`, and `memory/` for the size of the machine.
 
 mod budget;
 mod collector;

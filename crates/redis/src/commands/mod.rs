@@ -6,13 +6,11 @@
 //! `blocking/`, `events/`, `peers/`, `pubsub/`, `script/` and `survey/` for the commands about them.
 
 pub(crate) mod abort_on_error;
-mod acl;
 pub(crate) mod all_keys;
 mod arguments;
 mod bits;
 pub(crate) mod client;
 mod cluster;
-mod config;
 pub(crate) mod connection;
 mod copies;
 mod dumps;
@@ -21,8 +19,6 @@ mod expiry;
 mod geo;
 mod hashes;
 mod hyperloglog;
-mod info;
-mod introspection;
 pub(crate) mod keys;
 mod lcs;
 mod lists;
@@ -44,12 +40,10 @@ use crate::command::Command;
 
 /// The rows of all families.
 pub(crate) static FAMILIES: &[&[Command]] = &[
-    acl::COMMANDS,
     all_keys::COMMANDS,
     bits::COMMANDS,
     client::COMMANDS,
     cluster::COMMANDS,
-    config::COMMANDS,
     connection::COMMANDS,
     copies::COMMANDS,
     dumps::COMMANDS,
@@ -57,7 +51,6 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     geo::COMMANDS,
     hashes::COMMANDS,
     hyperloglog::COMMANDS,
-    introspection::COMMANDS,
     keys::COMMANDS,
     lcs::COMMANDS,
     lists::COMMANDS,
@@ -69,6 +62,9 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     scripting::COMMANDS,
     sentinel::COMMANDS,
     server::COMMANDS,
+    server::acl::COMMANDS,
+    server::config::COMMANDS,
+    server::introspection::COMMANDS,
     sets::COMMANDS,
     sorted_sets::COMMANDS,
     sort::COMMANDS,

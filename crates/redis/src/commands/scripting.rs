@@ -34,7 +34,7 @@ fn eval(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> O
 /// Keeps a script until `SCRIPT FLUSH`, and returns its hash.
 fn load(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let source = call.arg(1);
-    check(source)?;
+    check(source, &call.cx)?;
     let scripts = &cx.session.shared.scripts;
     let sha = scripts.add(source).ok_or_else(|| {
         let len_max = scripts.loaded_len_max;

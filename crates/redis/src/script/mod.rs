@@ -12,7 +12,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `source`, `run` | a script with its arguments; running it on a keyspace |
+//! | `source`, `shebang`, `run` | a script with its arguments; its flags; running it on a keyspace |
 //! | `pool`, `vm`, `prelude.lua` | the Lua states and their stacks; one state; its globals |
 //! | `deadline`, `limits`, `kill` | the time of scripts; how a script is held to its limits; `SCRIPT KILL` |
 //! | `arguments`, `errors`, `values`, `tables` | what passes between Lua and Rust |
@@ -41,6 +41,7 @@ mod pool;
 mod random;
 mod redis_library;
 mod run;
+mod shebang;
 mod source;
 mod string_library;
 mod structs;

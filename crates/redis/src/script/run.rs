@@ -3,9 +3,10 @@
 use resp::Writer;
 
 use super::pool::{take_turn_for, with_vm};
+use super::shebang::Shebang;
 use super::source::Script;
 use super::vm::Stop;
-use crate::call::{Call, Outcome};
+use crate::call::{Call, CallContext, Outcome};
 use crate::execution::keyspace::Keyspace;
 use crate::flag::Flag;
 
@@ -21,7 +22,15 @@ impl<'a> Script<'a> {
         let Some((keys, args)) = given.split_at_checked(count) else {
             return Err("ERR Number of keys can't be greater than number of args".into());
         };
-        let is_read_only = call.command.is(Flag::ReadOnly);
+        let mut is_read_only = call.command.is(Flag::ReadOnly);
+        if let Some(shebang) = Shebang::of(call.source(), &call.cx)? {
+            if is_read_only && !shebang.is_read_only {
+                return Err(
+                    "ERR Can not execute a script with write flag using *_ro command.".into()
+                );
+            }
+            is_read_only = shebang.is_read_only;
+        }
         let sha = call.script.as_ref().map(|script| &*script.sha);
         let (source, database) = (call.source(), call.cx.database.into());
         Ok(Self { source, sha, keys, args, is_read_only, database, cx: call.cx })
@@ -43,7 +52,8 @@ impl<'a> Script<'a> {
 }
 
 /// Checks that a source can be compiled in the time of a script.
-pub(crate) fn check(source: &[u8]) -> Outcome<()> {
+pub(crate) fn check(source: &[u8], cx: &CallContext) -> Outcome<()> {
+    Shebang::of(source, cx)?;
     let compiled = take_turn_for(None, 0, || with_vm(|vm| vm.compiled(source, None).map(drop)));
     compiled.map_err(|stop| String::from_utf8_lossy(&stop.text).into_owned().into())
 }

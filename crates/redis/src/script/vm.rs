@@ -16,7 +16,7 @@ use super::kill::KILLED;
 use super::limits::{self, TOO_LONG};
 use super::redis_library::{self, ScriptProtocol};
 use super::source::Script;
-use super::{bit, deadline, json, msgpack, random, string_library, structs, values};
+use super::{bit, deadline, json, msgpack, random, shebang, string_library, structs, values};
 use crate::execution::keyspace::Keyspace;
 
 /// Most compiled scripts of a state, and most bytes of their sources. The least recently used ones
@@ -169,7 +169,8 @@ impl Vm {
         if let Some((key, _)) = self.functions.get(&sha) {
             return Ok((self.lua.registry_value(key)?, sha));
         }
-        let function = match self.compile.call((self.lua.create_string(source)?, "@user_script"))? {
+        let (_, code) = shebang::split(source);
+        let function = match self.compile.call((self.lua.create_string(code)?, "@user_script"))? {
             (Some(function), _) => function,
             (None::<Function>, text) => return Err(syntax_error(text)),
         };

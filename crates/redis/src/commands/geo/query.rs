@@ -80,7 +80,7 @@ impl Form {
 }
 
 fn parse_length(call: &Call<'_>, index: usize, name: &str) -> Outcome<f64> {
-    score_text::parse(call.arg(index)).map_err(|_| format!("ERR need numeric {name}").into())
+    score_text::parse(call.arg(index)).map_err(|_general| format!("ERR need numeric {name}").into())
 }
 
 fn parse_circle(call: &Call<'_>, index: usize) -> Outcome<Area> {

@@ -12,7 +12,7 @@ use crate::glob;
 use crate::table::{all, find};
 
 #[rustfmt::skip]
-pub(super) static COMMANDS: &[Command] = &[
+pub(crate) static COMMANDS: &[Command] = &[
     command("command", -1, &[Loading, Stale], (0, 0, 0), Session(info), Group::Server.since("2.8.13"), "Describes all commands").with(Flag::HasSubs),
     command("command|count", 2, &[Loading, Stale], (0, 0, 0), Session(command_count), Group::Server.since("2.8.13"), "Counts the commands"),
     command("command|docs", -2, &[Loading, Stale], (0, 0, 0), Session(docs), Group::Server.since("7.0.0"), "Returns help on commands"),

@@ -1,8 +1,22 @@
-//! Commands about the server: `SLOWLOG`, `WAIT` and their like. `info` has the fields of `INFO`.
+//! Commands about the server.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `mod` | `SLOWLOG`, `WAIT`, `MONITOR` and their like |
+//! | `info`, `config` | the fields of `INFO`; the settings of `CONFIG` |
+//! | `introspection`, `acl` | what `COMMAND` says of each command; their categories |
+//!
+//! **Owns** no state.
+//!
+//! **May call** `connection/`, `events/`, `execution/`, `pubsub/` and `survey/`.
+
+pub(super) mod acl;
+pub(super) mod config;
+mod info;
+pub(super) mod introspection;
 
 use resp::{Writer, parse_integer};
 
-use super::info::{info, memory_stats, totals};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::{Plain, Session};
 use crate::command::{Command, command};
@@ -11,6 +25,7 @@ use crate::connection::session::Context;
 use crate::execution::run_time::write_time;
 use crate::flag::Flag::{Admin, Fast, Loading, NoScript, Stale};
 use crate::flag::{Flag, Group};
+use info::{info, memory_stats, totals};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

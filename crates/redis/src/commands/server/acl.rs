@@ -12,7 +12,7 @@ use crate::flag::{Flag, Group};
 use crate::table;
 
 #[rustfmt::skip]
-pub(super) static COMMANDS: &[Command] = &[
+pub(crate) static COMMANDS: &[Command] = &[
     command("acl|cat", -2, &[NoScript, Loading, Stale], (0, 0, 0), Session(cat), Group::Server.since("6.0.0"), "Lists the categories of commands, or the commands of one"),
     command("acl|whoami", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(whoami), Group::Server.since("6.0.0"), "Returns the connection's user"),
 ];
@@ -50,7 +50,7 @@ const EXCEPTIONS: [(&[&str], &[&str]); 7] = [
     (&["info"], &["dangerous"]),
     (&["lastsave", "role"], &["admin", "dangerous"]),
     (&["asking", "readonly", "readwrite", "command"], &["connection"]),
-    (&["wait", "waitaof"], &["connection"]),
+    (&["wait", "waitaof"], &["blocking", "connection"]),
 ];
 
 fn category_of(group: Group) -> &'static str {

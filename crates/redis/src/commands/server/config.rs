@@ -13,7 +13,7 @@ use crate::flag::Group;
 use crate::glob;
 
 #[rustfmt::skip]
-pub(super) static COMMANDS: &[Command] = &[
+pub(crate) static COMMANDS: &[Command] = &[
     command("config|get", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(get), Group::Server.since("2.0.0"), "Returns settings"),
     command("config|set", -4, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(set), Group::Server.since("2.0.0"), "Switches keyspace notifications on or off"),
 ];
