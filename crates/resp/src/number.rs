@@ -7,14 +7,21 @@ const LEN_MAX: usize = 20;
 #[must_use]
 pub fn parse_integer(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
+    let is_negative = digits.len() < text.len();
     let is_number = match digits {
         [] => false,
-        [b'0'] => digits.len() == text.len(),
+        [b'0'] => !is_negative,
         [b'0', ..] => false,
-        _ => text.len() <= LEN_MAX && digits.iter().all(u8::is_ascii_digit),
+        _ => text.len() <= LEN_MAX,
     };
-    // The digits are ASCII. Any other text may be long, and is not read.
-    std::str::from_utf8(is_number.then_some(text)?).ok()?.parse().ok()
+    if !is_number {
+        return None;
+    }
+    // The sum is negative, because the lowest number has no positive counterpart.
+    let negated = digits.iter().try_fold(0_i64, |sum, digit| {
+        sum.checked_mul(10)?.checked_sub(char::from(*digit).to_digit(10)?.into())
+    })?;
+    if is_negative { Some(negated) } else { negated.checked_neg() }
 }
 
 /// Appends a number as decimal digits.

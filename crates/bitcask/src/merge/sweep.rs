@@ -90,6 +90,10 @@ pub(crate) fn may_seal_early(engine: &Engine) -> bool {
 /// Takes the tombstones that nobody needs out of a slot, if there may be new ones.
 pub(crate) fn sweep(engine: &Engine, slot: SlotId) {
     let mut locked = engine.keydir.lock(slot);
+    // Beginning a sweep counts as a change, which would have the totals of all slots made anew.
+    if locked.table.tombstone_count() == 0 {
+        return;
+    }
     let (Some(generation), Some(below)) = (locked.generation, locked.begin_sweep()) else { return };
     locked.table.begin_walk();
     drop(locked);
