@@ -191,7 +191,8 @@ fn elastic_scaling_relieves_servers_whose_memory_is_full_r79() {
         "--scale-down-bytes=1",
         "--cool-down-s=1",
     ];
-    let setup = Setup::steady(3).with_ecs(&elastic);
+    // On a ring of 16 slots a join may leave a server all its copies, and a fifth server is needed.
+    let setup = Setup::steady(3).with_many_slots().with_ecs(&elastic);
     let mut cluster = setup.with_servers(&["--max-memory=80MiB", "--sync=never"]).start();
     let key_count = fill(&cluster.servers[0], Load::LongKeys);
     eventually("a server is wanted", || cluster.ecs.log().contains("start one more server"));

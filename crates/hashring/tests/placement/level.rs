@@ -241,3 +241,21 @@ fn a_join_among_a_thousand_servers_takes_milliseconds() {
     eprintln!("a thousand servers: a join in {join:?}, a leave in {leave:?}");
     assert!(join.max(leave) < Duration::from_millis(500), "join {join:?}, leave {leave:?}");
 }
+
+#[test]
+fn a_fourth_server_takes_copies_from_each_of_three() {
+    for (slot_count, seed_count) in [(256, 100), (4096, 10)] {
+        for seed in 0..seed_count {
+            let mut history = History::new(seed, uniform(slot_count));
+            history.grow(3);
+            // The servers have joined an empty ring, which has then filled and been levelled.
+            let mut draw_load = || (0..6).map(|_| history.draw.below(40_000) as u64).sum();
+            history.loads = (0..slot_count).map(|_| draw_load()).collect();
+            history.ring = placement::rebalance(&history.ring, &history.loads, history.settings);
+            history.join();
+            let measured = Measured::new(&history.ring, &history.loads);
+            let percent = measured.held.values().max().unwrap() * 100 / measured.total;
+            assert!(percent <= 92, "{slot_count} slots, seed {seed}: one keeps {percent} %");
+        }
+    }
+}
